@@ -45,6 +45,8 @@ pub struct Settings {
     pub events: Option<PathBuf>,
     /// Lifetime of a session in log entries after its last command, if its client gives none.
     pub session_lifetime: u64,
+    /// Whether the HTTP API has a thread of its own.
+    pub http_thread: bool,
     /// Planted bugs that this node repeats.
     pub bugs: Vec<Bug>,
 }
@@ -130,6 +132,12 @@ struct Run {
     /// Refuse votes while there is a leader
     #[arg(long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
     stickiness: bool,
+    /// As leader, ask only a quorum to confirm reads, and not all followers
+    #[arg(long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
+    thrifty_reads: bool,
+    /// Serve clients on a thread of their own [default: true with more than two cores]
+    #[arg(long, value_name = "BOOL")]
+    http_thread: Option<bool>,
     /// Serve reads on a lease. Faster, but reads can be stale if clocks drift more than
     /// --lease-drift. The same on all nodes
     #[arg(long, value_name = "BOOL", default_value_t = false, action = clap::ArgAction::Set)]
@@ -266,6 +274,7 @@ impl Run {
         raft.pre_vote = self.pre_vote;
         raft.check_quorum = self.check_quorum;
         raft.stickiness = self.stickiness;
+        raft.thrifty_reads = self.thrifty_reads;
         if self.lease_reads && !(self.check_quorum && self.stickiness) {
             return Err(
                 "--lease-reads true needs --check-quorum true and --stickiness true: without them followers elect \
@@ -307,6 +316,7 @@ impl Run {
             // No log gets that long, so only its size in bytes decides.
             snapshot_every: self.snapshot_every.unwrap_or(u64::MAX),
             events: self.events,
+            http_thread: self.http_thread.unwrap_or_else(has_spare_core),
             session_lifetime: self.session_lifetime,
             bugs: bugs(&self.bugs)?,
         })
@@ -359,6 +369,12 @@ fn duration(text: &str) -> Result<Duration, String> {
         (Some(number), "s") if number < 1 << 32 => Ok(Duration::from_secs(number)),
         _ => Err("write a time like 30ms or 1s".to_owned()),
     }
+}
+
+/// Returns true if a thread for HTTP can expect a core of its own. Otherwise it costs more to wake that
+/// thread than the protocol gains.
+fn has_spare_core() -> bool {
+    std::thread::available_parallelism().is_ok_and(|cores| cores.get() > 2)
 }
 
 #[cfg(test)]

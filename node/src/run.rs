@@ -34,8 +34,8 @@ struct End(i32, Option<String>);
 pub fn run(settings: Settings) -> i32 {
     end_with_any_panic();
     let id = settings.raft.id;
-    // One thread runs the protocol and the connections to peers, another one the HTTP API, and a third
-    // one the disk. There are no more because several nodes share a machine.
+    // One thread runs the protocol and the connections to peers, and another one the disk. The HTTP API
+    // may have a third. There are no more because several nodes share a machine.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
@@ -71,7 +71,7 @@ async fn serve(mut settings: Settings) -> Result<(), End> {
         .with_meter(meter.clone())
         .with_start(starting);
     let (to_clients, replies) = mpsc::unbounded_channel();
-    start_http(clients, api, replies).map_err(|error| internal(&error))?;
+    start_http(clients, api, replies, settings.http_thread).map_err(|error| internal(&error))?;
     let opening = start::open(settings.raft.id, settings.storage.clone(), progress.clone());
     let opened = tokio::select! {
         opened = opening.map_err(|error| internal(&error))? => opened,
@@ -147,28 +147,30 @@ async fn serve(mut settings: Settings) -> Result<(), End> {
     Ok(())
 }
 
-/// Serves clients on a thread of its own, so that HTTP does not delay the protocol.
+/// Serves clients, on the thread of the protocol or on one of their own.
 fn start_http(
     listener: TcpListener,
     api: Api,
     replies: mpsc::UnboundedReceiver<Batch>,
+    own_thread: bool,
 ) -> io::Result<()> {
     // Each runtime has sockets of its own.
     let listener = listener.into_std()?;
+    let serve = async move {
+        tokio::spawn(driver::deliver_all(replies));
+        let ended = async { http::serve(TcpListener::from_std(listener)?, api).await };
+        // A node that clients cannot reach must not keep the leadership.
+        (ended.await).expect("the system accepts the options of a socket");
+    };
+    if !own_thread {
+        tokio::spawn(serve);
+        return Ok(());
+    }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let serve = async move {
-        tokio::spawn(driver::deliver_all(replies));
-        http::serve(TcpListener::from_std(listener)?, api).await
-    };
-    let work = move || {
-        let ended: io::Result<()> = runtime.block_on(serve);
-        // A node that clients cannot reach must not keep the leadership.
-        ended.expect("the system accepts the options of a socket");
-    };
-    thread::Builder::new().name("http".to_owned()).spawn(work)?;
-    Ok(())
+    let thread = thread::Builder::new().name("http".to_owned());
+    thread.spawn(move || runtime.block_on(serve)).map(drop)
 }
 
 /// Opens the file for evidence events, if there is one, and records the first event.

@@ -186,10 +186,9 @@ impl Content {
 pub(super) fn escape(out: &mut Vec<u8>, text: &str) {
     for piece in text.as_bytes().chunks(64) {
         // The compiler makes this loop compare many bytes at a time, because it has no early end.
-        match piece
-            .iter()
-            .fold(false, |any, &byte| any | (escaped(byte) > 1))
-        {
+        match piece.iter().fold(false, |any, &byte| {
+            any | (byte < 0x20) | (byte == b'"') | (byte == b'\\')
+        }) {
             true => escape_bytes(out, piece),
             false => out.extend_from_slice(piece),
         }

@@ -39,6 +39,9 @@ pub struct Config {
     /// `None` turns leases off: the leader confirms every batch of reads with a heartbeat round,
     /// and clocks do not matter.
     pub lease_drift_percent: Option<u32>,
+    /// Whether the leader asks only a quorum to confirm reads, and not all followers. If one of these
+    /// does not reply, the reads wait for the next regular heartbeat.
+    pub thrifty_reads: bool,
     /// When the leader replies to a write.
     pub replication: Replication,
     /// Maximum number of entries in one append.
@@ -82,6 +85,7 @@ impl Config {
             check_quorum: true,
             stickiness: true,
             lease_drift_percent: None,
+            thrifty_reads: true,
             replication: Replication::Majority,
             max_batch_entries: 1024,
             max_batch_bytes: 1 << 20,

@@ -139,10 +139,18 @@ impl Core {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        leader.round = Round(leader.round.0 + 1);
         leader.heartbeat_due = self.now + self.config.heartbeat;
+        let followers = leader.followers.keys().copied().collect();
+        self.begin_round_with(followers);
+    }
+
+    /// Starts a heartbeat round in which only these followers take part.
+    pub(super) fn begin_round_with(&mut self, followers: Vec<NodeId>) {
+        let State::Leader(leader) = &mut self.state else {
+            return;
+        };
+        leader.round = Round(leader.round.0 + 1);
         leader.lease.begins(leader.round, self.now);
-        let followers: Vec<NodeId> = leader.followers.keys().copied().collect();
         for to in followers {
             self.send_heartbeat(to);
         }
@@ -256,7 +264,7 @@ impl Core {
     /// window allows.
     pub(super) fn flush_leader(&mut self) {
         if self.wants_round() {
-            self.begin_round();
+            self.begin_round_for_reads();
         }
         let State::Leader(leader) = &mut self.state else {
             return;

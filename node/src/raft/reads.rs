@@ -1,6 +1,7 @@
 //! Linearizable reads without a log entry: ReadIndex (Raft dissertation, 6.4). Reads that arrive
 //! together share a heartbeat round.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -155,6 +156,34 @@ impl Core {
             (Some((first, ..)), Some((last, ..))) => *first > leader.round && *last > leader.round,
             _ => false,
         }
+    }
+
+    /// Starts the heartbeat round that waiting reads need.
+    pub(super) fn begin_round_for_reads(&mut self) {
+        match &self.state {
+            State::Leader(leader) if self.config.thrifty_reads => {
+                self.begin_round_with(self.fastest_quorum(leader));
+            }
+            _ => self.begin_round(),
+        }
+    }
+
+    /// Returns the voters that replied first to the latest round, until they are a quorum with the
+    /// leader. Regular heartbeats still go to all, so a voter that fails loses its place with the
+    /// next one (the thrifty mode of Moraru et al., "Egalitarian Paxos", SOSP 2013).
+    fn fastest_quorum(&self, leader: &Leader) -> Vec<NodeId> {
+        let (own, members) = (self.config.id, self.members.latest());
+        let mut voters: Vec<NodeId> = members.other_voters(own).collect();
+        voters.sort_by_key(|id| {
+            leader
+                .followers
+                .get(id)
+                .map(|f| (Reverse(f.echoed), f.active))
+        });
+        let suffice = |n: &usize| members.is_quorum(|id| id == own || voters[..*n].contains(&id));
+        let count = (0..voters.len()).find(suffice).unwrap_or(voters.len());
+        voters.truncate(count);
+        voters
     }
 
     /// Confirms the reads whose round a quorum has replied to.

@@ -93,6 +93,8 @@ impl Stage {
         let voters: BTreeSet<NodeId> = (1..=count).map(NodeId).collect();
         let mut joining = 0;
         let mut config = Config::new(NodeId(0), voters);
+        // A script chooses by its deliveries which followers confirm a read, so all of them must be asked.
+        config.thrifty_reads = false;
         for option in options {
             match option.split_once('=') {
                 Some(("pre-vote", "off")) => config.pre_vote = false,

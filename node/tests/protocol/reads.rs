@@ -34,6 +34,40 @@ fn an_echo_of_a_round_that_began_before_the_read_confirms_nothing() {
     assert_eq!(served(&bench.echo(2, 2)), [1]);
 }
 
+/// Returns the nodes that get a heartbeat.
+fn pinged(ready: &Ready) -> Vec<u16> {
+    let all = ready.messages.iter();
+    let heartbeats = all.filter(|m| matches!(m.body, Body::Heartbeat { .. }));
+    heartbeats.map(|m| m.to.0).collect()
+}
+
+#[test]
+fn a_read_asks_only_the_follower_that_replied_first() {
+    for (thrifty, expected) in [(true, &[3][..]), (false, &[2, 3])] {
+        let mut bench = Bench::with(3, |c| c.thrifty_reads = thrifty).leader(true);
+        bench.tick();
+        bench.echo(3, 1);
+        bench.wait(1);
+        bench.echo(2, 1);
+        assert_eq!(pinged(&bench.read(1)), expected);
+        assert_eq!(served(&bench.echo(3, 2)), [1]);
+    }
+}
+
+#[test]
+fn a_silent_follower_delays_reads_only_until_the_next_heartbeat() {
+    let mut bench = Bench::new(3).leader(true);
+    bench.tick();
+    bench.echo(2, 1);
+    bench.wait(20);
+    assert_eq!(pinged(&bench.read(1)), [2]);
+    // The read has not postponed the heartbeat, which n3 needs to stay a follower.
+    bench.wait(10);
+    assert_eq!(pinged(&bench.step(Input::Tick)), [2, 3]);
+    assert_eq!(served(&bench.echo(3, 3)), [1]);
+    assert_eq!(pinged(&bench.read(2)), [3]);
+}
+
 #[test]
 fn a_quorum_must_echo() {
     let mut bench = Bench::with(5, |c| c.pre_vote = false).candidate();
