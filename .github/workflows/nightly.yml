@@ -1,4 +1,4 @@
-# Runs every fault for two hours on each of three machines, and joins the results.
+# Runs every fault for two hours on each of three machines, and joins the results. A fourth machine measures recall.
 name: Nightly
 
 on:
@@ -37,6 +37,28 @@ jobs:
           name: part-${{ matrix.number }}
           path: part
           retention-days: 3
+
+  recall:
+    runs-on: ubuntu-latest
+    timeout-minutes: 330
+    steps:
+      - uses: actions/checkout@v4
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      # Tries of the same build add up, so the next night does what this one could not finish.
+      - uses: actions/cache@v4
+        with:
+          path: recall/recall.jsonl
+          key: recall-${{ github.run_id }}
+          restore-keys: recall-
+      # Exit code 2 means that the time was over. An alarm on the healthy node gives 1.
+      - run: timeout --foreground --preserve-status -s INT 5h cargo run -p harness -- recall --out recall || test $? = 2
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: recall
+          path: |
+            recall/recall.md
+            recall/recall.jsonl
 
   result:
     needs: part

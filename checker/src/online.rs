@@ -52,7 +52,34 @@ impl Online {
     /// # Errors
     /// The same as those of [`History::new`].
     pub fn hear(&mut self, event: &Event) -> Result<(), Malformed> {
-        self.recorder.record(event)?;
+        self.hear_with_revision(event, None)
+    }
+
+    /// Records a line of `history.jsonl`. Unlike an [`Event`], a line can have a revision. O(bytes).
+    ///
+    /// # Errors
+    /// The line is no event, or [`Online::hear`] refuses it.
+    pub fn hear_line(&mut self, line: &[u8]) -> Result<(), Malformed> {
+        #[derive(serde::Deserialize)]
+        struct Rest {
+            revision: Option<u64>,
+        }
+        let index = self.history().columns().len();
+        let malformed = |error: serde_json::Error| Malformed {
+            index,
+            reason: error.to_string(),
+        };
+        let event = serde_json::from_slice(line).map_err(malformed)?;
+        let Rest { revision } = serde_json::from_slice(line).map_err(malformed)?;
+        self.hear_with_revision(&event, revision)
+    }
+
+    fn hear_with_revision(
+        &mut self,
+        event: &Event,
+        revision: Option<u64>,
+    ) -> Result<(), Malformed> {
+        self.recorder.record_with_revision(event, revision)?;
         if let Process::Client(_) = event.process {
             let columns = self.recorder.history().columns();
             self.touched.insert(columns.key_number(columns.len() - 1));

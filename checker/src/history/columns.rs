@@ -149,7 +149,7 @@ impl Columns {
     }
 
     /// Appends an event. Ignores its index.
-    pub(crate) fn push_event(&mut self, event: &Event) {
+    pub(crate) fn push_event(&mut self, event: &Event, revision: Option<u64>) {
         let value = self.values.store(&event.value);
         let current = event
             .current
@@ -166,7 +166,7 @@ impl Columns {
             node: event.node.as_deref(),
             current,
             entry: event.entry.as_deref(),
-            revision: None,
+            revision,
             is_final: event.is_final,
         });
     }

@@ -130,6 +130,15 @@ impl Recorder {
     /// # Errors
     /// The errors of [`History::new`]. The event is then not recorded.
     pub fn record(&mut self, event: &Event) -> Result<(), Malformed> {
+        self.record_with_revision(event, None)
+    }
+
+    /// Appends an event with the revision that the database reported for its value.
+    pub(crate) fn record_with_revision(
+        &mut self,
+        event: &Event,
+        revision: Option<u64>,
+    ) -> Result<(), Malformed> {
         let index = self.history.columns.len();
         if event.index != index as u64 {
             return Err(Malformed {
@@ -145,7 +154,7 @@ impl Recorder {
             same: &same,
         };
         let operation = self.pair(event.process, event.kind, (&event.f, time), completed)?;
-        self.history.columns.push_event(event);
+        self.history.columns.push_event(event, revision);
         self.keep(operation);
         Ok(())
     }

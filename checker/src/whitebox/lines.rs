@@ -218,6 +218,29 @@ impl<R: BufRead> Merged<R> {
         &self.failures
     }
 
+    /// Returns the events up to the time `until_ns`, from sources that still grow. Each call looks for new lines, so
+    /// a source must hold back a line until it is whole.
+    pub fn until(&mut self, until_ns: u64) -> impl Iterator<Item = (Place, Event)> {
+        for number in 0..self.sources.len() {
+            let has_failed = self.failures.iter().any(|(failed, _)| *failed == number);
+            if self.sources[number].next.is_none() && !has_failed {
+                self.advance(number);
+            }
+        }
+        std::iter::from_fn(move || self.next_until(until_ns))
+    }
+
+    fn next_until(&mut self, until_ns: u64) -> Option<(Place, Event)> {
+        let next = |(number, source): (usize, &Source<R>)| {
+            source.next.as_ref().map(|(place, _)| (place.at_ns, number))
+        };
+        let first = self.sources.iter().enumerate().filter_map(next).min();
+        let (_, number) = first.filter(|(at_ns, _)| *at_ns <= until_ns)?;
+        let event = self.sources[number].next.take();
+        self.advance(number);
+        event
+    }
+
     fn advance(&mut self, number: usize) {
         let source = &mut self.sources[number];
         match source.lines.next_event() {
@@ -232,12 +255,6 @@ impl<R: BufRead> Iterator for Merged<R> {
 
     /// Returns the next event of all sources. O(sources).
     fn next(&mut self) -> Option<(Place, Event)> {
-        let next = |(number, source): (usize, &Source<R>)| {
-            source.next.as_ref().map(|(place, _)| (place.at_ns, number))
-        };
-        let (_, number) = self.sources.iter().enumerate().filter_map(next).min()?;
-        let event = self.sources[number].next.take();
-        self.advance(number);
-        event
+        self.next_until(u64::MAX)
     }
 }

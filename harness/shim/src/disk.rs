@@ -49,15 +49,29 @@ fn wait_for_disk(fd: c_int) {
     let Some(page) = attach::page() else {
         return;
     };
-    if page.disk_hangs.load(Ordering::Relaxed) == 0 {
+    if page.disk_hangs.load(Ordering::Relaxed) != 1 {
         return;
     }
     let saved = real::errno();
     if below_folder(fd, |_| true) {
-        while page.disk_hangs.load(Ordering::Relaxed) != 0 {
+        while page.disk_hangs.load(Ordering::Relaxed) == 1 {
             // SAFETY: `poll` gets no descriptors, so it only waits for a millisecond.
             unsafe { libc::poll(null_mut(), 0, 1) };
         }
+    }
+    real::set_errno(saved);
+}
+
+/// Counts a sync towards the number after which the disk hangs. Leaves `errno` unchanged.
+#[inline]
+fn count_sync(fd: c_int) {
+    let Some(hangs) = attach::page().map(|page| &page.disk_hangs) else {
+        return;
+    };
+    let saved = real::errno();
+    if hangs.load(Ordering::Relaxed) > 1 && below_folder(fd, |_| true) {
+        let lower = |left: u64| left.checked_sub(1).filter(|left| *left > 0);
+        let _ = hangs.fetch_update(Ordering::Relaxed, Ordering::Relaxed, lower);
     }
     real::set_errno(saved);
 }
@@ -69,6 +83,7 @@ fn refuse_write(fd: c_int) -> bool {
 
 fn refuse_sync(fd: c_int) -> bool {
     wait_for_disk(fd);
+    count_sync(fd);
     refuse(fd, |page| &page.syncs_refused, |_| true)
 }
 

@@ -63,7 +63,8 @@ pub struct Page {
     pub sync_error: AtomicU64,
     /// Offset 120: number of syncs that failed with EIO.
     pub syncs_failed: AtomicU64,
-    /// Offset 128: while it is not 0, writes and syncs of files below [`DIR`] do not return.
+    /// Offset 128: while it is 1, writes and syncs of files below [`DIR`] do not return. Each sync lowers
+    /// a higher value by one.
     pub disk_hangs: AtomicU64,
 }
 

@@ -11,7 +11,7 @@ pub mod whitebox;
 mod earlier;
 mod gaps;
 mod machine;
-mod revisions;
+pub mod revisions;
 mod rollback;
 #[cfg(test)]
 mod tests;

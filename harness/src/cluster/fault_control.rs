@@ -6,7 +6,7 @@
 use std::fs::File;
 use std::ops::Sub;
 use std::os::unix::fs::FileExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
@@ -216,6 +216,11 @@ impl Cluster {
         member.may_end_by.insert(owner);
     }
 
+    /// Returns true from [`Cluster::may_end`] to [`Cluster::revive`], even if the node has ended.
+    pub fn may_end_by(&self, owner: u64, node: NodeId) -> bool {
+        self.member(node).may_end_by.contains(&owner)
+    }
+
     /// Returns true if the node is running and `owner` may still cause it to end. That is the case
     /// from [`Cluster::may_end`] to [`Cluster::revive`].
     pub fn is_to_end(&self, owner: u64, node: NodeId) -> bool {
@@ -334,6 +339,13 @@ impl Cluster {
     /// Notes a damaged byte.
     pub fn damaged(&self, damage: Damage) {
         lock(&self.damage).push(damage);
+    }
+
+    /// Forgets a damaged byte that did no harm. The node may later write the same value there by itself.
+    pub fn mended(&self, node: NodeId, file: &Path, offset: u64) {
+        let is_it =
+            |one: &Damage| (one.node, one.file.as_path(), one.offset) == (node, file, offset);
+        lock(&self.damage).retain(|damage| damage.is_unnoticed || !is_it(damage));
     }
 
     /// Notes that a node serves clients. If it has done so with a damaged file, it has not checked that file.

@@ -9,6 +9,14 @@ use crate::network::addresses::NodeId;
 
 /// Pause between two attempts. It gives a node that was just added time to catch up.
 const AGAIN: Duration = Duration::from_millis(50);
+/// Longest time that the operator waits for a reply. A leader that is cut off cannot finish a change.
+const IMPATIENT: Duration = Duration::from_millis(30);
+
+/// Asks one node for a change, and soon goes on without a reply. So the next request can overlap this one.
+pub async fn request(cluster: &Cluster, node: NodeId, change: &Change) {
+    let asked = cluster.deployment().change_members(node, change);
+    let _ = tokio::time::timeout(IMPATIENT, asked).await;
+}
 
 /// Asks the current leader for a change until it succeeds, for at most `bound`. Returns false if it
 /// did not succeed.

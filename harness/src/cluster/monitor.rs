@@ -1,14 +1,13 @@
 //! Monitors that watch the nodes from outside. They ask for the status, read the logs and notice
 //! when a process ends.
 
-use std::fs::File;
-use std::io::{BufRead, BufReader};
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::Cluster;
 use crate::network::addresses::NodeId;
 use crate::store::observation::Observation;
+use crate::util::whole_lines::WholeLines;
 
 /// Interval at which the harness asks each node for its status.
 const ASK_EVERY: Duration = Duration::from_millis(100);
@@ -33,46 +32,16 @@ pub async fn ask(cluster: Arc<Cluster>, node: NodeId) {
 
 /// Reads new lines of one node's log until the run ends.
 pub async fn read(cluster: Arc<Cluster>, node: NodeId) {
-    let mut tail: Option<Tail> = None;
+    let mut log = WholeLines::of(cluster.log(node));
     loop {
-        if tail.is_none() {
-            tail = File::open(cluster.log(node)).ok().map(Tail::new);
-        }
-        if let Some(tail) = &mut tail {
-            while let Some(line) = tail.line() {
-                if let Some(observation) = parse(node, &line, cluster.now_ns()) {
-                    cluster.saw_log(node, &observation);
-                    cluster.observe(&observation);
-                }
+        while let Some(line) = log.line() {
+            if let Some(observation) = parse(node, &String::from_utf8_lossy(line), cluster.now_ns())
+            {
+                cluster.saw_log(node, &observation);
+                cluster.observe(&observation);
             }
         }
         tokio::time::sleep(READ_EVERY).await;
-    }
-}
-
-/// Reader of a growing file that returns only complete lines.
-struct Tail {
-    reader: BufReader<File>,
-    partial: String,
-}
-
-impl Tail {
-    fn new(file: File) -> Tail {
-        Tail {
-            reader: BufReader::new(file),
-            partial: String::new(),
-        }
-    }
-
-    fn line(&mut self) -> Option<String> {
-        let mut bytes = Vec::new();
-        self.reader.read_until(b'\n', &mut bytes).ok()?;
-        self.partial += &String::from_utf8_lossy(&bytes);
-        if self.partial.ends_with('\n') {
-            Some(std::mem::take(&mut self.partial))
-        } else {
-            None
-        }
     }
 }
 
@@ -155,16 +124,5 @@ mod tests {
         assert_eq!(parse(NodeId(1), "n1 started term=3 last=17@3", 1), None);
         assert_eq!(parse(NodeId(1), "something else", 1), None);
         assert_eq!(parse(NodeId(1), "n1 rolled back", 1), None);
-    }
-
-    #[test]
-    fn half_a_line_waits_for_its_other_half() {
-        use std::io::Write;
-        let mut file = tempfile::NamedTempFile::new().unwrap();
-        let mut tail = Tail::new(File::open(file.path()).unwrap());
-        write!(file, "n1 rolled").unwrap();
-        assert_eq!(tail.line(), None);
-        writeln!(file, " back 1@1").unwrap();
-        assert_eq!(tail.line().as_deref(), Some("n1 rolled back 1@1\n"));
     }
 }

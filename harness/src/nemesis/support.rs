@@ -47,6 +47,11 @@ pub fn replaces_disks(plan: &Plan) -> bool {
     faults_of(plan).any(|fault| fault.replaces_disks())
 }
 
+/// Returns whether a fault of the run changes the members.
+pub fn changes_members(plan: &Plan) -> bool {
+    faults_of(plan).any(|fault| fault.changes_members())
+}
+
 /// Returns whether a fault of the run has this requirement.
 pub fn needs(plan: &Plan, need: Capability) -> bool {
     faults_of(plan).any(|fault| fault.needs() == need)

@@ -70,6 +70,7 @@ const LOOKS: &[FaultStyle] = &[
     look("client-partition", Family::Cut, TEES),
     look("swizzle", Family::Cut, ZIGZAG),
     look("handover", Family::Cut, BOXES),
+    look("scenario", Family::Cut, RISING),
     look("latency", Family::Disturbed, PLAIN),
     look("bandwidth", Family::Disturbed, LEVEL),
     look("corrupt", Family::Disturbed, CROSSED),

@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use workloads::{Generator, Load, Workload};
 
-use crate::cluster::deployment::{Capability, Reports};
+use crate::cluster::deployment::Reports;
 use crate::cluster::{Cluster, membership, recovery};
 use crate::nemesis::{Nemesis, Note, support};
 use crate::os::host_info;
@@ -255,14 +255,8 @@ impl<'a> Phases<'a> {
         // A mode that may lose writes shows violations that count only sometimes.
         let is_checked =
             plan.promise().keeps() && (plan.stop_on_violation || progress.is_watched());
-        let found = is_checked.then(|| {
-            online_check::listen(
-                self.folder.join(store::HISTORY),
-                &self.stop.sender,
-                plan.stop_on_violation,
-                progress.clone(),
-            )
-        });
+        let found = is_checked
+            .then(|| online_check::listen(self.folder, plan, &self.stop.sender, progress.clone()));
         let totals = clients.totals.clone();
         tokio::spawn(when_unwritable(self.stop.sender.clone(), totals.clone()));
         let nemesis = Arc::new(Nemesis::new(
@@ -312,7 +306,7 @@ impl<'a> Phases<'a> {
             return Ok((nemesis, true));
         }
         cluster.heal_all();
-        if support::needs(plan, Capability::Membership) {
+        if support::changes_members(plan) {
             // Make every node a voter again, because other faults may have prevented that. Ignore
             // an error here: the wait for recovery reports it.
             let _ = membership::restore(cluster, recovery::BOUND).await;

@@ -88,6 +88,9 @@ pub struct Plan {
     /// True if the run ends as soon as a violation is certain.
     #[serde(default)]
     pub stop_on_violation: bool,
+    /// True if a violation in the evidence of the nodes ends the run, too, before a client has seen it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stop_on_evidence: bool,
     /// True if nodes that end by themselves start again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart_crashed: bool,
@@ -145,8 +148,9 @@ impl Plan {
     /// Returns true if the plan has a fault that can lose unsynced writes. It does so only if
     /// `kill_means` is `power-loss`.
     pub fn loses_unsynced_writes(&self) -> bool {
-        let loses =
-            |fault: &String| ["kill", "handover", "evict", "sync-error"].contains(&fault.as_str());
+        let loses = |fault: &String| {
+            ["kill", "handover", "evict", "scenario", "sync-error"].contains(&fault.as_str())
+        };
         self.nemesis.iter().any(loses)
     }
 

@@ -11,6 +11,7 @@ pub mod signals;
 pub mod stdout;
 pub mod terminal;
 pub mod values;
+pub mod whole_lines;
 
 /// Conversion of times to numbers.
 pub mod clock {

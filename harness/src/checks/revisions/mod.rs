@@ -35,7 +35,7 @@ impl Seen {
 
 /// Checks that later writes have higher revisions, and that each value keeps the revision of its write. `None` if the
 /// database names no revisions, or if it may lose acknowledged writes in this mode. O(n log n).
-pub(super) fn check(plan: &Plan, history: &History) -> Option<Verdict> {
+pub fn check(plan: &Plan, history: &History) -> Option<Verdict> {
     let events = 0..history.columns().len();
     let count = events.filter(|event| Seen::at(history, *event).is_some());
     let count = count.count();

@@ -77,6 +77,7 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
         interrupted_is_unknown: false,
         events: !args.no_events,
         stop_on_violation: args.stop_on_violation,
+        stop_on_evidence: false,
         restart_crashed: args.restart_crashed,
         links,
         labels: Default::default(),

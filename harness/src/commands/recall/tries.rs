@@ -131,6 +131,8 @@ impl Series for Tries {
             .1
             .seeded(swarm::seed(first.into(), episode));
         options.plan.time = options.plan.time.min(left).max(Duration::from_secs(1));
+        // Once the evidence has shown the bug, episodes go on to learn whether clients see it, too.
+        options.plan.stop_on_evidence = one.so_far.inside_s.is_none();
         options.plan.command = options.command.of_run(&options.plan);
         options.keep = Keep::All;
         Ok(Some((at, options)))

@@ -30,8 +30,6 @@ const LEAST: Duration = Duration::from_secs(2);
 const ELECTS_WITHIN: Duration = Duration::from_millis(700);
 /// Time between two looks for a leader.
 const LOOK: Duration = Duration::from_millis(5);
-/// Longest time that the operator waits for a reply. A leader that is cut off cannot finish a change.
-const IMPATIENT: Duration = Duration::from_millis(30);
 /// Time limit for making all nodes voters again between two rounds.
 const BACK: Duration = Duration::from_millis(2500);
 
@@ -182,7 +180,7 @@ async fn round(
 }
 
 /// Asks the leader in several ways to go on with its side alone.
-async fn remove(
+pub(super) async fn remove(
     cluster: &Cluster,
     leader: NodeId,
     side: &[NodeId],
@@ -199,9 +197,7 @@ async fn remove(
         changes.insert(0, at_once);
     }
     for change in &changes {
-        let asked = cluster.deployment().change_members(leader, change);
-        // It goes on without an answer, because the next request must not wait for the change before.
-        let _ = tokio::time::timeout(IMPATIENT, asked).await;
+        membership::request(cluster, leader, change).await;
     }
 }
 

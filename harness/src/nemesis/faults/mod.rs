@@ -34,6 +34,7 @@ mod disk_full;
 mod evict;
 mod fd_exhaustion;
 mod flaky;
+mod flipped_bit;
 mod half_open;
 mod handover;
 mod hold;
@@ -46,6 +47,7 @@ mod partition;
 mod pause;
 mod reset;
 mod rolling_restart;
+mod scenario;
 mod sides;
 mod slow_cpu;
 mod swizzle;
@@ -112,6 +114,10 @@ pub trait Fault: Sync {
     fn replaces_disks(&self) -> bool {
         false
     }
+    /// Returns whether the fault can take votes from nodes, which the run must give back at its end.
+    fn changes_members(&self) -> bool {
+        self.needs() == Capability::Membership
+    }
     /// Returns the shortest time in which the fault does what it is for.
     fn least(&self) -> Duration {
         Duration::ZERO
@@ -135,7 +141,7 @@ pub trait Fault: Sync {
     /// Does what must go on while the fault lasts.
     ///
     /// When the time is over, the nemesis drops this future at any `await`, and then calls
-    /// [`Fault::heal`].
+    /// [`Fault::heal`]. If the future completes without an error, the heal follows at once.
     fn act(
         &self,
         _cluster: &Cluster,
@@ -244,6 +250,7 @@ pub const FAULTS: &[&dyn AnyFault] = &[
     &link_faults::OnLinks(message_faults::REORDER),
     &reset::Reset,
     &rolling_restart::RollingRestart,
+    &scenario::Scenario,
     &slow_cpu::SlowCpu,
     &swizzle::Swizzle,
     &sync_error::SyncError,

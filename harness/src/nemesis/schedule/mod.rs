@@ -40,6 +40,7 @@ const ALONE: &[&str] = &[
     "disk-full",
     "fd-exhaustion",
     "memory",
+    "scenario",
     "sync-error",
 ];
 

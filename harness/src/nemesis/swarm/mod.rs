@@ -4,6 +4,7 @@
 //! All faults and features at once find less, because one hides the bugs of another (Groce et al., "Swarm
 //! Testing", ISSTA 2012).
 
+mod scenarios;
 mod settings;
 mod theme;
 
@@ -171,44 +172,25 @@ impl Swarm {
             time: self.split(base.time).1,
             ..base.clone()
         };
-        let theme = Theme::of(seed);
-        let sizes = self.sizes.iter().copied();
-        // Some faults need a few nodes, and others show more with a single one.
-        let sizes: Vec<u16> = match theme {
-            Theme::Members | Theme::Messages => sizes.filter(|size| *size > 2).collect(),
-            Theme::Disks if rng.random_bool(ALONE) => sizes.filter(|size| *size == 1).collect(),
-            _ => sizes.collect(),
+        let mut load = match Theme::of(seed) {
+            Theme::Scenarios if self.has_scenarios() => self.draw_scenarios(&mut plan, rng),
+            Theme::Scenarios => self.draw_faults(Theme::of_faults(rng), &mut plan, rng),
+            theme => self.draw_faults(theme, &mut plan, rng),
         };
-        let size = sizes.choose(rng).or_else(|| self.sizes.choose(rng));
-        plan.nodes = size.copied().unwrap_or(base.nodes);
-        plan.workload = self.workload(rng).unwrap_or(&base.workload).into();
-        plan.orders = self.faults(theme, plan.nodes, rng);
-        plan.nemesis = plan
-            .orders
-            .iter()
-            .map(|order| order.fault.clone())
-            .collect();
-        let pace = PACES.choose(rng).copied().unwrap_or(1.0);
-        plan.node_flags = match self.is_built_in {
-            true => settings::flags(&base.node_flags, theme == Theme::Clocks, rng),
-            false => settings::of_groups(self.flags, &base.node_flags, rng),
-        };
-        if let Some((name, scale, faults)) = self.schedule(&plan, rng) {
-            plan.nemesis = schedule::kinds(&faults);
-            plan.orders = Vec::new();
-            plan.schedule = faults;
-            plan.schedule_name = Some(name.into());
-            plan.interval = Duration::from_secs_f64(scale);
-        }
         // A crashed node shows what it has lost only when it serves clients again.
         plan.restart_crashed = true;
-        let mut load = self.load(plan.nodes, rng);
+        plan.stop_on_evidence = plan.stop_on_violation;
         let is_given = |flag: &str| self.given.contains(flag);
+        if is_given("binary") {
+            let is_known =
+                |flag: &String| !settings::is_recent(flag) || base.node_flags.contains(flag);
+            plan.node_flags.retain(is_known);
+        }
         if !is_given("cadence") {
             plan.cadence = "aimed".into();
         }
-        if !is_given("interval") && plan.schedule.is_empty() {
-            plan.interval = interval(pace, plan.orders.len());
+        if is_given("interval") {
+            plan.interval = base.interval;
         }
         if is_given("concurrency") {
             load.clients = base.concurrency;
@@ -230,6 +212,45 @@ impl Swarm {
         }
         (plan.concurrency, plan.rate) = (load.clients, load.rate);
         plan
+    }
+
+    /// Draws a cluster and its faults into the plan. Returns a load for them.
+    fn draw_faults(&self, theme: Theme, plan: &mut Plan, rng: &mut StdRng) -> Load {
+        let sizes = self.sizes.iter().copied();
+        // Some faults need a few nodes, and others show more with a single one.
+        let sizes: Vec<u16> = match theme {
+            Theme::Members | Theme::Messages => sizes.filter(|size| *size > 2).collect(),
+            Theme::Disks if rng.random_bool(ALONE) => sizes.filter(|size| *size == 1).collect(),
+            _ => sizes.collect(),
+        };
+        let size = sizes.choose(rng).or_else(|| self.sizes.choose(rng));
+        plan.nodes = size.copied().unwrap_or(plan.nodes);
+        plan.workload = self
+            .workload(&WORKLOADS, rng)
+            .unwrap_or(&plan.workload)
+            .into();
+        plan.orders = self.faults(theme, plan.nodes, rng);
+        plan.nemesis = plan
+            .orders
+            .iter()
+            .map(|order| order.fault.clone())
+            .collect();
+        let pace = PACES.choose(rng).copied().unwrap_or(1.0);
+        plan.node_flags = match self.is_built_in {
+            true => settings::flags(&plan.node_flags, theme == Theme::Clocks, rng),
+            false => settings::of_groups(self.flags, &plan.node_flags, rng),
+        };
+        if let Some((name, scale, faults)) = self.schedule(plan, rng) {
+            plan.nemesis = schedule::kinds(&faults);
+            plan.orders = Vec::new();
+            plan.schedule = faults;
+            plan.schedule_name = Some(name.into());
+            plan.interval = Duration::from_secs_f64(scale);
+        }
+        if plan.schedule.is_empty() {
+            plan.interval = interval(pace, plan.orders.len());
+        }
+        self.load(plan.nodes, rng)
     }
 
     /// Draws a named schedule of faults that can act in a cluster of this size, with the factor for its times.
@@ -264,14 +285,14 @@ impl Swarm {
         Some((*name, scale, faults.clone()))
     }
 
-    fn workload(&self, rng: &mut StdRng) -> Option<&str> {
+    fn workload(&self, often: &[(&str, u32)], rng: &mut StdRng) -> Option<&str> {
         let known = self.workloads.iter().map(String::as_str);
         let known: Vec<&str> = match self.workloads.len() {
             1 => known.collect(),
             _ => known.filter(|name| !NO_WORKLOADS.contains(name)).collect(),
         };
         known
-            .choose_weighted(rng, |name| weight(&WORKLOADS, name).unwrap_or(1))
+            .choose_weighted(rng, |name| weight(often, name).unwrap_or(1))
             .ok()
             .copied()
     }
@@ -297,7 +318,7 @@ impl Swarm {
         while drawn.len() < count && !left.is_empty() {
             let upset = |name: &&str| weight(&UPSETS, name).unwrap_or(0);
             let any = |name: &&str| match *name {
-                SOLITARY => 0,
+                SOLITARY | scenarios::FAULT => 0,
                 name => weight(&OFTEN, name).unwrap_or(1),
             };
             // On some systems none of the first table can act.
@@ -358,10 +379,13 @@ struct Load {
     value_size: usize,
 }
 
-/// Returns the election timeout among the flags of a node, if it is a number of milliseconds.
+/// Returns the shortest election timeout among the flags of a node, if it is in milliseconds: `500` or `150-300ms`.
 fn election_timeout_ms(flags: &[String]) -> Option<f64> {
-    let mut flags = flags.iter();
-    flags.find_map(|flag| flag.strip_prefix("--election-timeout=")?.parse().ok())
+    let value = (flags.iter()).find_map(|flag| flag.strip_prefix("--election-timeout="))?;
+    let range = value
+        .strip_suffix("ms")
+        .and_then(|range| range.split_once('-'));
+    range.map_or(value, |(least, _)| least).parse().ok()
 }
 
 fn weight(table: &[(&str, u32)], name: &str) -> Option<u32> {

@@ -74,6 +74,7 @@ pub(super) fn flags(given: &[String], leases: bool, rng: &mut StdRng) -> Vec<Str
         format!("--election-timeout={timeout}-{}ms", 2 * timeout),
         format!("--heartbeat={heartbeat}ms"),
         format!("--request-timeout={}ms", draw("request-timeout", rng)),
+        format!("--http-thread={}", chance("http-thread", rng)),
         format!("--snapshot-every={}", draw("snapshot-every", rng)),
     ];
     flags.extend(NUMBERS.map(|name| format!("--{name}={}", draw(name, rng))));
@@ -82,6 +83,10 @@ pub(super) fn flags(given: &[String], leases: bool, rng: &mut StdRng) -> Vec<Str
         (!pre_vote, "--pre-vote=false".into()),
         (!check_quorum, "--check-quorum=false".into()),
         (!sticky, "--stickiness=false".into()),
+        (
+            !chance("thrifty-reads", rng),
+            "--thrifty-reads=false".into(),
+        ),
         (leases, "--lease-reads=true".into()),
         (leases, format!("--lease-drift={drift}")),
         (membership == "single", "--membership=single".into()),
@@ -97,13 +102,20 @@ pub(super) fn flags(given: &[String], leases: bool, rng: &mut StdRng) -> Vec<Str
     flags
 }
 
-/// Draws one flag of each group. `given` has the flags that the user set, which come last.
+/// Draws one choice of each group: flags with spaces between them, or none.
+/// `given` has the flags that the user set, which come last.
 pub(super) fn of_groups(groups: &[&[&str]], given: &[String], rng: &mut StdRng) -> Vec<String> {
     let drawn = groups.iter().filter_map(|group| group.choose(rng));
+    let drawn = drawn.flat_map(|flags| flags.split_whitespace());
     let mut flags: Vec<String> = drawn.map(ToString::to_string).collect();
     flags.retain(|flag| !is_given(name(flag), given));
     flags.extend_from_slice(given);
     flags
+}
+
+/// Returns true if a node of an earlier release would refuse this flag. `--binary` may name such a node.
+pub(super) fn is_recent(flag: &str) -> bool {
+    ["--http-thread", "--thrifty-reads"].contains(&name(flag))
 }
 
 fn name(flag: &str) -> &str {

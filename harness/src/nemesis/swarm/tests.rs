@@ -42,7 +42,7 @@ fn a_seed_always_draws_the_same_episode() {
 #[test]
 fn seeds_spread_over_all_faults_sizes_workloads_and_paces() {
     let (scheduled, plans): (Vec<Plan>, Vec<Plan>) =
-        (drawn(0..2000).into_iter()).partition(|plan| plan.schedule_name.is_some());
+        (drawn(0..4000).into_iter()).partition(|plan| plan.schedule_name.is_some());
     let names = scheduled.iter().map(|plan| plan.schedule_name.as_deref());
     let names: BTreeSet<&str> = names.flatten().collect();
     assert_eq!(names.len(), schedule::NAMED.len());
@@ -60,7 +60,12 @@ fn seeds_spread_over_all_faults_sizes_workloads_and_paces() {
         let lanes = plan.nemesis.len().min(super::super::FAST_LANES) as f64;
         // A pause and a fault together last 1.8 intervals on average.
         let pace = lanes / plan.interval.as_secs_f64() / 1.8;
-        assert!((0.3..=11.2).contains(&pace), "{pace} faults a second");
+        // A scenario lasts until its last step, whatever the interval is.
+        let is_paced = plan.nemesis[0] != scenarios::FAULT;
+        assert!(
+            !is_paced || (0.3..=11.2).contains(&pace),
+            "{pace} faults a second"
+        );
     }
     assert_eq!(faults.len(), faults::survivable().count());
     let sizes: BTreeSet<u16> = plans.iter().map(|plan| plan.nodes).collect();
@@ -70,6 +75,8 @@ fn seeds_spread_over_all_faults_sizes_workloads_and_paces() {
         workloads.len(),
         workloads::WORKLOADS.len() - NO_WORKLOADS.len()
     );
+    let mut plans = plans.clone();
+    plans.retain(|plan| plan.nemesis[0] != scenarios::FAULT);
     let share = |fault: &str| {
         let having = plans
             .iter()
@@ -131,12 +138,32 @@ fn a_time_is_divided_into_equal_episodes() {
 #[test]
 fn the_episodes_of_a_swarm_have_all_themes_in_turn() {
     for of_swarm in 0..50 {
-        let seeds = (0..10).map(|number| seed(of_swarm, number));
+        let seeds = (0..20).map(|number| seed(of_swarm, number));
         let themes: Vec<Theme> = seeds.map(Theme::of).collect();
-        for five in themes.windows(5) {
-            let twice = |theme| five.iter().filter(|other| *other == theme).count() > 1;
-            assert!(!five.iter().any(twice), "{themes:?}");
+        let count = |themes: &[Theme], theme| themes.iter().filter(|one| **one == theme).count();
+        for turn in themes.windows(Theme::ALL.len()) {
+            let has_its_places = |theme| count(turn, theme) == count(&Theme::ALL, theme);
+            assert!(Theme::ALL.into_iter().all(has_its_places), "{themes:?}");
         }
+    }
+}
+
+#[test]
+fn scenarios_are_not_disturbed_and_know_the_election_timeout() {
+    let mut base = fixture::valid().plan;
+    base.node_flags = vec!["--election-timeout=400-900ms".into()];
+    let mut without = swarm();
+    without.faults.retain(|name| name != scenarios::FAULT);
+    for seed in (0..100).filter(|seed| Theme::of(*seed) == Theme::Scenarios) {
+        let plan = swarm().plan(seed, &base);
+        let orders: Vec<String> = plan.orders.iter().map(ToString::to_string).collect();
+        assert!(orders[0].ends_with(":timeout=400ms"), "{orders:?}");
+        assert!(orders[1..].iter().all(|other| other == "clock-skew"));
+        assert!(plan.nodes >= 3);
+        let names = plan.node_flags.iter().map(|flag| flag.split('=').next());
+        assert_eq!(names.collect::<BTreeSet<_>>().len(), plan.node_flags.len());
+        let others = without.plan(seed, &base).nemesis;
+        assert!(!others.is_empty() && others != plan.nemesis, "{others:?}");
     }
 }
 

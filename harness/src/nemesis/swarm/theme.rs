@@ -3,6 +3,9 @@
 //! Most kinds of fault rarely show anything. If all were drawn alike, a swarm of ten episodes would often have
 //! no change of members, or no wrong clock at all. So the themes come in turn.
 
+use rand::rngs::StdRng;
+use rand::seq::IteratorRandom as _;
+
 /// Area of an episode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Theme {
@@ -16,20 +19,35 @@ pub(super) enum Theme {
     Disks,
     /// Clocks and stopped processes, with reads on a lease.
     Clocks,
+    /// Hard cases of consensus, step by step.
+    Scenarios,
 }
 
 impl Theme {
-    const ALL: [Theme; 5] = [
+    /// Order in which the themes come. Scenarios have several places, because clients see most bugs only there.
+    pub(super) const ALL: [Theme; 9] = [
         Theme::All,
+        Theme::Scenarios,
         Theme::Members,
+        Theme::Scenarios,
         Theme::Messages,
+        Theme::Scenarios,
         Theme::Disks,
+        Theme::Scenarios,
         Theme::Clocks,
     ];
 
     /// Returns the theme of the episode with this seed.
     pub(super) fn of(seed: u64) -> Theme {
         Theme::ALL[Theme::position(seed)]
+    }
+
+    /// Draws a theme in place of [`Theme::Scenarios`], where these cannot act.
+    pub(super) fn of_faults(rng: &mut StdRng) -> Theme {
+        let others = Theme::ALL
+            .into_iter()
+            .filter(|theme| *theme != Theme::Scenarios);
+        others.choose(rng).unwrap_or(Theme::All)
     }
 
     fn position(seed: u64) -> usize {
@@ -47,7 +65,7 @@ impl Theme {
     /// Returns the faults in the foreground, each with its weight.
     pub(super) fn faults(self) -> &'static [(&'static str, u32)] {
         match self {
-            Theme::All => &[],
+            Theme::All | Theme::Scenarios => &[],
             Theme::Members => &[("membership", 1), ("evict", 2)],
             Theme::Messages => &[
                 ("messages", 4),

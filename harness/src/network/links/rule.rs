@@ -116,6 +116,11 @@ impl Kinds {
         Kinds(self.0 | other.0)
     }
 
+    /// Returns all kinds that are not in this set.
+    pub fn others(self) -> Kinds {
+        Kinds(!self.0)
+    }
+
     /// Returns true if the set contains the kind.
     pub fn contains(self, kind: u8) -> bool {
         self.0 & Kinds::bit(kind) != 0

@@ -200,6 +200,11 @@ impl Shim {
         self.page.disk_hangs.store(hangs.into(), Ordering::Relaxed);
     }
 
+    /// Lets the disk work for this number of syncs, and then hang as after [`Shim::set_disk_hangs`].
+    pub fn hang_disk_after(&self, syncs: u64) {
+        self.page.disk_hangs.store(syncs + 1, Ordering::Relaxed);
+    }
+
     /// Makes one sync of a file below the folder fail with EIO: the `nth` from now on. 0 means
     /// none.
     pub fn set_sync_error(&self, nth: u64) {

@@ -233,6 +233,22 @@ fn nothing_returns_from_a_disk_that_hangs() {
 }
 
 #[test]
+fn a_disk_hangs_after_a_number_of_syncs() {
+    let bench = Bench::new();
+    let mut puppet = bench.puppet();
+    // Each order has two syncs.
+    bench.shim.hang_disk_after(3);
+    let order = format!("disk {}", bench.data("log"));
+    assert_eq!(puppet.ask(&order), [0; 11]);
+    std::thread::scope(|scope| {
+        let asked = scope.spawn(|| puppet.ask(&order));
+        std::thread::sleep(Duration::from_millis(100));
+        assert!(!asked.is_finished());
+        bench.shim.set_disk_hangs(false);
+    });
+}
+
+#[test]
 fn only_regular_files_below_the_folder_are_on_the_full_disk() {
     let bench = Bench::new();
     bench.shim.set_disk_full(true);

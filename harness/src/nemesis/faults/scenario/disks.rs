@@ -1,0 +1,85 @@
+//! Scenarios in which the only disk that carries a write from one majority to the next one fails.
+
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+
+use super::stage::{Played, ROUND_TRIP, SOME_WORK, Stage};
+use super::wiring::{LEADS, Wiring};
+use crate::cluster::Cluster;
+use crate::nemesis::faults::flipped_bit::{self, FlippedBit};
+use crate::network::addresses::NodeId;
+use crate::store::injury::Injection;
+
+/// Most syncs that a disk finishes between its stall and the power loss.
+const LAST_SYNCS: u64 = 4;
+/// Number of bits that are flipped one after the other, while the node refuses to start with each.
+const FLIPS: usize = 6;
+
+/// A disk stalls until writes queue up, finishes a few syncs, of which one may fail, and loses power. The node must
+/// have acknowledged only what these syncs covered.
+pub(super) async fn last_sync(stage: &Stage<'_>, rng: &mut StdRng) -> Played {
+    let cluster = stage.cluster;
+    let mut victims = stage.shared().to_vec();
+    if rng.random_bool(0.4) {
+        victims[0] = stage.leader;
+    }
+    stage.wire(&Wiring::star(stage.leader, stage.first(), LEADS));
+    for &node in &victims {
+        cluster.may_end(stage.injury.id, node);
+        cluster.shim(node).set_disk_hangs(true);
+    }
+    stage.wait(SOME_WORK).await;
+    let syncs = rng.random_range(2..=LAST_SYNCS);
+    // The last sync succeeds, so a node that tries again believes that all is well.
+    let failing = rng.random_bool(0.4).then_some(syncs - 1);
+    for &node in &victims {
+        cluster.shim(node).set_sync_error(failing.unwrap_or(0));
+        cluster.shim(node).hang_disk_after(syncs);
+    }
+    stage.wait(2.0 * ROUND_TRIP).await;
+    stage.restart(&victims).await?;
+    stage.works(&[&victims, stage.new_side()].concat()).await
+}
+
+/// Ends what a scenario did to the disk of a node. It kills such a node, which may be about to end by itself.
+pub(super) fn heal(cluster: &Cluster, injury: &Injection, node: NodeId) -> Result<(), String> {
+    if cluster.may_end_by(injury.id, node) {
+        cluster.kill(injury.id, node)?;
+        cluster.shim(node).set_sync_error(0);
+        cluster.shim(node).set_disk_hangs(false);
+    }
+    Ok(())
+}
+
+/// A shared node starts from a damaged file, and the second majority needs it. It must refuse to start (Alagappan et
+/// al., "Protocol-Aware Recovery", FAST 2018).
+pub(super) async fn damaged_copy(stage: &Stage<'_>, rng: &mut StdRng) -> Played {
+    let (cluster, owner, node) = (stage.cluster, stage.injury.id, stage.shared()[0]);
+    stage.works(stage.first()).await?;
+    stage.wire(&Wiring::default());
+    for _ in 0..FLIPS {
+        let flipped = FlippedBit::make(cluster, owner, node, rng.random::<u32>().into())?;
+        let _until_dropped = flipped.map(|bit| Damaged { stage, bit });
+        cluster.let_start(owner, node)?;
+        if flipped_bit::starts(cluster, node).await {
+            stage.works(stage.second()).await?;
+            // Clients need time to read what is damaged.
+            stage.wait(3.0 * SOME_WORK).await;
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Restores a bit when it is dropped, because the nemesis can end a scenario at any `await`.
+struct Damaged<'a> {
+    stage: &'a Stage<'a>,
+    bit: FlippedBit,
+}
+
+impl Drop for Damaged<'_> {
+    fn drop(&mut self) {
+        // If the node cannot be killed, the heal tries again and reports it.
+        let _ = self.bit.restore(self.stage.cluster, self.stage.injury.id);
+    }
+}

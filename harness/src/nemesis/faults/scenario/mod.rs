@@ -1,0 +1,213 @@
+//! The fault `scenario` steers a cluster, message by message, into a situation that consensus must survive.
+//!
+//! Most mistakes in elections and logs reach a client only if five or six rare events follow each other. Random
+//! faults almost never do that. A scenario waits for each event, and then allows only what leads to the next one. It
+//! loses, delays and repeats messages and restarts nodes, but never invents a message.
+
+mod disks;
+mod elections;
+mod logs;
+mod members;
+mod stage;
+mod wiring;
+
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+use serde_json::{Value, json};
+
+use crate::cluster::Cluster;
+use crate::cluster::deployment::{BoxFuture, Capability};
+use crate::nemesis::faults::link_faults::{crossed, names, remove_rule, touching};
+use crate::nemesis::faults::membership::restored;
+use crate::nemesis::faults::{Fault, Healed, Kind, Setting, View, millis, process_faults};
+use crate::store::injury::Injection;
+use crate::store::plan::{FaultPlan, FaultSpec};
+use stage::{Played, Stage, Stopped};
+
+/// Entry for `scenario` in the table of faults.
+pub struct Scenario;
+
+/// Time that a scenario gets. The fault ends with the scenario's last step, usually after a second.
+const AT_MOST: Duration = Duration::from_secs(6);
+
+/// One scenario.
+struct Script {
+    name: &'static str,
+    /// Weight in the random choice. Scenarios with more variants have more.
+    weight: u32,
+    /// Description for the report.
+    happened: &'static str,
+    play: for<'a> fn(&'a Stage<'a>, &'a mut StdRng) -> BoxFuture<'a, Played>,
+}
+
+const SCRIPTS: [Script; 8] = [
+    Script {
+        name: "damaged-copy",
+        weight: 3,
+        happened: "a file was damaged on the node that two majorities share",
+        play: |stage, rng| Box::pin(disks::damaged_copy(stage, rng)),
+    },
+    Script {
+        name: "figure-8",
+        weight: 1,
+        happened: "a leader came back and copied old entries, and then its rival came back",
+        play: |stage, rng| Box::pin(logs::figure_8(stage, rng)),
+    },
+    Script {
+        name: "last-sync",
+        weight: 4,
+        happened: "the node that two majorities share lost power between two syncs",
+        play: |stage, rng| Box::pin(disks::last_sync(stage, rng)),
+    },
+    Script {
+        name: "late-acks",
+        weight: 2,
+        happened: "a leader got acknowledgements only after it had repeated its entries",
+        play: |stage, rng| Box::pin(logs::late_acks(stage, rng)),
+    },
+    Script {
+        name: "long-tail",
+        weight: 3,
+        happened: "a leader with many uncommitted entries met its successor",
+        play: |stage, rng| Box::pin(logs::long_tail(stage, rng)),
+    },
+    Script {
+        name: "rival-changes",
+        weight: 3,
+        happened: "an operator removed members on both sides of a partition",
+        play: |stage, rng| Box::pin(members::rival_changes(stage, rng)),
+    },
+    Script {
+        name: "split-vote",
+        weight: 5,
+        happened: "two candidates needed the same voter",
+        play: |stage, rng| Box::pin(elections::split_vote(stage, rng)),
+    },
+    Script {
+        name: "stale-leader",
+        weight: 2,
+        happened: "a leader was replaced before it could notice",
+        play: |stage, rng| Box::pin(elections::stale_leader(stage, rng)),
+    },
+];
+
+const NAMES: [&str; SCRIPTS.len()] = {
+    let mut names = [""; SCRIPTS.len()];
+    let mut at = 0;
+    while at < names.len() {
+        names[at] = SCRIPTS[at].name;
+        at += 1;
+    }
+    names
+};
+
+fn find(name: &str) -> Option<&'static Script> {
+    SCRIPTS.iter().find(|script| script.name == name)
+}
+
+impl Fault for Scenario {
+    fn name(&self) -> &'static str {
+        "scenario"
+    }
+
+    fn about(&self) -> &'static str {
+        "steer the cluster message by message into a hard case of consensus, such as a split vote"
+    }
+
+    fn needs(&self) -> Capability {
+        Capability::Frames
+    }
+
+    fn acts_on_packets(&self) -> bool {
+        false
+    }
+
+    fn changes_members(&self) -> bool {
+        true
+    }
+
+    fn settings(&self) -> &'static [Setting] {
+        &[
+            Setting {
+                name: "name",
+                kind: Kind::Words(&NAMES),
+                default: "",
+                about: "the scenario",
+            },
+            Setting {
+                name: "timeout",
+                kind: Kind::Time,
+                default: "150ms",
+                about: "the shortest election timeout of the nodes, from which all waits follow",
+            },
+        ]
+    }
+
+    fn unsupported_reason(&self, nodes: u16) -> Option<String> {
+        (nodes < 3).then(|| "fewer than three nodes have only one majority".into())
+    }
+
+    fn least(&self) -> Duration {
+        AT_MOST
+    }
+
+    fn max_nodes_down(&self, draft: &FaultPlan) -> usize {
+        stage::shared_of(draft.targets.len())
+    }
+
+    fn plan(&self, view: &View, order: &FaultSpec, rng: &mut StdRng) -> FaultPlan {
+        let drawn = SCRIPTS.choose_weighted(rng, |script| script.weight);
+        let script = find(order.text("name")).unwrap_or(drawn.expect("all weights are positive"));
+        FaultPlan {
+            shape: script.name.into(),
+            description: script.happened.into(),
+            targets: view.nodes.clone(),
+            parameters: json!({
+                "draw": rng.random::<u32>(),
+                "timeout_ms": millis(order.time("timeout", rng).unwrap_or_default()),
+                "means": process_faults::means(view),
+                "links": names(&touching(&view.nodes, &view.nodes, "both")),
+            }),
+        }
+    }
+
+    async fn inject(&self, cluster: &Cluster, injury: &Injection) -> Result<Value, String> {
+        Ok(crossed(cluster, injury))
+    }
+
+    async fn act(&self, cluster: &Cluster, injury: &Injection) -> Result<(), String> {
+        let name = &injury.shape;
+        let script = find(name).ok_or_else(|| format!("this release has no scenario {name}"))?;
+        let draw = injury.parameters["draw"].as_u64().unwrap_or_default();
+        let mut rng = StdRng::seed_from_u64(draw);
+        let stage = Stage::set(cluster, injury, &mut rng).await;
+        match (script.play)(&stage, &mut rng).await {
+            Ok(()) => cluster.count(injury.id, 1),
+            Err(Stopped::OffScript) => {}
+            Err(Stopped::Failed(error)) => return Err(error),
+        }
+        Ok(())
+    }
+
+    async fn heal(&self, cluster: &Cluster, injury: &Injection, before: &Value) -> Healed {
+        let did = remove_rule(cluster, injury, before);
+        for node in cluster.nodes() {
+            disks::heal(cluster, injury, node)?;
+            cluster.resume(injury.id, node)?;
+        }
+        process_faults::revive(cluster, injury)?;
+        let missing = match injury.shape.as_str() {
+            "rival-changes" => restored(cluster).await.1,
+            _ => String::new(),
+        };
+        let dropped = did.map(|(did, _)| did.dropped).unwrap_or_default();
+        let end = match cluster.counted(injury.id) {
+            0 => "ended early",
+            _ => "played to its end",
+        };
+        Ok((dropped.bytes > 0).then(|| format!("{end}, {} dropped{missing}", dropped.amount())))
+    }
+}

@@ -1,0 +1,107 @@
+//! Checks the history of the clients while it grows.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use checker::enough::Minimum;
+use checker::linearizable::objects::Objects;
+use checker::linearizable::{Limits, Linearizable};
+use checker::models::ModelKind;
+use checker::online::Online;
+use checker::{Checker, Valid, Verdict};
+
+use super::Violations;
+use crate::checks::revisions;
+use crate::store;
+use crate::store::plan::Plan;
+use crate::util::whole_lines::WholeLines;
+
+/// Limits of one check for each key. The checks after the run judge the whole history again.
+const LIMITS: Limits = Limits {
+    configurations: 4096,
+    steps: 1_000_000,
+    bytes: 1 << 26,
+};
+
+/// A check that takes longer than this and decides nothing is not repeated, because a longer history is no easier.
+const GIVE_UP: Duration = Duration::from_secs(1);
+
+/// The checks of the workload and of the revisions, on the history so far. Open operations have an unknown outcome
+/// there, so no later event can undo a violation.
+pub(super) struct HistoryCheck<'a> {
+    plan: &'a Plan,
+    lines: WholeLines,
+    online: Online,
+    checkers: Vec<Box<dyn Checker>>,
+    /// Whether a violation was found already.
+    is_wrong: bool,
+}
+
+impl<'a> HistoryCheck<'a> {
+    pub(super) fn new(folder: &Path, plan: &'a Plan) -> HistoryCheck<'a> {
+        HistoryCheck {
+            plan,
+            lines: WholeLines::of(folder.join(store::HISTORY)),
+            online: Online::default(),
+            checkers: checkers(plan),
+            is_wrong: false,
+        }
+    }
+
+    /// Reads the new events. Returns the violations if there are new events and the history is invalid. A line that
+    /// cannot be read is left to the checks after the run.
+    pub(super) fn check(&mut self) -> Option<Violations> {
+        self.online.hear_line(self.lines.line()?).ok()?;
+        while let Some(line) = self.lines.line() {
+            self.online.hear_line(line).ok()?;
+        }
+        let verdict = self.of_workload().filter(is_invalid);
+        let verdict = verdict.or_else(|| revisions::check(self.plan, self.online.history()));
+        let violations = verdict.filter(is_invalid)?.violations;
+        let first = violations.first()?;
+        self.is_wrong = true;
+        Some(Violations {
+            violations: violations.len() as u64,
+            first: match &first.key {
+                Some(key) => format!("{} on key {key}", first.anomaly),
+                None => first.anomaly.clone(),
+            },
+        })
+    }
+
+    fn of_workload(&mut self) -> Option<Verdict> {
+        match self.plan.workload.as_str() {
+            // This looks only at the keys with new events.
+            "register" if !self.is_wrong => self.online.verdict(),
+            _ => {
+                let (began, history) = (Instant::now(), self.online.history());
+                let verdicts = self.checkers.iter().map(|one| one.check(history));
+                let worst = verdicts.max_by_key(|verdict| verdict.valid)?;
+                if worst.valid == Valid::Unknown && began.elapsed() > GIVE_UP {
+                    self.checkers.clear();
+                }
+                Some(worst)
+            }
+        }
+    }
+}
+
+/// Returns the checks of the workload, with lower limits where it can have any.
+fn checkers(plan: &Plan) -> Vec<Box<dyn Checker>> {
+    let (limits, minimum) = (LIMITS, Minimum::default());
+    match plan.workload.as_str() {
+        "register" => vec![Box::new(Linearizable { limits, minimum })],
+        "transactions" => vec![Box::new(Objects {
+            kind: ModelKind::Txn,
+            limits,
+            minimum,
+        })],
+        name => {
+            workloads::find(name).map_or_else(Vec::new, |one| one.checkers_under(&plan.terms()))
+        }
+    }
+}
+
+fn is_invalid(verdict: &Verdict) -> bool {
+    verdict.valid == Valid::No
+}

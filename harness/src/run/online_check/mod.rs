@@ -1,0 +1,104 @@
+//! Checks a run while it goes on. Reports violations that are already certain, and ends the run if asked.
+
+mod evidence;
+mod history;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::path::Path;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use tokio::sync::watch;
+
+use crate::checks::whitebox;
+use crate::os::host_info;
+use crate::run::progress::Progress;
+use crate::store::plan::Plan;
+use crate::util::sync::lock;
+use evidence::EvidenceCheck;
+use history::HistoryCheck;
+
+/// Shortest pause between two checks.
+const EVERY: Duration = Duration::from_millis(250);
+/// Pause after a check, as a multiple of the time that the check took. A run that stops at the
+/// first violation is checked without this pause.
+const REST: u32 = 9;
+
+/// Violations that are certain so far.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Violations {
+    /// Number of violations.
+    pub violations: u64,
+    /// First violation in words.
+    pub first: String,
+}
+
+impl fmt::Display for Violations {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.violations {
+            1 => write!(f, "1 violation: {}", self.first),
+            many => write!(f, "{many} violations, the first: {}", self.first),
+        }
+    }
+}
+
+/// Latest result of the online check, which the progress display reads.
+#[derive(Debug, Default)]
+pub struct OnlineFindings(Mutex<Option<Violations>>);
+
+impl OnlineFindings {
+    /// Returns the violations so far; `None` if there are none.
+    pub fn wrong(&self) -> Option<Violations> {
+        lock(&self.0).clone()
+    }
+
+    fn tell(&self, wrong: Violations) {
+        *lock(&self.0) = Some(wrong);
+    }
+}
+
+/// Checks the files in `folder` as they grow, in a thread that ends with the run. Reports the first
+/// violation that is certain, and stops the run if the plan asks for that. The final verdict comes
+/// from the checks after the run, which see the whole history.
+pub fn listen(
+    folder: &Path,
+    plan: &Plan,
+    stop: &Arc<watch::Sender<bool>>,
+    progress: Arc<Progress>,
+) -> Arc<OnlineFindings> {
+    let stop: Weak<watch::Sender<bool>> = Arc::downgrade(stop);
+    let found = Arc::new(OnlineFindings::default());
+    let (folder, plan, told) = (folder.to_owned(), plan.clone(), found.clone());
+    // Use a separate thread, because a check occupies a processor for a while.
+    std::thread::spawn(move || {
+        let stops = plan.stop_on_violation;
+        let mut history = HistoryCheck::new(&folder, &plan);
+        let mut evidence = (plan.stop_on_evidence && whitebox::is_expected(&plan))
+            .then(|| EvidenceCheck::new(&folder, plan.nodes));
+        while let Some(stop) = stop.upgrade() {
+            let began = Instant::now();
+            let inside = || evidence.as_mut()?.check(host_info::monotonic_ns());
+            if let Some(wrong) = history.check().or_else(inside) {
+                if told.wrong().is_none() {
+                    let text = format!("a violation is certain: {}", wrong.first);
+                    match stops {
+                        true => progress.line(&format!("{text}; the run ends here")),
+                        false => progress.say(&text),
+                    }
+                }
+                told.tell(wrong);
+                if stops {
+                    let _ = stop.send(true);
+                    return;
+                }
+            }
+            drop(stop);
+            let rest = if stops { 0 } else { REST };
+            std::thread::sleep(EVERY.max(began.elapsed() * rest));
+        }
+    });
+    found
+}
