@@ -14,7 +14,7 @@ use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, Style};
 use crate::scheduler::{Limits, Outcome, Scheduler, Series};
 use crate::store::plan::{FaultSpec, Plan};
-use crate::store::repeats;
+use crate::store::{self, repeats};
 use crate::util::exit::{self, Failure};
 use crate::util::stdout::{self, print_line};
 
@@ -74,11 +74,11 @@ impl Episodes {
         // In some episodes too little happens for a verdict. The others still prove something.
         let valid = codes.iter().filter(|code| **code == exit::VALID).count();
         let is_proved = !self.interrupted && 2 * valid >= codes.len();
-        let counted = codes.iter().copied();
-        let counted = counted.filter(|code| *code != exit::UNKNOWN || !is_proved);
+        let deciding = codes.iter().copied();
+        let deciding = deciding.filter(|code| *code != exit::UNKNOWN || !is_proved);
         let code = match codes.is_empty() {
             true => exit::UNKNOWN,
-            false => exit::worst(counted),
+            false => exit::worst(deciding),
         };
         let mut text = format!("the swarm ran {}", repeats::counted(&codes));
         if self.interrupted && codes.len() < self.count as usize {
@@ -86,6 +86,14 @@ impl Episodes {
         }
         let first = self.ended.iter().find(|run| run.exit_code == code);
         let first = first.filter(|_| code != exit::VALID);
+        let given_up = self.begun as usize - codes.len();
+        if given_up > 0 {
+            text += &format!("; it gave up {}", counted(given_up as u64, "other episode"));
+        }
+        // The episode that began last may have been given up, and its folder deleted.
+        if let Some(folder) = first.and_then(|run| run.report.as_ref()?.parent()) {
+            store::make_latest(folder).map_err(|error| store::cannot_write(folder, &error))?;
+        }
         if self.wish.shown.style == Style::JsonLines {
             stdout::json(&json!({
                 "type": "swarm",

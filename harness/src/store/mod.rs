@@ -188,16 +188,21 @@ pub fn has_begun(folder: &Path) -> bool {
 /// Exit code 73 if the plan or the link cannot be written.
 pub fn begin(folder: &Path, plan: &Plan) -> Result<(), Failure> {
     let out = folder.parent().unwrap_or(folder);
-    let write = || -> io::Result<()> {
-        let name = folder.file_name().unwrap_or_default();
-        let mut link = OsString::from(".latest-");
-        link.push(name);
-        let fresh = out.join(link);
-        write_json(&folder.join(PLAN), plan)?;
-        symlink(name, &fresh)?;
-        fs::rename(&fresh, out.join("latest"))
-    };
-    write().map_err(|error| no_results(out, &error))
+    let written = write_json(&folder.join(PLAN), plan).and_then(|()| make_latest(folder));
+    written.map_err(|error| no_results(out, &error))
+}
+
+/// Lets the link `latest` beside a run's folder point to that folder.
+///
+/// # Errors
+/// The link cannot be written.
+pub fn make_latest(folder: &Path) -> io::Result<()> {
+    let name = folder.file_name().unwrap_or_default();
+    let mut link = OsString::from(".latest-");
+    link.push(name);
+    let fresh = folder.with_file_name(link);
+    symlink(name, &fresh)?;
+    fs::rename(&fresh, folder.with_file_name("latest"))
 }
 
 fn folder_name(plan: &Plan, utc: &str) -> String {

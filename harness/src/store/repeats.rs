@@ -55,7 +55,10 @@ pub fn counted(codes: &[u8]) -> String {
         .iter()
         .map(|(word, count)| format!("{count} {word}"))
         .collect();
-    format!("{} times: {}", codes.len(), words.join(", "))
+    match codes.len() {
+        1 => format!("once: {}", words.join(", ")),
+        times => format!("{times} times: {}", words.join(", ")),
+    }
 }
 
 #[cfg(test)]

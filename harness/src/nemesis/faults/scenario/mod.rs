@@ -17,6 +17,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
+use tokio::sync::Mutex;
 
 use crate::cluster::Cluster;
 use crate::cluster::deployment::{BoxFuture, Capability};
@@ -32,6 +33,9 @@ pub struct Scenario;
 
 /// Time that a scenario gets. The fault ends with the scenario's last step, usually after a second.
 const AT_MOST: Duration = Duration::from_secs(6);
+
+/// A replay begins each scenario at its recorded time, when the one before may still go on.
+static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 
 /// One scenario.
 struct Script {
@@ -163,7 +167,7 @@ impl Fault for Scenario {
         let script = find(order.text("name")).unwrap_or(drawn.expect("all weights are positive"));
         FaultPlan {
             shape: script.name.into(),
-            description: script.happened.into(),
+            description: format!("{} ({})", script.happened, script.name),
             targets: view.nodes.clone(),
             parameters: json!({
                 "draw": rng.random::<u32>(),
@@ -183,6 +187,7 @@ impl Fault for Scenario {
         let script = find(name).ok_or_else(|| format!("this release has no scenario {name}"))?;
         let draw = injury.parameters["draw"].as_u64().unwrap_or_default();
         let mut rng = StdRng::seed_from_u64(draw);
+        let _alone = ONE_AT_A_TIME.lock().await;
         let stage = Stage::set(cluster, injury, &mut rng).await;
         match (script.play)(&stage, &mut rng).await {
             Ok(()) => cluster.count(injury.id, 1),
@@ -204,10 +209,7 @@ impl Fault for Scenario {
             _ => String::new(),
         };
         let dropped = did.map(|(did, _)| did.dropped).unwrap_or_default();
-        let end = match cluster.counted(injury.id) {
-            0 => "ended early",
-            _ => "played to its end",
-        };
-        Ok((dropped.bytes > 0).then(|| format!("{end}, {} dropped{missing}", dropped.amount())))
+        let effect = || format!("played to its end, {} dropped{missing}", dropped.amount());
+        Ok((cluster.counted(injury.id) > 0 && dropped.bytes > 0).then(effect))
     }
 }
