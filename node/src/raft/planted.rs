@@ -1,6 +1,7 @@
 //! Planted bugs that need more than one line of code, kept apart from the correct protocol. Each
 //! function does nothing unless its bug is switched on. `planted-bugs.csv` describes all of them.
 
+use super::change::Membership;
 use super::core::{Core, State};
 use super::types::{Entry, Index, LogId, NodeId};
 use crate::bugs::{self, Bug};
@@ -30,9 +31,12 @@ impl Core {
     /// Injects the bug `commit-quorum-half-even`: half of an even number of voters commits.
     ///
     /// It shows that checks accuse nobody by what clients saw if these could see nothing wrong. So it ends with the first
-    /// change of the members, after which it would lose writes.
+    /// change of the members, after which it would lose writes. It also needs joint changes: a single-server change
+    /// that this leader never saw could give the other half a quorum.
     pub(super) fn half_commits_by_mistake(&self) -> bool {
-        self.members.configured().by.index == Index(0) && bugs::on(Bug::CommitQuorumHalfEven)
+        self.config.membership == Membership::Joint
+            && self.members.configured().by.index == Index(0)
+            && bugs::on(Bug::CommitQuorumHalfEven)
     }
 
     /// Injects the bug `ae-truncates-matching-suffix`: an append removes all entries after `prev`,
