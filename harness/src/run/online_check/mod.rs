@@ -55,7 +55,7 @@ impl OnlineFindings {
         lock(&self.0).clone()
     }
 
-    fn tell(&self, wrong: Violations) {
+    fn record(&self, wrong: Violations) {
         *lock(&self.0) = Some(wrong);
     }
 }
@@ -71,7 +71,7 @@ pub fn listen(
 ) -> Arc<OnlineFindings> {
     let stop: Weak<watch::Sender<bool>> = Arc::downgrade(stop);
     let found = Arc::new(OnlineFindings::default());
-    let (folder, plan, told) = (folder.to_owned(), plan.clone(), found.clone());
+    let (folder, plan, findings) = (folder.to_owned(), plan.clone(), found.clone());
     // Use a separate thread, because a check occupies a processor for a while.
     std::thread::spawn(move || {
         let stops = plan.stop_on_violation;
@@ -82,14 +82,14 @@ pub fn listen(
             let began = Instant::now();
             let inside = || evidence.as_mut()?.check(host_info::monotonic_ns());
             if let Some(wrong) = history.check().or_else(inside) {
-                if told.wrong().is_none() {
+                if findings.wrong().is_none() {
                     let text = format!("a violation is certain: {}", wrong.first);
                     match stops {
                         true => progress.line(&format!("{text}; the run ends here")),
                         false => progress.say(&text),
                     }
                 }
-                told.tell(wrong);
+                findings.record(wrong);
                 if stops {
                     let _ = stop.send(true);
                     return;
