@@ -100,6 +100,22 @@ pub enum Compare {
     Mod(Item, u64),
 }
 
+impl Compare {
+    /// Returns the key that the condition looks at.
+    pub(crate) fn key(&self) -> Item {
+        let (Compare::Value(key, _) | Compare::Mod(key, _)) = self;
+        *key
+    }
+
+    /// Returns true if the condition holds for this version of its key.
+    pub(crate) fn holds(&self, found: Got) -> bool {
+        match self {
+            Compare::Value(_, value) => found.map(|(value, _)| value) == *value,
+            Compare::Mod(_, by) => found.map_or(0, |(_, by)| by) == *by,
+        }
+    }
+}
+
 /// An operation on one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Act {
@@ -109,6 +125,14 @@ pub enum Act {
     Put(Item, Item),
     /// Deletes the key.
     Delete(Item),
+}
+
+impl Act {
+    /// Returns the key of the operation.
+    pub(crate) fn key(&self) -> Item {
+        let (Act::Get(key) | Act::Put(key, _) | Act::Delete(key)) = self;
+        *key
+    }
 }
 
 /// A transaction.
@@ -158,10 +182,7 @@ impl Store {
     }
 
     fn holds(&self, compare: &Compare) -> bool {
-        match compare {
-            Compare::Value(key, value) => self.keys.get(key).map(|(value, _)| *value) == *value,
-            Compare::Mod(key, by) => self.keys.get(key).map_or(0, |(_, by)| *by) == *by,
-        }
+        compare.holds(self.keys.get(&compare.key()).copied())
     }
 
     /// Carries out a transaction and returns its reply.
