@@ -102,6 +102,7 @@ pub fn is_served(history: &History, operation: &Operation) -> bool {
 }
 
 /// Returns true if this event completes an operation that was served.
+#[inline]
 pub fn is_answer(columns: &Columns, event: usize) -> bool {
     let refused_by_value = || {
         let error = columns.error(event);

@@ -27,6 +27,7 @@ pub mod limits;
 pub mod linearizable;
 pub mod models;
 pub mod online;
+mod packed;
 pub mod parallel;
 pub mod promises;
 pub mod sequential;

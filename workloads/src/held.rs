@@ -77,7 +77,7 @@ impl Leaders {
             let ended = operation
                 .complete()
                 .filter(|_| operation.outcome == Outcome::Ok);
-            let entry = ended.and_then(|ended| history.columns().entry(ended));
+            let entry = ended.and_then(|ended| history.columns().to_entry(ended));
             let term = entry.and_then(|entry| entry.split_once('@')?.1.parse().ok());
             if let (Some(ended), Some(term)) = (ended, term) {
                 leaders.terms.push((ended, term));

@@ -8,6 +8,7 @@ use smol_str::SmolStr;
 use crate::history::cell::{Cell, Datum, Values};
 use crate::history::event::{Event, Kind, Process};
 use crate::history::narrow::{Narrow, Rising, Short};
+use crate::history::sparse::{Entries, Sparse};
 use crate::history::texts::Texts;
 
 /// Marks a missing text in the columns of text numbers.
@@ -16,13 +17,8 @@ const NONE: u32 = u32::MAX;
 /// Stands for the nemesis in the column of processes.
 const NEMESIS: u32 = u32::MAX;
 
-/// Flags in the column of kinds, next to the kind in the two low bits. `FINAL` marks final reads. The others
-/// mark events that have a place in the table of that name.
+/// Marks final reads in the column of kinds, next to the kind in the two low bits.
 const FINAL: u8 = 4;
-const ERRORS: u8 = 8;
-const ENTRIES: u8 = 16;
-const CURRENTS: u8 = 32;
-const REVISIONS: u8 = 64;
 
 /// Clients with this number or a larger one are in the table `far`. The column of processes then
 /// has `FAR` plus the position in that table.
@@ -45,36 +41,6 @@ pub(crate) struct Said<'a> {
     pub(crate) is_final: bool,
 }
 
-/// A field that only some events have.
-#[derive(Clone, Debug)]
-struct Seldom<T> {
-    /// Events that have the field, in order.
-    events: Vec<u32>,
-    values: Vec<T>,
-}
-
-impl<T> Default for Seldom<T> {
-    fn default() -> Self {
-        Seldom {
-            events: Vec::new(),
-            values: Vec::new(),
-        }
-    }
-}
-
-impl<T> Seldom<T> {
-    fn push(&mut self, event: usize, value: T) {
-        self.events.push(event as u32);
-        self.values.push(value);
-    }
-
-    /// Returns the value of an event that has one. O(log events).
-    fn get(&self, event: usize) -> Option<&T> {
-        let at = self.events.binary_search(&(event as u32)).ok()?;
-        self.values.get(at)
-    }
-}
-
 /// All events of a history, by column.
 #[derive(Clone, Debug, Default)]
 pub struct Columns {
@@ -83,18 +49,17 @@ pub struct Columns {
     far: Vec<u64>,
     time: Rising,
     process: Narrow,
-    /// The kind in the two low bits, and the flags.
+    /// The kind in the two low bits, and [`FINAL`].
     kind: Vec<u8>,
     f: Narrow,
     key: Narrow,
     node: Narrow,
     /// Words of the cells.
     value: Short,
-    errors: Seldom<u32>,
-    /// Names of log entries. Almost every write has its own, so they are not looked up in `texts`.
-    entries: Seldom<SmolStr>,
-    currents: Seldom<Cell>,
-    revisions: Seldom<u64>,
+    errors: Sparse,
+    entries: Entries,
+    currents: Sparse,
+    revisions: Sparse,
     /// Numbers of the last verb, key, node and error. The next event often has the same ones.
     recent: [u32; 4],
     /// Names of the clients that have one, by number.
@@ -118,21 +83,17 @@ impl Columns {
             .push(said.key.map_or(NONE, |text| number(texts, key, text)));
         self.node
             .push(said.node.map_or(NONE, |text| number(texts, node, text)));
-        let mut kind = said.kind as u8 | if said.is_final { FINAL } else { 0 };
+        let kind = said.kind as u8 | if said.is_final { FINAL } else { 0 };
         if let Some(text) = said.error {
-            kind |= ERRORS;
-            self.errors.push(at, number(texts, error, text));
+            self.errors.push(at, number(texts, error, text).into());
         }
         if let Some(text) = said.entry {
-            kind |= ENTRIES;
-            self.entries.push(at, text.into());
+            self.entries.push(at, text);
         }
         if let Some(current) = said.current {
-            kind |= CURRENTS;
-            self.currents.push(at, current);
+            self.currents.push(at, current.word());
         }
         if let Some(revision) = said.revision {
-            kind |= REVISIONS;
             self.revisions.push(at, revision);
         }
         self.time.push(said.time);
@@ -226,6 +187,7 @@ impl Columns {
     }
 
     /// Returns the number of events.
+    #[inline]
     pub fn len(&self) -> usize {
         self.time.len()
     }
@@ -236,6 +198,7 @@ impl Columns {
     }
 
     /// Returns the time of an event in nanoseconds since the start of the run.
+    #[inline]
     pub fn time_ns(&self, event: usize) -> u64 {
         self.time.get(event)
     }
@@ -246,6 +209,7 @@ impl Columns {
     }
 
     /// Returns the client that caused an event, or the nemesis.
+    #[inline]
     pub fn process(&self, event: usize) -> Process {
         match self.process.get(event) {
             NEMESIS => Process::Nemesis,
@@ -255,6 +219,7 @@ impl Columns {
     }
 
     /// Returns the kind of an event: the start of an operation, or its outcome.
+    #[inline]
     pub fn kind(&self, event: usize) -> Kind {
         match self.kind[event] & 3 {
             0 => Kind::Invoke,
@@ -265,16 +230,19 @@ impl Columns {
     }
 
     /// Returns true for final reads, which clients do after all faults are healed.
+    #[inline]
     pub fn is_final(&self, event: usize) -> bool {
         self.kind[event] & FINAL != 0
     }
 
     /// Returns the verb of an operation, or the name of a fault.
+    #[inline]
     pub fn verb(&self, event: usize) -> &SmolStr {
         self.texts.get(self.f.get(event))
     }
 
     /// Returns the number of the verb. Equal verbs have equal numbers.
+    #[inline]
     pub fn verb_number(&self, event: usize) -> u32 {
         self.f.get(event)
     }
@@ -285,6 +253,7 @@ impl Columns {
     }
 
     /// Returns the number of the key, or `u32::MAX` if the event has none.
+    #[inline]
     pub fn key_number(&self, event: usize) -> u32 {
         self.key.get(event)
     }
@@ -305,11 +274,13 @@ impl Columns {
     }
 
     /// Returns the number of the node, or `u32::MAX` if the event has none.
+    #[inline]
     pub fn node_number(&self, event: usize) -> u32 {
         self.node.get(event)
     }
 
     /// Returns the argument of an invocation, or the reply of a completion.
+    #[inline]
     pub fn value(&self, event: usize) -> Datum<'_> {
         self.values.datum(self.cell(event))
     }
@@ -321,8 +292,8 @@ impl Columns {
 
     /// Returns the value that a failed compare-and-set found.
     pub fn current(&self, event: usize) -> Option<Datum<'_>> {
-        let current = self.seldom(event, CURRENTS, &self.currents)?;
-        Some(self.values.datum(*current))
+        let current = self.currents.get(event)?;
+        Some(self.values.datum(Cell(current)))
     }
 
     /// Returns the reason why an operation did not succeed.
@@ -331,19 +302,33 @@ impl Columns {
     }
 
     /// Returns the number of the reason, or `None` if the event has none.
+    #[inline]
     pub fn error_number(&self, event: usize) -> Option<u32> {
-        self.seldom(event, ERRORS, &self.errors).copied()
+        self.errors.get(event).map(|number| number as u32)
     }
 
-    /// Returns the log entry that contains an acknowledged write.
+    /// Returns the log entry that contains an acknowledged write. The name then stays in memory. To look at all
+    /// events of a long history, use [`Columns::to_entry`] or [`Columns::entry_id`].
     pub fn entry(&self, event: usize) -> Option<&SmolStr> {
-        self.seldom(event, ENTRIES, &self.entries)
+        self.entries.name(event)
+    }
+
+    /// Returns a copy of [`Columns::entry`].
+    pub fn to_entry(&self, event: usize) -> Option<SmolStr> {
+        self.entries.to_name(event)
+    }
+
+    /// Returns index and term of [`Columns::entry`], if it has a name such as `5@3`.
+    #[inline]
+    pub fn entry_id(&self, event: usize) -> Option<(u64, u64)> {
+        self.entries.id(event)
     }
 
     /// Returns the revision that the database reported for the value that an operation wrote or read. [`Event`] has no
     /// such field.
+    #[inline]
     pub fn revision(&self, event: usize) -> Option<u64> {
-        self.seldom(event, REVISIONS, &self.revisions).copied()
+        self.revisions.get(event)
     }
 
     /// Returns a copy of the whole event.
@@ -359,7 +344,7 @@ impl Columns {
             error: self.error(event).cloned(),
             node: self.node(event).cloned(),
             current: self.current(event).map(Datum::to_value),
-            entry: self.entry(event).cloned(),
+            entry: self.to_entry(event),
             is_final: self.is_final(event),
         }
     }
@@ -370,15 +355,6 @@ impl Columns {
 
     fn cell(&self, event: usize) -> Cell {
         Cell(self.value.get(event))
-    }
-
-    /// Returns the value of an event in a table, if the event has the flag of that table.
-    #[inline]
-    fn seldom<'a, T>(&self, event: usize, flag: u8, table: &'a Seldom<T>) -> Option<&'a T> {
-        match self.kind[event] & flag {
-            0 => None,
-            _ => table.get(event),
-        }
     }
 
     /// Returns the value of an event as JSON, for messages.

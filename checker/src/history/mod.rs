@@ -13,6 +13,7 @@ mod narrow;
 mod operation;
 mod reading;
 mod rules;
+mod sparse;
 mod texts;
 mod values;
 

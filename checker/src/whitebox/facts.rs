@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::whitebox::event::DiskOperation;
-use crate::whitebox::names::{Names, Places, Table};
+use crate::whitebox::names::Names;
+use crate::whitebox::table::Table;
 use crate::whitebox::{Event, File, Id, Members, Message, Node, Place, Record, Replication, Role};
 
 /// Term and vote of a node.
@@ -84,8 +85,7 @@ struct LeaderLog {
 pub(super) struct Facts {
     nodes: Vec<(Node, NodeFacts)>,
     /// Term of the committed entry at each index, and the place that first shows the commit.
-    pub(super) committed: Table,
-    pub(super) committed_at: Places,
+    pub(super) committed: Table<1>,
     /// Last committed entry of the cluster, and the place that first shows the commit.
     pub(super) highest: Option<(Id, Place)>,
     /// Leader of each term, and the place that first shows it.
@@ -187,7 +187,7 @@ impl Facts {
     /// but there is no evidence for this index.
     pub(super) fn is_committed(&self, id: Id) -> Option<bool> {
         match self.committed.get(id.index) {
-            Some(term) => Some(term == id.term),
+            Some([term]) => Some(term == id.term),
             None if self.highest.is_some_and(|(last, _)| last.index >= id.index) => None,
             None => Some(false),
         }
@@ -254,10 +254,7 @@ impl Facts {
     }
 
     fn note_committed(&mut self, id: Id, place: Place) {
-        if self.committed.get(id.index).is_none() {
-            self.committed.set(id.index, id.term);
-            self.committed_at.set(id.index, place);
-        }
+        self.committed.get_or_insert(id.index, [id.term], place);
     }
 }
 

@@ -26,6 +26,7 @@ mod members;
 mod names;
 mod rules;
 mod sometimes;
+mod table;
 #[cfg(test)]
 mod tests;
 

@@ -1,89 +1,8 @@
-//! Tables of log entries by index. They are dense for the indices of real logs. Only damaged
-//! evidence has indices far beyond, and these are stored sparsely.
+//! Ids of the entries that a log has, or once had.
 
 use std::collections::BTreeMap;
 
-use crate::whitebox::{Id, Place};
-
-/// Maximum distance from the end at which the dense part still grows to a new index.
-const REACH: u64 = 1 << 20;
-
-/// A word for each index.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Table {
-    near: Vec<u64>,
-    /// A bit for each place in `near`, which is set if it has a value.
-    known: Vec<u64>,
-    far: BTreeMap<u64, u64>,
-}
-
-impl Table {
-    /// Returns the value at `index`. O(1), but O(log n) in the sparse part.
-    pub(super) fn get(&self, index: u64) -> Option<u64> {
-        match self.near.get(index as usize) {
-            Some(value) => {
-                let bits = self.known[index as usize / 64];
-                (bits >> (index % 64) & 1 == 1).then_some(*value)
-            }
-            None => self.far.get(&index).copied(),
-        }
-    }
-
-    /// Sets the value at `index`. Amortized O(1), but O(log n) in the sparse part.
-    pub(super) fn set(&mut self, index: u64, value: u64) {
-        let length = self.near.len() as u64;
-        if index >= length + REACH {
-            self.far.insert(index, value);
-            return;
-        }
-        if index >= length {
-            self.near.resize(index as usize + 1, 0);
-            self.known.resize(index as usize / 64 + 1, 0);
-            let mut moved = self.far.split_off(&length);
-            self.far = moved.split_off(&(index + 1));
-            for (index, value) in moved {
-                self.put(index, value);
-            }
-        }
-        self.put(index, value);
-    }
-
-    fn put(&mut self, index: u64, value: u64) {
-        self.near[index as usize] = value;
-        self.known[index as usize / 64] |= 1 << (index % 64);
-    }
-}
-
-/// A place in the evidence for each index. Only the proofs of violations need it.
-///
-/// An event often concerns many entries, so a place is stored once for all neighbours that have it.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Places {
-    /// The first and the last index of each group, and its place. The groups are in order.
-    groups: Vec<(u64, u64, Place)>,
-}
-
-impl Places {
-    /// Returns the place of `index`. O(log n).
-    pub(super) fn get(&self, index: u64) -> Option<Place> {
-        let (_, last, place) = self.groups[..self.behind(index)].last()?;
-        (index <= *last).then_some(*place)
-    }
-
-    /// Sets the place of an index that has none. O(log n) after all other indices, otherwise O(n).
-    pub(super) fn set(&mut self, index: u64, place: Place) {
-        let behind = self.behind(index);
-        match self.groups[..behind].last_mut() {
-            Some((_, last, known)) if *last + 1 == index && *known == place => *last = index,
-            _ => self.groups.insert(behind, (index, index, place)),
-        }
-    }
-
-    /// Returns the position after the groups that begin at `index` or before it.
-    fn behind(&self, index: u64) -> usize {
-        self.groups.partition_point(|(first, ..)| *first <= index)
-    }
-}
+use crate::whitebox::Id;
 
 /// Ids of the entries in a log. A new entry replaces the one at its index and all after it.
 ///
@@ -202,7 +121,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::whitebox::Node;
 
     proptest! {
         /// Compares the ranges with a list of single entries.
@@ -254,34 +172,5 @@ mod tests {
         names.begin(200);
         assert_eq!((names.last(), names.first()), (None, 200));
         assert!(names.ever_had(Id::new(101, 3)));
-    }
-
-    #[test]
-    fn a_table_keeps_what_is_far_out_where_it_was() {
-        let mut table = Table::default();
-        table.set(1 << 61, 1);
-        table.set(REACH + 5, 2);
-        table.set(3, 0);
-        table.set(REACH + 1, 3);
-        table.set(REACH + 9, 4);
-        let found = [1 << 61, REACH + 5, 3, REACH + 1, REACH + 9, 4].map(|at| table.get(at));
-        assert_eq!(found, [Some(1), Some(2), Some(0), Some(3), Some(4), None]);
-    }
-
-    #[test]
-    fn neighbours_share_a_place() {
-        let place = |line| Place {
-            node: Node(1),
-            line,
-            at_ns: line,
-        };
-        let mut places = Places::default();
-        for (index, line) in [(1, 7), (2, 7), (3, 8), (5, 8), (4, 7)] {
-            places.set(index, place(line));
-        }
-        let found = (0..7).map(|index| places.get(index).map(|place| place.line));
-        let expected = [None, Some(7), Some(7), Some(8), Some(7), Some(8), None];
-        assert!(found.eq(expected));
-        assert_eq!(places.groups.len(), 4);
     }
 }

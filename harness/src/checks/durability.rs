@@ -123,7 +123,7 @@ pub fn check_durability(
     let columns = history.columns();
     let acknowledged = || {
         let ok = (0..columns.len()).filter(|event| columns.kind(*event) == Kind::Ok);
-        ok.filter_map(|event| Some((event, parse(columns.entry(event)?)?)))
+        ok.filter_map(|event| Some((event, columns.entry_id(event)?)))
     };
     let count = acknowledged().count();
     if count == 0 {

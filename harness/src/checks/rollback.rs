@@ -4,7 +4,7 @@
 //! That is possible: a leader replaces an entry on some nodes, and another node that still has it leads next. It can
 //! then commit the entry.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use checker::{Event, History, Kind, Valid, Verdict, Violation};
 use serde_json::json;
@@ -30,7 +30,7 @@ pub(super) fn rolled_back(
 ) -> Option<Verdict> {
     let columns = history.columns();
     let all = || 0..columns.len();
-    if !all().any(|event| columns.entry(event).is_some()) {
+    if !all().any(|event| columns.to_entry(event).is_some()) {
         return None;
     }
     let rolled_back = observations
@@ -40,10 +40,12 @@ pub(super) fn rolled_back(
             _ => None,
         });
     let rolled_back: HashSet<&str> = rolled_back.flatten().map(String::as_str).collect();
-    let acknowledged: HashSet<&SmolStr> = all()
+    // Backwards, so that each entry keeps its first event.
+    let acknowledged: HashMap<SmolStr, usize> = all()
+        .rev()
         .filter(|event| !rolled_back.is_empty() && columns.kind(*event) == Kind::Ok)
-        .filter_map(|event| columns.entry(event))
-        .filter(|entry| rolled_back.contains(entry.as_str()))
+        .filter_map(|event| Some((columns.to_entry(event)?, event)))
+        .filter(|(entry, _)| rolled_back.contains(entry.as_str()))
         .collect();
     // Count each entry once. Several nodes may drop it, and a node that receives it
     // again may drop it again.
@@ -55,7 +57,7 @@ pub(super) fn rolled_back(
             continue;
         };
         for entry in entries.iter().map(|entry| entry.to_smolstr()) {
-            if !dropped.insert(entry.clone()) || !acknowledged.contains(&entry) {
+            if !dropped.insert(entry.clone()) || !acknowledged.contains_key(&entry) {
                 continue;
             }
             match longest.as_ref().and_then(|log| log.has(&entry)) {
@@ -66,7 +68,7 @@ pub(super) fn rolled_back(
                     continue;
                 }
             }
-            let event = all().find(|event| columns.entry(*event) == Some(&entry));
+            let event = acknowledged.get(&entry).copied();
             let event = event.map(|event| columns.event(event));
             violations.extend(event.map(|event| acknowledged_and_dropped(node, &entry, &event)));
         }

@@ -156,6 +156,7 @@ impl<'a> Samples<'a> {
     }
 
     /// Returns an operation by its position in the history's list. `None` if it does not count.
+    #[inline]
     pub fn get(&self, number: usize) -> Option<Sample> {
         let columns = self.history.columns();
         let operation = &self.operations[number];
@@ -282,10 +283,14 @@ impl FromIterator<Sample> for Counts {
 
 /// Returns the latencies of served operations in nanoseconds, sorted.
 pub fn latencies(samples: impl IntoIterator<Item = Sample>) -> Vec<u64> {
-    let served = (samples.into_iter()).filter(|sample| sample.answer.served());
-    let mut sorted: Vec<u64> = served.map(|sample| sample.latency_ns()).collect();
+    let mut sorted = unsorted_latencies(samples);
     sorted.sort_unstable();
     sorted
+}
+
+fn unsorted_latencies(samples: impl IntoIterator<Item = Sample>) -> Vec<u64> {
+    let served = (samples.into_iter()).filter(|sample| sample.answer.served());
+    served.map(|sample| sample.latency_ns()).collect()
 }
 
 /// Quantiles of the latencies of served operations, in nanoseconds.
@@ -302,22 +307,28 @@ pub struct Latencies {
 }
 
 impl Latencies {
-    /// Returns `None` if no operation was served. O(n log n).
+    /// Returns `None` if no operation was served. O(n).
     pub fn of(samples: impl IntoIterator<Item = Sample>) -> Option<Latencies> {
-        let sorted = latencies(samples);
+        let mut all = unsorted_latencies(samples);
+        let mut select = |q| rank(all.len(), q).map(|rank| *all.select_nth_unstable(rank).1);
         Some(Latencies {
-            fastest: *sorted.first()?,
-            p50: quantile(&sorted, 0.5)?,
-            p99: quantile(&sorted, 0.99)?,
-            slowest: *sorted.last()?,
+            fastest: select(0.0)?,
+            p50: select(0.5)?,
+            p99: select(0.99)?,
+            slowest: select(1.0)?,
         })
     }
 }
 
 /// Returns the nearest-rank quantile of sorted values. `None` if there are no values.
 pub fn quantile(sorted: &[u64], q: f64) -> Option<u64> {
-    let rank = (q * sorted.len() as f64).ceil().max(1.0) as usize;
-    sorted.get(rank.min(sorted.len()).checked_sub(1)?).copied()
+    rank(sorted.len(), q).map(|rank| sorted[rank])
+}
+
+/// Returns the position of a quantile among `count` sorted values.
+fn rank(count: usize, q: f64) -> Option<usize> {
+    let rank = (q * count as f64).ceil().max(1.0) as usize;
+    rank.min(count).checked_sub(1)
 }
 
 #[cfg(test)]

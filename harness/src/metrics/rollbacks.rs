@@ -61,7 +61,7 @@ impl Rollbacks {
         }
         let columns = history.columns();
         for event in (0..columns.len()).filter(|event| columns.kind(*event) == Kind::Ok) {
-            let Some(entry) = columns.entry(event) else {
+            let Some(entry) = columns.to_entry(event) else {
                 continue;
             };
             rollbacks.acknowledged += 1;

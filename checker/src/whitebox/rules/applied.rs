@@ -2,15 +2,14 @@
 //! all nodes have the same state.
 
 use crate::whitebox::judge::{Findings, Seen};
-use crate::whitebox::names::{Places, Table};
 use crate::whitebox::rules::Rule;
+use crate::whitebox::table::Table;
 use crate::whitebox::{Event, Id, Invariant};
 
 #[derive(Default)]
 pub(super) struct Applied {
     /// State after each index, and the place that first showed it.
-    states: Table,
-    places: Places,
+    states: Table<1>,
 }
 
 impl Applied {
@@ -22,14 +21,9 @@ impl Applied {
         state: u64,
         findings: &mut Findings,
     ) {
-        let known = self.states.get(id.index);
-        if known.is_none() {
-            self.states.set(id.index, state);
-            self.places.set(id.index, seen.place);
-        }
-        let other = known.unwrap_or(state);
+        let [other] = self.states.get_or_insert(id.index, [state], seen.place);
         findings.check(invariant, other == state, seen, || {
-            let place = self.places.get(id.index).unwrap_or(seen.place);
+            let place = self.states.place(id.index).unwrap_or(seen.place);
             let what = format!(
                 "the state of {} after {id} is {state:016x}, and {} had {other:016x}",
                 seen.node, place.node

@@ -54,11 +54,11 @@ impl Rule for Committed {
 
 /// Checks V07: a committed entry never changes.
 fn stays(seen: &Seen<'_>, id: Id, findings: &mut Findings) {
-    let known = seen.facts.committed.get(id.index);
+    let known = seen.facts.committed.get(id.index).map(|[term]| term);
     let holds = known.is_none_or(|term| term == id.term);
     findings.check(Invariant::V07, holds, seen, || {
         let other = Id::new(id.index, known.unwrap_or(0));
-        let place = seen.facts.committed_at.get(id.index);
+        let place = seen.facts.committed.place(id.index);
         let what = format!("{} takes {id} for committed, where {other} was", seen.node);
         (what, place.into_iter().collect())
     });

@@ -4,16 +4,14 @@
 use std::collections::BTreeMap;
 
 use crate::whitebox::judge::{Findings, Seen};
-use crate::whitebox::names::{Places, Table};
 use crate::whitebox::rules::Rule;
+use crate::whitebox::table::Table;
 use crate::whitebox::{Event, Id, Invariant, Place};
 
 #[derive(Default)]
 pub(super) struct Contents {
     /// First entry that the evidence shows at each index: term, hash and place.
-    terms: Table,
-    hashes: Table,
-    places: Places,
+    first: Table<2>,
     /// Hash and place of all other entries.
     more: BTreeMap<Id, (u64, Place)>,
     snapshots: BTreeMap<Id, (u64, Place)>,
@@ -22,22 +20,16 @@ pub(super) struct Contents {
 impl Contents {
     /// Returns the hash of an entry when the evidence first showed it. If that is now, it is `hash`.
     fn known(&mut self, id: Id, hash: u64, place: Place) -> u64 {
-        match self.terms.get(id.index) {
-            None => {
-                self.terms.set(id.index, id.term);
-                self.hashes.set(id.index, hash);
-                self.places.set(id.index, place);
-                hash
-            }
-            Some(term) if term == id.term => self.hashes.get(id.index).unwrap_or(hash),
-            Some(_) => self.more.entry(id).or_insert((hash, place)).0,
+        match self.first.get_or_insert(id.index, [id.term, hash], place) {
+            [term, known] if term == id.term => known,
+            _ => self.more.entry(id).or_insert((hash, place)).0,
         }
     }
 
     /// Returns the place that first showed an entry.
     fn place(&self, id: Id) -> Vec<Place> {
         let more = self.more.get(&id).map(|(_, place)| *place);
-        more.or_else(|| self.places.get(id.index))
+        more.or_else(|| self.first.place(id.index))
             .into_iter()
             .collect()
     }

@@ -123,7 +123,7 @@ fn answered(seen: &Seen<'_>, id: Id, findings: &mut Findings) {
         Replication::Async => (on_disk() >= 1, "on no disk"),
     };
     findings.check(Invariant::V14, holds, seen, || {
-        let known = seen.facts.committed.get(id.index);
+        let known = seen.facts.committed.get(id.index).map(|[term]| term);
         let what = match known {
             Some(term) if term != id.term => format!(
                 "{} tells a client that {id} is done, where {} is committed",
@@ -135,7 +135,7 @@ fn answered(seen: &Seen<'_>, id: Id, findings: &mut Findings) {
                 seen.node
             ),
         };
-        let place = seen.facts.committed_at.get(id.index);
+        let place = seen.facts.committed.place(id.index);
         (what, place.into_iter().collect())
     });
 }

@@ -1,5 +1,7 @@
 //! Finds values that readers got with another revision than that of their write.
 
+use std::num::NonZeroU32;
+
 use checker::history::Datum;
 use checker::{History, Kind};
 
@@ -10,7 +12,8 @@ use super::Seen;
 pub(super) fn moved(history: &History) -> Vec<(Seen, Seen)> {
     let columns = history.columns();
     let values = unique(history);
-    let mut firsts: Vec<Option<Seen>> = vec![None; values.len()];
+    // The first event that shows each value. It is never event 0, because it ends an operation.
+    let mut firsts: Vec<Option<NonZeroU32>> = vec![None; values.len()];
     let mut found = Vec::new();
     for event in 0..columns.len() {
         let Some(seen) = Seen::at(history, event) else {
@@ -20,8 +23,8 @@ pub(super) fn moved(history: &History) -> Vec<(Seen, Seen)> {
             let Ok(at) = values.binary_search(&value) else {
                 return;
             };
-            match firsts[at] {
-                None => firsts[at] = Some(seen),
+            match firsts[at].and_then(|first| Seen::at(history, first.get() as usize)) {
+                None => firsts[at] = NonZeroU32::new(seen.event),
                 Some(first) if first.revision == seen.revision => {}
                 Some(first) => found.push((first, seen)),
             }
@@ -41,10 +44,12 @@ fn unique(history: &History) -> Vec<i64> {
     let begins = (0..columns.len()).filter(|event| columns.kind(*event) == Kind::Invoke);
     begins.for_each(|event| written(history, event, |value| values.push(value)));
     values.sort_unstable();
-    let of_one = values
+    let repeated = values
         .chunk_by(|a, b| a == b)
-        .filter(|same| same.len() == 1);
-    of_one.flatten().copied().collect()
+        .filter_map(|same| same.get(1));
+    let repeated: Vec<i64> = repeated.copied().collect();
+    values.retain(|value| repeated.binary_search(value).is_err());
+    values
 }
 
 /// Returns true if the operation that this event ends has written something.

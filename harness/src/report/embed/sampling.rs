@@ -121,7 +121,9 @@ fn sample<I: Iterator<Item = (usize, Op)>>(
     chosen: &mut Vec<Chosen>,
 ) -> u64 {
     let kind = |op: &Op| (op.verb, op.node, op.answer);
-    let kinds: BTreeSet<Kind> = from().map(|(_, op)| kind(&op)).collect();
+    // `collect` would first copy and sort the kinds of all operations.
+    let mut kinds = BTreeSet::new();
+    kinds.extend(from().map(|(_, op)| kind(&op)));
     let stretches = (most / EACH / kinds.len().max(1)).max(1) as u64;
     let width_ns = end_ns / stretches + 1;
     // The operations come in the order of time, so the groups of one period are complete when the next
