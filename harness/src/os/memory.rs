@@ -1,25 +1,30 @@
-//! Memory of the machine, or of the container that this process is in.
+//! Memory of the machine, or of the container that this process is in, and of single processes.
 
 use std::fs;
 
 /// Returns the size of the memory in bytes. `None` if the kernel does not report it.
 pub fn total() -> Option<u64> {
-    let machine = field("MemTotal:")?;
+    let machine = field("meminfo", "MemTotal:")?;
     Some(limit().map_or(machine, |(most, _)| machine.min(most)))
 }
 
 /// Returns how many bytes programs can still use without swapping. `None` if the kernel does not
 /// report it.
 pub fn available() -> Option<u64> {
-    let machine = field("MemAvailable:")?;
+    let machine = field("meminfo", "MemAvailable:")?;
     Some(limit().map_or(machine, |(most, used)| {
         machine.min(most.saturating_sub(used))
     }))
 }
 
-/// Reads a line of `/proc/meminfo`.
-fn field(name: &str) -> Option<u64> {
-    let text = fs::read_to_string("/proc/meminfo").ok()?;
+/// Returns the most bytes that a process has had in memory. `None` if it has ended.
+pub fn peak(pid: u32) -> Option<u64> {
+    field(&format!("{pid}/status"), "VmHWM:")
+}
+
+/// Reads a size from a file in `/proc`.
+fn field(file: &str, name: &str) -> Option<u64> {
+    let text = fs::read_to_string(format!("/proc/{file}")).ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     let kib: u64 = line.split_whitespace().next()?.parse().ok()?;
     Some(kib << 10)
@@ -48,5 +53,6 @@ mod tests {
     fn this_machine_has_memory() {
         let (total, available) = (total().unwrap(), available().unwrap());
         assert!(0 < available && available <= total, "{available} {total}");
+        assert!((1..total).contains(&peak(std::process::id()).unwrap()));
     }
 }

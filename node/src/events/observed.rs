@@ -297,6 +297,10 @@ impl File for ObservedFile {
         )
     }
 
+    fn uncache(&self) {
+        self.file.uncache();
+    }
+
     fn read_all(&self) -> io::Result<Vec<u8>> {
         self.file.read_all()
     }

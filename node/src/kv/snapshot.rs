@@ -2,8 +2,9 @@
 //! checksum.
 
 use std::fmt;
+use std::sync::Arc;
 
-use postcard::ser_flavors::{Flavor, StdVec};
+use postcard::ser_flavors::Size;
 use postcard::serialize_with_flavor;
 
 use super::machine::Machine;
@@ -42,25 +43,24 @@ impl Frozen {
 
     /// Encodes everything that later entries can depend on. Equal states produce equal bytes.
     /// O(bytes).
-    pub fn bytes(&self) -> Vec<u8> {
+    pub fn bytes(&self) -> Arc<[u8]> {
         // Our own types can always be encoded into memory. If not, `restore` would reject the empty
         // bytes.
-        let mut bytes = self.behind_header().unwrap_or_default();
-        if let Some(length) = bytes.len().checked_sub(HEADER) {
-            bytes[..6].copy_from_slice(&MAGIC);
-            bytes[6..8].copy_from_slice(&VERSION.to_le_bytes());
-            bytes[8..16].copy_from_slice(&(length as u64).to_le_bytes());
-            let checksum = checksum(&bytes);
-            bytes[16..HEADER].copy_from_slice(&checksum.to_le_bytes());
-        }
-        bytes
+        self.encode().unwrap_or_default()
     }
 
-    /// Encodes the payload after an empty header.
-    fn behind_header(&self) -> postcard::Result<Vec<u8>> {
-        let mut bytes = StdVec::new();
-        bytes.try_extend(&[0; HEADER])?;
-        serialize_with_flavor(&self.0, bytes)
+    /// Measures first, and then encodes in place. A buffer that grows and is copied takes four times the memory.
+    fn encode(&self) -> postcard::Result<Arc<[u8]>> {
+        let length = serialize_with_flavor(&self.0, Size::default())?;
+        let mut shared: Arc<[u8]> = std::iter::repeat_n(0, HEADER + length).collect();
+        let bytes = Arc::make_mut(&mut shared);
+        postcard::to_slice(&self.0, &mut bytes[HEADER..])?;
+        bytes[..6].copy_from_slice(&MAGIC);
+        bytes[6..8].copy_from_slice(&VERSION.to_le_bytes());
+        bytes[8..16].copy_from_slice(&(length as u64).to_le_bytes());
+        let checksum = checksum(bytes);
+        bytes[16..HEADER].copy_from_slice(&checksum.to_le_bytes());
+        Ok(shared)
     }
 }
 
@@ -73,7 +73,7 @@ impl Machine {
 
     /// Encodes the current state at once, like [`Frozen::bytes`].
     pub fn snapshot(&self) -> Vec<u8> {
-        self.freeze().bytes()
+        self.freeze().bytes().to_vec()
     }
 
     /// Restores the state with which a node starts. O(bytes).

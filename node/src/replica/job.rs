@@ -56,7 +56,7 @@ impl Job {
             Job::Freeze(frozen, configured) => Finished::Frozen(Snapshot {
                 last: frozen.last(),
                 configured,
-                data: frozen.bytes().into(),
+                data: frozen.bytes(),
             }),
             Job::Restore(snapshot) => {
                 let last = snapshot.last;

@@ -136,6 +136,8 @@ fn write(
     for stride in snapshot.data.chunks(STRIDE) {
         file.write_at(offset, stride)?;
         file.sync()?;
+        // The node has the snapshot in memory already.
+        file.uncache();
         offset += stride.len() as u64;
     }
     file.sync()

@@ -15,6 +15,7 @@ use crate::commands::bench::generator::Target;
 use crate::commands::bench::wire::{Grpc, Http1, Wire};
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::network::links::LinkBackend;
+use crate::os::memory;
 use crate::os::process::Process;
 use crate::store;
 use crate::util::exit::{self, Failure};
@@ -157,6 +158,15 @@ impl Contender {
                 wire: &|| Box::new(Grpc::default()) as Box<dyn Wire>,
             },
         }
+    }
+
+    /// Returns the most memory that one node has used so far, in bytes.
+    pub fn peak_memory(&self) -> u64 {
+        let peaks = self
+            .processes
+            .iter()
+            .filter_map(|process| memory::peak(process.pid()));
+        peaks.max().unwrap_or(0)
     }
 
     /// Returns the processor time that all nodes have used since they started.

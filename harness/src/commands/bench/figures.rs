@@ -71,6 +71,8 @@ pub struct Snapshot {
     pub without: Vec<Measured>,
     /// Puts with a snapshot.
     pub with: Vec<Measured>,
+    /// Peak memory of the largest node after each round, in bytes.
+    pub peak_bytes: Vec<u64>,
 }
 
 /// Processor time of the nodes, the harness, and everything on the machine.

@@ -182,7 +182,7 @@ impl Bench<'_> {
         print_line!("snapshots of {} MB", self.args.state);
         let node = &self.both[0];
         self.fill(node, bytes / VALUE as u64)?;
-        let (mut without, mut with) = (Vec::new(), Vec::new());
+        let (mut without, mut with, mut peak_bytes) = (Vec::new(), Vec::new(), Vec::new());
         let time = self.args.time * SNAPSHOT_TIMES;
         let puts = || self.measured(node, Load::Put, WRITERS, time);
         for _ in 0..self.args.rounds {
@@ -194,12 +194,14 @@ impl Bench<'_> {
             let both = async { tokio::join!(snapshots, puts()) };
             let (taken, measured) = self.runtime.block_on(both);
             with.push(taken.and(measured).map_err(failed)?);
+            peak_bytes.push(node.peak_memory());
         }
         Ok(Some(Snapshot {
             bytes,
             clients: WRITERS,
             without,
             with,
+            peak_bytes,
         }))
     }
 

@@ -108,6 +108,13 @@ fn stalls(name: &str, snapshot: &Snapshot) -> Vec<String> {
             of(|measured| measured.gap_ms),
         ));
     }
+    let peaks = snapshot.peak_bytes.iter();
+    let peaks: Vec<String> = peaks.map(|bytes| (bytes / 1_000_000).to_string()).collect();
+    lines.push(String::new());
+    lines.push(format!(
+        "Peak memory of the largest node after each round: {} MB.",
+        peaks.join(", ")
+    ));
     lines
 }
 

@@ -98,6 +98,9 @@ pub trait File: Send + Sync {
     /// Returns the operating system's I/O error. It is then unknown what is on disk. The caller may
     /// write the same bytes again and sync again, because the new write marks the pages as dirty.
     fn sync(&self) -> io::Result<()>;
+
+    /// Hints that nobody will read the synced content soon, so the system need not keep it in its cache.
+    fn uncache(&self) {}
 }
 
 /// Removes a file if it exists.
