@@ -135,6 +135,9 @@ struct Run {
     /// As leader, ask only a quorum to confirm reads, and not all followers
     #[arg(long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
     thrifty_reads: bool,
+    /// A busy leader sends new entries at once only to a quorum, and to other followers every 5 ms.
+    #[arg(long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
+    thrifty_writes: bool,
     /// Serve clients on a thread of their own [default: true with more than two cores]
     #[arg(long, value_name = "BOOL")]
     http_thread: Option<bool>,
@@ -275,6 +278,7 @@ impl Run {
         raft.check_quorum = self.check_quorum;
         raft.stickiness = self.stickiness;
         raft.thrifty_reads = self.thrifty_reads;
+        raft.thrifty_writes = self.thrifty_writes;
         if self.lease_reads && !(self.check_quorum && self.stickiness) {
             return Err(
                 "--lease-reads true needs --check-quorum true and --stickiness true: without them followers elect \

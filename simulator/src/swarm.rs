@@ -129,6 +129,7 @@ impl Swarm {
             snapshot_chunk_bytes: rng.one_of(values("snapshot-chunk-bytes")) as usize,
             max_uncommitted_bytes: rng.one_of(&[500, 1 << 20, 1 << 20]),
             thrifty_reads: Rng::new(seed, 21).chance(values("thrifty-reads")[0]),
+            thrifty_writes: Rng::new(seed, 22).chance(values("thrifty-writes")[0]),
             replication: replication(seed),
             membership: match by_joint {
                 true => Membership::Joint,

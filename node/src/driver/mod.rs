@@ -6,9 +6,10 @@ mod persister;
 mod replies;
 mod request;
 
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::io;
 use std::sync::Arc;
+use std::task::Poll;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -23,7 +24,7 @@ use self::persister::{Report, Writes};
 use crate::clock::{Clock, Steps};
 use crate::events::{Event, Events};
 use crate::log::say;
-use crate::raft::{Configured, NodeId, Role, Time};
+use crate::raft::{Configured, NodeId, Role, Time, Write};
 use crate::replica::{Finished, Job, Replica};
 use crate::storage::{Aside, Storage};
 use crate::transport::{self, Peers};
@@ -137,12 +138,17 @@ impl Driver {
             self.look_at_wall_clock();
             // Save the events first, because messages and replies depend on them.
             self.events.flush();
-            self.carry_out();
+            let writes = self.carry_out();
             self.tell_revision();
             let replies = self.replies.take();
             if !replies.is_empty() {
                 // Sending fails only while the process is ending.
                 let _ = self.to_clients.send(replies);
+            }
+            if !writes.is_empty() {
+                // Messages have the longer way, and the storage thread may take this thread's processor.
+                let_ready_tasks_run().await;
+                writes.into_iter().for_each(|write| self.writes.send(write));
             }
             let leads = self.replica.role() == Role::Leader;
             if stop_at.is_some_and(|at| !leads || self.now() >= at) {
@@ -204,11 +210,9 @@ impl Driver {
         }
     }
 
-    fn carry_out(&mut self) {
+    /// Does the replica's work, except for the writes, which it returns.
+    fn carry_out(&mut self) -> Vec<Write> {
         let work = self.replica.take_work();
-        for write in work.writes {
-            self.writes.send(write);
-        }
         if let Some(configured) = work.configured {
             self.peers.follow(&configured.configuration);
             self.unsettled = Some(configured);
@@ -230,6 +234,7 @@ impl Driver {
         for job in work.jobs {
             self.start(job);
         }
+        work.writes
     }
 
     /// Runs a job on a new thread.
@@ -272,6 +277,20 @@ impl Driver {
             Report::Finished(finished) => self.replica.on_finished(now, finished),
         }
     }
+}
+
+/// Continues after the tasks that are ready now. The runtime's own `yield_now` would also wait for new input and its
+/// tasks.
+async fn let_ready_tasks_run() {
+    let mut has_waited = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_waited, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }
 
 /// Runs `work` on a new thread with a low priority. So it takes little processor time from the

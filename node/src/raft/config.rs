@@ -42,6 +42,9 @@ pub struct Config {
     /// Whether the leader asks only a quorum to confirm reads, and not all followers. If one of these
     /// does not reply, the reads wait for the next regular heartbeat.
     pub thrifty_reads: bool,
+    /// Whether a busy leader sends new entries at once only to a quorum. The other followers get them in batches,
+    /// and need fewer syncs.
+    pub thrifty_writes: bool,
     /// When the leader replies to a write.
     pub replication: Replication,
     /// Maximum number of entries in one append.
@@ -86,6 +89,7 @@ impl Config {
             stickiness: true,
             lease_drift_percent: None,
             thrifty_reads: true,
+            thrifty_writes: true,
             replication: Replication::Majority,
             max_batch_entries: 1024,
             max_batch_bytes: 1 << 20,

@@ -214,7 +214,10 @@ impl Core {
             State::PreCandidate(ballot) | State::Candidate(ballot) => {
                 self.election_deadline.min(ballot.ask_again)
             }
-            State::Leader(leader) => leader.heartbeat_due,
+            State::Leader(leader) => leader
+                .batch_due
+                .into_iter()
+                .fold(leader.heartbeat_due, Time::min),
         };
         self.reads_deadline().map_or(role, |due| role.min(due))
     }

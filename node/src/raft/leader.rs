@@ -27,6 +27,8 @@ pub(super) struct Leader {
     /// The latest heartbeat round that has begun.
     pub(super) round: Round,
     pub(super) heartbeat_due: Time,
+    /// When the next batch of postponed entries must leave.
+    pub(super) batch_due: Option<Time>,
     pub(super) reads: LeaderReads,
     pub(super) lease: Lease,
     pub(super) transfer: Option<Transfer>,
@@ -48,6 +50,7 @@ impl Leader {
             leaving: BTreeMap::new(),
             round: Round(0),
             heartbeat_due: now + heartbeat,
+            batch_due: None,
             reads: LeaderReads::default(),
             lease: Lease::new(now),
             transfer: None,
@@ -266,11 +269,17 @@ impl Core {
         if self.wants_round() {
             self.begin_round_for_reads();
         }
+        let postponed = match &self.state {
+            State::Leader(leader) => self.postponed(leader),
+            _ => return,
+        };
         let State::Leader(leader) = &mut self.state else {
             return;
         };
         leader.part(self.now, self.config.election_timeout.1 * 2);
-        let followers: Vec<NodeId> = leader.followers.keys().copied().collect();
+        leader.batch_due = postponed.iter().map(|(_, due)| *due).min();
+        let mut followers: Vec<NodeId> = leader.followers.keys().copied().collect();
+        followers.retain(|to| postponed.iter().all(|(id, _)| id != to));
         for to in followers {
             self.replicate(to);
         }
@@ -304,6 +313,7 @@ impl Core {
                 self.config.max_batch_bytes,
             );
             follower.sent(Index(prev.0 + entries.len() as u64), self.now);
+            follower.note_backlog(last, self.now);
             follower.told_commit(round, follower.matched.min(self.commit));
             let body = Body::Append {
                 prev: LogId { index: prev, term },

@@ -25,6 +25,7 @@ mod sending;
 pub(crate) mod shared_bytes;
 mod snapshot;
 mod status;
+mod thrift;
 mod transfer;
 pub mod types;
 

@@ -26,6 +26,10 @@ pub(super) struct Progress {
     /// The highest commit index that the follower is known to have received.
     pub(super) commit_known: Index,
     commit_on_its_way: Option<(Round, Index)>,
+    /// When the follower last asked for a read index.
+    pub(super) read_at: Option<Time>,
+    /// Time of the latest append, if it reached the end of the leader's log.
+    sent_all: Option<Time>,
     pace: Pace,
 }
 
@@ -58,6 +62,8 @@ impl Progress {
             commit_told: Index(0),
             commit_known: Index(0),
             commit_on_its_way: None,
+            read_at: None,
+            sent_all: None,
             pace: Pace::Probe { sent: None },
         }
     }
@@ -87,6 +93,16 @@ impl Progress {
             }
             Pace::Snapshot(_) => {}
         }
+    }
+
+    /// Records whether the append that just left has reached `last`, the end of the leader's log.
+    pub(super) fn note_backlog(&mut self, last: Index, now: Time) {
+        self.sent_all = (self.next > last).then_some(now);
+    }
+
+    /// Returns when the leader last sent all that it had. `None` while the follower catches up.
+    pub(super) fn sent_all_at(&self) -> Option<Time> {
+        (self.sent_all).filter(|_| matches!(self.pace, Pace::Pipeline { .. }))
     }
 
     /// Switches to sending a snapshot.

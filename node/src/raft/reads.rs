@@ -1,7 +1,6 @@
 //! Linearizable reads without a log entry: ReadIndex (Raft dissertation, 6.4). Reads that arrive
 //! together share a heartbeat round.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -108,7 +107,10 @@ impl Core {
             arrived: self.now,
         };
         let by = Some(from);
-        if matches!(self.state, State::Leader(_)) {
+        if let State::Leader(leader) = &mut self.state {
+            if let Some(follower) = leader.followers.get_mut(&from) {
+                follower.read_at = Some(self.now);
+            }
             self.ask_leader(Asked { by, waiting });
         } else {
             self.send(from, Body::ReadIndexReply { id, index: None });
@@ -162,28 +164,10 @@ impl Core {
     pub(super) fn begin_round_for_reads(&mut self) {
         match &self.state {
             State::Leader(leader) if self.config.thrifty_reads => {
-                self.begin_round_with(self.fastest_quorum(leader));
+                self.begin_round_with(self.quorum_for_reads(leader));
             }
             _ => self.begin_round(),
         }
-    }
-
-    /// Returns the voters that replied first to the latest round, until they are a quorum with the
-    /// leader. Regular heartbeats still go to all, so a voter that fails loses its place with the
-    /// next one (the thrifty mode of Moraru et al., "Egalitarian Paxos", SOSP 2013).
-    fn fastest_quorum(&self, leader: &Leader) -> Vec<NodeId> {
-        let (own, members) = (self.config.id, self.members.latest());
-        let mut voters: Vec<NodeId> = members.other_voters(own).collect();
-        voters.sort_by_key(|id| {
-            leader
-                .followers
-                .get(id)
-                .map(|f| (Reverse(f.echoed), f.active))
-        });
-        let suffice = |n: &usize| members.is_quorum(|id| id == own || voters[..*n].contains(&id));
-        let count = (0..voters.len()).find(suffice).unwrap_or(voters.len());
-        voters.truncate(count);
-        voters
     }
 
     /// Confirms the reads whose round a quorum has replied to.

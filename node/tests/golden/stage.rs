@@ -95,6 +95,7 @@ impl Stage {
         let mut config = Config::new(NodeId(0), voters);
         // A script chooses by its deliveries which followers confirm a read, so all of them must be asked.
         config.thrifty_reads = false;
+        config.thrifty_writes = false;
         for option in options {
             match option.split_once('=') {
                 Some(("pre-vote", "off")) => config.pre_vote = false,

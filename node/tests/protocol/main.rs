@@ -11,3 +11,4 @@ mod membership;
 mod reads;
 mod replication;
 mod snapshot_pace;
+mod thrift;

@@ -87,6 +87,10 @@ pub(super) fn flags(given: &[String], leases: bool, rng: &mut StdRng) -> Vec<Str
             !chance("thrifty-reads", rng),
             "--thrifty-reads=false".into(),
         ),
+        (
+            !chance("thrifty-writes", rng),
+            "--thrifty-writes=false".into(),
+        ),
         (leases, "--lease-reads=true".into()),
         (leases, format!("--lease-drift={drift}")),
         (membership == "single", "--membership=single".into()),
@@ -115,7 +119,7 @@ pub(super) fn of_groups(groups: &[&[&str]], given: &[String], rng: &mut StdRng) 
 
 /// Returns true if a node of an earlier release would refuse this flag. `--binary` may name such a node.
 pub(super) fn is_recent(flag: &str) -> bool {
-    ["--http-thread", "--thrifty-reads"].contains(&name(flag))
+    ["--http-thread", "--thrifty-reads", "--thrifty-writes"].contains(&name(flag))
 }
 
 fn name(flag: &str) -> &str {
