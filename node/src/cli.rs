@@ -135,7 +135,8 @@ struct Run {
     /// As leader, ask only a quorum to confirm reads, and not all followers
     #[arg(long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
     thrifty_reads: bool,
-    /// A busy leader sends new entries at once only to a quorum, and to other followers every 5 ms.
+    /// Followers that the quorum does not need get at most one batch of entries in 5 ms, which saves syncs. Acts only
+    /// with --replication majority.
     #[arg(long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
     thrifty_writes: bool,
     /// Serve clients on a thread of their own [default: true with more than two cores]

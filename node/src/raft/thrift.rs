@@ -47,7 +47,9 @@ impl Core {
         // Its readers would wait for the entries.
         let has_readers =
             (follower.read_at).is_some_and(|at| self.now - at < self.config.heartbeat);
-        (follower.next <= self.log.last().index && self.now < due && !has_readers).then_some(due)
+        // With a full window the follower waits for its own reply, not for a time.
+        let may_send = follower.may_send(self.log.last().index, self.config.max_inflight);
+        (may_send && self.now < due && !has_readers).then_some(due)
     }
 
     /// Returns the first voters in the order of `rank`, until they are a quorum with the leader.

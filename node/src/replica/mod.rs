@@ -207,7 +207,8 @@ impl Replica {
     /// Processes the results of the inputs so far. Call it once after any number of inputs, and at
     /// the time that [`Replica::wake`] returns.
     pub fn finish_turn(&mut self, now: Time) {
-        if now >= self.core.deadline() {
+        let mut has_ticked = now >= self.core.deadline();
+        if has_ticked {
             self.step(now, Input::Tick);
         }
         if self.parked_until.is_some_and(|until| now >= until) {
@@ -223,6 +224,10 @@ impl Replica {
             self.take_snapshot();
             if leader_changed && !self.parked.is_empty() {
                 self.unpark(now);
+            } else if !has_ticked && now >= self.core.deadline() {
+                // The core knows only the time of its last input. It has postponed entries that are due by now.
+                self.step(now, Input::Tick);
+                has_ticked = true;
             } else {
                 break;
             }

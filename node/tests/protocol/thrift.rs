@@ -47,6 +47,14 @@ fn a_silent_follower_loses_its_place_with_the_next_batch() {
 }
 
 #[test]
+fn a_full_window_sets_no_timer() {
+    let mut bench = busy(|c| c.max_inflight = 1);
+    let heartbeat = bench.core.deadline();
+    assert_eq!(appended(&bench.propose(2)), [(3, 1)]);
+    assert_eq!(bench.core.deadline(), heartbeat);
+}
+
+#[test]
 fn rare_writes_go_to_all_at_once() {
     let mut bench = busy(|_| {});
     bench.wait(5);
