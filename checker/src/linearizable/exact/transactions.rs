@@ -1,4 +1,4 @@
-//! Fast check for two transactions that contradict each other by the revisions in their replies.
+//! Fast check for a few transactions that contradict each other by the revisions in their replies.
 //!
 //! The revision of a store rises by one with every transaction that writes. So the replies put
 //! their transactions in one order, and most violations show in two of them. The search handles the
@@ -26,6 +26,8 @@ pub(crate) const HALF: &str = "half a transaction";
 pub(crate) const OVERWRITTEN: &str = "overwritten value in a transaction";
 /// The condition of a transaction succeeded, although it no longer held.
 pub(crate) const CONDITION: &str = "condition that no longer held";
+/// A reader found a value that no transaction can have written.
+pub(crate) const UNWRITTEN: &str = "read of a value nobody wrote";
 
 /// Describes the contradiction between two transactions, with the key and the revisions. `None` if
 /// only the general sentence for the anomaly applies.
@@ -41,7 +43,7 @@ pub(crate) fn point(history: &History, anomaly: &str, pair: [usize; 2]) -> Optio
     }
 }
 
-/// Returns two transactions that contradict each other, or else an order by revisions if the search
+/// Returns up to three transactions that contradict each other, or else an order by revisions if the search
 /// finds one.
 pub(crate) fn judge(model: &Txn, calls: &Calls<Txn>) -> Exact {
     match contradiction(calls) {
@@ -55,10 +57,12 @@ fn contradiction(calls: &Calls<Txn>) -> Option<Exact> {
     let answered: Vec<Answered<'_>> = (calls.iter().enumerate())
         .filter_map(|(at, call)| Answered::of(at as u32, call))
         .collect();
+    let writers = only_writers(calls);
     same_revision(&answered)
-        .or_else(|| done_twice(calls, &answered))
-        .or_else(|| unseen_writes(calls, &answered))
+        .or_else(|| done_twice(&writers, &answered))
+        .or_else(|| unseen_writes(calls, &writers, &answered))
         .or_else(|| out_of_order(&answered))
+        .or_else(|| unwritten(&writers, &answered))
 }
 
 fn wrong(calls: [&Answered<'_>; 2], name: &'static str) -> Option<Exact> {
@@ -201,8 +205,11 @@ fn same_revision(answered: &[Answered<'_>]) -> Option<Exact> {
     None
 }
 
-/// Returns the only transaction that can have written each value of a key, or `None` if there are several.
-pub(super) fn only_writers(calls: &[Call<Op, Reply>]) -> HashMap<(Item, Item), Option<u32>> {
+/// The only transaction that can have written each value of a key, or `None` if there are several.
+pub(super) type Writers = HashMap<(Item, Item), Option<u32>>;
+
+/// Finds the writers of all values.
+pub(super) fn only_writers(calls: &[Call<Op, Reply>]) -> Writers {
     let mut writers = HashMap::new();
     for (at, call) in (0..).zip(calls) {
         for act in call.op.then.iter().chain(&call.op.otherwise) {
@@ -215,9 +222,18 @@ pub(super) fn only_writers(calls: &[Call<Op, Reply>]) -> HashMap<(Item, Item), O
     writers
 }
 
+/// Finds a reader that saw a value without a writer.
+fn unwritten(writers: &Writers, answered: &[Answered<'_>]) -> Option<Exact> {
+    let is_unwritten = |(key, (value, _))| !writers.contains_key(&(key, value));
+    let reader = answered.iter().find(|one| one.got().any(is_unwritten))?;
+    Some(Exact::Wrong {
+        calls: vec![reader.at],
+        name: UNWRITTEN,
+    })
+}
+
 /// Finds a reader that saw a value under another revision than its only possible writer reported.
-fn done_twice(calls: &Calls<Txn>, answered: &[Answered<'_>]) -> Option<Exact> {
-    let writers = only_writers(calls);
+fn done_twice(writers: &Writers, answered: &[Answered<'_>]) -> Option<Exact> {
     let mut made: HashMap<(Item, Item), &Answered<'_>> = HashMap::new();
     for one in answered {
         for act in one.acts {
@@ -240,7 +256,11 @@ fn done_twice(calls: &Calls<Txn>, answered: &[Answered<'_>]) -> Option<Exact> {
 
 /// Finds a transaction that missed an earlier write to a key. The revisions in the replies prove
 /// that the write came first.
-fn unseen_writes(calls: &Calls<Txn>, answered: &[Answered<'_>]) -> Option<Exact> {
+fn unseen_writes(
+    calls: &Calls<Txn>,
+    writers: &Writers,
+    answered: &[Answered<'_>],
+) -> Option<Exact> {
     let mut puts: HashMap<Item, BTreeMap<u64, &Answered<'_>>> = HashMap::new();
     for one in answered.iter().filter(|answered| answered.wrote) {
         for key in one.puts() {
@@ -273,6 +293,20 @@ fn unseen_writes(calls: &Calls<Txn>, answered: &[Answered<'_>]) -> Option<Exact>
         for (key, by) in one.conditions() {
             if let Some(writer) = missed(&key, by) {
                 return wrong([writer, one], CONDITION);
+            }
+        }
+        for compare in one.call.op.compares.iter().filter(|_| one.reply.succeeded) {
+            // A value that only one transaction wrote stands for the revision of that transaction.
+            if let Compare::Value(key, Some(value)) = compare
+                && let Some(&Some(first)) = writers.get(&(*key, *value))
+                && let Some(first) = Answered::of(first, &calls[first as usize])
+                && let Some(second) = missed(key, first.reply.revision)
+            {
+                let calls = vec![first.at, second.at, one.at];
+                return Some(Exact::Wrong {
+                    calls,
+                    name: CONDITION,
+                });
             }
         }
     }
@@ -391,6 +425,12 @@ mod tests {
         let mut late = both(3, 4, 3);
         late.op.compares = vec![Compare::Mod(1, 0)];
         assert_eq!(named(&[both(1, 2, 2), late]), Some(CONDITION));
+        let over = call(3, 4, vec![Act::Put(1, 11)], 3, &[]);
+        let mut late = call(5, 6, vec![Act::Put(1, 12)], 4, &[]);
+        late.op.compares = vec![Compare::Value(1, Some(10))];
+        assert_eq!(named(&[both(1, 2, 2), over, late]), Some(CONDITION));
+        let other = look(3, 4, 2, [Some((99, 2)), Some((20, 2))]);
+        assert_eq!(named(&[both(1, 2, 2), other]), Some(UNWRITTEN));
     }
 
     #[test]
@@ -442,6 +482,7 @@ mod tests {
                 let then = vec![act(), act()];
                 let compares = match below(4) {
                     0 => vec![Compare::Mod(below(2) as Item, below(4))],
+                    1 => vec![Compare::Value(below(2) as Item, Some(below(4) as Item))],
                     _ => Vec::new(),
                 };
                 let op = Op {
@@ -449,7 +490,10 @@ mod tests {
                     then,
                     otherwise: vec![Act::Get(0)],
                 };
-                let mut reply = store.carry_out(&op);
+                let mut done = op.clone();
+                // A broken store may skip the conditions.
+                done.compares.retain(|_| below(8) > 0);
+                let mut reply = store.carry_out(&done);
                 if u64::from(number) == spoilt {
                     reply.revision = (reply.revision + below(3)).saturating_sub(1);
                     for got in &mut reply.got {

@@ -94,6 +94,15 @@ fn contradiction<M: Explained>(
             return (pair, name);
         }
     }
+    // The fast check names only transactions that it needs. A search for fewer would be slow.
+    if let Some((few, _)) = found
+        .as_ref()
+        .filter(|(few, _)| kind == ModelKind::Txn && !is_pair(few))
+    {
+        let mut few = few.clone();
+        few.sort_unstable();
+        return (few, name);
+    }
     let core = found.as_ref().map(|(core, _)| core.as_slice());
     (reduce(model, calls, core, limits, meter), name)
 }
@@ -234,7 +243,10 @@ impl Telling<'_> {
                 "By the revision that the one tells of, the other had written that key.".into()
             }
             transactions::CONDITION => {
-                "By then the other had written that key: its condition did not hold any more.".into()
+                "The condition no longer held, because another transaction had written that key.".into()
+            }
+            transactions::UNWRITTEN => {
+                "It read a value that no transaction had written to that key.".into()
             }
             _ if self.kind == ModelKind::Txn => {
                 "No store that does transactions one after the other, in whatever order, answers so.".into()

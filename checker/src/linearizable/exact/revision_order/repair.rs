@@ -5,13 +5,13 @@
 //! A depth-first search fails here: before it corrects an early choice, it tries all the later ones, of which hundreds
 //! are equally good.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::hash::Hasher as _;
 
 use super::Place;
 use super::draft::{Draft, Flaw, writes, written};
 use crate::hash::{Map, Quick};
-use crate::linearizable::exact::transactions::{Answered, only_writers};
+use crate::linearizable::exact::transactions::{Answered, Writers, only_writers};
 use crate::models::Call;
 use crate::models::container::Item;
 use crate::models::txn::{Compare, Op, Reply};
@@ -53,7 +53,7 @@ struct Choices<'a> {
     known: &'a [Option<Place>],
     gaps: &'a [u64],
     /// The only transaction that writes a value to a key.
-    writers: HashMap<(Item, Item), Option<u32>>,
+    writers: Writers,
     /// Candidates of unknown outcome in the order of their starts, by a key that they write. `None` has them all.
     unknown: Map<Option<Item>, Vec<Candidate>>,
     /// Deletes by the revision in their reply, which they may have created.
