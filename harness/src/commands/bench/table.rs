@@ -85,7 +85,7 @@ fn processors(used: impl Iterator<Item = f64>) -> String {
 fn stalls(name: &str, snapshot: &Snapshot) -> Vec<String> {
     let mut lines = vec![
         format!(
-            "| {} puts of {name}, state of {} MB | p99 ms | longest ms | longest time without a reply, ms |",
+            "| {} writers on {name}, state of {} MB | p99 ms | longest ms | longest time without a reply, ms |",
             snapshot.clients,
             snapshot.bytes / 1_000_000
         ),
@@ -112,7 +112,7 @@ fn stalls(name: &str, snapshot: &Snapshot) -> Vec<String> {
     let peaks: Vec<String> = peaks.map(|bytes| (bytes / 1_000_000).to_string()).collect();
     lines.push(String::new());
     lines.push(format!(
-        "Peak memory of the largest node after each round: {} MB.",
+        "Peak resident memory of the largest of these nodes, from its start to the end of each round: {} MB.",
         peaks.join(", ")
     ));
     lines
