@@ -41,6 +41,7 @@ const LAYERS: [Layers; 3] = [
         order: &[
             "hash",
             "limits",
+            "packed",
             "history",
             "words",
             "verdict",
