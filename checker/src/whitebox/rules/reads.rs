@@ -59,8 +59,14 @@ impl Reader {
             self.rounds.clear();
             self.echoes.clear();
         }
-        if term == self.term && self.rounds.back().is_none_or(|(last, _)| round > *last) {
-            keep(&mut self.rounds, (round, step));
+        // Each follower has its own queue, so a round for one can leave after a later round for another.
+        let before = self.rounds.iter().rposition(|(known, _)| *known <= round);
+        if term == self.term && before.is_none_or(|at| self.rounds[at].0 != round) {
+            self.rounds
+                .insert(before.map_or(0, |at| at + 1), (round, step));
+            if self.rounds.len() > KEPT {
+                self.rounds.pop_front();
+            }
         }
     }
 

@@ -25,6 +25,24 @@ fn v18_a_read_that_nobody_has_confirmed() {
 }
 
 #[test]
+fn v18_of_a_round_that_leaves_after_a_later_one() {
+    let story = |began_before: bool| {
+        healthy().then(|s| {
+            let heartbeat = |round| Message::Heartbeat { commit: 0, round };
+            s.on(1, Event::ReadBegin { id: 6 });
+            s.say(1, 3, 1, heartbeat(3));
+            s.say(1, 2, 1, heartbeat(2));
+            s.on(1, Event::ReadBegin { id: 7 });
+            s.say(2, 1, 1, Message::HeartbeatReply { round: 2 });
+            let id = if began_before { 6 } else { 7 };
+            s.on(1, Event::Read { id, applied: 2 });
+        })
+    };
+    assert_eq!(violated(&story(true)), []);
+    caught(&story(false), Invariant::V18);
+}
+
+#[test]
 fn v18_through_a_follower() {
     let story = |index, round| {
         healthy().then(|s| {
