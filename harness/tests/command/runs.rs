@@ -53,6 +53,29 @@ fn links_of_packets_are_cut_lossy_and_reset_and_the_cluster_stays_right() {
 }
 
 #[test]
+fn a_node_can_be_stopped_while_its_disk_stalls() {
+    if fs::File::options().write(true).open("/dev/fuse").is_err() {
+        // CI cannot install this device, so the test is optional there, too.
+        let _ = std::io::Write::write_all(
+            &mut std::io::stderr(),
+            b"LEFT OUT: no disk can stall without /dev/fuse\n",
+        );
+        return;
+    }
+    let out = tempfile::tempdir().expect("a folder");
+    let flags = "--nodes 3 --nemesis disk-stall:targets=leader,slow-cpu:targets=all --cadence fast --time 6 --seed 1 --quiet";
+    let mut command = harness();
+    command.args(flags.split(' ')).arg("--out").arg(out.path());
+    let output = command.output().expect("the harness starts");
+    let injuries = fs::read_to_string(out.path().join("latest/injuries.jsonl")).expect("injuries");
+    assert!(
+        injuries.contains("stalled on") && injuries.contains("nodes stopped"),
+        "{output:?}"
+    );
+    assert!(!injuries.contains("cannot stop"), "{injuries}");
+}
+
+#[test]
 fn lost_writes_of_real_processes_are_found() {
     let out = tempfile::tempdir().expect("a folder");
     let flags = "--replication async --strict --nodes 3 --nemesis partition:isolate-leader --interval 0.7 --time 6 --seed 1 --quiet";

@@ -32,8 +32,10 @@ pub use crate::os::process::state::State;
 /// Maximum time to wait for the end after SIGKILL. The signal acts at once, except during an
 /// uninterruptible wait, such as for a disk that hangs.
 const KILLED_WITHIN: Duration = Duration::from_secs(10);
-/// Maximum time to wait until SIGSTOP has stopped every thread. The same exception applies.
+/// Maximum time to wait until SIGSTOP has stopped every thread.
 const STOPPED_WITHIN: Duration = Duration::from_secs(2);
+/// A thread that has not stopped after this time may wait for a disk that hangs.
+const BLOCKED_AFTER: Duration = Duration::from_millis(10);
 
 /// A process that the harness started. Any thread can call its methods, also after the process has
 /// ended. Dropping it kills the process.
@@ -213,16 +215,23 @@ impl Process {
         if !self.signal(Signal::SIGSTOP)? {
             return Ok(false);
         }
-        let late = Instant::now() + STOPPED_WITHIN;
+        let began = Instant::now();
         loop {
             match self.state()? {
                 State::Stopped => return Ok(true),
                 State::Ended => return Ok(false),
-                State::Running if Instant::now() > late => {
+                State::Running if began.elapsed() > STOPPED_WITHIN => {
                     return Err(self.late("is still not stopped", STOPPED_WITHIN));
                 }
-                State::Running => thread::sleep(Duration::from_micros(100)),
+                State::Running if began.elapsed() > BLOCKED_AFTER => {
+                    let mut inner = self.lock();
+                    if self.reap(&mut inner)?.is_none() {
+                        state::stop_each_thread(self.pid)?;
+                    }
+                }
+                State::Running => {}
             }
+            thread::sleep(Duration::from_micros(100));
         }
     }
 
