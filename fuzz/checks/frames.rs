@@ -107,6 +107,7 @@ fn hello() -> Hello {
 
 fn site() -> Site {
     Site {
+        unix_proxies: false,
         cluster: CLUSTER,
         id: US,
         incarnation: 1,

@@ -47,6 +47,10 @@ pub struct Settings {
     pub session_lifetime: u64,
     /// Whether the HTTP API has a thread of its own.
     pub http_thread: bool,
+    /// Whether a busy node polls for input before it sleeps.
+    pub busy_poll: bool,
+    /// Whether connections to and from proxies of the harness use Unix sockets.
+    pub unix_proxies: bool,
     /// Planted bugs that this node repeats.
     pub bugs: Vec<Bug>,
 }
@@ -142,6 +146,12 @@ struct Run {
     /// Serve clients on a thread of their own [default: true with more than two cores]
     #[arg(long, value_name = "BOOL")]
     http_thread: Option<bool>,
+    /// While single requests follow each other closely, look for input for 80 µs before sleeping. Replies come sooner, but take more processor time
+    #[arg(long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
+    busy_poll: bool,
+    /// Use Unix sockets to and from the proxies of the harness. Nodes without a proxy between them always use TCP
+    #[arg(long, value_name = "BOOL", default_value_t = true, action = clap::ArgAction::Set)]
+    unix_proxies: bool,
     /// Serve reads on a lease. Faster, but reads can be stale if clocks drift more than
     /// --lease-drift. The same on all nodes
     #[arg(long, value_name = "BOOL", default_value_t = false, action = clap::ArgAction::Set)]
@@ -322,6 +332,8 @@ impl Run {
             snapshot_every: self.snapshot_every.unwrap_or(u64::MAX),
             events: self.events,
             http_thread: self.http_thread.unwrap_or_else(has_spare_core),
+            busy_poll: self.busy_poll,
+            unix_proxies: self.unix_proxies,
             session_lifetime: self.session_lifetime,
             bugs: bugs(&self.bugs)?,
         })

@@ -21,7 +21,7 @@ use crate::raft::{Core, LogId, Replication, Time};
 use crate::replica::{self, Replica};
 use crate::start::Opened;
 use crate::storage::{self, Boot, Mode, OpenError, Recovered};
-use crate::transport::{Peers, Site};
+use crate::transport::{Peers, Site, unix};
 use crate::{signals, start};
 
 /// Most clients' requests, and most frames from peers, that wait for the driver.
@@ -59,6 +59,10 @@ async fn serve(mut settings: Settings) -> Result<(), End> {
     let watching = signals::watch(stop.clone()).await;
     watching.map_err(|error| internal(&error))?;
     let clients = bind(settings.listen_client).await?;
+    // This comes first, because a proxy that finds only TCP stays with it.
+    let for_proxies = settings
+        .unix_proxies
+        .then(|| unix::listen(settings.listen_peer));
     let from = bind(settings.listen_peer).await?;
     let clock: Arc<dyn Clock> = Arc::new(System::start());
     settings.storage.events = events_of(&settings)?;
@@ -108,6 +112,7 @@ async fn serve(mut settings: Settings) -> Result<(), End> {
         id,
         incarnation: boot.incarnation,
         peers: settings.peers,
+        unix_proxies: settings.unix_proxies,
         known: Some(known),
         events: events.clone(),
     };
@@ -128,13 +133,14 @@ async fn serve(mut settings: Settings) -> Result<(), End> {
         replica,
         clock,
         storage,
-        peers: Peers::start(site, from, &to_driver),
+        peers: Peers::start(site, from, for_proxies.flatten(), &to_driver),
         from_peers,
         from_clients,
         to_clients,
         stop,
         events: events.clone(),
         meter,
+        busy_poll: settings.busy_poll,
     })
     .map_err(|error| internal(&error))?;
     progress.send_replace(None);

@@ -3,6 +3,7 @@
 
 mod meter;
 mod persister;
+mod polling;
 mod replies;
 mod request;
 
@@ -21,6 +22,7 @@ pub use replies::{Batch, Replies, deliver_all};
 pub use request::Request;
 
 use self::persister::{Report, Writes};
+use self::polling::Polling;
 use crate::clock::{Clock, Steps};
 use crate::events::{Event, Events};
 use crate::log::say;
@@ -63,6 +65,8 @@ pub struct Parts {
     pub events: Events,
     /// Measurements for the node's metrics.
     pub meter: Arc<Meter>,
+    /// Whether the loop polls for input under steady load.
+    pub busy_poll: bool,
 }
 
 /// Main loop and its state.
@@ -84,6 +88,7 @@ pub struct Driver {
     revisions: watch::Sender<u64>,
     events: Events,
     steps: Steps,
+    polling: Option<Polling>,
     /// The cluster configuration in effect, if it is not known to be committed yet.
     unsettled: Option<Configured>,
 }
@@ -116,6 +121,7 @@ impl Driver {
             revisions: watch::Sender::new(0),
             events: parts.events,
             steps: Steps::default(),
+            polling: parts.busy_poll.then(|| Polling::new(Instant::now())),
             unsettled,
         })
     }
@@ -139,6 +145,12 @@ impl Driver {
             // Save the events first, because messages and replies depend on them.
             self.events.flush();
             let writes = self.carry_out();
+            if let Some(polling) = &mut self.polling
+                && (self.replica.open_requests() > 1
+                    || writes.iter().any(|write| write.entries.len() > 1))
+            {
+                polling.note_overlap();
+            }
             self.tell_revision();
             let replies = self.replies.take();
             if !replies.is_empty() {
@@ -167,6 +179,14 @@ impl Driver {
 
     /// Waits for an input, then processes it together with all others that have arrived meanwhile.
     async fn turn(&mut self) {
+        if let Some(polling) = &mut self.polling {
+            let has_input = || {
+                !(self.reports.is_empty()
+                    && self.from_peers.is_empty()
+                    && self.from_clients.is_empty())
+            };
+            polling.wait(has_input).await;
+        }
         let now = self.now();
         let wake = self.replica.wake(now);
         // The timer uses the runtime's clock, which may run at a different speed. The loop then

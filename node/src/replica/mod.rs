@@ -242,6 +242,11 @@ impl Replica {
         }
     }
 
+    /// Returns the number of reads and writes that wait for their reply.
+    pub fn open_requests(&self) -> usize {
+        self.waiters.len()
+    }
+
     /// Returns the work for the driver and removes it from the replica.
     pub fn take_work(&mut self) -> Work {
         std::mem::take(&mut self.work)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, BufReader};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
@@ -60,11 +60,12 @@ pub(super) async fn run(
     site: Arc<Site>,
     roster: Arc<Roster>,
     listener: TcpListener,
+    for_proxies: Option<UnixListener>,
     events: mpsc::Sender<Event>,
 ) {
     loop {
-        match listener.accept().await {
-            Ok((stream, address)) => {
+        match accept(&listener, for_proxies.as_ref()).await {
+            Ok((stream, origin)) => {
                 let (site, roster, events) = (site.clone(), roster.clone(), events.clone());
                 tokio::spawn(async move {
                     let closed = listen_to(&site, &roster, stream, &events).await;
@@ -73,7 +74,7 @@ pub(super) async fn run(
                         Closed::Ended | Closed::Stopping | Closed::Joined | Closed::Again
                     ) {
                         say!(
-                            "{} closed a peer connection from {address}: it {closed}",
+                            "{} closed a peer connection from {origin}: it {closed}",
                             site.id
                         );
                     }
@@ -84,6 +85,22 @@ pub(super) async fn run(
                 say!("{} cannot accept peer connections: {error}", site.id);
                 sleep(Duration::from_millis(100)).await;
             }
+        }
+    }
+}
+
+/// Returns the next connection, and words for where it comes from.
+async fn accept(
+    tcp: &TcpListener,
+    unix: Option<&UnixListener>,
+) -> io::Result<(Box<dyn AsyncRead + Send + Unpin>, String)> {
+    tokio::select! {
+        accepted = tcp.accept() => {
+            let (stream, address) = accepted?;
+            Ok((Box::new(stream), address.to_string()))
+        }
+        Some(accepted) = async { Some(unix?.accept().await) } => {
+            Ok((Box::new(accepted?.0), "a proxy".into()))
         }
     }
 }

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::outbox::Outbox;
 use super::wire::{self, Hello};
-use super::{Site, frame};
+use super::{Site, frame, unix};
 use crate::events::Event;
 use crate::raft::NodeId;
 
@@ -24,7 +24,7 @@ const GATHER: usize = 256 << 10;
 pub(super) async fn run(site: Arc<Site>, peer: NodeId, address: SocketAddr, outbox: Arc<Outbox>) {
     let mut backoff = FIRST_BACKOFF;
     loop {
-        if let Ok(Ok(stream)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+        if let Ok(Some(stream)) = timeout(CONNECT_TIMEOUT, connect(&site, address)).await {
             // If the peer closes the connection at once, the attempt counts as failed.
             let began = tokio::time::Instant::now();
             speak(&site, peer, stream, &outbox).await;
@@ -38,10 +38,24 @@ pub(super) async fn run(site: Arc<Site>, peer: NodeId, address: SocketAddr, outb
     }
 }
 
-/// Sends frames until the connection ends.
-async fn speak(site: &Site, peer: NodeId, mut stream: TcpStream, outbox: &Outbox) {
+/// A connection of any kind.
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+async fn connect(site: &Site, address: SocketAddr) -> Option<Box<dyn Stream>> {
+    if site.unix_proxies
+        && let Some(stream) = unix::dial(address).await
+    {
+        return Some(Box::new(stream));
+    }
+    let stream = TcpStream::connect(address).await.ok()?;
     let _ = stream.set_nodelay(true);
-    let (mut reader, mut writer) = stream.split();
+    Some(Box::new(stream))
+}
+
+/// Sends frames until the connection ends.
+async fn speak(site: &Site, peer: NodeId, mut stream: Box<dyn Stream>, outbox: &Outbox) {
     let hello = Hello {
         cluster: site.cluster,
         node: site.id,
@@ -54,13 +68,13 @@ async fn speak(site: &Site, peer: NodeId, mut stream: TcpStream, outbox: &Outbox
     let mut ignored = [0; 256];
     loop {
         site.events.flush();
-        if writer.write_all(&bytes).await.is_err() {
+        if stream.write_all(&bytes).await.is_err() {
             return;
         }
         bytes.clear();
         tokio::select! {
             // Peers never send anything here, so the read returns only when the connection ends.
-            read = reader.read(&mut ignored) => match read {
+            read = stream.read(&mut ignored) => match read {
                 Ok(0) | Err(_) => return,
                 Ok(_) => {}
             },

@@ -7,13 +7,14 @@ mod dial;
 pub mod frame;
 mod outbox;
 mod roster;
+pub mod unix;
 pub mod wire;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::mpsc;
 
 pub use accept::{Closed, listen};
@@ -37,6 +38,8 @@ pub struct Site {
     pub incarnation: u64,
     /// Address of each peer.
     pub peers: BTreeMap<NodeId, SocketAddr>,
+    /// Whether this node dials proxies of the harness by their Unix sockets.
+    pub unix_proxies: bool,
     /// The data directories of this node and its peers. `None` switches their checks off.
     pub known: Option<KnownDisks>,
     /// Recorder of every frame that this node sends or receives.
@@ -75,11 +78,16 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Starts to dial every peer and to accept connections on `listener`. Received frames go to
+    /// Starts to dial every peer and to accept connections on both listeners. Received frames go to
     /// `events`.
     ///
     /// Needs a tokio runtime to run in.
-    pub fn start(site: Site, listener: TcpListener, events: &mpsc::Sender<Event>) -> Peers {
+    pub fn start(
+        site: Site,
+        listener: TcpListener,
+        for_proxies: Option<UnixListener>,
+        events: &mpsc::Sender<Event>,
+    ) -> Peers {
         let peers = Peers {
             site: Arc::new(site),
             roster: Arc::default(),
@@ -89,7 +97,13 @@ impl Peers {
             peers.dial(peer, address);
         }
         let (site, roster) = (peers.site.clone(), peers.roster.clone());
-        tokio::spawn(accept::run(site, roster, listener, events.clone()));
+        tokio::spawn(accept::run(
+            site,
+            roster,
+            listener,
+            for_proxies,
+            events.clone(),
+        ));
         peers
     }
 

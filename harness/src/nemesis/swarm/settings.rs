@@ -91,6 +91,7 @@ pub(super) fn flags(given: &[String], leases: bool, rng: &mut StdRng) -> Vec<Str
             !chance("thrifty-writes", rng),
             "--thrifty-writes=false".into(),
         ),
+        (!chance("unix-proxies", rng), "--unix-proxies=false".into()),
         (leases, "--lease-reads=true".into()),
         (leases, format!("--lease-drift={drift}")),
         (membership == "single", "--membership=single".into()),
@@ -119,7 +120,13 @@ pub(super) fn of_groups(groups: &[&[&str]], given: &[String], rng: &mut StdRng) 
 
 /// Returns true if a node of an earlier release would refuse this flag. `--binary` may name such a node.
 pub(super) fn is_recent(flag: &str) -> bool {
-    ["--http-thread", "--thrifty-reads", "--thrifty-writes"].contains(&name(flag))
+    [
+        "--http-thread",
+        "--thrifty-reads",
+        "--thrifty-writes",
+        "--unix-proxies",
+    ]
+    .contains(&name(flag))
 }
 
 fn name(flag: &str) -> &str {

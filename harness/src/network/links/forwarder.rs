@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use rand::RngExt as _;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::watch;
 
 use crate::network::links::frame::{Frames, HEADER, Header, Next};
@@ -14,6 +13,7 @@ use crate::network::links::impairment::{Impairment, treat};
 use crate::network::links::link::Link;
 use crate::network::links::queue::{Parcel, Queue, Timing};
 use crate::network::links::rule::Rule;
+use crate::network::links::socket::{ReadHalf, WriteHalf};
 use crate::network::links::stats::Fate;
 
 /// Size of the read buffer in bytes. It grows if a single frame is longer. When it is full, the

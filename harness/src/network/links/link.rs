@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -14,6 +13,7 @@ use crate::network::links::counters::Counters;
 use crate::network::links::forwarder::{Broken, Forwarder};
 use crate::network::links::packets::Shortcut;
 use crate::network::links::rule::Rule;
+use crate::network::links::socket::{Listener, Stream};
 use crate::network::links::stats::LinkStats;
 use crate::util::sync::lock;
 
@@ -96,7 +96,7 @@ impl Link {
 /// Accepts and serves the connections of `line` forever. The rule of `opposite` applies to replies.
 /// Dropping the future closes all connections.
 pub(super) async fn proxy(
-    listener: TcpListener,
+    listener: Listener,
     target: SocketAddr,
     line: Arc<Link>,
     opposite: Arc<Link>,
@@ -104,7 +104,7 @@ pub(super) async fn proxy(
     let mut connections = JoinSet::new();
     loop {
         match listener.accept().await {
-            Ok((client, _)) => {
+            Ok(client) => {
                 line.ledger.count(|counters| counters.opened += 1);
                 connections.spawn(serve(client, target, line.clone(), opposite.clone()));
             }
@@ -114,42 +114,37 @@ pub(super) async fn proxy(
     }
 }
 
-async fn serve(mut client: TcpStream, target: SocketAddr, line: Arc<Link>, opposite: Arc<Link>) {
+async fn serve(mut client: Stream, target: SocketAddr, line: Arc<Link>, opposite: Arc<Link>) {
     let mut server = None;
     if carry(&mut client, &mut server, target, &line, &opposite)
         .await
         .is_err()
     {
         for side in [Some(client), server].into_iter().flatten() {
-            // With this option, closing the socket sends RST. If the option fails, the connection
-            // is already dead.
-            let _ = side.set_zero_linger();
+            side.reset();
         }
     }
 }
 
 async fn carry(
-    client: &mut TcpStream,
-    server: &mut Option<TcpStream>,
+    client: &mut Stream,
+    server: &mut Option<Stream>,
     target: SocketAddr,
     line: &Link,
     opposite: &Link,
 ) -> Result<(), Broken> {
-    // Frames are small, and their receiver waits for them.
-    let _ = client.set_nodelay(true);
     let (from_client, to_client) = client.split();
     let mut forth = Forwarder::dialler(line, from_client);
     forth.admit().await?;
     let dialled = tokio::select! {
         biased;
-        dialled = tokio::time::timeout(DIAL, TcpStream::connect(target)) => dialled,
+        dialled = tokio::time::timeout(DIAL, Stream::connect(target)) => dialled,
         broken = forth.reset_meanwhile() => return Err(broken),
     };
     let Ok(Ok(dialled)) = dialled else {
         line.ledger.count(|counters| counters.refused += 1);
         return Err(forth.other_side_gone(opposite).await);
     };
-    let _ = dialled.set_nodelay(true);
     let (from_server, to_server) = server.insert(dialled).split();
     let mut back = Forwarder::answerer(opposite, from_server);
     tokio::try_join!(forth.run(to_server, opposite), back.run(to_client, line))?;

@@ -1,4 +1,4 @@
-//! Directed links between nodes. By default each link i→j is a TCP proxy, which forwards everything
+//! Directed links between nodes. By default each link i→j is a proxy, which forwards everything
 //! that i sends to j.
 //!
 //! A node dials its own link to a peer instead of the peer. Each link has a [`Rule`]. It is healthy
@@ -17,6 +17,7 @@ mod frame;
 pub mod packets;
 mod queue;
 mod rule;
+mod socket;
 #[cfg(test)]
 mod tests;
 
@@ -28,11 +29,11 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use crate::network::links::link::Link;
 use crate::network::links::packets::Switch;
+use crate::network::links::socket::Listener;
 
 #[allow(unused_imports, reason = "the types of what this module returns")]
 pub use crate::network::links::counters::{Counters, Snapshot, Traffic};
@@ -82,7 +83,7 @@ pub struct Links {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LinkBackend {
-    /// A TCP proxy for each link. It can act on connections, and on single frames of `node`.
+    /// A proxy for each link. It can act on connections, and on single frames of `node`.
     #[default]
     Proxies,
     /// A packet switch in the harness. It works with every system, but only in the sandbox.
@@ -128,9 +129,8 @@ impl Links {
                 );
                 io::Error::new(error.kind(), text)
             };
-            let listener = TcpListener::bind(route.listen).await.map_err(explain)?;
-            let address = listener.local_addr().map_err(explain)?;
-            free.insert((address, Arc::new(Link::new(route.id))));
+            let listener = Listener::bind(route.listen).await.map_err(explain)?;
+            free.insert((listener.address, Arc::new(Link::new(route.id))));
             bound.push((listener, *route));
         }
         // Replies belong to the opposite link. If no route is given for it, it still needs a rule

@@ -5,6 +5,7 @@ mod cuts;
 mod kinds;
 mod shapes;
 mod storm;
+mod unix;
 
 use std::time::{Duration, Instant};
 
