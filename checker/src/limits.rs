@@ -19,6 +19,15 @@ pub struct Limits {
 const EXPLAINING: u64 = 1_000_000;
 
 impl Limits {
+    /// Multiplies each limit.
+    pub(crate) fn times(self, factor: u32) -> Limits {
+        Limits {
+            configurations: self.configurations.saturating_mul(factor as usize),
+            steps: self.steps.saturating_mul(factor.into()),
+            bytes: self.bytes.saturating_mul(factor as usize),
+        }
+    }
+
     /// Divides the memory limit among this number of threads, because they hold memory at the same
     /// time.
     pub(crate) fn shared(self, threads: usize) -> Limits {
@@ -47,6 +56,9 @@ impl Limits {
     }
 }
 
+/// Number of edges that one search for a cycle of transactions may follow by default.
+pub const EDGES: u64 = 30_000_000;
+
 /// Units of work between two calls of `stop`. They take some microseconds.
 const PERIOD: u64 = 256;
 
@@ -60,6 +72,7 @@ pub struct Meter<'a> {
     wrong: Option<&'a AtomicBool>,
     memory: Option<usize>,
     threads: usize,
+    edges: u64,
     work: Cell<u64>,
     stopped: Cell<bool>,
 }
@@ -72,6 +85,7 @@ impl<'a> Meter<'a> {
             stop,
             wrong: None,
             memory: None,
+            edges: EDGES,
             threads: 1,
             work: Cell::new(0),
             stopped: Cell::new(false),
@@ -85,6 +99,16 @@ impl<'a> Meter<'a> {
             threads: threads.max(1),
             ..self
         }
+    }
+
+    /// Lets one search for a cycle of transactions follow this many edges instead of [`EDGES`].
+    pub fn with_edges(self, edges: u64) -> Meter<'a> {
+        Meter { edges, ..self }
+    }
+
+    /// Returns the number set by [`Meter::with_edges`].
+    pub(crate) fn edges(&self) -> u64 {
+        self.edges
     }
 
     /// Sets the memory in bytes that the caller allows in total, history included. Messages to the
@@ -127,6 +151,7 @@ impl<'a> Meter<'a> {
             stop: self.stop,
             wrong: self.wrong,
             memory: self.memory,
+            edges: self.edges,
             threads: 1,
             work: Cell::new(0),
             stopped: self.stopped.clone(),

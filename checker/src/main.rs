@@ -89,6 +89,12 @@ struct Arguments {
     /// memory limit the search.
     #[arg(long, value_name = "N", default_value_t = u64::MAX)]
     steps: u64,
+    /// Number of configurations that the search may keep at the same time for each key.
+    #[arg(long, value_name = "N", default_value_t = Linearizable::default().limits.configurations, value_parser = at_least_one)]
+    configurations: usize,
+    /// Number of edges that the search for each kind of cycle among transactions may follow.
+    #[arg(long, value_name = "N", default_value_t = checker::limits::EDGES)]
+    edges: u64,
     /// Number of threads that check keys in parallel. If left out, as many as the machine runs at
     /// the same time.
     #[arg(long, value_name = "N", default_value_t = parallel::available(), value_parser = at_least_one)]
@@ -98,7 +104,7 @@ struct Arguments {
 fn at_least_one(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(number @ 1..) => Ok(number),
-        _ => Err("expected a number of threads, 1 or more".into()),
+        _ => Err("expected a number, 1 or more".into()),
     }
 }
 
@@ -279,7 +285,10 @@ fn judge(
         stop: &stop,
     };
     let meter = Meter::new(&stop_explaining).with_threads(options.threads);
-    let meter = meter.of_memory(memory).telling(wrong);
+    let meter = meter
+        .of_memory(memory)
+        .with_edges(options.edges)
+        .telling(wrong);
     let isolation = Isolation {
         model: options.consistency_model,
         minimum,
@@ -318,7 +327,7 @@ fn judge(
                 limits: Limits {
                     steps: options.steps,
                     bytes: memory.saturating_sub(budget::resident()),
-                    ..Linearizable::default().limits
+                    configurations: options.configurations,
                 },
                 minimum,
             };

@@ -169,4 +169,8 @@ pub trait Checker {
     fn name(&self) -> &'static str;
     /// Checks the history.
     fn check(&self, history: &History) -> Verdict;
+    /// Checks the history with `factor` times the usual limits of the search. A checker without such limits ignores it.
+    fn check_with_budget(&self, history: &History, _factor: u32) -> Verdict {
+        self.check(history)
+    }
 }

@@ -48,7 +48,7 @@ fn main() -> ExitCode {
         }
         UserCommand::Demo { out } => demo::show(&out),
         UserCommand::Tour { out } => tour::lead(&out),
-        UserCommand::Check { run } => check::check(&run),
+        UserCommand::Check { run, search_budget } => check::check(&run, search_budget),
         UserCommand::PlannedRun => scheduler::execute(),
         UserCommand::Table(args) => fault_table::print(&args),
         UserCommand::Bench(args) => bench::compare(&args),

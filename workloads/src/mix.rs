@@ -262,6 +262,10 @@ impl Checker for Each {
     }
 
     fn check(&self, history: &History) -> Verdict {
+        self.check_with_budget(history, 1)
+    }
+
+    fn check_with_budget(&self, history: &History, factor: u32) -> Verdict {
         let mut verdicts: Vec<(&str, Verdict)> = Vec::new();
         let mut silent: Vec<&str> = Vec::new();
         for (part, history) in split(history) {
@@ -271,7 +275,7 @@ impl Checker for Each {
             });
             for checker in part.checkers_under(&self.0) {
                 let verdict = match &history {
-                    Ok(history) => checker.check(history),
+                    Ok(history) => checker.check_with_budget(history, factor),
                     Err(reason) => Verdict {
                         checker: self.name().into(),
                         valid: Valid::Unknown,

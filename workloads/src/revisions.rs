@@ -19,9 +19,13 @@ impl Checker for Renumbered {
     }
 
     fn check(&self, history: &History) -> Verdict {
+        self.check_with_budget(history, 1)
+    }
+
+    fn check_with_budget(&self, history: &History, factor: u32) -> Verdict {
         match renumbered(history) {
             Ok(history) => {
-                let mut verdict = Transactions.checkers()[0].check(&history);
+                let mut verdict = Transactions.checkers()[0].check_with_budget(&history, factor);
                 if verdict.valid == Valid::No && has_unseen_delete(&history) {
                     verdict.valid = Valid::Unknown;
                     verdict.violations.clear();

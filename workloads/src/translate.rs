@@ -94,6 +94,10 @@ impl Checker for AsObject {
     }
 
     fn check(&self, history: &History) -> Verdict {
+        self.check_with_budget(history, 1)
+    }
+
+    fn check_with_budget(&self, history: &History, factor: u32) -> Verdict {
         let Linearizable { limits, minimum } = Linearizable::default();
         let judge = Objects {
             kind: self.kind,
@@ -101,7 +105,7 @@ impl Checker for AsObject {
             minimum,
         };
         let verdict = match (self.as_object)(history) {
-            Ok(history) => judge.check(&history),
+            Ok(history) => judge.check_with_budget(&history, factor),
             Err(reason) => Verdict {
                 checker: String::new(),
                 valid: Valid::Unknown,

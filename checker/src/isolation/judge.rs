@@ -10,7 +10,7 @@ use crate::isolation::models::{Anomaly, Model};
 use crate::isolation::transactions::Transactions;
 use crate::isolation::words::Words;
 use crate::isolation::{Findings, from_history};
-use crate::limits::{Meter, NO_END};
+use crate::limits::{EDGES, Meter, NO_END};
 use crate::verdict::{Checker, Involved, NO_EVENT, Valid, Verdict, Violation};
 
 /// Name of the checker in its verdicts.
@@ -61,7 +61,14 @@ impl Checker for Isolation {
     }
 
     fn check(&self, history: &History) -> Verdict {
-        self.check_within(history, &Meter::new(NO_END))
+        self.check_with_budget(history, 1)
+    }
+
+    fn check_with_budget(&self, history: &History, factor: u32) -> Verdict {
+        self.check_within(
+            history,
+            &Meter::new(NO_END).with_edges(EDGES * u64::from(factor)),
+        )
     }
 }
 
@@ -148,10 +155,14 @@ impl Isolation {
             ..Minimum::default()
         };
         if findings.undecided().iter().any(|one| model.forbids(*one)) {
-            return unknown(
-                "the given time was used up before all cycles were searched for",
-                json,
-            );
+            let reason = match meter.is_over() {
+                true => "the given time was used up before all cycles were searched for".into(),
+                false => format!(
+                    "some kinds of cycles could not be decided within {} edges each",
+                    meter.edges()
+                ),
+            };
+            return unknown(&reason, json);
         }
         if let Some(reason) = done.lacks(&minimum) {
             return unknown(

@@ -27,9 +27,6 @@ pub struct Shortest {
 /// Smallest number of transactions in a cycle.
 const FEWEST: usize = 2;
 
-/// Edges that one search may look at.
-const MOST: u64 = 30_000_000;
-
 /// Searches a graph for cycles that obey a rule.
 pub struct Search<'a> {
     graph: &'a Graph,
@@ -86,7 +83,7 @@ impl<'a> Search<'a> {
             if limit < FEWEST {
                 break;
             }
-            is_complete = self.looked_at < MOST && !self.meter.is_over();
+            is_complete = self.looked_at < self.meter.edges() && !self.meter.is_over();
             if !is_complete {
                 break;
             }

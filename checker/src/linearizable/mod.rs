@@ -148,6 +148,11 @@ impl Checker for Linearizable {
         let meter = Meter::new(NO_END).with_threads(parallel::available());
         self.check_within(history, &meter)
     }
+
+    fn check_with_budget(&self, history: &History, factor: u32) -> Verdict {
+        let limits = self.limits.times(factor);
+        Linearizable { limits, ..*self }.check(history)
+    }
 }
 
 /// Checks only the keys whose numbers `wanted` accepts.

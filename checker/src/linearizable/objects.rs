@@ -77,6 +77,11 @@ impl Checker for Objects {
         let meter = Meter::new(NO_END).with_threads(parallel::available());
         self.check_within(history, &meter)
     }
+
+    fn check_with_budget(&self, history: &History, factor: u32) -> Verdict {
+        let limits = self.limits.times(factor);
+        Objects { limits, ..*self }.check(history)
+    }
 }
 
 impl Objects {

@@ -35,6 +35,11 @@ use catalogue::Check;
 
 pub use crate::store::load::{StoredRun, Verdicts, injuries, observations, read_history};
 
+/// Factor for the limits of searches, unless the user asks for more.
+pub const USUAL_BUDGET: u32 = 1;
+/// Largest factor for the limits of searches.
+pub const MAX_BUDGET: u32 = 1000;
+
 /// Run with the verdicts on it.
 pub struct JudgedRun {
     /// Everything that the run recorded.
@@ -46,15 +51,15 @@ pub struct JudgedRun {
 }
 
 /// Judges the run in `folder` and writes `verdict.json`. If the folder already has a verdict, its
-/// violations stay unless they can be checked again.
+/// violations stay unless they can be checked again. `budget` multiplies the limits of searches.
 ///
 /// # Errors
 /// The folder's files are missing or damaged, or it cannot be written to.
-pub fn judge_folder(folder: &Path) -> Result<JudgedRun, Failure> {
+pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Failure> {
     let earlier = earlier::read(folder);
     let (recorded, (gaps, mut verdicts), inside) = beside_evidence(folder, |recorded| {
         let gaps = Gaps::find(folder, recorded, earlier.as_ref());
-        let verdicts = judge(recorded, &gaps)?;
+        let verdicts = judge(recorded, &gaps, budget)?;
         Ok((gaps, verdicts))
     })?;
     if let Some(judged) = &inside {
@@ -153,7 +158,7 @@ fn service_level(folder: &Path, run: &StoredRun, gaps: &Gaps) -> Result<Option<V
 
 /// Runs the checks of the workload, and those that compare the history with the
 /// other records of the run.
-fn judge(run: &StoredRun, gaps: &Gaps) -> Result<Vec<Verdict>, Failure> {
+fn judge(run: &StoredRun, gaps: &Gaps, budget: u32) -> Result<Vec<Verdict>, Failure> {
     let StoredRun {
         plan,
         history,
@@ -176,7 +181,7 @@ fn judge(run: &StoredRun, gaps: &Gaps) -> Result<Vec<Verdict>, Failure> {
     let mut verdicts: Vec<Verdict> = workload
         .checkers_under(&plan.terms())
         .iter()
-        .map(|checker| checker.check(history))
+        .map(|checker| with_budget_hint(checker.check_with_budget(history, budget), budget))
         .map(|verdict| durability::adjust_for_replication_mode(verdict, plan.promise(), logs))
         .collect();
     if let Some(ending) = ending
@@ -220,6 +225,20 @@ fn judge(run: &StoredRun, gaps: &Gaps) -> Result<Vec<Verdict>, Failure> {
         .collect();
     verdicts.push(Availability { heals }.check(history));
     Ok(verdicts)
+}
+
+/// Says how to raise the budget if it has ended a search.
+fn with_budget_hint(mut verdict: Verdict, budget: u32) -> Verdict {
+    let signs = [
+        "could not be decided within",
+        "too large for the given memory",
+    ];
+    if budget < MAX_BUDGET && signs.iter().any(|sign| verdict.summary.contains(sign)) {
+        let more = (budget * 4).min(MAX_BUDGET);
+        verdict.summary +=
+            &format!(" To raise the limits, run: harness check --search-budget {more} RUN");
+    }
+    verdict
 }
 
 /// Returns the verdict on an interrupted run for users who chose `--interrupted-is unknown`. Otherwise

@@ -8,7 +8,7 @@ use checker::Valid;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::checks::judge_folder;
+use crate::checks::{USUAL_BUDGET, judge_folder, with_budget_hint};
 use crate::report::fixture;
 use crate::store;
 use crate::store::plan::Plan;
@@ -162,7 +162,7 @@ fn evidence(node: u16, wrong: Wrong) -> Vec<Value> {
 
 /// Judges a folder and returns its `verdict.json`.
 fn judge(folder: &Path) -> VerdictFile {
-    judge_folder(folder).expect("a run folder");
+    judge_folder(folder, USUAL_BUDGET).expect("a run folder");
     store::read_json(&folder.join(store::VERDICT)).expect("a verdict")
 }
 
@@ -302,4 +302,33 @@ fn an_ending_that_tells_no_sizes_still_shows_that_the_run_went_on() {
             );
         }
     }
+}
+
+#[test]
+fn a_search_that_ends_names_the_flag_and_a_larger_budget_decides() {
+    use checker::Checker as _;
+    // Repeated values and a compare-and-set need a search.
+    let mut events = Vec::new();
+    for kind in ["invoke", "ok"] {
+        for process in 0..8 {
+            let (f, value) = match process % 2 {
+                0 => ("write", serde_json::json!(1)),
+                _ => ("cas", serde_json::json!([1, 2])),
+            };
+            let at = events.len();
+            let event = serde_json::json!({"index": at, "time": at, "process": process, "type": kind, "f": f, "value": value});
+            events.push(serde_json::from_value(event).expect("an event"));
+        }
+    }
+    let history = checker::History::new(events).expect("a history");
+    let mut search = checker::linearizable::Linearizable::default();
+    search.limits.steps = 2;
+    let summary =
+        |budget| with_budget_hint(search.check_with_budget(&history, budget), budget).summary;
+    assert!(
+        summary(1).ends_with("--search-budget 4 RUN"),
+        "{}",
+        summary(1)
+    );
+    assert!(summary(900).starts_with("Valid"), "{}", summary(900));
 }

@@ -9,11 +9,11 @@ use crate::util::exit::{self, Failure};
 use crate::util::stdout::print_line;
 
 /// Judges the run in `folder` and returns its exit code. If `--keep figures` deleted the history,
-/// the stored verdict still holds.
+/// the stored verdict still holds. `budget` multiplies the limits of searches.
 ///
 /// # Errors
 /// The folder is not a run folder, or one of its files is damaged.
-pub fn check(folder: &Path) -> Result<u8, Failure> {
+pub fn check(folder: &Path, budget: u32) -> Result<u8, Failure> {
     if let Some(verdict) = keep::judged_and_deleted(folder) {
         print_line!(
             "{}: the verdict is unchanged. --keep figures deleted the history, so it cannot be checked again",
@@ -22,7 +22,7 @@ pub fn check(folder: &Path) -> Result<u8, Failure> {
         return Ok(verdict.exit_code);
     }
     check_history(folder)?;
-    conclude::conclude(folder, &Progress::new(Style::People))
+    conclude::conclude(folder, &Progress::new(Style::People), budget)
 }
 
 /// Checks that a folder has a history, because there is nothing to judge without one.

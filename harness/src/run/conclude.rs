@@ -11,12 +11,12 @@ use crate::util::exit::Failure;
 use crate::{checks, store};
 
 /// Judges the run in `folder` and writes `verdict.json` and `report.html` there. Prints the verdict
-/// in the style of `progress` and returns the exit code.
+/// in the style of `progress` and returns the exit code. `budget` multiplies the limits of searches.
 ///
 /// # Errors
 /// The folder's files are missing or damaged, or it cannot be written to.
-pub fn conclude(folder: &Path, progress: &Progress) -> Result<u8, Failure> {
-    let judged = checks::judge_folder(folder)?;
+pub fn conclude(folder: &Path, progress: &Progress, budget: u32) -> Result<u8, Failure> {
+    let judged = checks::judge_folder(folder, budget)?;
     let interrupted = judged.file.interrupted;
     let run = Run::new(judged, folder);
     report::draw(&run, folder)?;

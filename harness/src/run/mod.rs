@@ -197,7 +197,7 @@ fn run_in_sandbox(
     code?;
     progress.say("judging");
     // Keep the runtime until the run is judged, because it handles interrupts.
-    let code = crate::run::conclude::conclude(folder, progress)
+    let code = crate::run::conclude::conclude(folder, progress, crate::checks::USUAL_BUDGET)
         .and_then(|code| keep::apply(folder, wish.keep, code).map(|()| code));
     if live.is_some() {
         // Give the live page time to receive the verdict.

@@ -18,6 +18,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::checks::slo;
+use crate::checks::{MAX_BUDGET, USUAL_BUDGET};
 use crate::commands;
 use crate::commands::args::effect::Given;
 use crate::databases;
@@ -105,6 +106,9 @@ enum Sub {
     Check {
         /// The run's folder, such as results/latest.
         run: PathBuf,
+        /// Multiply the limits of all searches by 1 to 1000. Each unit allows 1 GB of memory.
+        #[arg(long, value_name = "FACTOR", default_value_t = USUAL_BUDGET, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_BUDGET)))]
+        search_budget: u32,
     },
     /// Run every fault alone and print a table of the results.
     Table(TableArgs),
@@ -175,6 +179,8 @@ pub enum UserCommand {
     Check {
         /// The run's folder.
         run: PathBuf,
+        /// Factor for the limits of searches.
+        search_budget: u32,
     },
     /// Do a run that another harness planned.
     PlannedRun,
@@ -240,7 +246,7 @@ pub fn read(arguments: impl Iterator<Item = OsString>) -> Result<UserCommand, Fa
     match cli.command {
         Some(Sub::Demo { out }) => Ok(UserCommand::Demo { out }),
         Some(Sub::Tour { out }) => Ok(UserCommand::Tour { out }),
-        Some(Sub::Check { run }) => Ok(UserCommand::Check { run }),
+        Some(Sub::Check { run, search_budget }) => Ok(UserCommand::Check { run, search_budget }),
         Some(Sub::PlannedRun { .. }) => Ok(UserCommand::PlannedRun),
         Some(Sub::Table(args)) => Ok(UserCommand::Table(args)),
         Some(Sub::Bench(args)) => Ok(UserCommand::Bench(args)),

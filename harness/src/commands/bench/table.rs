@@ -36,7 +36,7 @@ pub fn markdown(figures: &Figures) -> String {
             .flat_map(|row| row.rounds.iter().flatten())
     };
     line(format!(
-        "Ratios are medians, with the lowest and the highest of {} rounds.",
+        "Ratios are medians, with the lowest and the highest. Rounds: {}.",
         figures.rows.first().map_or(0, |row| row.rounds.len())
     ));
     line(format!(
@@ -112,7 +112,7 @@ fn stalls(name: &str, snapshot: &Snapshot) -> Vec<String> {
     let peaks: Vec<String> = peaks.map(|bytes| (bytes / 1_000_000).to_string()).collect();
     lines.push(String::new());
     lines.push(format!(
-        "Peak resident memory of the largest of these nodes, from its start to the end of each round: {} MB.",
+        "These are medians, with the highest of all rounds. Peak resident memory of the largest of these nodes, from its start to the end of each round: {} MB.",
         peaks.join(", ")
     ));
     lines
