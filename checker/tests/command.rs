@@ -112,6 +112,11 @@ fn standard_input_is_a_dash_and_a_budget_that_ends_is_unknown() {
         "{}",
         out(&unknown)
     );
+    let narrow = out(&run(
+        &["-", "--steps", "10", "--configurations", "3"],
+        &hard,
+    ));
+    assert!(narrow.contains("3 configurations"), "{narrow}");
     assert_eq!(run(&["-"], b"").status.code(), Some(2));
     let torn = run(&["-"], &hard[..hard.len() - 5]);
     assert!(

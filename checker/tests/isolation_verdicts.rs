@@ -45,6 +45,21 @@ fn write_skew_is_allowed_by_snapshot_isolation_and_forbidden_by_serializability(
 }
 
 #[test]
+fn a_search_that_runs_out_of_edges_names_that_limit() {
+    let recorded = read::read("history.edn", SKEW.as_bytes()).expect("it is read");
+    let meter = Meter::new(NO_END).with_edges(0);
+    let verdict = Isolation::default().judge(&recorded.transactions, &meter);
+    assert_eq!(verdict.valid, Valid::Unknown);
+    assert!(
+        verdict
+            .summary
+            .contains("could not be decided within 0 edges"),
+        "{}",
+        verdict.summary
+    );
+}
+
+#[test]
 fn the_order_of_two_appends_names_the_read_that_shows_it() {
     let all = explained(
         "{:type :ok :process 0 :value [[:append x 4] [:append y 7]]}
