@@ -106,8 +106,8 @@ enum Sub {
     Check {
         /// The run's folder, such as results/latest.
         run: PathBuf,
-        /// Multiply the limits of all searches by 1 to 1000. Each unit allows 1 GB of memory.
-        #[arg(long, value_name = "FACTOR", default_value_t = USUAL_BUDGET, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_BUDGET)))]
+        /// Multiply the limits of all searches by a whole number from 1 to 1000. Each unit allows 1 GB of memory.
+        #[arg(long, value_name = "FACTOR", default_value_t = USUAL_BUDGET, value_parser = search_budget, allow_negative_numbers = true)]
         search_budget: u32,
     },
     /// Run every fault alone and print a table of the results.
@@ -375,4 +375,11 @@ fn wish(args: RunArgs, given: &Given, in_all_modes: bool) -> Result<RunOptions, 
         notes,
         swarm,
     })
+}
+
+fn search_budget(text: &str) -> Result<u32, String> {
+    match text.parse() {
+        Ok(factor @ 1..=MAX_BUDGET) => Ok(factor),
+        _ => Err(format!("give a whole number from 1 to {MAX_BUDGET}")),
+    }
 }
