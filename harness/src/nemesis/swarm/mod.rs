@@ -16,7 +16,7 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::nemesis::{faults, schedule};
-use crate::store::plan::{FaultSpec, Plan, ScheduledFault};
+use crate::store::plan::{FaultSpec, MaxDown, Plan, ScheduledFault};
 use theme::Theme;
 
 /// Value of `--nemesis` that stands for the swarm.
@@ -245,6 +245,10 @@ impl Swarm {
             plan.orders = Vec::new();
             plan.schedule = faults;
             plan.schedule_name = Some(name.into());
+            // `--schedule` lifts the default limit, and the command that repeats the episode has that flag.
+            if plan.most_down == MaxDown::Minority {
+                plan.most_down = MaxDown::All;
+            }
             plan.interval = Duration::from_secs_f64(scale);
         }
         if plan.schedule.is_empty() {
