@@ -10,8 +10,8 @@ const WINDOW: Duration = Duration::from_micros(80);
 const LONG: Duration = Duration::from_millis(1);
 /// Number of inputs without a long wait after which polling begins. So a node with little load rarely polls.
 const STREAK: u32 = 8;
-/// Time without polling after another program has kept the processor. A thread that sleeps gets the processor back as
-/// soon as an input arrives, but one that polls must wait for its turn.
+/// Time without polling after requests have overlapped, or another program has kept the processor. A thread that sleeps
+/// gets the processor back as soon as an input arrives, but one that polls must wait for its turn.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// Decides when polling pays, and does it.
@@ -50,7 +50,7 @@ impl Polling {
 
     /// Notes that requests overlap. Their work then fills the waits, and polling would only make batches smaller.
     pub(super) fn note_overlap(&mut self) {
-        self.streak = 0;
+        self.paused_until = self.last_turn + PAUSE;
     }
 
     /// Returns true if the driver should poll in this turn.
@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(polls(&mut polling, LONG), 0);
         assert_eq!(polls(&mut polling, WINDOW), 101 - STREAK as usize);
         polling.note_overlap();
-        assert_eq!(polls(&mut polling, WINDOW), 101 - STREAK as usize);
+        assert_eq!(polls(&mut polling, WINDOW), 0);
         assert_eq!(polls(&mut polling, LONG), 0);
     }
 
