@@ -145,11 +145,15 @@ impl Driver {
             // Save the events first, because messages and replies depend on them.
             self.events.flush();
             let writes = self.carry_out();
-            if let Some(polling) = &mut self.polling
-                && (self.replica.open_requests() > 1
-                    || writes.iter().any(|write| write.entries.len() > 1))
-            {
-                polling.note_overlap();
+            if let Some(polling) = &mut self.polling {
+                if !writes.is_empty() {
+                    polling.note_write();
+                }
+                if self.replica.open_requests() > 1
+                    || writes.iter().any(|write| write.entries.len() > 1)
+                {
+                    polling.note_overlap();
+                }
             }
             self.tell_revision();
             let replies = self.replies.take();

@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 
 /// Longest time of polling before the driver sleeps. It covers a round trip between two processes.
 const WINDOW: Duration = Duration::from_micros(80);
+/// The same while clients write. It covers a sync on a fast disk, here or on the node that this one waits for.
+const WINDOW_FOR_SYNCS: Duration = Duration::from_micros(400);
 /// After a wait of this length, the time to wake up no longer matters.
 const LONG: Duration = Duration::from_millis(1);
 /// Number of inputs without a long wait after which polling begins. So a node with little load rarely polls.
@@ -19,6 +21,8 @@ pub(super) struct Polling {
     last_turn: Instant,
     streak: u32,
     paused_until: Instant,
+    /// Until this time the node counts as one that writes.
+    writes_until: Instant,
 }
 
 impl Polling {
@@ -27,6 +31,7 @@ impl Polling {
             last_turn: now,
             streak: 0,
             paused_until: now,
+            writes_until: now,
         }
     }
 
@@ -36,7 +41,8 @@ impl Polling {
         if !self.begin_turn(began) {
             return;
         }
-        while !has_input() && began.elapsed() < WINDOW {
+        let window = self.window();
+        while !has_input() && began.elapsed() < window {
             // The runtime looks at the sockets, and then their tasks pass the inputs on.
             tokio::task::yield_now().await;
             if !has_input() {
@@ -51,6 +57,19 @@ impl Polling {
     /// Notes that requests overlap. Their work then fills the waits, and polling would only make batches smaller.
     pub(super) fn note_overlap(&mut self) {
         self.paused_until = self.last_turn + PAUSE;
+    }
+
+    /// Notes that the node has begun to write to its disk.
+    pub(super) fn note_write(&mut self) {
+        self.writes_until = self.last_turn + PAUSE;
+    }
+
+    /// Returns the longest time of polling in this turn.
+    fn window(&self) -> Duration {
+        match self.last_turn < self.writes_until {
+            true => WINDOW_FOR_SYNCS,
+            false => WINDOW,
+        }
     }
 
     /// Returns true if the driver should poll in this turn.
@@ -88,6 +107,17 @@ mod tests {
         polling.note_overlap();
         assert_eq!(polls(&mut polling, WINDOW), 0);
         assert_eq!(polls(&mut polling, LONG), 0);
+    }
+
+    #[test]
+    fn a_node_polls_longer_only_while_it_writes() {
+        let mut polling = Polling::new(Instant::now());
+        assert_eq!(polling.window(), WINDOW);
+        polling.note_write();
+        polls(&mut polling, WINDOW);
+        assert_eq!(polling.window(), WINDOW_FOR_SYNCS);
+        polls(&mut polling, PAUSE / 100);
+        assert_eq!(polling.window(), WINDOW);
     }
 
     #[test]

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use serde::de::{MapAccess, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use smol_str::SmolStr;
 
 use super::value::{Value, weigh};
 
@@ -26,7 +27,8 @@ type Page = Vec<Item>;
 
 #[derive(Clone)]
 struct Item {
-    key: Arc<str>,
+    /// A short key lies in the page itself, so a search follows no pointers.
+    key: SmolStr,
     value: Arc<Value>,
     /// Result of [`weigh`]. It takes long to compute, and the map needs it again to remove the value.
     weight: u128,
@@ -38,7 +40,7 @@ pub(super) struct Map {
     /// Pages, each under a lower bound of its keys. The bound is greater than all keys of the
     /// previous page. The first page has the empty text as its bound and always exists. All other
     /// pages have at least one key.
-    pages: BTreeMap<Arc<str>, Arc<Page>>,
+    pages: BTreeMap<SmolStr, Arc<Page>>,
     len: usize,
     /// Sum of the weights of all keys (AdHash by Bellare and Micciancio). A change of one key only
     /// needs the weights of that key.
@@ -144,7 +146,7 @@ impl Map {
     }
 
     /// Returns the page for `key`, with its bound. The page need not contain `key`.
-    fn page(&self, key: &str) -> Option<(&Arc<str>, &Page)> {
+    fn page(&self, key: &str) -> Option<(&SmolStr, &Page)> {
         let (bound, page) = self.pages.range::<str, _>(upto(key)).next_back()?;
         Some((bound, page))
     }
@@ -312,7 +314,7 @@ mod tests {
         let clone = map.clone();
         put(&mut map, 5_000, 2);
         let shared =
-            |(bound, page): (&Arc<str>, &Arc<Page>)| Arc::ptr_eq(page, &clone.pages[bound]);
+            |(bound, page): (&SmolStr, &Arc<Page>)| Arc::ptr_eq(page, &clone.pages[bound]);
         assert_eq!(map.pages.iter().filter(|&page| !shared(page)).count(), 1);
         assert_eq!(clone.get(&key(5_000)).map(|v| v.revision), Some(1));
     }
