@@ -166,9 +166,17 @@ fn lacking(all: &mut [Op], reads: &[usize]) -> bool {
 /// Makes a failed acquire succeed while another client holds the lock. No release, not even one of
 /// unknown outcome, can have freed the lock by then.
 fn both_hold(all: &mut [Op]) -> bool {
+    // The first release of each key without a certain effect. No later acquire is provably wrong.
+    let mut doubt = HashMap::new();
+    for op in all.iter().rev() {
+        if op.f == "release" && op.kind != Some(Kind::Ok) {
+            doubt.insert(op.key, op.start);
+        }
+    }
     for at in (0..=all.len() / 2).rev() {
         let late = &all[at];
-        if late.f != "acquire" || late.kind != Some(Kind::Fail) {
+        let is_in_doubt = doubt.get(&late.key).is_some_and(|start| *start < late.end);
+        if late.f != "acquire" || late.kind != Some(Kind::Fail) || is_in_doubt {
             continue;
         }
         let around = || all.iter().filter(|op| op.key == late.key);
@@ -176,10 +184,7 @@ fn both_hold(all: &mut [Op]) -> bool {
             .filter(|op| op.f == "acquire" && op.kind == Some(Kind::Ok) && op.end < late.start)
             .max_by_key(|op| op.start);
         let Some(holds) = holds else { continue };
-        let free = |op: &Op| match op.kind {
-            Some(Kind::Ok) => op.end > holds.start && op.start < late.end,
-            _ => op.start < late.end,
-        };
+        let free = |op: &Op| op.end > holds.start && op.start < late.end;
         if !around().any(|op| op.f == "release" && free(op)) {
             all[at].kind = Some(Kind::Ok);
             all[at].answer = Value::Null;

@@ -152,8 +152,8 @@ impl Family {
             // Inserts each number once, in no particular order.
             "priority-queue" if half => ("insert", json!(fresh * 7919 % 1_000_003)),
             "priority-queue" => ("delete-min", Value::Null),
-            "set" if half => ("add", json!(fresh)),
-            "log" if half => ("append", json!(fresh)),
+            "set" if half || !self.may_read_all(fresh) => ("add", json!(fresh)),
+            "log" if half || !self.may_read_all(fresh) => ("append", json!(fresh)),
             "counter" if half => ("add", json!(1 + random.below(5))),
             "lock" if holds => ("release", Value::Null),
             "lock" => ("acquire", Value::Null),
@@ -162,6 +162,12 @@ impl Family {
             "kva" => ("get", Value::Null),
             _ => ("read", Value::Null),
         }
+    }
+
+    /// Returns whether the operation with this number may read a whole set or log. In a long history only one in many
+    /// may, so that all replies together have about five million elements.
+    fn may_read_all(&self, number: u64) -> bool {
+        number.is_multiple_of((self.operations.pow(2) / 20_000_000).max(1))
     }
 
     /// Returns the verb for `Object::act`. It distinguishes reads of a value, of a sum, and of all

@@ -1,12 +1,14 @@
 //! Generated histories to measure.
 
-use super::made::Family;
+use super::made::{Family, NAMES};
+
+/// Name, clients, keys, unknown outcomes in a thousand, and maximum number of operations.
+type Row = (&'static str, u64, u64, u64, u64);
 
 /// Returns valid and invalid histories of about this many operations. They are shorter if their
 /// cost is known to explode.
 pub fn families(operations: u64) -> Vec<Family> {
-    // Name, clients, keys, unknown outcomes in a thousand, and maximum number of operations.
-    const ALL: [(&str, u64, u64, u64, u64); 28] = [
+    const ALL: [Row; 28] = [
         ("regu", 20, 1, 0, u64::MAX),
         ("regu", 20, 1, 50, u64::MAX),
         ("regu", 50, 1, 10, u64::MAX),
@@ -36,7 +38,20 @@ pub fn families(operations: u64) -> Vec<Family> {
         ("kva", 5, 1, 10, 10_000),
         ("kva", 50, 1, 50, 10_000),
     ];
-    let both = |(name, clients, keys, unknown, most)| {
+    right_and_wrong(&ALL, operations)
+}
+
+/// Does the same for each model that has a near-linear algorithm, with and without unknown outcomes.
+pub fn near_linear(operations: u64) -> Vec<Family> {
+    // To decide these is NP-hard, so the checker has to search.
+    let is_searched = |name: &&str| ["regs", "counter"].contains(name);
+    let names = NAMES.into_iter().filter(|name| !is_searched(name));
+    let rows = names.flat_map(|name| [0, 10].map(|unknown| (name, 20, 1, unknown, u64::MAX)));
+    right_and_wrong(&rows.collect::<Vec<_>>(), operations)
+}
+
+fn right_and_wrong(rows: &[Row], operations: u64) -> Vec<Family> {
+    let both = |&(name, clients, keys, unknown, most): &Row| {
         [false, true].map(|broken| Family {
             name,
             operations: operations.min(most),
@@ -46,5 +61,5 @@ pub fn families(operations: u64) -> Vec<Family> {
             broken,
         })
     };
-    ALL.into_iter().flat_map(both).collect()
+    rows.iter().flat_map(both).collect()
 }

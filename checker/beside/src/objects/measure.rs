@@ -1,6 +1,8 @@
 //! Measures one judge on one history, in a separate process. This makes it possible to measure its memory.
 
 use std::process::{Command, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
 use std::time::Duration;
 
 use checker::Valid;
@@ -9,17 +11,9 @@ use checker::linearizable::objects::Objects;
 use checker::linearizable::{Limits, Linearizable, Meter};
 use nix::time::{ClockId, clock_gettime};
 
+use super::crates::Crate;
 use super::made::Family;
 use super::peer;
-
-/// The judge to measure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Judge {
-    /// That of this project.
-    Ours,
-    /// The crate `porcupine-rs`.
-    Peer,
-}
 
 /// Result of a measurement.
 #[derive(Clone, Copy, Debug)]
@@ -43,15 +37,15 @@ fn cpu() -> Duration {
     clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).map_or(Duration::ZERO, Duration::from)
 }
 
-/// Judges the history in this process. Returns the line that the parent process reads.
+/// Judges the history in this process, with `peer` or else with our judge. Returns the line that the parent process reads.
 ///
 /// # Errors
 /// The history does not fit its model.
-pub fn child(case: &Family, judge: Judge, seconds: f64) -> Result<String, String> {
+pub fn child(case: &Family, peer: Option<Crate>, seconds: f64) -> Result<String, String> {
     let (history, kind) = (case.history()?, case.kind());
-    let parts = match judge {
-        Judge::Ours => Vec::new(),
-        Judge::Peer => peer::parts(&history, kind)?,
+    let parts = match peer {
+        None => Vec::new(),
+        Some(_) => peer::parts(&history, kind)?,
     };
     // If the system refuses this, the peak includes the generation of the history.
     let _ = std::fs::write("/proc/self/clear_refs", "5");
@@ -68,18 +62,22 @@ pub fn child(case: &Family, judge: Judge, seconds: f64) -> Result<String, String
     };
     let check = || {
         let until = cpu() + Duration::from_secs_f64(seconds);
-        match judge {
-            Judge::Ours => ours.answer_within(&history, &Meter::new(&|| cpu() > until)),
-            Judge::Peer => Ok(peer::check(&parts, seconds)),
+        match peer {
+            None => ours.answer_within(&history, &Meter::new(&|| cpu() > until)),
+            // The first wrong key decides.
+            Some(peer) if parts.iter().all(|part| part.is_linearizable(peer)) => Ok(Valid::Yes),
+            Some(_) => Ok(Valid::No),
         }
     };
     let (mut times, begun, mut between) = (Vec::new(), cpu(), 1);
     let mut valid = Valid::Unknown;
+    let mut deadline = peer.map(|_| give_up_after(seconds));
     while times.is_empty() || cpu() - begun < AGAIN.0 && times.len() < AGAIN.1 {
         let start = cpu();
         for _ in 0..between {
             valid = check()?;
         }
+        drop(deadline.take());
         let once = (cpu() - start) / between;
         if times.is_empty() {
             between = (WORTH_A_LOOK.as_nanos() / once.as_nanos().max(1)).clamp(1, 128) as u32;
@@ -87,7 +85,7 @@ pub fn child(case: &Family, judge: Judge, seconds: f64) -> Result<String, String
         times.push(once);
     }
     let (held, begun) = (peak(), cpu());
-    if judge == Judge::Ours {
+    if peer.is_none() {
         let until = cpu() + Duration::from_secs_f64(seconds);
         ours.check_within(&history, &Meter::new(&|| cpu() > until));
     }
@@ -98,14 +96,27 @@ pub fn child(case: &Family, judge: Judge, seconds: f64) -> Result<String, String
     Ok(format!("{valid:?} {median} {} {held}", ms(explained)))
 }
 
+/// Ends this process without a verdict, unless the returned value is dropped in time. Two of the crates have no timeout.
+fn give_up_after(seconds: f64) -> mpsc::Sender<()> {
+    let (alive, dropped) = mpsc::channel();
+    thread::spawn(move || {
+        let waited = dropped.recv_timeout(Duration::from_secs_f64(seconds));
+        if waited == Err(RecvTimeoutError::Timeout) {
+            println!("{:?} 0 0 0", Valid::Unknown);
+            std::process::exit(0);
+        }
+    });
+    alive
+}
+
 /// Runs [`child`] in a new process of this program.
 ///
 /// # Errors
 /// The process fails.
-pub fn measure(case: &Family, judge: Judge, seconds: f64) -> Result<Measured, String> {
+pub fn measure(case: &Family, peer: Option<Crate>, seconds: f64) -> Result<Measured, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let output = Command::new(program)
-        .args(["--judge", &format!("{judge:?}").to_lowercase()])
+        .args(peer.iter().flat_map(|peer| ["--peer", peer.name()]))
         .args(["--case", &case.to_string()])
         .args(["--seconds", &seconds.to_string()])
         .stderr(Stdio::inherit())

@@ -1,22 +1,22 @@
-//! The same operations and models for the crate `porcupine-rs`. It has Porcupine's algorithm: a depth-first search
-//! with a cache, for each key by itself.
+//! Converts a history into operations and models for the checkers of other crates.
 
 use std::collections::HashMap;
 use std::fmt::Debug;
 use std::marker::PhantomData;
-use std::time::{Duration, Instant};
 
+use checker::History;
 use checker::history::Outcome;
 use checker::linearizable::exact::Judged;
 use checker::models::register::{self, Action};
 use checker::models::{ModelKind, Told, counter, kv, lock, log, priority_queue, queue, set, stack};
-use checker::{History, Valid};
-use porcupine_rs::{CheckResult, Model, Operation, check_operations_timeout};
+use porcupine_rs::{Model, Operation};
 use smol_str::SmolStr;
+
+use super::crates::Crate;
 
 /// The operations of one key, ready to be checked. So only the algorithm is timed, not the reading.
 pub trait Part {
-    fn check(&self, timeout: Duration) -> Valid;
+    fn is_linearizable(&self, judge: Crate) -> bool;
 }
 
 /// Returns all parts of a history.
@@ -38,27 +38,9 @@ pub fn parts(history: &History, kind: ModelKind) -> Result<Vec<Box<dyn Part>>, S
     })
 }
 
-/// Checks all parts within a time. The first invalid one decides.
-pub fn check(parts: &[Box<dyn Part>], seconds: f64) -> Valid {
-    let until = Instant::now() + Duration::from_secs_f64(seconds);
-    let mut worst = Valid::Yes;
-    for part in parts {
-        match part.check(until.saturating_duration_since(Instant::now())) {
-            Valid::No => return Valid::No,
-            Valid::Unknown => worst = Valid::Unknown,
-            Valid::Yes => {}
-        }
-    }
-    worst
-}
-
 impl<M: Model> Part for Vec<Operation<M>> {
-    fn check(&self, timeout: Duration) -> Valid {
-        match check_operations_timeout(self, timeout) {
-            CheckResult::Ok => Valid::Yes,
-            CheckResult::Illegal => Valid::No,
-            CheckResult::Unknown => Valid::Unknown,
-        }
+    fn is_linearizable(&self, judge: Crate) -> bool {
+        judge.accepts(self)
     }
 }
 

@@ -17,8 +17,7 @@
 //! call in the earlier layers. Any legal order of the other calls has room for an add that begins
 //! later than the first one. An add of unknown outcome is left out if no read returned its element.
 
-use std::collections::HashMap;
-
+use crate::hash::Map;
 use crate::linearizable::exact::Exact;
 use crate::models::Call;
 use crate::models::container::Item;
@@ -27,7 +26,7 @@ use crate::models::set::{Op, Reply};
 /// Judges adds and reads. O((n + m) log n) for n calls whose reads return m elements in total.
 pub fn judge(calls: &[Call<Op, Reply>]) -> Exact {
     let mut reads: Vec<(&[Item], u32)> = Vec::new();
-    let mut adds: HashMap<Item, Vec<u32>> = HashMap::new();
+    let mut adds: Map<Item, Vec<u32>> = Map::default();
     for (at, call) in (0..).zip(calls) {
         match (&call.op, &call.reply) {
             (Op::Add(item), _) => adds.entry(*item).or_default().push(at),
@@ -41,7 +40,7 @@ pub fn judge(calls: &[Call<Op, Reply>]) -> Exact {
         name,
     };
     reads.sort_unstable_by_key(|(all, at)| (all.len(), *all, *at));
-    let mut layer_of: HashMap<Item, usize> = HashMap::new();
+    let mut layer_of: Map<Item, usize> = Map::default();
     let mut layers: Vec<Layer> = Vec::new();
     for (at, &(all, call)) in reads.iter().enumerate() {
         if all.windows(2).any(|pair| pair[0] == pair[1]) {

@@ -1,5 +1,6 @@
 //! Reasons for logs: which two reads disagree, and where.
 
+use crate::hash::Map;
 use crate::linearizable::explain::reason::{Case, Explained, Reason, named};
 use crate::models::container::Item;
 use crate::models::log::{Log, Op};
@@ -30,24 +31,28 @@ fn name(case: &Case<'_, Log>, item: Item) -> String {
     case.element(|value| items.borrow_mut().number(value) == item)
 }
 
-/// Returns how many appends of an entry began before a time.
-fn appends(case: &Case<'_, Log>, item: Item, until: u32) -> usize {
-    let all = case.all();
-    all.filter(|(_, call)| call.op == Op::Append(item) && call.start < until)
-        .count()
+/// Returns how often each entry occurs.
+fn count(entries: impl Iterator<Item = Item>) -> Map<Item, usize> {
+    let mut counts = Map::default();
+    entries.for_each(|item| *counts.entry(item).or_default() += 1);
+    counts
+}
+
+/// Returns how many appends of each entry began before a time.
+fn appends(case: &Case<'_, Log>, until: u32) -> Map<Item, usize> {
+    count(case.all().filter_map(|(_, call)| match call.op {
+        Op::Append(item) if call.start < until => Some(item),
+        _ => None,
+    }))
 }
 
 /// An entry that is there more often than it was appended.
 fn from_nowhere(case: &Case<'_, Log>, (at, all): Read<'_>) -> Option<String> {
-    let end = case.call(at).end;
-    let mut counts = crate::hash::Map::<Item, usize>::default();
-    all.iter()
-        .for_each(|item| *counts.entry(*item).or_default() += 1);
-    let item = *all
-        .iter()
-        .find(|item| appends(case, **item, end) < counts[item])?;
+    let (counts, appends) = (count(all.iter().copied()), appends(case, case.call(at).end));
+    let appended = |item: &Item| appends.get(item).copied().unwrap_or(0);
+    let item = *all.iter().find(|item| appended(item) < counts[item])?;
     let name = name(case, item);
-    Some(match appends(case, item, end) {
+    Some(match appended(&item) {
         0 => format!("Nobody had begun to append {name} by then."),
         some => format!(
             "That list has {name} {} times, but only {some} had begun to append it.",
@@ -105,9 +110,10 @@ fn missing(case: &Case<'_, Log>, (read, all): Read<'_>) -> Option<String> {
 
 /// A read that has two entries in another order than they were appended, or only the second.
 fn swapped(case: &Case<'_, Log>, (_, all): Read<'_>) -> Option<String> {
+    let appends = appends(case, u32::MAX);
     let appended = || {
         case.certain().filter_map(|(at, call)| match call.op {
-            Op::Append(item) if appends(case, item, u32::MAX) == 1 => Some((at, item, call)),
+            Op::Append(item) if appends[&item] == 1 => Some((at, item, call)),
             _ => None,
         })
     };

@@ -1,5 +1,6 @@
 //! Reasons for sets: which element is missing, and who added it.
 
+use crate::hash::{self, Map};
 use crate::linearizable::explain::reason::{Case, Explained, Reason, named};
 use crate::models::container::Item;
 use crate::models::set::{Op, Reply, Set};
@@ -10,7 +11,7 @@ struct Sight<'a> {
     at: u32,
     start: u32,
     end: u32,
-    /// All elements, or `None` for a question about one element.
+    /// All elements in the order of their numbers, or `None` for a question about one element.
     all: Option<&'a [Item]>,
     asked: Option<(Item, bool)>,
 }
@@ -19,7 +20,7 @@ impl Sight<'_> {
     /// Returns whether the element was there. `None` if the reply does not show it.
     fn has(&self, item: Item) -> Option<bool> {
         match (self.all, self.asked) {
-            (Some(all), _) => Some(all.contains(&item)),
+            (Some(all), _) => Some(all.binary_search(&item).is_ok()),
             (_, Some((asked, has))) => (asked == item).then_some(has),
             _ => None,
         }
@@ -74,15 +75,12 @@ fn twice(case: &Case<'_, Set>, sight: &Sight<'_>) -> Option<String> {
 fn unknown(case: &Case<'_, Set>, sight: &Sight<'_>) -> Option<String> {
     let all = sight.all.unwrap_or_default();
     let asked = sight.asked.filter(|(_, has)| *has).map(|(item, _)| item);
-    let added = |item: Item| {
-        let mut all = case.all();
-        all.any(|(_, call)| call.op == Op::Add(item) && call.start < sight.end)
-    };
-    let unknown = all
-        .iter()
-        .copied()
-        .chain(asked)
-        .find(|item| !added(*item))?;
+    let added = case.all().filter_map(|(_, call)| match call.op {
+        Op::Add(item) if call.start < sight.end => Some(item),
+        _ => None,
+    });
+    let added: hash::Set<Item> = added.collect();
+    let unknown = (all.iter().copied().chain(asked)).find(|item| !added.contains(item))?;
     Some(format!(
         "Nobody had begun to add {} by then.",
         name(case, unknown)
@@ -95,9 +93,10 @@ fn lost(case: &Case<'_, Set>, sight: &Sight<'_>) -> Option<String> {
         Op::Add(item) if call.end < sight.start => Some((at, item, call.start)),
         _ => None,
     });
+    let removals = Removals::of(case);
     let mut missing = added.filter(|(_, item, _)| sight.has(*item) == Some(false));
     let (at, item, _) =
-        missing.find(|(_, item, since)| !removed(case, *item, [*since, sight.end]))?;
+        missing.find(|(_, item, since)| !removals.meet(*item, [*since, sight.end]))?;
     Some(format!(
         "{} was missing: {}, and nobody removed it.",
         begin(&name(case, item)),
@@ -105,20 +104,36 @@ fn lost(case: &Case<'_, Set>, sight: &Sight<'_>) -> Option<String> {
     ))
 }
 
-/// Returns true if a call can have removed the element between these times.
-fn removed(case: &Case<'_, Set>, item: Item, [since, until]: [u32; 2]) -> bool {
-    let mut all = case.all();
-    all.any(|(_, call)| call.op == Op::Remove(item) && call.end > since && call.start < until)
+/// Start and end of the calls that remove each element.
+struct Removals(Map<Item, Vec<[u32; 2]>>);
+
+impl Removals {
+    fn of(case: &Case<'_, Set>) -> Removals {
+        let mut all = Map::<Item, Vec<[u32; 2]>>::default();
+        for (_, call) in case.all() {
+            if let Op::Remove(item) = call.op {
+                all.entry(item).or_default().push([call.start, call.end]);
+            }
+        }
+        Removals(all)
+    }
+
+    /// Returns true if a call can have removed the element between these times.
+    fn meet(&self, item: Item, [since, until]: [u32; 2]) -> bool {
+        let mut all = self.0.get(&item).into_iter().flatten();
+        all.any(|[start, end]| *end > since && *start < until)
+    }
 }
 
 /// Two reads that disagree.
 fn two(case: &Case<'_, Set>, sights: &[Sight<'_>]) -> Option<String> {
+    let removals = Removals::of(case);
     for one in sights {
         for other in sights.iter().filter(|other| one.end < other.start) {
             let items = one.all.unwrap_or_default().iter().copied();
             let asked = one.asked.filter(|(_, has)| *has).map(|(item, _)| item);
             let gone = items.chain(asked).find(|item| {
-                other.has(*item) == Some(false) && !removed(case, *item, [one.start, other.end])
+                other.has(*item) == Some(false) && !removals.meet(*item, [one.start, other.end])
             });
             if let Some(item) = gone {
                 let item = name(case, item);
@@ -130,13 +145,17 @@ fn two(case: &Case<'_, Set>, sights: &[Sight<'_>]) -> Option<String> {
             }
         }
     }
-    let is_kept = !case.all().any(|(_, call)| matches!(call.op, Op::Remove(_)));
+    let is_kept = removals.0.is_empty();
     for (number, one) in sights.iter().enumerate() {
         for other in &sights[number + 1..] {
             let (Some(a), Some(b)) = (one.all, other.all) else {
                 continue;
             };
-            let only = |a: &[Item], b: &[Item]| a.iter().copied().find(|item| !b.contains(item));
+            let only = |a: &[Item], b: &[Item]| {
+                a.iter()
+                    .copied()
+                    .find(|item| b.binary_search(item).is_err())
+            };
             if let (Some(first), Some(second), true) = (only(a, b), only(b, a), is_kept) {
                 return Some(format!(
                     "{} found {} but not {}, and {} the other way round: nobody removes elements, so one of the two lists must have all that the other one has.",
@@ -159,12 +178,13 @@ fn too_late(case: &Case<'_, Set>, sight: &Sight<'_>) -> Option<String> {
             _ => None,
         })
     };
+    let removals = Removals::of(case);
     for (first, missing, one) in adds().filter(|(_, item, _)| sight.has(*item) == Some(false)) {
         for (then, there, other) in adds().filter(|(_, item, _)| sight.has(*item) == Some(true)) {
             let is_only = !case
                 .all()
                 .any(|(at, call)| at != then && call.op == Op::Add(there));
-            if one.end < other.start && is_only && !removed(case, missing, [one.start, sight.end]) {
+            if one.end < other.start && is_only && !removals.meet(missing, [one.start, sight.end]) {
                 return Some(format!(
                     "{} had added {} before {} began to add {}, so whoever finds the second must find the first.",
                     begin(&case.who(first)),
