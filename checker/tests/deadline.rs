@@ -55,3 +55,22 @@ fn what_is_certain_is_told_whenever_time_ends() {
         assert_eq!((before, cut), (Valid::No, true), "{name}");
     }
 }
+
+/// No budget ends the work on the last sentence. It once compared each element of a read with each operation, which
+/// took minutes for these histories.
+#[test]
+fn long_reads_are_explained() {
+    for (name, sentence) in [("set", "was missing"), ("log", "That list lacks")] {
+        let family = format!("{name}_c5_k1_n200000_u0_invalid");
+        let family: Family = family.parse().unwrap();
+        let Linearizable { limits, minimum } = Linearizable::default();
+        let judge = Objects {
+            kind: family.kind(),
+            limits,
+            minimum,
+        };
+        let verdict = judge.check_within(&family.history().unwrap(), &Meter::new(&|| false));
+        let explanation = &verdict.violations[0].explanation;
+        assert!(explanation.contains(sentence), "{explanation}");
+    }
+}

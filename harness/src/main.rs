@@ -11,6 +11,9 @@ use harness::os::{descriptors, orphans};
 use harness::scheduler;
 use harness::util::{build, stdout};
 
+#[global_allocator]
+static ALLOCATOR: spill::Allocator = spill::Allocator;
+
 /// Returns the files of the folder `systems` with these names.
 macro_rules! system_files {
     ($($name:literal),* $(,)?) => {

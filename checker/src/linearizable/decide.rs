@@ -9,8 +9,12 @@ use crate::models::Calls;
 use crate::models::register::NEVER;
 use crate::verdict::Valid;
 
-/// Steps that the first depth-first search may take, in addition to two for each call.
+/// Steps that the first depth-first search may take, in addition to those for each call.
 pub(super) const QUICKLY: u64 = 1024;
+
+/// Steps for each call that the depth-first search may take before the exact algorithm, and before the breadth-first
+/// search. The breadth-first search is much slower for a linearizable history.
+const STEPS_OF_A_CALL: [u64; 2] = [2, 200];
 
 /// Result for one part of a history.
 pub(crate) struct Decided {
@@ -78,6 +82,7 @@ pub(crate) fn decide<M: Judged>(
     };
     (part.try_dfs())
         .or_else(|| part.ask_exact_algorithm())
+        .or_else(|| part.continue_dfs(STEPS_OF_A_CALL[1]))
         .unwrap_or_else(|| part.search())
 }
 
@@ -102,12 +107,23 @@ impl<M: Judged> Part<'_, M> {
         if !self.model.is_searched() {
             return None;
         }
+        self.dfs = Depth::new(self.model, self.calls).map(Depth::ahead);
+        self.continue_dfs(STEPS_OF_A_CALL[0])
+    }
+
+    /// Continues the depth-first search, until it has taken this many steps for each call. `None` if it has not begun,
+    /// or does not decide.
+    fn continue_dfs(&mut self, steps: u64) -> Option<Decided> {
         let limits = Limits {
-            steps: (self.limits.steps).min(2 * self.calls.len() as u64 + QUICKLY),
+            steps: (self.limits.steps).min(steps * self.calls.len() as u64 + QUICKLY),
             ..self.limits
         };
-        self.dfs = Depth::new(self.model, self.calls).map(Depth::ahead);
-        match self.dfs.as_mut()?.run(&limits, self.meter) {
+        match self
+            .dfs
+            .as_mut()
+            .filter(|_| !self.is_wrong)?
+            .run(&limits, self.meter)
+        {
             Found::Linearizable(order) => Some(self.certified("search", &order)),
             Found::Stuck { .. } if !self.explain => Some(Decided::wrong("search", NEVER)),
             // The exact algorithm can also name the anomaly.

@@ -122,6 +122,7 @@ pub fn beside_evidence<T>(
     work: impl FnOnce(&StoredRun) -> Result<T, Failure>,
 ) -> Result<(StoredRun, T, Option<WhiteboxResult>), Failure> {
     let (plan, ending) = (load::plan(folder)?, load::ending(folder)?);
+    store::scratch::spill_if_long(folder);
     let (nodes, is_expected) = (plan.nodes, whitebox::is_expected(&plan));
     let end = ending.clone();
     std::thread::scope(|scope| {

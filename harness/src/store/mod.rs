@@ -18,6 +18,7 @@ pub mod recall;
 pub mod repeats;
 pub mod replication;
 pub mod run_end;
+pub mod scratch;
 pub mod summary;
 pub mod verdict;
 

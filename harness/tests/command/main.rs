@@ -2,6 +2,7 @@
 //! processes or mounts.
 
 mod ends;
+mod long_run;
 mod refusals;
 mod runs;
 

@@ -287,6 +287,7 @@ fn every_module_says_what_it_is_in_its_first_line() {
         "workloads/src",
         "harness/src",
         "harness/shim/src",
+        "harness/spill/src",
         "node/src",
         "simulator/src",
     ] {

@@ -313,8 +313,7 @@ mod tests {
         }
         let clone = map.clone();
         put(&mut map, 5_000, 2);
-        let shared =
-            |(bound, page): (&SmolStr, &Arc<Page>)| Arc::ptr_eq(page, &clone.pages[bound]);
+        let shared = |(bound, page): (&SmolStr, &Arc<Page>)| Arc::ptr_eq(page, &clone.pages[bound]);
         assert_eq!(map.pages.iter().filter(|&page| !shared(page)).count(), 1);
         assert_eq!(clone.get(&key(5_000)).map(|v| v.revision), Some(1));
     }

@@ -55,6 +55,8 @@ impl Contender {
         folder: &Path,
     ) -> Result<Contender, Failure> {
         let site = RunAddresses::allocate(NODES, folder, LinkBackend::None)?;
+        // The nodes start in their own folders, and a bare name would be looked up in the PATH.
+        let binary = &std::path::absolute(binary).unwrap_or_else(|_| binary.into());
         let mut processes = Vec::new();
         for node in site.nodes() {
             let data = site.node_folder(node);

@@ -1,6 +1,8 @@
 //! A register with read, write and compare-and-set. This module also converts a history into the
 //! steps that the search engines use.
 
+mod one_pass;
+
 use smol_str::SmolStr;
 
 use crate::hash::Map;
@@ -96,6 +98,18 @@ pub struct Part {
     pub operations: u64,
     /// Number of operations with unknown outcome.
     pub unknown: u64,
+}
+
+impl Part {
+    /// Creates a part with room for the steps of this many operations.
+    fn for_key(key: Option<SmolStr>, operations: usize) -> Part {
+        Part {
+            key,
+            operations: operations as u64,
+            steps: Vec::with_capacity(operations),
+            ..Part::default()
+        }
+    }
 }
 
 /// Assigns numbers to the values of each key, one key after the other.
@@ -291,6 +305,9 @@ pub(crate) fn each_part<R: Send>(
     }
     let all = history.operations();
     let keys = by_some_keys(history, wanted)?;
+    if one_pass::suits(history, &keys) {
+        return one_pass::each_part(history, keys, meter, work);
+    }
     let (size, make) = (|(_, numbers): &Key| numbers.len(), || Reducer::of(history));
     let threads = parallel::worth(keys.iter().map(size), meter);
     let part = |reducer: &mut Reducer, (key, numbers): &Key, meter: &Meter<'_>| {
@@ -377,21 +394,33 @@ impl Reducer {
         key: Option<SmolStr>,
         operations: impl ExactSizeIterator<Item = (u32, &'a Operation)>,
     ) -> Result<Part, String> {
+        self.begin();
+        let mut part = Part::for_key(key, operations.len());
+        for (number, operation) in operations {
+            self.add(history, &mut part, number, operation)?;
+        }
+        part.values = self.interner.next as usize + 1;
+        Ok(part)
+    }
+
+    /// Begins to number values from 1.
+    fn begin(&mut self) {
         self.begun += 1;
         self.interner.begin(self.begun);
-        let mut part = Part {
-            key,
-            operations: operations.len() as u64,
-            steps: Vec::with_capacity(operations.len()),
-            ..Part::default()
-        };
-        for (number, operation) in operations {
-            let (start, end, must) = times(operation);
-            part.unknown += u64::from(!must);
-            let action = action(history, operation, &mut self.interner, &mut self.verbs)?;
-            let Some(action) = action else {
-                continue;
-            };
+    }
+
+    /// Adds the operation with this number to a part.
+    #[inline(always)]
+    fn add(
+        &mut self,
+        history: &History,
+        part: &mut Part,
+        number: u32,
+        operation: &Operation,
+    ) -> Result<(), String> {
+        let (start, end, must) = times(operation);
+        part.unknown += u64::from(!must);
+        if let Some(action) = action(history, operation, &mut self.interner, &mut self.verbs)? {
             part.steps.push(Step {
                 operation: number,
                 start,
@@ -400,8 +429,7 @@ impl Reducer {
                 action,
             });
         }
-        part.values = self.interner.next as usize + 1;
-        Ok(part)
+        Ok(())
     }
 }
 

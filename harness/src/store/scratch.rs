@@ -1,0 +1,27 @@
+//! Decides when the tables of the checks and of the report go to a scratch file.
+
+use std::fs;
+use std::path::Path;
+
+use crate::store;
+use crate::util::stdout::complain;
+
+/// A run is long if the files that the harness keeps in memory have this many bytes. That is about 250,000
+/// operations.
+const LONG: u64 = 64 << 20;
+/// Largest size of the scratch file, as a multiple of these files. It only limits the reserved addresses.
+const CAPACITY: u64 = 64;
+
+/// Moves the heap of this process into the folder of a run, if that run is long. Call it before reading the run.
+pub fn spill_if_long(folder: &Path) {
+    let size = |name| fs::metadata(folder.join(name)).map_or(0, |file| file.len());
+    let bytes = size(store::HISTORY) + size(store::OBSERVATIONS);
+    if bytes >= LONG
+        && let Err(error) = spill::start(folder, bytes.saturating_mul(CAPACITY) as usize)
+    {
+        complain(&format!(
+            "harness: cannot create a scratch file in {}, so this long run is read into memory: {error}",
+            folder.display()
+        ));
+    }
+}
