@@ -6,6 +6,7 @@ mod accept;
 mod dial;
 pub mod frame;
 mod outbox;
+mod quiet;
 mod roster;
 pub mod unix;
 pub mod wire;

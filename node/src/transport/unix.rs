@@ -8,14 +8,17 @@ use std::net::SocketAddr;
 
 use tokio::net::{UnixListener, UnixStream};
 
+use super::quiet::Quiet;
+
 /// Listens for proxies that forward to `address`. `None` if that fails; they then use TCP.
 pub fn listen(address: SocketAddr) -> Option<UnixListener> {
     UnixListener::bind(name("node", address)?).ok()
 }
 
 /// Connects to the proxy at `address`. `None` if there is none.
-pub(super) async fn dial(address: SocketAddr) -> Option<UnixStream> {
-    UnixStream::connect(name("proxy", address)?).await.ok()
+pub(super) async fn dial(address: SocketAddr) -> Option<Quiet> {
+    let stream = UnixStream::connect(name("proxy", address)?).await;
+    stream.and_then(Quiet::new).ok()
 }
 
 /// Any local program can take any name, so it must never stand for the address of another machine.

@@ -16,6 +16,7 @@ mod counters;
 mod frame;
 pub mod packets;
 mod queue;
+mod quiet;
 mod rule;
 mod socket;
 #[cfg(test)]

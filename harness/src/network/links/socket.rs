@@ -7,6 +7,8 @@ use std::net::SocketAddr;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
+use crate::network::links::quiet::Quiet;
+
 /// The side of a [`Stream`] that reads.
 pub(super) type ReadHalf<'a> = Box<dyn AsyncRead + Send + Sync + Unpin + 'a>;
 /// The side of a [`Stream`] that writes.
@@ -30,7 +32,7 @@ impl Listener {
     pub(super) async fn accept(&self) -> io::Result<Stream> {
         tokio::select! {
             accepted = self.tcp.accept() => Ok(Stream::tcp(accepted?.0)),
-            accepted = self.unix.accept() => Ok(Stream::Unix(accepted?.0)),
+            accepted = self.unix.accept() => Quiet::new(accepted?.0).map(Stream::Unix),
         }
     }
 }
@@ -38,14 +40,14 @@ impl Listener {
 /// A connection between a proxy and a node.
 pub(super) enum Stream {
     Tcp(TcpStream),
-    Unix(UnixStream),
+    Unix(Quiet),
 }
 
 impl Stream {
     /// Connects to a node, by its Unix socket if it has one.
     pub(super) async fn connect(target: SocketAddr) -> io::Result<Stream> {
         match UnixStream::connect(format!("\0ordeal/node/{target}")).await {
-            Ok(stream) => Ok(Stream::Unix(stream)),
+            Ok(stream) => Quiet::new(stream).map(Stream::Unix),
             Err(_) => TcpStream::connect(target).await.map(Stream::tcp),
         }
     }
@@ -63,7 +65,7 @@ impl Stream {
                 (Box::new(read), Box::new(write))
             }
             Stream::Unix(stream) => {
-                let (read, write) = stream.split();
+                let (read, write) = tokio::io::split(stream);
                 (Box::new(read), Box::new(write))
             }
         }
