@@ -26,6 +26,7 @@ use checker::{Checker as _, History, Valid, Verdict};
 use clap::Parser;
 use clap::error::ErrorKind;
 
+use command::advice::{self, Spent};
 use command::initial;
 use command::reading::{self, read};
 
@@ -87,7 +88,7 @@ struct Arguments {
     memory: usize,
     /// Number of configurations that the search may create for each key. If left out, only time and
     /// memory limit the search.
-    #[arg(long, value_name = "N", default_value_t = u64::MAX)]
+    #[arg(long, value_name = "N", default_value_t = u64::MAX, hide_default_value = true)]
     steps: u64,
     /// Number of configurations that the search may keep at the same time for each key.
     #[arg(long, value_name = "N", default_value_t = Linearizable::default().limits.configurations, value_parser = at_least_one)]
@@ -165,6 +166,7 @@ fn main() -> ExitCode {
             Judged::Over(wrong) => Box::new(Found {
                 truncated: false,
                 verdict: over(wrong),
+                spent: Some(time_or_memory(begun, time)),
             }),
             Judged::Misused => return 64,
             Judged::Unread(error) => {
@@ -188,6 +190,9 @@ fn main() -> ExitCode {
             _ => {}
         }
         let verdict = found.verdict;
+        if let Some(advice) = advice::on_budgets(&verdict, found.spent, options.steps < u64::MAX) {
+            complain(&format!("{file}: {advice}"));
+        }
         let drawn = options
             .plots
             .as_deref()
@@ -266,6 +271,16 @@ struct Found {
     /// True if the last line of the file is incomplete.
     truncated: bool,
     verdict: Verdict,
+    /// The budget that ended the work, if one did.
+    spent: Option<Spent>,
+}
+
+/// Returns which of the two budgets has ended the work that began at `begun`.
+fn time_or_memory(begun: Instant, time: Duration) -> Spent {
+    match begun.elapsed() >= time {
+        true => Spent::Time,
+        false => Spent::Memory,
+    }
 }
 
 /// Reads and judges one file within the budget. Sets `wrong` as soon as the history is certainly
@@ -289,6 +304,12 @@ fn judge(
         .of_memory(memory)
         .with_edges(options.edges)
         .telling(wrong);
+    let spent = || {
+        meter.is_over().then(|| match stop() {
+            true => time_or_memory(begun, time),
+            false => Spent::ExplainTime,
+        })
+    };
     let isolation = Isolation {
         model: options.consistency_model,
         minimum,
@@ -303,6 +324,7 @@ fn judge(
         return Judged::Verdict(Box::new(Found {
             truncated: false,
             verdict: isolation.judge(&transactions, &meter),
+            spent: spent(),
         }));
     }
     let models = (options.model, options.consistency_model.is_some());
@@ -346,6 +368,7 @@ fn judge(
     Judged::Verdict(Box::new(Found {
         truncated: recorded.truncated,
         verdict,
+        spent: spent(),
     }))
 }
 
@@ -361,7 +384,7 @@ fn in_brief(objects: &Objects, history: &History, meter: &Meter<'_>) -> Verdict 
         (_, Some(reason)) => return unknown(format!("Unknown: {reason}.")),
         (Valid::Yes, None) => "Valid: linearizable.".into(),
         (Valid::Unknown, None) => {
-            return unknown("Unknown: the given time or memory was not enough.".into());
+            return unknown(advice::UNDECIDED.into());
         }
     };
     Verdict {

@@ -221,3 +221,34 @@ fn a_register_that_is_wrong_is_told_what_it_gives_all_the_same() {
     );
     assert!(text.contains("monotonic reads: kept"), "{text}");
 }
+
+#[test]
+fn a_budget_that_ends_a_check_is_named_by_its_flag() {
+    let (right, wrong) = (
+        "regs_c20_k1_n1000_u0_valid",
+        "queue_c20_k1_n1000_u0_invalid",
+    );
+    let run = |name, flags: &str| {
+        let file = drawn(name);
+        let mut command = Command::new(env!("CARGO_BIN_EXE_checker"));
+        command.arg(file.path()).args(flags.split_whitespace());
+        command.output().unwrap()
+    };
+    for (name, flags, code, advice) in [
+        (right, "--time 0", 2, "raise --time"),
+        (right, "--memory 1", 2, "raise --memory"),
+        (right, "--steps 10", 2, "raise --steps"),
+        (right, "--steps 10 --brief", 2, "raise --steps"),
+        (wrong, "--explain-time 0", 1, "raise --explain-time"),
+    ] {
+        let output = run(name, flags);
+        assert_eq!(output.status.code(), Some(code), "{flags}");
+        assert!(err(&output).contains(advice), "{flags}: {}", err(&output));
+    }
+    for name in [right, wrong] {
+        assert!(!err(&run(name, "")).contains("raise"));
+    }
+    // An unfinished explanation must not blame the operation that happens to be the last one.
+    let unfinished = out(&run(wrong, "--explain-time 0"));
+    assert!(!unfinished.contains("* events"), "{unfinished}");
+}

@@ -133,8 +133,9 @@ impl Telling<'_> {
         let mut listed: Vec<u32> = essential.to_vec();
         if listed.len() > LISTED {
             // The list is too long to read. Only the call whose end made the violation certain
-            // stays.
-            listed.retain(|at| calls[*at as usize].event == Some(end));
+            // stays. If the prefix is not the shortest one, its last call may be innocent.
+            let is_exact = self.shortest.is_exact;
+            listed.retain(|at| is_exact && calls[*at as usize].event == Some(end));
         }
         let number = |at: &u32| calls[*at as usize].operation;
         let numbers: Vec<usize> = (listed.iter().map(number))
@@ -166,6 +167,9 @@ impl Telling<'_> {
                     }
                 }
             }
+            0 if !self.shortest.is_exact => format!(
+                "The operations up to event {end} fit no order. The budget ended before the checker found the few that show it."
+            ),
             many => {
                 let last = listed.iter().max_by_key(|at| calls[**at as usize].event);
                 let last = last.map(number).filter(|last| *last != AT_FIRST);

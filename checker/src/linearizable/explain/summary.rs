@@ -34,7 +34,7 @@ pub(crate) fn invalid(
     let [name, anomaly] = first;
     let cut = match meter.is_over() {
         true => {
-            " The given time or memory was used up before all was explained: more may be wrong, and less may show it."
+            " The given time or memory was used up before all was explained: there may be more violations, and fewer operations may show this one."
         }
         false => "",
     };

@@ -45,17 +45,18 @@ pub fn draw(figures: &Figures, path: &Path) -> Result<(), Box<dyn Error>> {
         .x_desc("clients")
         .x_labels(2 * clients.len() + 1)
         .x_label_formatter(&label)
-        .y_desc(format!("operations of {a} for each of {b}"))
+        .y_desc(format!("throughput, {a} / {b}"))
         .label_style(("sans-serif", 15))
         .draw()?;
     let equal = [(-0.3, 1.0), (clients.len() as f64 - 0.7, 1.0)];
     chart.draw_series([PathElement::new(equal, BLACK.mix(0.5))])?;
     let mut loads: Vec<_> = figures.rows.iter().map(|row| row.load).collect();
     loads.dedup();
+    let middle = (loads.len() as f64 - 1.0) / 2.0;
     for (number, load) in loads.into_iter().enumerate() {
         let colour = COLOURS[number % COLOURS.len()];
         // Lines side by side keep their spreads apart.
-        let aside = (number as f64 - 1.5) * 0.04;
+        let aside = (number as f64 - middle) * 0.04;
         let rows = || figures.rows.iter().filter(|row| row.load == load);
         let points = rows().map(|row| (place(row) + aside, median(row.ratios())));
         chart
