@@ -230,9 +230,9 @@ fn a_budget_that_ends_a_check_is_named_by_its_flag() {
     );
     let run = |name, flags: &str| {
         let file = drawn(name);
-        let mut command = Command::new(env!("CARGO_BIN_EXE_checker"));
-        command.arg(file.path()).args(flags.split_whitespace());
-        command.output().unwrap()
+        let mut arguments = vec![file.path().to_str().unwrap()];
+        arguments.extend(flags.split_whitespace());
+        checker(&arguments)
     };
     for (name, flags, code, advice) in [
         (right, "--time 0", 2, "raise --time"),

@@ -9,12 +9,18 @@ use crate::models::Calls;
 use crate::models::register::NEVER;
 use crate::verdict::Valid;
 
-/// Steps that the first depth-first search may take, in addition to those for each call.
-pub(super) const QUICKLY: u64 = 1024;
+/// Steps that a depth-first search may take, in addition to those for each call.
+const QUICKLY: u64 = 1024;
 
-/// Steps for each call that the depth-first search may take before the exact algorithm, and before the breadth-first
-/// search. The breadth-first search is much slower for a linearizable history.
-const STEPS_OF_A_CALL: [u64; 2] = [2, 200];
+/// Returns the steps that the depth-first search may take before the exact algorithm.
+pub(super) fn first_steps(calls: usize) -> u64 {
+    2 * calls as u64 + QUICKLY
+}
+
+/// Returns the steps that it may take before the breadth-first search, which is much slower for a linearizable history.
+fn further_steps(calls: usize) -> u64 {
+    200 * calls as u64 + QUICKLY
+}
 
 /// Result for one part of a history.
 pub(crate) struct Decided {
@@ -82,7 +88,7 @@ pub(crate) fn decide<M: Judged>(
     };
     (part.try_dfs())
         .or_else(|| part.ask_exact_algorithm())
-        .or_else(|| part.continue_dfs(STEPS_OF_A_CALL[1]))
+        .or_else(|| part.continue_dfs(further_steps(calls.len())))
         .unwrap_or_else(|| part.search())
 }
 
@@ -108,22 +114,18 @@ impl<M: Judged> Part<'_, M> {
             return None;
         }
         self.dfs = Depth::new(self.model, self.calls).map(Depth::ahead);
-        self.continue_dfs(STEPS_OF_A_CALL[0])
+        self.continue_dfs(first_steps(self.calls.len()))
     }
 
-    /// Continues the depth-first search, until it has taken this many steps for each call. `None` if it has not begun,
+    /// Continues the depth-first search, until it has taken this many steps in all. `None` if it has not begun,
     /// or does not decide.
     fn continue_dfs(&mut self, steps: u64) -> Option<Decided> {
         let limits = Limits {
-            steps: (self.limits.steps).min(steps * self.calls.len() as u64 + QUICKLY),
+            steps: self.limits.steps.min(steps),
             ..self.limits
         };
-        match self
-            .dfs
-            .as_mut()
-            .filter(|_| !self.is_wrong)?
-            .run(&limits, self.meter)
-        {
+        let dfs = self.dfs.as_mut().filter(|_| !self.is_wrong)?;
+        match dfs.run(&limits, self.meter) {
             Found::Linearizable(order) => Some(self.certified("search", &order)),
             Found::Stuck { .. } if !self.explain => Some(Decided::wrong("search", NEVER)),
             // The exact algorithm can also name the anomaly.

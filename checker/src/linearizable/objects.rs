@@ -7,7 +7,7 @@ use smol_str::SmolStr;
 use crate::enough::{Minimum, WorkDone};
 use crate::history::History;
 use crate::limits::{Meter, NO_END};
-use crate::linearizable::decide::{Decided, QUICKLY, decide};
+use crate::linearizable::decide::{Decided, decide, first_steps};
 use crate::linearizable::explain::object::violation;
 use crate::linearizable::explain::reason::Explained;
 use crate::linearizable::explain::summary;
@@ -327,7 +327,7 @@ fn parts<M: Explained>(
 /// Returns the limits of the first pass for a part with this number of calls. They are low, so that
 /// one hard part does not delay violations in the others.
 fn few(limits: Limits, calls: usize) -> Limits {
-    let each = (2 * calls as u64 + QUICKLY).min(limits.steps);
+    let each = first_steps(calls).min(limits.steps);
     Limits {
         steps: (limits.steps / FIRST).min(FIRST_STEPS).max(each),
         ..limits
