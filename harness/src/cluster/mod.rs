@@ -53,9 +53,6 @@ pub struct Cluster {
     deployment: Arc<dyn Deployment>,
     library: Library,
     links: Links,
-    /// Runtime of the links' proxies. It has threads of its own, so that other work does not delay
-    /// messages.
-    proxies: Option<tokio::runtime::Runtime>,
     members: BTreeMap<NodeId, Mutex<Member>>,
     disks: Disks,
     observations: Arc<Lines>,
@@ -134,22 +131,14 @@ impl Cluster {
     ///
     /// # Errors
     /// An address is in use, or the files that control the preloaded libraries cannot be created.
-    pub async fn new(
+    pub fn new(
         site: Arc<RunAddresses>,
         deployment: Arc<dyn Deployment>,
         shim: &Path,
         disks: Disks,
         observations: Arc<Lines>,
     ) -> Result<Cluster, Failure> {
-        let proxies = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .thread_name("links")
-            .enable_all()
-            .build()
-            .map_err(|error| {
-                Failure::new(exit::INTERNAL, format!("cannot start the links: {error}"))
-            })?;
-        let links = links(&site, deployment.as_ref(), &proxies).await?;
+        let links = links(&site, deployment.as_ref())?;
         deployment.put_clients_into(links.namespace(CLIENTS.0));
         let library =
             Library::at(shim).map_err(|error| Failure::new(exit::MISSING, error.to_string()))?;
@@ -184,7 +173,6 @@ impl Cluster {
             deployment,
             library,
             links,
-            proxies: Some(proxies),
             members,
             disks,
             observations,
@@ -506,11 +494,7 @@ impl Cluster {
 }
 
 /// Starts the links between the nodes, with the technique that the run's addresses are made for.
-async fn links(
-    site: &RunAddresses,
-    deployment: &dyn Deployment,
-    proxies: &tokio::runtime::Runtime,
-) -> Result<Links, Failure> {
+fn links(site: &RunAddresses, deployment: &dyn Deployment) -> Result<Links, Failure> {
     match site.way() {
         LinkBackend::Proxies => {}
         LinkBackend::None => return Ok(Links::none()),
@@ -545,20 +529,12 @@ async fn links(
         listen: site.client_address(to),
         target: site.client(to),
     }));
-    let started = proxies
-        .spawn(async move { Links::start(&routes).await })
-        .await;
-    started
-        .map_err(|error| Failure::new(exit::INTERNAL, format!("the links failed: {error}")))?
-        .map_err(|error| Failure::new(exit::UNAVAILABLE, error.to_string()))
+    Links::start(&routes).map_err(|error| Failure::new(exit::UNAVAILABLE, error.to_string()))
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
         self.end();
-        if let Some(proxies) = self.proxies.take() {
-            proxies.shutdown_background();
-        }
     }
 }
 

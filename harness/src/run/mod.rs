@@ -175,8 +175,7 @@ fn run_in_sandbox(
                 &binaries.shim,
                 disks,
                 observations.clone(),
-            )
-            .await?
+            )?
             .with_clocks(support::needs_clocks(plan, database))
             .with_restarts(plan.restart_crashed),
         );

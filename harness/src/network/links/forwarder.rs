@@ -13,7 +13,7 @@ use crate::network::links::impairment::{Impairment, treat};
 use crate::network::links::link::Link;
 use crate::network::links::queue::{Parcel, Queue, Timing};
 use crate::network::links::rule::Rule;
-use crate::network::links::socket::{ReadHalf, WriteHalf};
+use crate::network::links::socket::{ReadHalf, WriteHalf, write_timed};
 use crate::network::links::stats::Fate;
 
 /// Size of the read buffer in bytes. It grows if a single frame is longer. When it is full, the
@@ -226,11 +226,11 @@ impl<'a> Forwarder<'a> {
             let bytes = &self.buffer[self.start..self.end];
             let written = tokio::select! {
                 biased;
-                written = to.write(bytes) => written,
+                written = write_timed(to, bytes) => written,
                 _ = self.rule.changed() => return Ok(Flow::On),
             };
             match written {
-                Ok(len) if len > 0 => self.book(len, Fate::Passed),
+                Ok((len @ 1.., at)) => self.book(len, Fate::Passed, at),
                 _ => return Err(self.other_side_gone(opposite).await),
             }
         } else if self.ended {
@@ -269,18 +269,18 @@ impl<'a> Forwarder<'a> {
                 let bytes = &parcel.bytes[*done..];
                 let written = tokio::select! {
                     biased;
-                    written = to.write(bytes) => written,
+                    written = write_timed(to, bytes) => written,
                     _ = self.rule.changed() => return Ok(Flow::On),
                 };
-                let Ok(len @ 1..) = written else {
+                let Ok((len @ 1.., at)) = written else {
                     return Err(self.other_side_gone(opposite).await);
                 };
-                let fate = match parcel.born.elapsed() {
+                let fate = match at - parcel.born {
                     late if late >= TIMER => Fate::Late(late),
                     _ => Fate::Passed,
                 };
                 let ledger = &self.line.ledger;
-                ledger.book(&mut self.frames, &bytes[..len], fate);
+                ledger.book(&mut self.frames, &bytes[..len], fate, at);
                 *done += len;
                 if *done == parcel.bytes.len() {
                     let (parcel, _) = self.current.take().expect("it was there just now");
@@ -425,7 +425,9 @@ impl<'a> Forwarder<'a> {
     /// Records a complete piece that was dropped.
     fn lose(&self, bytes: &[u8]) {
         let mut alone = Frames::new(self.line.id.from, self.line.id.to);
-        self.line.ledger.book(&mut alone, bytes, Fate::Dropped);
+        self.line
+            .ledger
+            .book(&mut alone, bytes, Fate::Dropped, Instant::now());
     }
 
     /// Passes the end of the stream on. If the other side must not learn of it before the heal,
@@ -457,8 +459,8 @@ impl<'a> Forwarder<'a> {
     async fn swallow(&mut self) -> Result<(), Broken> {
         if let Some((parcel, done)) = self.current.take() {
             self.lost = true;
-            let ledger = &self.line.ledger;
-            ledger.book(&mut self.frames, &parcel.bytes[done..], Fate::Dropped);
+            let (ledger, rest) = (&self.line.ledger, &parcel.bytes[done..]);
+            ledger.book(&mut self.frames, rest, Fate::Dropped, Instant::now());
         }
         for parcel in self.queue.clear() {
             self.lost = true;
@@ -466,7 +468,7 @@ impl<'a> Forwarder<'a> {
         }
         if self.start < self.end {
             self.lost = true;
-            self.book(self.end - self.start, Fate::Dropped);
+            self.book(self.end - self.start, Fate::Dropped, Instant::now());
             return Ok(());
         }
         if self.ended {
@@ -489,10 +491,11 @@ impl<'a> Forwarder<'a> {
     /// Reads more bytes into the buffer. `None` if the rule was set in the meantime.
     async fn fill_unless_changed(&mut self) -> Option<std::io::Result<usize>> {
         self.make_room();
+        // The rule comes first, so that it covers an end of the stream that follows it closely.
         let read = tokio::select! {
             biased;
-            read = self.from.read(&mut self.buffer[self.end..]) => read,
             _ = self.rule.changed() => return None,
+            read = self.from.read(&mut self.buffer[self.end..]) => read,
         };
         if let Ok(len) = read {
             self.end += len;
@@ -510,9 +513,9 @@ impl<'a> Forwarder<'a> {
         self.start = 0;
     }
 
-    fn book(&mut self, len: usize, fate: Fate) {
+    fn book(&mut self, len: usize, fate: Fate, at: Instant) {
         let bytes = &self.buffer[self.start..self.start + len];
-        self.line.ledger.book(&mut self.frames, bytes, fate);
+        self.line.ledger.book(&mut self.frames, bytes, fate, at);
         self.start += len;
     }
 

@@ -21,6 +21,7 @@ mod rule;
 mod socket;
 #[cfg(test)]
 mod tests;
+mod thread;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -30,11 +31,11 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
-use tokio::task::JoinSet;
 
 use crate::network::links::link::Link;
 use crate::network::links::packets::Switch;
 use crate::network::links::socket::Listener;
+use crate::network::links::thread::ProxyThread;
 
 #[allow(unused_imports, reason = "the types of what this module returns")]
 pub use crate::network::links::counters::{Counters, Snapshot, Traffic};
@@ -45,6 +46,10 @@ pub use crate::network::links::impairment::{Impairment, Probability};
 pub use crate::network::links::rule::{KINDS, Kinds, Rule, kind_name};
 #[allow(unused_imports, reason = "as above")]
 pub use crate::network::links::stats::FrameRecord;
+
+/// Maximum number of threads for proxies: one for each link between five nodes. More links share
+/// them, because each thread takes four file descriptors.
+const MAX_THREADS: usize = 20;
 
 /// A directed pair of nodes. Displayed as `n1->n2`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -76,7 +81,7 @@ pub struct Route {
 #[derive(Debug)]
 pub struct Links {
     lines: BTreeMap<LinkId, (SocketAddr, Arc<Link>)>,
-    _proxies: JoinSet<()>,
+    _threads: Vec<ProxyThread>,
     switch: Option<Switch>,
 }
 
@@ -109,16 +114,25 @@ impl LinkBackend {
 }
 
 impl Links {
-    /// Starts a proxy for each route, on the current Tokio runtime. This runtime should do nothing
-    /// else. A blocked thread would delay every message of the cluster.
+    /// Starts a proxy for each route. The proxies have threads of their own, so that other work does
+    /// not delay messages.
     ///
     /// # Errors
-    /// A listener cannot bind its address, or two routes belong to the same link. The text names
-    /// the link.
-    pub async fn start(routes: &[Route]) -> io::Result<Links> {
+    /// A thread cannot start, a listener cannot bind its address, or two routes belong to the same
+    /// link. The text says which.
+    pub fn start(routes: &[Route]) -> io::Result<Links> {
+        let threads = (0..routes.len().min(MAX_THREADS))
+            .map(|_| ProxyThread::start())
+            .collect::<io::Result<Vec<_>>>()
+            .map_err(|error| {
+                let text = format!(
+                    "cannot start a thread for the proxies: {error}; raise `ulimit -n` and `ulimit -u`, or use fewer --nodes"
+                );
+                io::Error::new(error.kind(), text)
+            })?;
         let mut lines = BTreeMap::new();
         let mut bound = Vec::with_capacity(routes.len());
-        for route in routes {
+        for (route, thread) in routes.iter().zip(threads.iter().cycle()) {
             let Entry::Vacant(free) = lines.entry(route.id) else {
                 let text = format!("the link {} has two routes: give it one", route.id);
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
@@ -130,35 +144,27 @@ impl Links {
                 );
                 io::Error::new(error.kind(), text)
             };
-            let listener = Listener::bind(route.listen).await.map_err(explain)?;
-            free.insert((listener.address, Arc::new(Link::new(route.id))));
-            bound.push((listener, *route));
+            let listener = Listener::bind(route.listen, thread.runtime()).map_err(explain)?;
+            let line = Arc::new(Link::new(route.id));
+            free.insert((listener.address, line.clone()));
+            bound.push((route, thread, listener, line));
         }
-        // Replies belong to the opposite link. If no route is given for it, it still needs a rule
-        // and counters.
-        for route in routes {
+        for (route, thread, listener, line) in bound {
+            // Replies belong to the opposite link. If no route is given for it, it still needs a
+            // rule and counters.
             let back = LinkId {
                 from: route.id.to,
                 to: route.id.from,
             };
-            lines
+            let (_, opposite) = lines
                 .entry(back)
                 .or_insert_with(|| (route.listen, Arc::new(Link::new(back))));
-        }
-        let mut proxies = JoinSet::new();
-        for (listener, route) in bound {
-            let back = LinkId {
-                from: route.id.to,
-                to: route.id.from,
-            };
-            let line = |id: LinkId| lines.get(&id).map(|(_, line)| Arc::clone(line));
-            if let (Some(line), Some(opposite)) = (line(route.id), line(back)) {
-                proxies.spawn(link::proxy(listener, route.target, line, opposite));
-            }
+            let proxy = link::proxy(listener, route.target, line, opposite.clone());
+            thread.runtime().spawn(proxy);
         }
         Ok(Links {
             lines,
-            _proxies: proxies,
+            _threads: threads,
             switch: None,
         })
     }
@@ -167,7 +173,7 @@ impl Links {
     pub fn none() -> Links {
         Links {
             lines: BTreeMap::new(),
-            _proxies: JoinSet::new(),
+            _threads: Vec::new(),
             switch: None,
         }
     }
@@ -190,7 +196,7 @@ impl Links {
                 .into_iter()
                 .map(|(id, line)| (id, (nowhere, line)))
                 .collect(),
-            _proxies: JoinSet::new(),
+            _threads: Vec::new(),
             switch: Some(switch),
         })
     }

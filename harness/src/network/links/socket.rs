@@ -1,11 +1,15 @@
 //! The sockets of a proxy. Every database can use TCP. `node` prefers Unix sockets, which cost less; their names are
 //! in `docs/node-internals.md`.
 
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
+use std::time::Instant;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use tokio::runtime::Handle;
 
 use crate::network::links::quiet::Quiet;
 
@@ -13,6 +17,21 @@ use crate::network::links::quiet::Quiet;
 pub(super) type ReadHalf<'a> = Box<dyn AsyncRead + Send + Sync + Unpin + 'a>;
 /// The side of a [`Stream`] that writes.
 pub(super) type WriteHalf<'a> = Box<dyn AsyncWrite + Send + Unpin + 'a>;
+
+/// Writes some bytes. Returns their number, and the time just before the socket took them. After the
+/// write, the reply may already have crossed another link.
+pub(super) async fn write_timed(
+    to: &mut WriteHalf<'_>,
+    bytes: &[u8],
+) -> io::Result<(usize, Instant)> {
+    poll_fn(|context| {
+        let at = Instant::now();
+        Pin::new(&mut *to)
+            .poll_write(context, bytes)
+            .map_ok(|len| (len, at))
+    })
+    .await
+}
 
 /// Accepts connections of both kinds.
 pub(super) struct Listener {
@@ -22,8 +41,12 @@ pub(super) struct Listener {
 }
 
 impl Listener {
-    pub(super) async fn bind(address: SocketAddr) -> io::Result<Listener> {
-        let tcp = TcpListener::bind(address).await?;
+    /// Listens at `address`. Only tasks of `runtime` may accept.
+    pub(super) fn bind(address: SocketAddr, runtime: &Handle) -> io::Result<Listener> {
+        let _entered = runtime.enter();
+        let tcp = std::net::TcpListener::bind(address)?;
+        tcp.set_nonblocking(true)?;
+        let tcp = TcpListener::from_std(tcp)?;
         let address = tcp.local_addr()?;
         let unix = UnixListener::bind(format!("\0ordeal/proxy/{address}"))?;
         Ok(Listener { address, tcp, unix })

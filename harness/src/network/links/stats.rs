@@ -15,7 +15,7 @@ const REMEMBERED: usize = 512;
 /// A frame that a link passed on or dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameRecord {
-    /// Time at which its last byte was recorded.
+    /// Time at which the proxy dropped its last byte, or began to write it.
     pub at: Instant,
     /// Facts from its header.
     pub frame: Frame,
@@ -63,8 +63,7 @@ impl LinkStats {
 
     /// Records bytes of one direction of one connection. `frames` is the parser for this direction.
     /// O(bytes), because of the checksum.
-    pub(super) fn book(&self, frames: &mut Frames, mut bytes: &[u8], fate: Fate) {
-        let at = Instant::now();
+    pub(super) fn book(&self, frames: &mut Frames, mut bytes: &[u8], fate: Fate, at: Instant) {
         let mut pages = self.lock();
         pages.traffic(fate).bytes += bytes.len() as u64;
         while let Some(piece) = frames.take(bytes) {
@@ -154,8 +153,9 @@ mod tests {
     #[test]
     fn the_ring_keeps_the_last_frames_in_order() {
         let (ledger, mut frames) = (LinkStats::new(), Frames::new(1, 2));
+        let at = Instant::now();
         for term in 0..700 {
-            ledger.book(&mut frames, &frame(8, 1, 2, term, b""), Fate::Passed);
+            ledger.book(&mut frames, &frame(8, 1, 2, term, b""), Fate::Passed, at);
         }
         let terms: Vec<u64> = ledger.recent().iter().map(|seen| seen.frame.term).collect();
         assert_eq!(terms, (700 - 512..700).collect::<Vec<u64>>());
@@ -170,9 +170,10 @@ mod tests {
     #[test]
     fn what_came_late_is_told_with_how_late_and_counts_as_passed() {
         let (ledger, mut frames) = (LinkStats::new(), Frames::new(1, 2));
+        let at = Instant::now();
         let late = Duration::from_millis(40);
-        ledger.book(&mut frames, &frame(8, 1, 2, 1, b""), Fate::Late(late));
-        ledger.book(&mut frames, &frame(8, 1, 2, 1, b""), Fate::Passed);
+        ledger.book(&mut frames, &frame(8, 1, 2, 1, b""), Fate::Late(late), at);
+        ledger.book(&mut frames, &frame(8, 1, 2, 1, b""), Fate::Passed, at);
         let seen = ledger.recent();
         let told: Vec<_> = seen.iter().map(|seen| (seen.passed, seen.late)).collect();
         assert_eq!(told, [(true, late), (true, Duration::ZERO)]);
@@ -182,9 +183,10 @@ mod tests {
     #[test]
     fn a_frame_cut_in_the_middle_counts_where_its_end_went() {
         let (ledger, mut frames) = (LinkStats::new(), Frames::new(1, 2));
+        let at = Instant::now();
         let bytes = frame(6, 1, 2, 1, &[0; 100]);
-        ledger.book(&mut frames, &bytes[..50], Fate::Passed);
-        ledger.book(&mut frames, &bytes[50..], Fate::Dropped);
+        ledger.book(&mut frames, &bytes[..50], Fate::Passed, at);
+        ledger.book(&mut frames, &bytes[50..], Fate::Dropped, at);
         let counters = ledger.counters();
         assert_eq!((counters.passed.frames, counters.passed.bytes), (0, 50));
         assert_eq!((counters.dropped.frames, counters.dropped.bytes), (1, 74));

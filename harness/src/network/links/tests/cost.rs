@@ -27,17 +27,12 @@ fn what_a_proxy_costs() {
             });
         }
     });
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build()
-        .unwrap();
     let route = Route {
         id: LinkId { from: 1, to: 2 },
         listen: any(),
         target,
     };
-    let links = runtime.block_on(Links::start(&[route])).unwrap();
+    let links = Links::start(&[route]).unwrap();
     let question = frame(8, 1, 2, 7, &[1; 40]);
     let bulk: Vec<u8> = std::iter::repeat_n(frame(6, 1, 2, 7, &[1; 2000]), 32)
         .flatten()

@@ -107,11 +107,12 @@ async fn a_death_behind_a_cut_is_not_heard_of_before_the_heal() {
 async fn a_reset_closes_what_is_open_and_whatever_comes() {
     let bench = Bench::new().await;
     let mut ends = bench.connect().await;
+    ends.say(b"open").await;
+    ends.hear(4).await;
     bench.links.set(1, 2, Rule::Reset);
     assert!(was_reset(&mut ends.client).await);
     assert!(was_reset(&mut ends.server).await);
-    let mut next = bench.dial().await;
-    assert!(was_reset(&mut next).await);
+    assert!(new_connection_is_reset(bench.address()).await);
     assert_eq!(bench.counters().resets, 2);
     bench.links.set(1, 2, Rule::Pass);
     let mut ends = bench.connect().await;

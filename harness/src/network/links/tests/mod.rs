@@ -36,7 +36,7 @@ impl Bench {
             listen: any(),
             target,
         };
-        let links = Links::start(&[route(1, 2), route(2, 1)]).await.unwrap();
+        let links = Links::start(&[route(1, 2), route(2, 1)]).unwrap();
         Bench { links, listener }
     }
 
@@ -108,6 +108,15 @@ async fn was_reset(stream: &mut TcpStream) -> bool {
     }
 }
 
+/// Dials `address`. Returns true if the other side resets the connection, which may happen before
+/// the dial returns.
+async fn new_connection_is_reset(address: SocketAddr) -> bool {
+    match TcpStream::connect(address).await {
+        Ok(mut stream) => was_reset(&mut stream).await,
+        Err(error) => error.kind() == io::ErrorKind::ConnectionReset,
+    }
+}
+
 /// Returns true if no byte has arrived. Call it after later events are visible elsewhere.
 fn is_silent(stream: &TcpStream) -> bool {
     let silent = stream.try_read(&mut [0; 1]);
@@ -148,12 +157,46 @@ async fn a_healthy_link_passes_both_ways_and_counts_by_kind() {
         .map(|seen| seen.frame.term)
         .collect::<Vec<_>>();
     assert_eq!(terms, [1, 2, 3]);
-    assert_eq!(
-        bench.links.counters().0[&LinkId { from: 2, to: 1 }]
-            .passed
-            .bytes,
-        4
-    );
+    let back = LinkId { from: 2, to: 1 };
+    bench
+        .until(|_| bench.links.counters().0[&back].passed.bytes == 4)
+        .await;
+}
+
+#[tokio::test]
+async fn the_time_of_a_frame_is_before_its_arrival() {
+    let bench = Bench::new().await;
+    let mut ends = bench.connect().await;
+    let mut arrivals = Vec::new();
+    for term in 0..500 {
+        ends.say(&append(term)).await;
+        ends.hear(124).await;
+        arrivals.push(Instant::now());
+    }
+    bench.until(|c| c.passed.frames == 500).await;
+    let records = bench.links.recent(1, 2).into_iter().zip(arrivals);
+    let too_late = records.filter(|(record, arrival)| record.at > *arrival);
+    assert_eq!(too_late.count(), 0);
+}
+
+#[tokio::test]
+async fn more_links_than_threads_all_forward() {
+    let listener = TcpListener::bind("127.0.0.2:0").await.unwrap();
+    let target = listener.local_addr().unwrap();
+    let route = |to| Route {
+        id: LinkId { from: 0, to },
+        listen: any(),
+        target,
+    };
+    let routes: Vec<Route> = (1..=2 * MAX_THREADS as u16 + 1).map(route).collect();
+    let links = Links::start(&routes).unwrap();
+    for Route { id, .. } in routes {
+        let address = links.address(id.from, id.to).unwrap();
+        let mut client = TcpStream::connect(address).await.unwrap();
+        client.write_u16(id.to).await.unwrap();
+        let (mut server, _) = listener.accept().await.unwrap();
+        assert_eq!(server.read_u16().await.unwrap(), id.to);
+    }
 }
 
 #[tokio::test]
@@ -189,8 +232,7 @@ async fn a_dead_target_ends_the_dialler() {
     let address = bench.address();
     let Bench { links, listener } = bench;
     drop(listener);
-    let mut client = TcpStream::connect(address).await.unwrap();
-    assert!(was_reset(&mut client).await);
+    assert!(new_connection_is_reset(address).await);
     assert_eq!(links.counters().total().refused, 1);
 }
 
@@ -205,9 +247,7 @@ async fn dropping_the_links_ends_their_connections() {
     drop(links);
     assert!(!was_reset(&mut client).await);
     // The next run can use the address again.
-    while TcpListener::bind(address).await.is_err() {
-        tokio::task::yield_now().await;
-    }
+    TcpListener::bind(address).await.unwrap();
 }
 
 #[tokio::test]
@@ -219,7 +259,7 @@ async fn an_address_in_use_is_named_with_its_link() {
         listen,
         target: any(),
     };
-    let error = Links::start(&[route]).await.unwrap_err().to_string();
+    let error = Links::start(&[route]).unwrap_err().to_string();
     assert!(
         error.contains(&format!("cannot listen on {listen} for the link n3->n4")),
         "{error}"
@@ -230,7 +270,6 @@ async fn an_address_in_use_is_named_with_its_link() {
     };
     assert!(
         Links::start(&[route, route])
-            .await
             .unwrap_err()
             .to_string()
             .contains("two routes")

@@ -151,6 +151,7 @@ async fn lost_doubled_and_reordered_frames_are_counted_and_the_stream_stays_in_s
         }),
     );
     say_appends(&mut ends, 61, 160).await;
+    bench.until(|c| c.dropped.frames > 0).await;
     bench.links.heal_all();
     ends.say(&append(999)).await;
     let mut came = Vec::new();
@@ -158,7 +159,6 @@ async fn lost_doubled_and_reordered_frames_are_counted_and_the_stream_stays_in_s
         came.extend(terms(&mut ends.server, 1).await);
     }
     let dropped = bench.counters().dropped.frames;
-    // The rule applied to at least some of the frames.
     assert_eq!(came.len() as u64 - 1, 100 - dropped);
     assert_eq!(bench.counters().resets, 0);
 }

@@ -9,6 +9,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
 
 use crate::network::links::frame::HEADER;
 use crate::network::links::frame::sample::frame;
@@ -69,7 +70,7 @@ async fn storm(rules: &[Rule], may_skip: bool) {
         listen: "127.0.0.6:0".parse().unwrap(),
         target,
     };
-    let links = Links::start(&[route]).await.unwrap();
+    let links = Links::start(&[route]).unwrap();
     let address = links.address(1, 2).unwrap();
     let heard = Arc::new(AtomicU64::new(0));
     let mut speakers = JoinSet::new();
