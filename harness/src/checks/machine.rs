@@ -50,7 +50,7 @@ fn shortage(observations: &[Observation]) -> Option<String> {
     let (first, limit) = times.next()?;
     let last = times.next_back().map_or(first, |(time, _)| time);
     Some(format!(
-        "the harness itself had too many open files (its limit is {limit}), from {:.1} s to {:.1} s: raise it with `ulimit -n`, or give the run fewer clients with --concurrency",
+        "the harness itself had too many open files (its limit is {limit}), from {:.1} s to {:.1} s: raise it with `ulimit -n`, or use fewer --nodes or a lower --concurrency",
         first as f64 / 1e9,
         last as f64 / 1e9
     ))

@@ -380,3 +380,22 @@ fn faults_schedules_and_systems_that_make_no_sense_are_refused() {
         &["injury 1", "comet", "partition"],
     );
 }
+
+#[test]
+fn too_few_open_files_for_the_links_are_refused() {
+    let out = tempfile::tempdir().expect("a folder");
+    let run = "ulimit -n 256; exec \"$0\" --nodes 9 --binary \"$1\" --quiet --out \"$2\"";
+    let programs = [
+        env!("CARGO_BIN_EXE_harness"),
+        env!("CARGO_BIN_EXE_ordeal-node"),
+    ];
+    let output = Command::new("sh")
+        .args(["-c", run])
+        .args(programs)
+        .arg(out.path())
+        .output()
+        .expect("the shell starts");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(69), "{said}");
+    assert!(said.contains("the limit is 256: raise it"), "{said}");
+}

@@ -47,10 +47,6 @@ pub use crate::network::links::rule::{KINDS, Kinds, Rule, kind_name};
 #[allow(unused_imports, reason = "as above")]
 pub use crate::network::links::stats::FrameRecord;
 
-/// Maximum number of threads for proxies: one for each link between five nodes. More links share
-/// them, because each thread takes four file descriptors.
-const MAX_THREADS: usize = 20;
-
 /// A directed pair of nodes. Displayed as `n1->n2`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkId {
@@ -118,18 +114,10 @@ impl Links {
     /// not delay messages.
     ///
     /// # Errors
-    /// A thread cannot start, a listener cannot bind its address, or two routes belong to the same
-    /// link. The text says which.
+    /// The limit on open files is too low, a thread cannot start, a listener cannot bind its
+    /// address, or two routes belong to the same link. The text says which.
     pub fn start(routes: &[Route]) -> io::Result<Links> {
-        let threads = (0..routes.len().min(MAX_THREADS))
-            .map(|_| ProxyThread::start())
-            .collect::<io::Result<Vec<_>>>()
-            .map_err(|error| {
-                let text = format!(
-                    "cannot start a thread for the proxies: {error}; raise `ulimit -n` and `ulimit -u`, or use fewer --nodes"
-                );
-                io::Error::new(error.kind(), text)
-            })?;
+        let threads = thread::start_for(routes.len())?;
         let mut lines = BTreeMap::new();
         let mut bound = Vec::with_capacity(routes.len());
         for (route, thread) in routes.iter().zip(threads.iter().cycle()) {

@@ -188,7 +188,9 @@ async fn more_links_than_threads_all_forward() {
         listen: any(),
         target,
     };
-    let routes: Vec<Route> = (1..=2 * MAX_THREADS as u16 + 1).map(route).collect();
+    let routes: Vec<Route> = (1..=2 * thread::MAX_THREADS as u16 + 1)
+        .map(route)
+        .collect();
     let links = Links::start(&routes).unwrap();
     for Route { id, .. } in routes {
         let address = links.address(id.from, id.to).unwrap();
