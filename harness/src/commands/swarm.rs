@@ -28,10 +28,11 @@ use crate::util::stdout::{self, print_line};
 pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<u8, Failure> {
     run::check_installed(options)?;
     let mut options = options.clone();
+    let system = databases::named(&options.plan.system)?;
+    // A stuck cluster must get its whole time to recover, or its failure would count as unknown.
+    let grace = 2 * slack(&options.plan) + system.capabilities().recovers_within;
     if options.binary.is_none()
-        && let Some(white_box) = databases::named(&options.plan.system)?
-            .capabilities()
-            .white_box
+        && let Some(white_box) = system.capabilities().white_box
     {
         options.binary = Some(binaries::program(
             white_box.package(),
@@ -54,7 +55,7 @@ pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<u8, Failu
     });
     let (time_s, over_s) = (
         options.plan.time.as_secs_f64(),
-        (grace(&options.plan) + CHECKED_WITHIN).as_secs_f64(),
+        (grace + CHECKED_WITHIN).as_secs_f64(),
     );
     progress.say(&format!(
         "the swarm is planned for {time_s:.0} s, and runs over by at most {over_s:.0} s"
@@ -65,6 +66,7 @@ pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<u8, Failu
         begun: 0,
         count: split.map(|(count, _)| count),
         until: None,
+        grace,
         last_began: Instant::now(),
         progress,
         ended: Vec::new(),
@@ -83,9 +85,9 @@ pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<u8, Failu
 /// Number of episodes in a row without a working client after which no more begin.
 const MOST_DEAD: u32 = 3;
 
-/// Returns the time beyond `--time` after which episodes are asked to end. They may wait for a cluster that is stuck.
-fn grace(plan: &Plan) -> Duration {
-    Duration::from_secs(30) + 3 * plan.limits.failover()
+/// Returns the time beyond `--time` that the plan of an episode may take.
+fn slack(plan: &Plan) -> Duration {
+    Duration::from_secs(15) + plan.limits.failover().mul_f64(1.5)
 }
 
 /// The episodes of one command.
@@ -102,6 +104,8 @@ struct Episodes<'a> {
     leader_changes: u64,
     /// End of the time, once the survey is over.
     until: Option<Instant>,
+    /// Time after the planned end at which episodes are asked to end.
+    grace: Duration,
     last_began: Instant,
     progress: Progress,
     ended: Vec<CiRun>,
@@ -222,7 +226,7 @@ impl Episodes<'_> {
             self.begun >= count
                 || self
                     .end()
-                    .is_some_and(|end| now + each > end + grace(&self.options.plan) / 2)
+                    .is_some_and(|end| now + each > end + slack(&self.options.plan))
         };
         if self.interrupted
             || self.is_over
@@ -236,7 +240,7 @@ impl Episodes<'_> {
             let left = until.saturating_duration_since(now);
             // One episode follows the survey in any case, because the survey gives no verdict.
             let first =
-                (self.begun == 1).then(|| options.plan.time.min(left + grace(&options.plan) / 2));
+                (self.begun == 1).then(|| options.plan.time.min(left + slack(&options.plan)));
             options.plan.time = swarm.fit(left).or(first)?;
         }
         Some(options.seeded(swarm::seed(options.plan.seed, self.begun)))
@@ -273,7 +277,7 @@ impl Series for Episodes<'_> {
 
     fn looked(&mut self, cores: f64) -> Option<Instant> {
         self.options.swarm.as_mut()?.profile.note_load(cores);
-        Some(self.end()? + grace(&self.options.plan))
+        Some(self.end()? + self.grace)
     }
 
     fn ended(&mut self, number: u32, outcome: Outcome) -> Result<(), Failure> {

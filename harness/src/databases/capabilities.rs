@@ -1,12 +1,14 @@
 //! What a database can do. Faults, workloads, checks, the swarm and the lists ask this, and never for its name.
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use sandbox::links::LinkBackend;
 use workloads::Workload;
 
 use crate::cluster::actions::{ADD_MEMBER, Actions, DEMOTE_MEMBER};
 use crate::cluster::deployment::Capability;
+use crate::cluster::recovery;
 use crate::cluster::suite::Template;
 use crate::cluster::white_box::WhiteBox;
 use crate::databases::file::Places;
@@ -53,6 +55,8 @@ pub struct Capabilities {
     pub programs: Vec<String>,
     /// Time limits that it needs, unless flags set others.
     pub limits: TimeLimits,
+    /// Time that it may take to recover after the last heal, beside that of a failover.
+    pub recovers_within: Duration,
     /// What an operator can do.
     pub actions: Actions,
     /// Names of the user's own checks.
@@ -93,6 +97,7 @@ impl Default for Capabilities {
             variants: Vec::new(),
             programs: Vec::new(),
             limits: TimeLimits::default(),
+            recovers_within: recovery::BOUND,
             actions: Actions::new(),
             checks: Vec::new(),
             templates: Vec::new(),

@@ -51,6 +51,7 @@ pub(super) fn of(file: &Arc<File>) -> Capabilities {
             hit().flat_map(|one| one.programs.keys().cloned()),
         )),
         limits: file.config.limits(),
+        recovers_within: config.cluster.recovers_within.0,
         verbs: Asked::new(Box::new(move || announced(&speaks).verbs)),
         features: Asked::new(Box::new(move || announced(&offers).features)),
         links: vec![usual, other, LinkBackend::None],
