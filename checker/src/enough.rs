@@ -137,10 +137,15 @@ impl WorkDone {
     /// Returns a message about the first minimum that was not reached, or `None` if there was
     /// enough work.
     pub fn lacks(&self, minimum: &Minimum) -> Option<String> {
+        let at_least = |count| match count {
+            1 => "at least 1 is needed".to_owned(),
+            _ => format!("at least {count} are needed"),
+        };
         if self.ok_operations < minimum.ok_operations {
             return Some(format!(
-                "only {} operations succeeded, at least {} are needed",
-                self.ok_operations, minimum.ok_operations
+                "only {} operations succeeded, {}",
+                self.ok_operations,
+                at_least(minimum.ok_operations)
             ));
         }
         if self.faults_planned == 0 && minimum.faults_that_acted > 0 {
@@ -148,15 +153,19 @@ impl WorkDone {
         }
         if self.faults_that_acted < minimum.faults_that_acted {
             return Some(format!(
-                "only {} of {} faults had a measured effect, at least {} are needed",
-                self.faults_that_acted, self.faults_planned, minimum.faults_that_acted
+                "only {} of {} faults had a measured effect, {}",
+                self.faults_that_acted,
+                self.faults_planned,
+                at_least(minimum.faults_that_acted)
             ));
         }
         let needed = (self.final_reads_expected as f64 * minimum.final_reads).ceil();
         ((self.final_reads_ok as f64) < needed).then(|| {
             format!(
-                "only {} of {} final reads were answered, at least {needed} are needed",
-                self.final_reads_ok, self.final_reads_expected
+                "only {} of {} final reads were answered, {}",
+                self.final_reads_ok,
+                self.final_reads_expected,
+                at_least(needed as u64)
             )
         })
     }
