@@ -114,6 +114,7 @@ pub fn of(
         jobs: (args.jobs.map(usize::from)).or(can.white_box.map(|_| short_jobs())),
         profile: Default::default(),
         earlier: Default::default(),
+        favourites: Default::default(),
         given: given.names(),
     }))
 }

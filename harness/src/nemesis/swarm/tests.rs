@@ -28,6 +28,7 @@ fn swarm() -> Swarm {
         jobs: Some(1),
         profile: Profile::default(),
         earlier: Earlier::default(),
+        favourites: Default::default(),
         given: BTreeSet::new(),
     }
 }
