@@ -16,7 +16,6 @@ use crate::store::keep::Keep;
 use crate::store::plan::Plan;
 use crate::store::replication::Replication;
 use crate::store::seen::{self, Earlier};
-use crate::store::verdict::VerdictFile;
 use crate::util::files;
 
 /// Run that the user asked for.
@@ -80,12 +79,6 @@ impl RunOptions {
     pub fn learn(&mut self, folder: &Path, usage: Usage) -> bool {
         let plan: Option<Plan> = store::read_json(&folder.join(store::PLAN)).ok();
         let seen = store::read_json(&folder.join(seen::FILE)).ok();
-        if let Some((swarm, plan)) = self.swarm.as_mut().zip(plan.as_ref())
-            && let Ok(file) = store::read_json::<VerdictFile>(&folder.join(store::VERDICT))
-            && !swarm.needs_survey()
-        {
-            swarm.favourites.add(plan, &file.verdicts);
-        }
         (self.swarm.as_mut().zip(plan)).is_some_and(|(swarm, plan)| swarm.learn(&plan, seen, usage))
     }
 

@@ -114,7 +114,6 @@ pub fn of(
         jobs: (args.jobs.map(usize::from)).or(can.white_box.map(|_| short_jobs())),
         profile: Default::default(),
         earlier: Default::default(),
-        favourites: Default::default(),
         given: given.names(),
     }))
 }

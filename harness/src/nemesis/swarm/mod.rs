@@ -6,7 +6,6 @@
 
 mod calls;
 mod episode;
-mod favourites;
 mod load;
 mod profile;
 
@@ -86,8 +85,6 @@ pub struct Swarm {
     pub profile: Profile,
     /// What they leave for the next one.
     pub earlier: Earlier,
-    /// Those of them that are worth repeating.
-    pub favourites: favourites::Favourites,
     /// Names of the flags of a run that the user gave, without dashes.
     pub given: BTreeSet<String>,
 }
@@ -192,14 +189,6 @@ impl Swarm {
             time: self.split(base.time).map_or(base.time, |(_, each)| each),
             ..base.clone()
         };
-        if let Some(favourite) = self.favourites.draw(rng) {
-            let time = plan.time.min(favourite.time);
-            return Plan {
-                seed,
-                time,
-                ..favourite.clone()
-            };
-        }
         let load = match self.needs_survey() {
             true => self.survey(&mut plan),
             false => self.draw(turn, &mut plan, rng),

@@ -28,7 +28,6 @@ fn swarm() -> Swarm {
         jobs: Some(1),
         profile: Profile::default(),
         earlier: Earlier::default(),
-        favourites: Default::default(),
         given: BTreeSet::new(),
     }
 }
