@@ -144,7 +144,8 @@ fn admits(settings: &Settings, view: &View) -> Result<(), String> {
     } else if known.is_empty() && (phase == Some(Phase::Action) || !action.is_empty()) {
         "it needs an action without undo, restart or when: add one to the system file".into()
     } else if !action.is_empty() && !known.contains(&action) {
-        no_such("action without undo, restart or when", action, &known)
+        let unknown = no_such("action", action, &known);
+        format!("{unknown} (a failpoint runs only actions without undo, restart or when)")
     } else if !action.is_empty() && phase.is_some_and(|phase| phase != Phase::Action) {
         "an action belongs to phase=action: drop one of the two settings".into()
     } else {

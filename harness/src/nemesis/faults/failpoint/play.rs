@@ -12,6 +12,7 @@ use super::choice::{Choice, Hit, Wanted};
 use super::{Phase, Point, Then};
 use crate::nemesis::faults::action;
 use crate::nemesis::faults::prelude::*;
+use crate::util::pattern::Pattern;
 use crate::util::sync::lock;
 
 const LOOK: Duration = Duration::from_millis(3);
@@ -26,6 +27,7 @@ pub(super) struct Play {
     point: Point,
     pub(super) choice: Arc<Choice>,
     armed: Mutex<BTreeMap<NodeId, Failpoint>>,
+    began: Instant,
     held_for: OnceLock<Duration>,
 }
 
@@ -42,6 +44,7 @@ impl Play {
             point: point.clone(),
             choice,
             armed: Mutex::default(),
+            began: Instant::now(),
             held_for: OnceLock::new(),
         }
     }
@@ -290,13 +293,21 @@ impl Play {
         process_faults::revive(cluster, fault).and(ended)?;
         let armed = lock(&self.armed);
         let has_none = |one: &Failpoint| one.is_set() == Ok(true) && !one.has_functions();
+        let is_blank = !armed.is_empty() && armed.values().all(has_none);
+        // A node that is just starting shows no functions yet, so earlier failpoints count too.
+        let matches_nothing = |pattern: &Pattern| {
+            let reached = cluster.behaviour().functions();
+            let was_reached = reached.keys().any(|name| pattern.is_match(name.as_bytes()));
+            !was_reached && is_blank
+        };
         Ok(match (hit.zip(self.held_for.get()), &self.point.function) {
             (Some((hit, time)), _) => Some(format!(
-                "held a thread of {} for {} ms",
+                "waited {} ms for a thread of {}, and held it for {} ms",
+                hit.since.duration_since(self.began).as_millis(),
                 hit.node,
                 time.as_millis()
             )),
-            (None, Some(pattern)) if !armed.is_empty() && armed.values().all(has_none) => {
+            (None, Some(pattern)) if matches_nothing(pattern) => {
                 fault.failed(format!("no function outside the runtime matches {}; a run without function= lists names in seen.json", pattern.as_str()));
                 None
             }
