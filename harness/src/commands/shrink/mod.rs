@@ -35,6 +35,8 @@ use tries::{Rate, Symptom, Tries};
 const TRIES: u32 = 4;
 /// Number of runs that measure the result. Of many candidates some fail by luck in a few runs.
 const LAST_TRIES: u32 = 3 * TRIES;
+/// Most faults that the result prints. The schedule has all.
+const MOST_LISTED: usize = 5;
 /// Name of the file with the smallest schedule.
 const SCHEDULE: &str = "schedule.toml";
 
@@ -77,8 +79,9 @@ pub fn shrink(args: &ShrinkArgs) -> Result<u8, Failure> {
     };
     let rate = search.measure_original()?;
     search.go(moment(&args.run, &stored)?)?;
+    let is_cut_short = search.is_over();
     search.verify()?;
-    search.conclude(rate)
+    search.conclude(rate, is_cut_short)
 }
 
 /// Returns the faults of a run as a schedule of roles. Faults that the user gave as a schedule stay as they
@@ -345,14 +348,21 @@ impl Search {
     }
 
     /// Writes the schedule and prints the result.
-    fn conclude(self, original: Rate) -> Result<u8, Failure> {
+    fn conclude(self, original: Rate, is_cut_short: bool) -> Result<u8, Failure> {
         let Found { case, rate, folder } = &self.best;
         let path = self.out.join(SCHEDULE);
         let command = self.options(case).plan.command;
         if self.earlier.is_empty() {
             stdout::complain("nothing smaller was found: more --budget may help");
+        } else if is_cut_short {
+            stdout::complain("the search ended early: more --budget may find a smaller case");
         }
         print_line!("smallest: {case}");
+        if case.faults.len() <= MOST_LISTED {
+            for fault in &case.faults {
+                print_line!("  fault: {}", fault.spec);
+            }
+        }
         print_line!("  fails in {rate}; the original in {original}");
         match !case.faults.is_empty() {
             true => {
@@ -364,6 +374,8 @@ impl Search {
             false => print_line!("  it needs no fault"),
         }
         if let Some(folder) = folder {
+            // The search has deleted the run that began last.
+            store::make_latest(folder).map_err(|error| cannot_write(folder, &error))?;
             print_line!("  report: {}", folder.join(store::REPORT).display());
         }
         print_line!("  repeat: {command}");
