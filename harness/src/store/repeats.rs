@@ -14,7 +14,7 @@ pub fn name(run: &Path) -> Option<String> {
     Some(folder.file_name()?.to_str()?.into())
 }
 
-/// Returns a sentence with the verdicts of all runs that have the same plan as the run in `folder`.
+/// Returns a sentence with the verdicts of all runs that have the same plan and program as the run in `folder`.
 /// It looks for them in the same parent folder.
 ///
 /// `None` if fewer than two of these runs have a verdict.
@@ -29,8 +29,10 @@ pub fn verdicts_of_plan(folder: &Path, plan: &Plan) -> Option<String> {
             continue;
         }
         let read = store::read_json::<Plan>(&entry.path().join(store::PLAN));
-        let Ok(plan) = read else { continue };
-        if entry.file_name().to_str() == Some(&first) || plan.repeats.as_ref() == Some(&first) {
+        let Ok(other) = read else { continue };
+        let is_first = entry.file_name().to_str() == Some(&first);
+        // A control run on a fixed release says nothing about how often a failure repeats.
+        if (is_first || other.repeats.as_ref() == Some(&first)) && other.binary == plan.binary {
             let verdict = store::read_json::<VerdictFile>(&entry.path().join(store::VERDICT));
             codes.extend(verdict.map(|verdict| verdict.exit_code));
         }
@@ -102,5 +104,7 @@ mod tests {
         );
         let said = store("third", Some("first"), exit::INVALID).unwrap();
         assert!(said.contains("3 times: 2 invalid, 1 valid"), "{said}");
+        plan.binary = Some("fixed-release".into());
+        assert_eq!(verdicts_of_plan(&out.path().join("third"), &plan), None);
     }
 }
