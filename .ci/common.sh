@@ -52,6 +52,7 @@ main() {
   for part; do
     declare -F "part_$part" >/dev/null && continue
     echo "usage: $0 [PART]...    parts: ${PARTS[*]}" >&2
+    [ "$part" != --help ] || exit 0
     exit 64
   done
   out=$(mktemp -d)
