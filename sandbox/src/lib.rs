@@ -30,7 +30,8 @@
 //! let server = TcpListener::bind("127.0.0.1:0")?;
 //! let (listen, target) = ("127.0.0.1:0".parse()?, server.local_addr()?);
 //! let links = Links::start(&[1, 2, 3].map(|from| Route { id: LinkId { from, to: 0 }, listen, target }))?;
-//! links.want(1, 3, 0, Rule::Drop);
+//! let (owner, from, to) = (1, 3, 0);
+//! links.want(owner, from, to, Rule::Drop);
 //!
 //! let mut programs = Vec::new();
 //! for n in 1..=3 {

@@ -16,7 +16,7 @@ impl TryFrom<String> for Pattern {
             let error = error.to_string();
             let why = error.lines().last().unwrap_or_default();
             let why = why.trim_start_matches("error: ");
-            format!("'{text}' is no regular expression: {why}; write \\ before a sign that stands for itself")
+            format!("'{text}' is no regular expression: {why}; escape special characters with \\")
         })?;
         match regex.is_match(b"") {
             true => Err(format!(

@@ -264,7 +264,7 @@ fn others(data: &Data<'_>) -> Vec<String> {
             ));
         } else if !is_first {
             let summary = crate::checks::plain(&verdict.summary);
-            others.push(format!("{summary} (checker {})", verdict.checker));
+            others.push(format!("{summary} (check {})", verdict.checker));
         }
     }
     others
