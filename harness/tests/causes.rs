@@ -171,6 +171,25 @@ fn crash_points_find_a_file_that_is_renamed_without_a_sync() {
 }
 
 #[test]
+fn a_pause_may_delay_the_exit_that_a_full_disk_causes() {
+    if fs::File::options().write(true).open("/dev/fuse").is_err() {
+        return left_out("a full disk needs /dev/fuse");
+    }
+    // The node takes its time to exit, so the pause begins first.
+    let script = "SERVER & while echo >>{data}/probe; do sleep 0.05; done
+        for step in $(seq 10); do sleep 0.1; done; kill -9 $!; echo fatal: no space; exit 1";
+    let schedule = "[[fault]]\nat = '1s'\nfor = '500ms'\nfault = 'disk-full'\n\
+        [[fault]]\nat = '1400ms'\nfor = '5s'\nfault = 'pause'\n";
+    let folder = tempfile::tempdir().expect("a folder");
+    fs::write(folder.path().join("faults.toml"), schedule).expect("a file");
+    let output = run(folder.path(), script, "", "--schedule faults.toml --time 9").output();
+    let output = output.expect("the harness starts");
+    assert!(matches!(output.status.code(), Some(0 | 2)), "{output:?}");
+    let log = fs::read_to_string(folder.path().join("results/latest/nodes/n1.log"));
+    assert!(log.expect("a log").contains("fatal: no space"));
+}
+
+#[test]
 fn a_node_that_is_up_and_serves_nobody_fails_the_run() {
     let folder = tempfile::tempdir().expect("a folder");
     let script = |seconds| {

@@ -203,10 +203,14 @@ pub(super) async fn last_words(cluster: &Cluster, fault: &Active, node: NodeId) 
 }
 
 /// Gives a node whose disk has failed the time to end. A server that starts slowly also takes long to print its stack.
+/// A paused node cannot end, so pauses by other faults do not count.
 pub(super) async fn until_it_ends(cluster: &Cluster, node: NodeId) {
-    let healed = Instant::now();
+    let paused = || Duration::from_nanos(cluster.processes().tally(node).stopped_ns);
+    let (healed, paused_before) = (Instant::now(), paused());
     let limit = LAST_WORDS + cluster.behaviour().restart_time();
-    while cluster.processes().is_running(node) && healed.elapsed() < limit {
+    while cluster.processes().is_running(node)
+        && healed.elapsed() + paused_before < limit + paused()
+    {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
