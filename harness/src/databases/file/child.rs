@@ -42,6 +42,8 @@ pub struct Running {
     lines: UnboundedReceiver<String>,
     /// What the program has announced.
     pub hello: Hello,
+    /// True from a request to its answer. It stays true if the caller stops waiting.
+    pub owes_answer: bool,
 }
 
 impl Drop for Running {
@@ -133,6 +135,7 @@ impl Start {
             input,
             lines,
             hello: Hello::default(),
+            owes_answer: false,
         })
     }
 
@@ -173,7 +176,9 @@ impl Running {
         if sent.is_err() {
             return Err(Silence::Broken("the client program has ended".into()));
         }
+        self.owes_answer = true;
         let answer = tokio::time::timeout(timeout, self.lines.recv()).await;
+        self.owes_answer = false;
         if let Ok(Some(text)) = &answer {
             debug!("client {pid} answer: {text}");
         }

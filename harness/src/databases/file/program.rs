@@ -88,6 +88,10 @@ impl Program {
     /// # Errors
     /// It has not, or not yet. No request was sent.
     async fn ready(&mut self, limit: Duration) -> Result<&mut Running, Error> {
+        // The late answer to an abandoned request would look like a mistake of the program.
+        if matches!(&self.process, Process::Ready(running) if running.owes_answer) {
+            self.process = begin(&self.start);
+        }
         if let Process::Starting(task) = &mut self.process {
             let Ok(started) = tokio::time::timeout(limit, task).await else {
                 return Err(Error::Definite("the client program still starts".into()));
@@ -213,6 +217,32 @@ mod tests {
     }
 
     const HELLO: &str = r#"read x; echo '{"protocol":1,"verbs":["read","write"]}'"#;
+
+    #[tokio::test]
+    async fn the_answer_to_an_abandoned_request_is_no_mistake() {
+        let folder = tempfile::tempdir().unwrap();
+        let asked = folder.path().join("asked");
+        // It answers its first request only when the second one comes.
+        let script = format!(
+            r#"{HELLO}; read line
+            case $line in *'"id":1'*) touch {}; read line; echo '{{"id":1,"type":"ok"}}';; esac
+            echo '{{"id":2,"type":"ok","value":5}}'; read line"#,
+            asked.display()
+        );
+        let (mut client, read) = (client(&folder, &script), Op::Read { key: "k".into() });
+        client.timeout = Duration::from_secs(60);
+        let was_asked = async {
+            while !asked.exists() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::select! {
+            early = client.invoke(&read) => panic!("{early:?}"),
+            () = was_asked => {}
+        }
+        assert_eq!(client.invoke(&read).await, Ok(Reply::Value(Some(5))));
+        assert_eq!(client.broken(), None);
+    }
 
     #[tokio::test]
     async fn a_program_answers_dies_hangs_or_prints_nonsense() {
