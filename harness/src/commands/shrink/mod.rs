@@ -59,7 +59,12 @@ pub fn shrink(args: &ShrinkArgs) -> Result<u8, Failure> {
     let name = summary::name_of(&args.run);
     let out = args.out.clone();
     let out = out.unwrap_or_else(|| Path::new("results/shrink").join(name));
-    let original = args::one_of_many(args.flags(&out))?;
+    let mut original = args::one_of_many(args.flags(&out))?;
+    // A run that stopped at its violation has no later faults, so its planned time would only use up the budget.
+    if let Some(ending) = &stored.ending {
+        let ran = Duration::from_secs(ending.main_phase_ended_ns.div_ceil(1_000_000_000) + 1);
+        original.plan.time = original.plan.time.min(ran);
+    }
     let faults = faults(&args.run, &stored)?;
     let mut search = Search {
         until: Instant::now() + args.budget,
@@ -226,6 +231,9 @@ impl Search {
         }
         let text = match (self.scheduler.was_interrupted(), rate.failed + again.failed) {
             (true, _) => "interrupted before anything smaller was found".into(),
+            _ if Instant::now() >= self.until => {
+                "the budget ended before the search began: give more --budget".into()
+            }
             (_, 0) => format!(
                 "the run did not fail again in {} tries, so it cannot be shrunk",
                 rate.tries + again.tries
@@ -352,7 +360,9 @@ impl Search {
         let Found { case, rate, folder } = &self.best;
         let path = self.out.join(SCHEDULE);
         let command = self.options(case).plan.command;
-        if self.earlier.is_empty() {
+        if self.scheduler.was_interrupted() {
+            stdout::complain("the search was interrupted, so a smaller case may exist");
+        } else if self.earlier.is_empty() {
             stdout::complain("nothing smaller was found: more --budget may help");
         } else if is_cut_short {
             stdout::complain("the search ended early: more --budget may find a smaller case");
