@@ -143,7 +143,7 @@ fn of_violation<'a>(run: &Run, verdict: &'a Verdict, violation: &'a Violation) -
     let name = |one: &Involved| one.node.as_ref().map(ToString::to_string);
     let node = match (focus::wrong(violation), run.breach(violation)) {
         (Some(wrong), _) => name(wrong),
-        (None, Some(breach)) => Some(format!("n{}", breach.place.node)),
+        (None, Some(breach)) => Some(breach.place.node.to_string()),
         (None, None) => at_ns.and(violation.last_event()).and_then(|event| {
             let node = run.history.columns().node(event as usize);
             node.map(ToString::to_string)

@@ -12,6 +12,7 @@ use serde_json::json;
 use crate::checks::losses::Losses;
 use crate::checks::verdict;
 use crate::store::plan::Plan;
+use crate::util::counts::counted;
 
 /// Most violations of each kind that the verdict describes. After a loss, many later writes contradict earlier ones.
 const DESCRIBED: usize = 10;
@@ -57,14 +58,14 @@ pub(super) fn check_allowing(losses: Losses<'_>, history: &History) -> Option<Ve
     let mut wrong = Vec::new();
     if !lost.is_empty() {
         wrong.push(format!(
-            "writes were lost, because {} later ones have no higher revision",
-            lost.len()
+            "writes were lost, because the revision did not rise with {}",
+            counted(lost.len(), "later write")
         ));
     }
     if !moved.is_empty() {
         wrong.push(format!(
-            "nodes have different data, because {} operations saw a value with another revision than others did",
-            moved.len()
+            "nodes have different data, because {} saw a value with another revision than others did",
+            counted(moved.len(), "operation")
         ));
     }
     let (valid, summary) = match wrong.is_empty() {

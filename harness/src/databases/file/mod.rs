@@ -434,7 +434,9 @@ impl Database for Described {
         let tested = || self.file.config.under_test();
         tested().try_for_each(|service| flags::is_free(service, flag))?;
         if !flag.starts_with('-') {
-            return Err(format!("--node-flag '{flag}' does not begin with a dash"));
+            return Err(format!(
+                "--node-flag '{flag}' does not begin with a dash: write --node-flag=--NAME=VALUE, and see node.split_flags"
+            ));
         }
         tested()
             .try_for_each(flags::reach_program)
