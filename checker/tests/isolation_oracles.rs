@@ -139,7 +139,7 @@ fn registers_are_judged_as_the_definitions_and_all_executions_say() {
 }
 
 #[test]
-#[ignore = "takes minutes; prints the table of docs/results/checker-benchmark.md"]
+#[ignore = "takes minutes; prints a table"]
 fn misses_and_false_alarms_at_each_model() {
     const HISTORIES: u64 = 20_000;
     let [lists, registers] = [true, false].map(|is_list| Tally::longer(is_list, HISTORIES));

@@ -76,8 +76,7 @@ pub struct PlantedBug {
     pub about: &'static str,
 }
 
-/// Flags of a run that reveals planted bugs. The run takes at most a minute. `scripts/planted-bugs`
-/// measures how often it finds them.
+/// Flags of a run that reveals planted bugs. The run takes at most a minute.
 pub struct Demonstration {
     /// Names of the bugs, as `--bug` takes them.
     pub bugs: &'static str,

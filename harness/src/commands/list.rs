@@ -201,9 +201,7 @@ fn demonstrations() {
         print_line!("  {id} {name}: {about} ({})", bug.source);
     }
     print_line!("");
-    print_line!(
-        "Commands that find them, at most a minute each (`scripts/planted-bugs` measures how often):"
-    );
+    print_line!("Commands that find them, at most a minute each:");
     for shown in bugs.demonstrations {
         let (bugs, flags) = (shown.bugs, shown.flags);
         print_line!("  cargo run -p harness -- --bug {bugs} {flags}");
