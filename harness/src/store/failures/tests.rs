@@ -263,7 +263,7 @@ fn entries_and_journals_of_earlier_releases_still_match() {
 }
 
 /// For each shipped entry: system, exit, line, and a change that makes the line another failure.
-const SHIPPED: [[&str; 5]; 9] = [
+const SHIPPED: [[&str; 5]; 10] = [
     [
         "galera:safe",
         "killed by signal 6 (SIGABRT)",
@@ -319,6 +319,13 @@ const SHIPPED: [[&str; 5]; 9] = [
         "Guru Meditation: Unrecoverable error: corrupted cluster config file \"07c3\".",
         "cluster config",
         "manifest",
+    ],
+    [
+        "valkey-cluster",
+        "exited with 1",
+        "Bad file format reading the append only file appendonly.aof.1.incr.aof: make a backup of your AOF file",
+        "incr.aof",
+        "base.rdb",
     ],
     [
         "zookeeper",
