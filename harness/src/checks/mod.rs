@@ -152,6 +152,8 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Failure> {
         figures: Some(figures),
         verdicts,
         evidence,
+        obligations: Vec::new(),
+        not_tested: Vec::new(),
     };
     store::write_json(&folder.join(store::VERDICT), &file)
         .map_err(|error| store::cannot_write(&folder.join(store::VERDICT), &error))?;

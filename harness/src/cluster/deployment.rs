@@ -21,6 +21,7 @@ use crate::cluster::suite::Suite;
 use crate::cluster::white_box::WhiteBox;
 use crate::cluster::{Cluster, recovery};
 use crate::network::addresses::NodeId;
+use crate::store::not_tested::NotTested;
 use crate::store::observation::NodeStatus;
 use crate::store::run_end::AppliedLog;
 use crate::util::exit;
@@ -138,6 +139,10 @@ pub trait Deployment: Send + Sync {
     /// Returns the means to run the user's own commands and checks. `None` for built-in databases.
     fn suite(&self) -> Option<&dyn Suite> {
         None
+    }
+    /// Returns what this way to run the database keeps from being tested, such as data that no disk fault reaches.
+    fn not_tested(&self) -> Vec<NotTested> {
+        Vec::new()
     }
     /// Returns the means to do operator actions. `None` if the database has no actions.
     fn operator(&self) -> Option<&dyn Operator> {

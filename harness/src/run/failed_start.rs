@@ -82,6 +82,8 @@ pub async fn record(
         figures: None,
         verdicts,
         evidence: Evidence::default(),
+        obligations: Vec::new(),
+        not_tested: Vec::new(),
     };
     // Ignore an error of this write: the failure itself matters more, and it is printed.
     let _ = store::write_json(&folder.join(store::VERDICT), &file);

@@ -19,6 +19,8 @@ pub mod majority;
 pub mod messages;
 pub mod modes;
 pub mod node_events;
+pub mod not_tested;
+pub mod obligations;
 pub mod observation;
 pub mod plan;
 pub mod promises;

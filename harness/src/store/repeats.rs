@@ -91,6 +91,8 @@ mod tests {
                 figures: None,
                 verdicts: Vec::new(),
                 evidence: verdict::Evidence::default(),
+                obligations: Vec::new(),
+                not_tested: Vec::new(),
             };
             store::write_json(&folder.join(store::VERDICT), &verdict).unwrap();
             verdicts_of_plan(&folder, &plan)

@@ -43,6 +43,8 @@
 use checker::{Valid, Verdict};
 use serde::{Deserialize, Serialize};
 
+use crate::store::obligations::{Answer, NotTested, Obligation, Shortfall, Subject, Unmet};
+
 /// Version of the format of `verdict.json`. Adding a field keeps the number. Removing or changing a
 /// field raises it.
 pub const FORMAT: u32 = 1;
@@ -68,6 +70,47 @@ pub struct VerdictFile {
     /// were checked.
     #[serde(default, skip_serializing_if = "Evidence::is_whole")]
     pub evidence: Evidence,
+    /// What the run had to show, and whether it did. Empty in older files, and if the nodes did not start.
+    #[serde(default)]
+    pub obligations: Vec<Obligation>,
+    /// What the verdict says nothing about.
+    #[serde(default)]
+    pub not_tested: Vec<NotTested>,
+}
+
+impl VerdictFile {
+    /// Returns what keeps the run from being valid, apart from its failures.
+    pub fn unmet(&self) -> Vec<Unmet> {
+        if !self.obligations.is_empty() {
+            return self
+                .obligations
+                .iter()
+                .filter_map(Obligation::unmet)
+                .collect();
+        }
+
+        // Without obligations, only the unknown results say what is missing.
+        let unmet = |verdict: &Verdict| Unmet {
+            subject: Subject::Check(verdict.checker.clone()),
+            shortfall: match verdict.checker.as_str() {
+                _ if self.interrupted => Shortfall::Interrupted,
+                "enough" | "faults" | "availability" if self.figures.is_some() => Shortfall::Chance,
+                _ => Shortfall::Missing,
+            },
+            reason: verdict.summary.clone(),
+        };
+        let is_unknown = |verdict: &&Verdict| verdict.valid == Valid::Unknown;
+        self.verdicts.iter().filter(is_unknown).map(unmet).collect()
+    }
+
+    /// Returns the names of the commands of which a call ended by itself.
+    pub fn commands_run(&self) -> Vec<String> {
+        let name = |obligation: &Obligation| match (&obligation.subject, &obligation.answer) {
+            (Subject::Command(name), Answer::Met { .. }) => Some(name.clone()),
+            _ => None,
+        };
+        self.obligations.iter().filter_map(name).collect()
+    }
 }
 
 /// State of the files that the checks need.

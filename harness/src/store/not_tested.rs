@@ -1,0 +1,128 @@
+//! What a verdict says nothing about, even if it is valid.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// Most names in one line.
+const NAMED: usize = 8;
+
+/// Something that a run did not test. It does not change the verdict.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub enum NotTested {
+    /// No fault ended the nodes of a service, because they run the test's commands.
+    Spared {
+        /// Its name.
+        service: String,
+    },
+    /// A service is exempt from faults.
+    Exempt {
+        /// Its name.
+        service: String,
+    },
+    /// Power losses and disk faults do not reach some data.
+    Data {
+        /// Service that writes the data.
+        service: String,
+        /// Directory of the data, as the service sees it.
+        path: String,
+        /// The reason as a clause.
+        reason: String,
+    },
+    /// Ordeal has no way to ask a service whether it serves.
+    Recovery {
+        /// Its name.
+        service: String,
+    },
+    /// No call of a command ended by itself.
+    Command {
+        /// Its file name.
+        name: String,
+        /// The reason.
+        reason: Omission,
+    },
+}
+
+/// Reason why a command has no result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Omission {
+    /// The run ended before its turn.
+    NoTurn,
+    /// All its calls were killed.
+    Killed,
+    /// The seed, the swarm or a flag chose others.
+    NotChosen,
+}
+
+impl NotTested {
+    /// Returns the name of the command, if it is about one.
+    pub fn command(&self) -> Option<&str> {
+        match self {
+            NotTested::Command { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Describes all of them in a few lines. Those with the same reason share a line.
+    pub fn lines<'a>(all: impl IntoIterator<Item = &'a NotTested>) -> Vec<String> {
+        let mut groups: BTreeMap<_, Vec<String>> = BTreeMap::new();
+        for untested in all {
+            let (what, name, reason) = untested.words();
+            groups.entry((what, reason)).or_default().push(name);
+        }
+
+        let line = |((what, reason), names): ((&str, &str), Vec<String>)| {
+            let mut list = names[..names.len().min(NAMED)].join(", ");
+            if names.len() > NAMED {
+                list += &format!(" and {} more", names.len() - NAMED);
+            }
+            format!("{what}{list} ({reason})")
+        };
+        groups.into_iter().map(line).collect()
+    }
+
+    /// Returns the words before the name, the name, and the reason.
+    fn words(&self) -> (&str, String, &str) {
+        match self {
+            NotTested::Spared { service } => (
+                "kills and power losses of ",
+                service.clone(),
+                "a container with test commands is spared, unless a fault names it: kill:service=NAME",
+            ),
+            NotTested::Exempt { service } => ("faults of ", service.clone(), "exempt"),
+            NotTested::Data {
+                service,
+                path,
+                reason,
+            } => (
+                "power losses and disk faults in ",
+                format!("{path} of {service}"),
+                reason,
+            ),
+            NotTested::Recovery { service } => (
+                "the recovery of ",
+                service.clone(),
+                "no client, health check or open port shows it",
+            ),
+            NotTested::Command { name, reason } => {
+                let reason = match reason {
+                    Omission::NoTurn => "never got a turn",
+                    Omission::Killed => "killed in every call",
+                    Omission::NotChosen => "not chosen",
+                };
+                ("", name.clone(), reason)
+            }
+        }
+    }
+}
+
+/// Describes it so that it can follow "not tested:".
+impl fmt::Display for NotTested {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (what, name, reason) = self.words();
+        write!(f, "{what}{name} ({reason})")
+    }
+}
