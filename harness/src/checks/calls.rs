@@ -27,7 +27,7 @@ pub(super) fn hidden(run: &StoredRun) -> Result<Option<StoredRun>, Failure> {
     }))
 }
 
-/// Checks that no call failed, and that enough of them ended.
+/// Checks that no call failed.
 pub(super) fn commands(on: &Input<'_>) -> Option<Verdict> {
     let (run, history) = (on.run, on.with_calls);
     run.plan.commands.as_ref()?;
@@ -52,26 +52,6 @@ pub(super) fn commands(on: &Input<'_>) -> Option<Verdict> {
             violations.push(new);
         }
     }
-    // In a template without drivers, the load comes from a client or from `anytime_` commands.
-    let has_drivers = all.iter().any(|call| call.1.drives());
-    let is_load = |prefix: Prefix| prefix.drives() || (!has_drivers && prefix == Prefix::Anytime);
-    let has_worked =
-        with(Outcome::Ok).any(|call| is_load(call.1)) || (!has_drivers && run.plan.has_clients());
-    let mut missing = Vec::from_iter(
-        run.ending
-            .iter()
-            .flat_map(|end| end.commands_missing.clone()),
-    );
-    if !has_worked {
-        missing.insert(
-            0,
-            match has_drivers {
-                true => "no driver finished: give more --time or a longer commands.timeout".into(),
-                false => "no driver ran".into(),
-            },
-        );
-    }
-    missing.extend(on.gap.clone());
     let [ok, failed, killed] =
         [Outcome::Ok, Outcome::Fail, Outcome::Info].map(|one| with(one).count());
     let (valid, summary) = match (violations.first(), counted(all.len(), "call")) {
@@ -79,7 +59,7 @@ pub(super) fn commands(on: &Input<'_>) -> Option<Verdict> {
             Valid::No,
             format!("{failed} of {calls} failed: {}", first.anomaly),
         ),
-        (None, _) if !missing.is_empty() => (Valid::Unknown, missing.join("; ")),
+        (None, _) if on.gap.is_some() => (Valid::Unknown, on.gap.clone()?),
         (None, calls) if killed == 0 => (Valid::Yes, format!("{calls}, and none failed")),
         (None, calls) => (
             Valid::Yes,
@@ -120,10 +100,17 @@ fn violation(history: &History, number: usize) -> Option<Violation> {
 pub(super) fn checks(on: &Input<'_>) -> Vec<Verdict> {
     let of = |name: &String| {
         let Some(result) = on.run.ending.as_ref().and_then(|end| end.checks.get(name)) else {
-            return verdict(
-                Valid::Unknown,
-                "the run stopped before this check had decided".into(),
-            );
+            let summary = if on
+                .run
+                .ending
+                .as_ref()
+                .is_some_and(|end| !end.has_all_calls())
+            {
+                "it did not run, because it may need the files of a command that did not finish"
+            } else {
+                "the run stopped before this check had decided"
+            };
+            return verdict(Valid::Unknown, summary.into());
         };
         let summary = match result.output.replace('\n', "; ") {
             output if output.is_empty() => format!("it {}, and printed nothing", result.ended),

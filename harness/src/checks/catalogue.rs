@@ -3,8 +3,8 @@
 use checker::Verdict;
 
 use crate::checks::{
-    Input, assertions, calls, clients, convergence, faults, kept, machine, minimum_work, outages,
-    promises, revisions, rollback, run_end, slo, upgrade,
+    Input, assertions, calls, clients, convergence, faults, kept, machine, outages, promises,
+    revisions, rollback, run_end, slo, upgrade,
 };
 use crate::store;
 use crate::util::exit;
@@ -71,7 +71,7 @@ checks! {
     WORKLOAD = "workload", Safety, [HISTORY, ENDING], clients::workload;
     /// Checks that no command and no server broke an assertion, and that all records could be read.
     ASSERTIONS = "assertions", Safety, [ASSERTIONS], |on| assertions::check(&on.assertions, &on.run.injections, on.gap.as_deref());
-    /// Checks that no call of the user's commands failed, and that a driver and the last commands finished.
+    /// Checks that no call of the user's commands failed or hung, and that a driver and the last commands finished.
     COMMANDS = "commands", Safety, [HISTORY, ENDING], calls::commands;
     /// Stands for the commands of the table `checks`, which have their own names.
     OWN = "own-checks", Safety, [ENDING], calls::checks;
@@ -85,8 +85,8 @@ checks! {
     ROLLBACK = "rollback", Safety, [HISTORY, OBSERVATIONS, ENDING], rollback::check;
     /// Counts the anomalies that the promises of the database have allowed.
     PROMISES = "promises", Inconclusive, [HISTORY, INJECTIONS, OBSERVATIONS], promises::count;
-    /// Checks that enough happened for the other verdicts to mean anything.
-    MINIMUM_WORK = "enough", Inconclusive, [HISTORY, ENDING], |on| minimum_work::enough(on.run, on.gaps, on.workload);
+    /// Names an unmet obligation for which no other check speaks.
+    MINIMUM_WORK = "enough", Inconclusive, [HISTORY, ENDING], |_| None;
     /// Checks that the cluster recovered after the last heal, and took writes again.
     RECOVERY = "recovery", Liveness, [ENDING], |on| on.run.ending.as_ref().map(run_end::recovery);
     /// Checks that a majority of nodes that are up and connected served clients.
@@ -130,6 +130,28 @@ pub(super) fn needs_clients(check: &Check) -> bool {
     [KEPT, REVISIONS, ROLLBACK, PROMISES, OUTAGES, AVAILABILITY]
         .iter()
         .any(|one| one.name == check.name)
+}
+
+/// Returns true if a row is unknown when too little happened, or when a search reached its limit. In all others, an unknown
+/// result may hide a failure.
+pub(super) fn is_unknown_by_chance(name: &str) -> bool {
+    [
+        WORKLOAD,
+        FAULTS,
+        UPGRADE,
+        AVAILABILITY,
+        SERVICE_LEVEL,
+        INTERRUPTED,
+    ]
+    .iter()
+    .any(|check| check.name == name)
+}
+
+/// Returns true if a row may be unable to decide unless the cluster has recovered.
+pub(super) fn needs_recovery(name: &str) -> bool {
+    [WORKLOAD, KEPT, CONVERGENCE, ROLLBACK, FAULTS, UPGRADE]
+        .iter()
+        .any(|check| check.name == name)
 }
 
 /// Returns true if the user has named the anomalies of a check, so that their words mean nothing to Ordeal.

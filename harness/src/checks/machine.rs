@@ -13,8 +13,7 @@ use crate::store::observation::Observation;
 const WORTH_NAMING: Duration = Duration::from_millis(500);
 
 /// Corrects verdicts that would blame the database for problems of the harness. If the harness ran
-/// out of file descriptors, failed liveness checks become unknown. If too little happened in the
-/// run, the summary also names stalls of the harness.
+/// out of file descriptors, failed liveness checks become unknown.
 ///
 /// Wrong replies to clients are still violations.
 pub(super) fn account_for(verdicts: &mut [Verdict], observations: &[Observation]) {
@@ -27,6 +26,10 @@ pub(super) fn account_for(verdicts: &mut [Verdict], observations: &[Observation]
             }
         }
     }
+}
+
+/// Names the stalls of the harness if too little happened in the run.
+pub(super) fn name_stalls(verdicts: &mut [Verdict], observations: &[Observation]) {
     if let Some(stalls) = stalls(observations) {
         for verdict in verdicts.iter_mut() {
             if verdict.valid == Valid::Unknown && verdict.checker == catalogue::MINIMUM_WORK.name {
@@ -120,9 +123,9 @@ mod tests {
             duration_ns: millis * 1_000_000,
         };
         let mut all = verdicts();
-        account_for(&mut all, &[stall(100), stall(300)]);
+        name_stalls(&mut all, &[stall(100), stall(300)]);
         assert_eq!(all[3].summary, "said");
-        account_for(&mut all, &[stall(100), stall(900), stall(500)]);
+        name_stalls(&mut all, &[stall(100), stall(900), stall(500)]);
         assert_eq!(
             all[3].summary,
             "said; this machine was busy: the harness itself did not run for 1.5 s, 0.9 s at a stretch"

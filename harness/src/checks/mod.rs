@@ -2,7 +2,7 @@
 
 pub mod assertions;
 pub mod catalogue;
-mod minimum_work;
+mod obligations;
 mod run_end;
 pub mod slo;
 pub mod whitebox;
@@ -44,6 +44,7 @@ use crate::metrics::summary;
 use crate::store;
 use crate::store::assertions::Assertions;
 use crate::store::load;
+use crate::store::obligations::Obligation;
 use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
 use crate::util::exit::{self, Failure};
 
@@ -109,11 +110,12 @@ impl Input<'_> {
 /// The folder's files are missing or damaged, or it cannot be written to.
 pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Failure> {
     let earlier = earlier::read(folder);
-    let (recorded, (gaps, mut verdicts), inside) = beside_evidence(folder, |recorded, inside| {
+    let (recorded, (gaps, checked), inside) = beside_evidence(folder, |recorded, inside| {
         let gaps = Gaps::find(folder, recorded, earlier.as_ref());
-        let verdicts = run_all(folder, recorded, &gaps, budget, inside)?;
-        Ok((gaps, verdicts))
+        let checked = run_all(folder, recorded, &gaps, budget, inside)?;
+        Ok((gaps, checked))
     })?;
+    let mut verdicts = checked.verdicts;
     machine::account_for(&mut verdicts, &recorded.observations);
     let (mut figures, _) = summary::measured(
         &recorded.history,
@@ -122,7 +124,6 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Failure> {
         &recorded.plan.layout().led(),
     );
     let interrupted = (recorded.ending.as_ref()).is_some_and(|ending| ending.interrupted);
-    let only_invalid_counts = interrupted && recorded.plan.interrupted_is_unknown;
     let mut evidence = Evidence::default();
     if let Some(mut earlier) = earlier {
         if gaps.among(&[store::HISTORY]).is_some() {
@@ -131,29 +132,57 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Failure> {
         evidence.deleted.clone_from(&earlier.evidence.deleted);
         evidence.not_judged_again = earlier::keep(earlier, &mut verdicts, &gaps);
     }
+
+    let decision = obligations::decide(&recorded, checked.answers, &mut verdicts);
+    machine::name_stalls(&mut verdicts, &recorded.observations);
+    if let Some(enough) = verdicts
+        .iter_mut()
+        .find(|verdict| verdict.checker == catalogue::MINIMUM_WORK.name)
+    {
+        enough.details = checked.work;
+    }
+
     // Put the worst verdict first: order by result, then by the exit code that follows. A lost write comes
     // before the anomalies that follow from it. The headline of a valid run says what the promises allowed.
     verdicts.sort_by_key(|verdict| {
         let is_loss = verdict.valid == Valid::No && verdict.checker == catalogue::KEPT.name;
         let leads = is_loss || verdict.checker == catalogue::PROMISES.name;
-        (Reverse(verdict.valid), exit::rank(code(verdict)), !leads)
+        let row = catalogue::named(&verdict.checker).name;
+        let row = if recorded.plan.checks.contains(&verdict.checker) {
+            catalogue::OWN.name
+        } else {
+            row
+        };
+        let position = catalogue::ALL.iter().position(|check| check.name == row);
+        (
+            Reverse(verdict.valid),
+            exit::rank(code(verdict)),
+            !leads,
+            position,
+        )
     });
     clients::add_own_errors(&mut verdicts, &recorded.history);
-    let exit_code = match exit::worst(verdicts.iter().map(code)) {
-        code if only_invalid_counts && code != exit::INVALID => exit::UNKNOWN,
-        code => code,
-    };
-    let valid = verdicts.iter().map(|verdict| verdict.valid).max();
+
+    let mut not_tested = obligations::without_result(&recorded);
+    not_tested.extend(
+        recorded
+            .ending
+            .iter()
+            .flat_map(|ending| ending.not_tested.clone()),
+    );
+    not_tested.sort();
+    not_tested.dedup();
+
     let file = VerdictFile {
         format: FORMAT,
-        valid: valid.unwrap_or(Valid::Unknown),
-        exit_code,
+        valid: decision.valid,
+        exit_code: decision.exit_code,
         interrupted,
         figures: Some(figures),
         verdicts,
         evidence,
-        obligations: Vec::new(),
-        not_tested: Vec::new(),
+        obligations: decision.obligations,
+        not_tested,
     };
     store::write_json(&folder.join(store::VERDICT), &file)
         .map_err(|error| store::cannot_write(&folder.join(store::VERDICT), &error))?;
@@ -188,14 +217,22 @@ pub fn beside_evidence<T>(
     Ok((recorded, done, result.into_inner().flatten()))
 }
 
-/// Runs each row of the catalogue.
+/// What the files of a run show.
+struct Checked {
+    verdicts: Vec<Verdict>,
+    answers: Vec<Obligation>,
+    /// Details of the check `enough`.
+    work: serde_json::Value,
+}
+
+/// Runs each row of the catalogue, and answers the obligations.
 fn run_all(
     directory: &Path,
     run: &StoredRun,
     gaps: &Gaps,
     budget: u32,
     inside: Inside<'_>,
-) -> Result<Vec<Verdict>, Failure> {
+) -> Result<Checked, Failure> {
     let (plan, name) = (&run.plan, &run.plan.workload);
     let unknown = format!("the plan names a workload that is unknown here: {name}");
     let workload = plan
@@ -240,7 +277,12 @@ fn run_all(
             input.verdicts.push(verdict);
         }
     }
-    Ok(input.verdicts)
+
+    Ok(Checked {
+        answers: obligations::answers(&input),
+        work: obligations::details(&input),
+        verdicts: input.verdicts,
+    })
 }
 
 /// Creates a verdict without violations. It gets its name from the catalogue.

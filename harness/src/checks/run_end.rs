@@ -6,44 +6,74 @@ use serde_json::json;
 
 use crate::checks::{StoredRun, verdict};
 use crate::store::cause::{self, Cause, Kind};
+use crate::store::obligations::{Obligation, Shortfall, Subject};
 use crate::store::run_end::RunEnd;
 use crate::util::counts::counted;
 
-/// Judges whether the cluster recovered after the last heal.
+/// Checks that the recovery after the last heal did not fail. [`recovery_observed`] says whether anybody saw it.
 pub(super) fn recovery(ending: &RunEnd) -> Verdict {
-    let how = match ending.compares_positions {
-        true => "one leader, and all nodes caught up",
-        false => "all nodes answered again",
+    let Some(problem) = &ending.not_recovered else {
+        return verdict(Valid::Yes, signs_of_recovery(ending));
     };
-    match (&ending.not_recovered, ending.recovered_after_ns) {
-        (Some(problem), _) => {
-            let causes = causes(ending, Kind::FailedRecovery);
-            if let Some(failure) = &ending.operator_failed {
-                let summary = format!(
-                    "the cluster did not recover ({problem}), but it needed an operator, and {failure}"
-                );
-                return verdict(Valid::Unknown, cause::explained(summary, &causes));
-            }
-            let summary =
-                format!("the cluster did not recover after everything was healed: {problem}");
-            Verdict {
-                details: json!({ "causes": causes, "silent": ending.silent }),
-                ..verdict(Valid::No, cause::explained(summary, &causes))
-            }
-        }
-        (None, Some(_)) if ending.wrote_again == Some(false) => verdict(
-            Valid::Unknown,
-            format!("{how}, but no write succeeded or failed after the last heal"),
+
+    let causes = causes(ending, Kind::FailedRecovery);
+    if let Some(failure) = &ending.operator_failed {
+        let summary = format!(
+            "the cluster did not recover ({problem}), but it needed an operator, and {failure}"
+        );
+        return verdict(Valid::Unknown, cause::explained(summary, &causes));
+    }
+
+    let summary = format!("the cluster did not recover after everything was healed: {problem}");
+    Verdict {
+        details: json!({ "causes": causes, "silent": ending.silent }),
+        ..verdict(Valid::No, cause::explained(summary, &causes))
+    }
+}
+
+/// Answers whether somebody saw how the recovery ended. `load_follows` is true if a call ended after the last heal.
+pub(super) fn recovery_observed(ending: &RunEnd, load_follows: bool) -> Obligation {
+    let subject = Subject::Recovery;
+    if let Some(problem) = &ending.not_recovered {
+        subject.met(format!("it failed: {problem}"))
+    } else if ending.recovery_cut_short {
+        subject.unmet(
+            Shortfall::Interrupted,
+            "the run was interrupted before the cluster had its time to recover",
+        )
+    } else if ending.recovered_after_ns.is_none() {
+        subject.unmet(Shortfall::Missing, "recovery was not checked")
+    } else if ending.wrote_again == Some(false) {
+        let reason = format!(
+            "{}, but no write succeeded or failed after the last heal",
+            state_of_nodes(ending)
+        );
+        subject.unmet(Shortfall::Chance, reason)
+    } else if ending.asked.as_ref().is_some_and(Vec::is_empty) && !load_follows {
+        subject.unmet(Shortfall::Missing, "nobody asked the servers after the last heal: add a health check (`ready`) or an eventually_ command")
+    } else {
+        subject.met(signs_of_recovery(ending))
+    }
+}
+
+fn signs_of_recovery(ending: &RunEnd) -> String {
+    format!(
+        "{} {:.2} s after the last heal, without new writes{}",
+        state_of_nodes(ending),
+        ending.recovered_after_ns.unwrap_or_default() as f64 / 1e9,
+        ending.wrote_again.map_or("", |_| "; writes work")
+    )
+}
+
+fn state_of_nodes(ending: &RunEnd) -> String {
+    match ending.asked.as_deref() {
+        _ if ending.compares_positions => "one leader, and all nodes caught up".into(),
+        None => "all nodes answered again".into(),
+        Some([]) => "no node could be asked, but all processes ran".into(),
+        Some(asked) => format!(
+            "{} answered again, and the other processes ran",
+            asked.join(", ")
         ),
-        (None, Some(after)) => verdict(
-            Valid::Yes,
-            format!(
-                "{how} {:.2} s after the last heal, without new writes{}",
-                after as f64 / 1e9,
-                ending.wrote_again.map_or("", |_| "; writes work")
-            ),
-        ),
-        (None, None) => verdict(Valid::Unknown, "recovery was not checked".into()),
     }
 }
 

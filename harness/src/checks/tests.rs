@@ -110,6 +110,9 @@ fn history(wrong: Wrong) -> Vec<Value> {
     for (f, time) in [("inject-partition", 2_100), ("heal-partition", 2_200)] {
         events.push(json!({"time": time * MS, "process": "nemesis", "type": "info", "f": f, "value": {"id": 0}}));
     }
+    for (kind, value) in [("invoke", None), ("ok", Some(WRITES))] {
+        events.push(json!({"time": 2_300 * MS, "process": 1, "type": kind, "f": "read", "key": "k0", "value": value, "node": "n1"}));
+    }
     for node in 1..=2 {
         let missed = u64::from(wrong == Wrong::Read && node == 2);
         let event = |kind: &str, value: Option<u64>| json!({"time": ENDS + node * 10 * MS, "process": 1, "type": kind, "f": "read", "key": "k0", "value": value, "node": format!("n{node}"), "final": true});

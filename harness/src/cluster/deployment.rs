@@ -179,12 +179,40 @@ pub trait Deployment: Send + Sync {
     fn hand_over(&self, _leader: NodeId, _to: NodeId) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async { Err("the harness cannot choose this system's leader".into()) })
     }
+    /// Returns who can show that a node serves.
+    fn witness(&self, _node: NodeId) -> Witness {
+        Witness::Client
+    }
+    /// Lets the next status of each node depend on its health check again. Otherwise one success lasts until a restart.
+    fn forget_readiness(&self) {}
     /// Asks a node for its status. `None` if it did not reply in time.
     fn status(&self, node: NodeId) -> BoxFuture<'_, Option<NodeStatus>>;
     /// Asks a node which log entries it has applied. `None` if it did not reply in time, or if the
     /// database does not name log entries.
     fn applied_log(&self, _node: NodeId) -> BoxFuture<'_, Option<AppliedLog>> {
         Box::pin(async { None })
+    }
+}
+
+/// The best sign that a node serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Witness {
+    /// It answers requests of the harness.
+    Client,
+    /// Its health check passes.
+    HealthCheck,
+    /// It accepts connections.
+    Port,
+    /// The user's commands run on it, and it need not be a server at all.
+    Commands,
+    /// There is none: the harness sees only that its process runs.
+    Nobody,
+}
+
+impl Witness {
+    /// Returns true if a status of the node means that it has answered somebody.
+    pub fn asks(self) -> bool {
+        !matches!(self, Witness::Commands | Witness::Nobody)
     }
 }
 

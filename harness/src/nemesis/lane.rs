@@ -101,6 +101,18 @@ impl Lane {
                 }
                 came = Came::default();
             }
+
+            // A fault that has not acted yet does not wait, because the run needs its effect.
+            if spec.fault.ends_nodes && self.deck.has_acted(&spec) {
+                let asked = Instant::now();
+                if !nemesis.pacing.wait(cluster, until, &mut stop).await {
+                    return;
+                }
+                if asked.elapsed() > LOOK {
+                    came = Came::default();
+                }
+            }
+
             // A scenario's heal waits for the failover, even after the end of the run.
             if has_acted && !spec.fault.scenarios.is_empty() && due + failover > until {
                 continue;
@@ -119,6 +131,9 @@ impl Lane {
                 .inject(&spec, (None, came), lasts, &mut self.rng, until, &mut stop)
                 .await;
             (has_acted, took) = (has_acted || had_effect, began.elapsed());
+            if spec.fault.ends_nodes {
+                nemesis.pacing.healed(cluster);
+            }
             self.deck.dealt(spec, had_effect);
         }
     }
@@ -160,6 +175,10 @@ impl Deck {
             self.left.shuffle(rng);
         }
         self.left.pop()
+    }
+
+    fn has_acted(&self, settings: &Settings) -> bool {
+        !self.without_effect.contains_key(&settings.spec.to_string())
     }
 
     /// Records whether a fault had an effect.

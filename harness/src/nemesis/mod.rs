@@ -8,6 +8,7 @@ mod majority;
 mod moments;
 pub mod needs;
 pub mod operator;
+mod pacing;
 pub mod portable;
 pub mod schedule;
 pub mod support;
@@ -32,6 +33,7 @@ use crate::nemesis::budget::Budget;
 use crate::nemesis::faults::{Active, Family, Settings, View};
 use crate::nemesis::lane::Lane;
 use crate::nemesis::moments::Came;
+use crate::nemesis::pacing::Pacing;
 use crate::network::addresses::NodeId;
 use crate::network::layout::Layout;
 use crate::store::Lines;
@@ -69,6 +71,7 @@ pub struct Nemesis {
     notes: mpsc::UnboundedSender<Note>,
     next_id: AtomicU64,
     budget: Budget,
+    pacing: Pacing,
     /// Each active fault reads this. A repair that needs a cluster without faults writes it.
     gate: tokio::sync::RwLock<()>,
     /// Number of healed faults.
@@ -101,6 +104,7 @@ impl Nemesis {
             notes,
             next_id: AtomicU64::new(0),
             budget: Budget::new(plan.most_down, &plan.layout()),
+            pacing: Pacing::new(plan),
             gate: tokio::sync::RwLock::new(()),
             healed: AtomicU64::new(0),
             active: std::sync::Mutex::default(),

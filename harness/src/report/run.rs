@@ -13,6 +13,7 @@ use crate::store::load::{self, StoredRun};
 use crate::store::logs::Log;
 use crate::store::messages::Messages;
 use crate::store::node_events::{self, NodeEvent};
+use crate::store::not_tested::NotTested;
 use crate::store::observation::Observation;
 use crate::store::plan::Plan;
 use crate::store::verdict::{Evidence, VerdictFile};
@@ -45,6 +46,8 @@ pub struct Run {
     /// Notes that a reader needs in addition to the verdict, as sentences. For example, the run was
     /// interrupted.
     pub notes: Vec<String>,
+    /// What the verdict says nothing about, in a few lines.
+    pub not_tested: Vec<String>,
     /// Result of the white-box check. `None` if the nodes left no evidence.
     pub judgement: Option<Judgement>,
     /// Monotonic clock of the machine when the run began, in nanoseconds. The nodes' evidence uses
@@ -86,6 +89,7 @@ impl Run {
             verdicts: file.verdicts,
             exit_code: file.exit_code,
             notes,
+            not_tested: NotTested::lines(&file.not_tested),
             judgement: judgement.filter(|judgement| judgement.events > 0),
             began_monotonic_ns,
             environment: (recorded.ending)
@@ -113,6 +117,7 @@ impl Run {
             verdicts: file.verdicts,
             exit_code: file.exit_code,
             notes: Vec::new(),
+            not_tested: Vec::new(),
             judgement: None,
             began_monotonic_ns: None,
             environment: Vec::new(),

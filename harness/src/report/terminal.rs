@@ -97,6 +97,9 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         "  faults: {} injected, {acted} with a measured effect",
         run.injections.len()
     )?;
+    for untested in &run.not_tested {
+        line(out, &format!("  not tested: {untested}"))?;
+    }
     let report = folder.join(store::REPORT);
     // A path that is not valid UTF-8 must be quoted, or users could not paste it into a shell.
     let report = match report.to_str() {

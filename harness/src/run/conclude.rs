@@ -29,6 +29,7 @@ pub fn conclude(folder: &Path, progress: &Progress, budget: u32) -> Result<u8, F
         "exit_code": run.exit_code,
         "interrupted": interrupted,
         "verdicts": said,
+        "not_tested": run.not_tested,
         "folder": folder.to_string_lossy(),
         "report": folder.join(store::REPORT).to_string_lossy(),
     }));

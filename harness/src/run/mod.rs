@@ -9,6 +9,7 @@ mod final_reads;
 mod images;
 pub mod interpreter;
 mod log_stamps;
+mod not_tested;
 pub mod online_check;
 pub mod options;
 pub mod outcome;
@@ -278,8 +279,8 @@ fn run_in_sandbox(
         let path = folder.join(store::ENDING);
         let write = |ending: &RunEnd| store::write_json(&path, ending).map_err(|error| store::cannot_write(&path, &error));
         write(&ending)?;
-        if let Some(suite) = cluster.deployment().suite().filter(|_| !plan.checks.is_empty()) {
-            ending.checks = calls::checks::run_all(suite, &plan.checks, folder, progress);
+        if let Some(suite) = cluster.deployment().suite().filter(|_| !plan.checks.is_empty() && ending.has_all_calls()) {
+            ending.checks = calls::checks::run_all(suite, plan, folder, progress);
             write(&ending)?;
         }
         failure.map_or(Ok(()), Err)

@@ -27,7 +27,7 @@ use crate::run::progress::Progress;
 use crate::run::readers::Readers;
 use crate::run::stop::{Stop, Stoppable, nothing_judged, when_unwritable};
 use crate::run::watchers::Watchers;
-use crate::run::{failed_start, online_check, start, ticker, worker};
+use crate::run::{failed_start, not_tested, online_check, start, ticker, worker};
 use crate::store::calls::CommandLoad;
 use crate::store::cause::Kind;
 use crate::store::history::Recorder;
@@ -46,6 +46,9 @@ const TAIL: Duration = Duration::from_secs(1);
 const LONGEST_TAIL: Duration = Duration::from_secs(10);
 /// Pause without faults and new operations, in which open operations can end.
 const QUIET: Duration = Duration::from_millis(300);
+
+/// Time that the recovery still gets after an interrupt.
+const AFTER_INTERRUPT: Duration = Duration::from_secs(20);
 
 /// Most final reads that are repeated under each leader.
 const MOST_TO_REPEAT: u64 = 2000;
@@ -170,7 +173,9 @@ impl<'a> Phases<'a> {
         if ending.not_recovered.is_some() {
             ending.operator_failed = self.cluster.actions().operator_owes().await;
         }
-        if !is_certain {
+        if ending.recovery_cut_short {
+            ending.final_reads_expected = 0;
+        } else if !is_certain {
             let ledger = std::mem::take(&mut *lock(&ledger));
             self.read_again(&clients, ledger, &mut ending).await;
             ending.applied_logs = Some(applied_logs(self.cluster).await);
@@ -182,14 +187,12 @@ impl<'a> Phases<'a> {
             ..
         } = clients;
         // The last commands follow the final reads, because they may destroy the data.
-        let has_recovered = ending.recovered_after_ns.is_some();
-        ending.commands_missing = calls
-            .finish(if has_recovered {
-                Stage::Recovered
-            } else {
-                Stage::Over
-            })
-            .await;
+        calls.finish(&mut ending).await;
+        ending.not_tested.extend(not_tested::of(
+            self.plan,
+            self.cluster,
+            &nemesis.injections(),
+        ));
         drop(phases);
         let recorder = interpreter.await.map_err(|error| {
             Failure::new(exit::INTERNAL, format!("the interpreter failed: {error}"))
@@ -506,7 +509,7 @@ impl<'a> Phases<'a> {
         ending: &mut RunEnd,
     ) {
         let cluster = self.cluster;
-        tokio::time::sleep(QUIET).await;
+        self.ask_afresh().await;
         (self.progress).say("faults and clients have stopped; waiting for the cluster to recover");
         let began = Instant::now();
         // A removal with an unknown outcome may be committed only now.
@@ -563,16 +566,35 @@ impl<'a> Phases<'a> {
                 Writes::Untried => None,
                 Writes::Fail(problem) => return Err(problem),
             };
-            // The final reads count on nodes that have caught up.
-            if has_worked {
+
+            // The final reads and the last commands count on nodes that have caught up.
+            if clients.calls.last_round().await || has_worked {
+                self.ask_afresh().await;
                 recovery::wait(cluster, limit).await?;
             }
             Ok(after)
         };
+        let cut_short = async {
+            self.stop.interruption().await;
+            tokio::time::sleep(AFTER_INTERRUPT).await;
+        };
         let recovered = tokio::select! {
-            recovered = recovered => recovered,
+            recovered = recovered => Some(recovered),
+            () = cut_short => None,
             never = restore => never,
         };
+
+        // An interrupt during the faults also ends the operator's actions, which the cluster may need.
+        let lacks_operator = self.stop.by_user()
+            && cluster.serving().is_stopped()
+            && cluster.deployment().operator().is_some();
+        let Some(recovered) = recovered.filter(|recovered| recovered.is_ok() || !lacks_operator)
+        else {
+            ending.recovery_cut_short = true;
+            return;
+        };
+
+        ending.asked = recovery::asked(cluster);
         match recovered {
             Ok(after) => ending.recovered_after_ns = Some(nanos(after)),
             Err(problem) => {
@@ -592,6 +614,12 @@ impl<'a> Phases<'a> {
             Ok(journal) => ending.journal = journal,
             Err(why) => ending.journal_unread = Some(why),
         }
+    }
+
+    /// Makes each node pass its health check again, and lets the probes and operations end that are under way.
+    async fn ask_afresh(&self) {
+        self.cluster.deployment().forget_readiness();
+        tokio::time::sleep(QUIET).await;
     }
 
     /// Does the final reads of all keys in `ledger`. Repeats those that the workload names under each leader.

@@ -77,6 +77,9 @@ impl RepeatCommand {
                 plan.interval.as_secs_f64()
             );
         }
+        if plan.takes_any_effect() && !plan.nemesis.is_empty() {
+            flags += " --any-effect";
+        }
         if !plan.tested.is_empty() {
             flags += &format!(" --service {}", quoted(plan.tested.join(",").as_ref()));
         }

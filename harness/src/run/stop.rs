@@ -30,6 +30,11 @@ impl Stop {
     pub fn by_user(&self) -> bool {
         self.interrupted.load(Relaxed)
     }
+
+    /// Waits until the user interrupts the run.
+    pub async fn interruption(&self) {
+        let _ = self.sender.subscribe().wait_for(|_| self.by_user()).await;
+    }
 }
 
 /// Handles interrupts. The first SIGINT, SIGTERM or SIGHUP ends the main phase. The second one ends

@@ -46,6 +46,16 @@ impl Prefix {
         matches!(self, Prefix::Parallel | Prefix::Serial | Prefix::Singleton)
     }
 
+    /// Returns true for the commands that do the work. Without drivers, the `anytime_` commands do.
+    pub fn is_load(self, has_drivers: bool) -> bool {
+        self.drives() || (self == Prefix::Anytime && !has_drivers)
+    }
+
+    /// Returns true for commands that run once, beside no other call and no fault.
+    pub fn runs_alone(self) -> bool {
+        self == Prefix::First || self.is_last()
+    }
+
     /// Returns true for commands that run after the faults.
     pub fn is_last(self) -> bool {
         matches!(self, Prefix::Eventually | Prefix::Finally)

@@ -244,6 +244,11 @@ impl Plan {
         self.replication == Replication::Majority && !layout.services().iter().any(needs_all)
     }
 
+    /// Returns true if one fault with an effect is enough. In a short episode, some faults have no time to act.
+    pub fn takes_any_effect(&self) -> bool {
+        self.is_aimed() && !self.needs_each_fault
+    }
+
     /// Returns true if the faults follow each other fast and aim at leaders.
     pub fn is_fast(&self) -> bool {
         self.cadence != Cadence::Classic
@@ -349,6 +354,9 @@ pub struct TimeLimits {
     /// Time for which a connected majority may serve nobody. `None` if it follows from the run's own failovers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outage: Option<Duration>,
+    /// Time that a command without faults, or a check, may take. It replaces the limits of the system file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub command: Option<Duration>,
 }
 
 impl TimeLimits {
@@ -391,6 +399,7 @@ impl TimeLimits {
             start: self.start.or(others.start),
             failover: self.failover.or(others.failover),
             outage: self.outage.or(others.outage),
+            command: self.command.or(others.command),
         }
     }
 
@@ -401,6 +410,7 @@ impl TimeLimits {
             ("starts-within", self.start),
             ("fails-over-within", self.failover),
             ("serves-within", self.outage),
+            ("command-timeout", self.command),
         ];
         (all.into_iter())
             .filter_map(|(flag, limit)| Some(format!(" --{flag} {}", limit?.as_secs_f64())))

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::store::calls::CheckResult;
 use crate::store::cause::Cause;
+use crate::store::obligations::{NotTested, Obligation};
 use crate::store::{self, evidence};
 
 /// Facts about the end of a run that are in no other file.
@@ -27,6 +28,12 @@ pub struct RunEnd {
     pub recovered_after_ns: Option<u64>,
     /// Reason why the cluster did not count as recovered, if it did not.
     pub not_recovered: Option<String>,
+    /// True if the user interrupted the run before the recovery had its time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub recovery_cut_short: bool,
+    /// Nodes whose recovery a client, a health check or a port could show. `None` stands for all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub asked: Option<Vec<String>>,
     /// Time in nanoseconds that the cluster may take to recover.
     #[serde(default)]
     pub recovers_within_ns: u64,
@@ -82,6 +89,15 @@ pub struct RunEnd {
     /// Reason why the journal could not be read, if that failed.
     #[serde(default)]
     pub journal_unread: Option<String>,
+    /// Answers to obligations that the other files cannot give, such as the reason why a command did not run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub obligations: Vec<Obligation>,
+    /// What the run has left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_tested: Vec<NotTested>,
+    /// Names of the commands that the seed chose for this run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub commands: Vec<String>,
     /// Commands that the verdict needs, but that did not run or end, each as a clause.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commands_missing: Vec<String>,
@@ -94,6 +110,13 @@ pub struct RunEnd {
     pub files: BTreeMap<String, u64>,
     /// Facts about the machine, as pairs of label and value.
     pub environment: Vec<(String, String)>,
+}
+
+impl RunEnd {
+    /// Returns false if Ordeal has left out or cut off a call. The user's checks would blame the database for its files.
+    pub fn has_all_calls(&self) -> bool {
+        self.commands_missing.is_empty()
+    }
 }
 
 /// Returns the size in bytes of each file in `folder` that the checks need.

@@ -60,6 +60,14 @@ pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, String
     }
 }
 
+/// Names the nodes whose status shows more than a running process. `None` if that of all nodes does.
+pub fn asked(cluster: &Cluster) -> Option<Vec<String>> {
+    let nodes = cluster.groups().into_iter().flat_map(|group| group.nodes);
+    let (asked, others): (Vec<_>, Vec<_>) =
+        nodes.partition(|node| cluster.deployment().witness(*node).asks());
+    (!others.is_empty()).then(|| asked.iter().map(ToString::to_string).collect())
+}
+
 /// Position that the leader had when it was first seen, with its name and term. Its present position would
 /// be no goal, because many databases write in the background.
 #[derive(Default)]

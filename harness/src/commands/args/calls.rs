@@ -47,6 +47,10 @@ pub fn of(args: &RunArgs, system: &dyn Database) -> Result<Option<CommandLoad>, 
             ("--template", template.is_some()),
             ("--skip-command", !skipped.is_empty()),
             ("--drivers", drivers.is_some()),
+            (
+                "--command-timeout",
+                args.limits.given().command.is_some() && system.capabilities().checks.is_empty(),
+            ),
         ];
         return match flags.iter().find(|(_, is_given)| *is_given) {
             Some((flag, _)) => Err(usage(format!(

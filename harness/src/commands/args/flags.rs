@@ -135,6 +135,9 @@ pub struct RunArgs {
     /// Start nodes that end by themselves again after a moment, as a service manager does. The run still fails.
     #[arg(long, hide_short_help = true, help_heading = FAULTS)]
     pub restart_crashed: bool,
+    /// Demand an effect of one fault, not of each, as in an episode of the swarm. Needs --cadence aimed or a named schedule.
+    #[arg(long, hide_short_help = true)]
+    pub any_effect: bool,
     /// Count every lost acknowledged write as a violation, even in modes that allow such losses.
     #[arg(long, hide_short_help = true, help_heading = JUDGED)]
     pub strict: bool,

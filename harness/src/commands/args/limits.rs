@@ -24,6 +24,10 @@ pub struct LimitArgs {
     /// has measured, and at least 10s].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(1.0, 86_400.0), hide_short_help = true)]
     serves_within: Option<Duration>,
+    /// Time that each of your own commands may take without faults, and each of your own checks [default: as in the
+    /// system file, or 4m].
+    #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(0.1, 86_400.0), hide_short_help = true)]
+    command_timeout: Option<Duration>,
 }
 
 impl LimitArgs {
@@ -34,6 +38,7 @@ impl LimitArgs {
             start: self.starts_within,
             failover: self.fails_over_within,
             outage: self.serves_within,
+            command: self.command_timeout,
         }
     }
 }

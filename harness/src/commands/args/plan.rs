@@ -39,6 +39,12 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
     };
     let interval = (args.interval).unwrap_or(Duration::from_secs_f64(usual_interval));
     let schedule_name = args.schedule.as_deref().and_then(schedule::named_by);
+    let is_aimed = schedule_name.is_some() || cadence == Cadence::Aimed;
+    if args.any_effect && !is_aimed {
+        return Err(usage(
+            "--any-effect works only with aimed faults: add --cadence aimed, or drop it".to_owned(),
+        ));
+    }
     let replication = replication(args, system)?;
     let actions = actions(system)?;
     let view = faults::View {
@@ -85,8 +91,7 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
         version: env!("CARGO_PKG_VERSION").into(),
         system: args.system.clone(),
         workload: args.workload.clone(),
-        needs_each_fault: !nemesis.is_empty()
-            && (schedule_name.is_some() || cadence == Cadence::Aimed),
+        needs_each_fault: !nemesis.is_empty() && is_aimed && !args.any_effect,
         nemesis,
         specs,
         schedule,

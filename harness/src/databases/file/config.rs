@@ -94,6 +94,7 @@ impl Config {
     /// Returns the time limits that the file sets.
     pub fn limits(&self) -> TimeLimits {
         TimeLimits {
+            command: None,
             operation: self.client.timeout.map(|time| time.0),
             start: self.cluster.starts_within.map(|time| time.0),
             failover: self.cluster.fails_over_within.map(|time| time.0),

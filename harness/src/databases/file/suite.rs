@@ -22,8 +22,8 @@ use crate::store::{self, calls};
 use crate::util::exit::{self, Failure};
 use crate::util::time::Time;
 
-/// Time limit of a command or a check, unless the file sets one.
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// Time limit of a command or a check, unless the file sets one. Final checks often retry for three minutes before they fail.
+const TIMEOUT: Duration = Duration::from_secs(240);
 /// Placeholders of commands and checks, beside those of a node.
 const PLACEHOLDERS: [&str; 4] = ["here", "work", "run", "history"];
 

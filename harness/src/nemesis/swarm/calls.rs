@@ -7,6 +7,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
 use super::Swarm;
+use super::theme::Turn;
 use crate::cluster::suite::Template;
 use crate::store::calls::Prefix;
 use crate::store::plan::Plan;
@@ -27,20 +28,32 @@ impl Swarm {
         if !is_given {
             load.at_once = *AT_ONCE.choose(rng)?;
         }
-        // A last command may destroy what another one would check, and there are episodes for each.
-        let kinds = [
-            (Prefix::drives as fn(_) -> _, *LEFT_OUT.choose(rng)?),
-            (Prefix::is_last, 1.0),
-        ];
-        for (is_of_kind, chance) in kinds {
-            let all = template.allowed(load).filter(|one| is_of_kind(one.prefix));
-            let names = Vec::from_iter(BTreeSet::from_iter(all.map(|one| one.name.clone())));
-            let kept = names.choose(rng);
-            let others = names
-                .iter()
-                .filter(|name| Some(*name) != kept && rng.random_bool(chance));
-            load.skipped.extend(others.cloned());
+
+        // A check may read the files of any command, and would blame the database for one that is left out.
+        if !plan.checks.is_empty() {
+            return Some(());
         }
+
+        let [drivers, last] = [Prefix::drives, Prefix::is_last].map(|is_of_kind| {
+            let commands = template
+                .allowed(load)
+                .filter(|command| is_of_kind(command.prefix));
+            Vec::from_iter(BTreeSet::from_iter(
+                commands.map(|command| command.name.clone()),
+            ))
+        });
+
+        let chance = *LEFT_OUT.choose(rng)?;
+        let kept = drivers.choose(rng);
+        let left_out = drivers
+            .iter()
+            .filter(|name| Some(*name) != kept && rng.random_bool(chance));
+        load.skipped.extend(left_out.cloned());
+
+        // A last command may destroy what another one would check. They take turns, so that a short swarm runs each.
+        let kept = Turn::of(plan.seed).in_shifting_cycle(&last);
+        load.skipped
+            .extend(last.iter().filter(|name| Some(*name) != kept).cloned());
         Some(())
     }
 }

@@ -106,6 +106,13 @@ impl Turn {
         cycle[self.0 % cycle.len()]
     }
 
+    /// Does the same for a cycle that begins elsewhere in each round, so that it does not repeat in step with the themes.
+    pub(super) fn in_shifting_cycle<T>(self, cycle: &[T]) -> Option<&T> {
+        let round = self.0.checked_div(cycle.len())?;
+        let shift = (round as f64 * std::f64::consts::SQRT_2).fract() * cycle.len() as f64;
+        cycle.get((self.0 + shift as usize) % cycle.len())
+    }
+
     /// Returns the number of earlier turns with the same theme.
     pub(super) fn among_its_theme(self, themes: &[Recipe]) -> usize {
         let own = self.in_cycle(themes).theme;

@@ -55,6 +55,12 @@ pub fn verdict(data: &Data<'_>) -> Html {
     for note in &data.run.notes {
         out.push_str(&format!("<p class=\"warning\">{}</p>\n", text(note)));
     }
+    for untested in &data.run.not_tested {
+        out.push_str(&format!(
+            "<p class=\"note\">Not tested: {}.</p>\n",
+            text(untested)
+        ));
+    }
     out.push_str("</div>\n");
     if let Some((_, violation)) = data.violation() {
         out.push_str(&lanes(violation));

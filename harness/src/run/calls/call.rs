@@ -5,6 +5,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use checker::Kind;
 use sandbox::process::Exit;
 
 use super::output::Output;
@@ -22,8 +23,32 @@ const OF_CONTAINER: [i32; 2] = [125, 128 + libc::SIGKILL];
 pub(super) enum Ending {
     /// It ended by itself.
     Exited(Exit),
-    /// It was killed, which the clause describes. That says nothing about the database.
-    Killed(String),
+    /// It died with its node.
+    LostHost(NodeId),
+    /// It was killed to make way for an `eventually_` command.
+    Dropped,
+    /// The run ended early.
+    CutOff,
+    /// It was killed at this time limit, although no fault acted.
+    Hung(Duration),
+}
+
+impl Ending {
+    /// Returns the outcome for the history, and a clause unless the call succeeded.
+    pub(super) fn outcome(&self) -> (Kind, Option<String>) {
+        let clause = match self {
+            Ending::Exited(exit) if exit.status.success() => return (Kind::Ok, None),
+            Ending::Exited(exit) => return (Kind::Fail, Some(exit.status_only())),
+            Ending::LostHost(node) => format!("was killed with {node}"),
+            Ending::Dropped => "was killed at the end of the run".into(),
+            Ending::CutOff => "was cut off by the end of the run".into(),
+            Ending::Hung(limit) => format!(
+                "did not end within {} (--command-timeout) and was killed",
+                humantime::format_duration(*limit)
+            ),
+        };
+        (Kind::Info, Some(clause))
+    }
 }
 
 /// Processes of a call. Dropping it kills all that are left.
@@ -69,9 +94,7 @@ impl Call {
         let was_killed = exit.signal() == Some(libc::SIGKILL)
             || exit.code().is_some_and(|code| OF_CONTAINER.contains(&code));
         match self.node.filter(|_| was_killed) {
-            Some(node) if self.guest.has_lost_host() => {
-                Some(Ending::Killed(format!("was killed with {node}")))
-            }
+            Some(node) if self.guest.has_lost_host() => Some(Ending::LostHost(node)),
             Some(_)
                 if self.died.get_or_insert_with(Instant::now).elapsed() < HOST_FOLLOWS_WITHIN =>
             {

@@ -16,16 +16,18 @@ use super::output::Output;
 use crate::cluster::suite::Suite;
 use crate::run::progress::Progress;
 use crate::store::calls::CheckResult;
+use crate::store::plan::Plan;
 
-/// Runs the checks with these names, one after the other.
+/// Runs the checks of the plan, one after the other.
 pub fn run_all(
     suite: &dyn Suite,
-    names: &[String],
+    plan: &Plan,
     run: &Path,
     progress: &Progress,
 ) -> BTreeMap<String, CheckResult> {
     let result = |name: &String| {
         let (command, limit) = suite.check(name)?;
+        let limit = plan.limits.command.unwrap_or(limit);
         progress.say(&format!("running the check {name}"));
         let result = execute(name, command, limit, run).unwrap_or_else(|error| CheckResult {
             valid: Valid::Unknown,
@@ -34,7 +36,7 @@ pub fn run_all(
         });
         Some((name.clone(), result))
     };
-    names.iter().filter_map(result).collect()
+    plan.checks.iter().filter_map(result).collect()
 }
 
 fn execute(name: &str, command: Command, limit: Duration, run: &Path) -> io::Result<CheckResult> {
@@ -55,7 +57,7 @@ fn execute(name: &str, command: Command, limit: Duration, run: &Path) -> io::Res
         _ => Valid::Unknown,
     };
     let limit = humantime::format_duration(limit);
-    let late = format!("did not end within {limit} (checks.{name}.timeout) and was killed");
+    let late = format!("did not end within {limit} (--command-timeout) and was killed");
     let ended = exit.map_or(late, |exit| exit.status_only());
     let output = output.finish((valid != Valid::Yes).then_some(&ended));
     Ok(CheckResult {

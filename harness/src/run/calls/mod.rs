@@ -6,17 +6,21 @@ mod output;
 mod runner;
 mod turns;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use crate::cluster::Cluster;
 use crate::run::interpreter::CallEvent;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
+use crate::store::not_tested::{NotTested, Omission};
+use crate::store::obligations::{Obligation, Shortfall, Subject};
 use crate::store::plan::Plan;
+use crate::store::run_end::RunEnd;
 use runner::Runner;
 
 /// Time between two looks at the calls.
@@ -29,18 +33,50 @@ pub(super) enum Stage {
     Driving,
     /// No more calls begin, and the open ones end.
     Healing,
-    /// The cluster has recovered: the last commands run.
+    /// The cluster has recovered: the drivers get a last round.
     Recovered,
+    /// The last commands run.
+    Checking,
     /// All calls are killed.
     Over,
+}
+
+/// Step that the commands have finished.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Finished {
+    Nothing,
+    /// Faults may begin.
+    First,
+    /// The calls that began under faults have ended.
+    OpenCalls,
+    LastRound {
+        had_calls: bool,
+    },
+}
+
+/// What the history does not show about the commands of a run.
+#[derive(Default)]
+struct Account {
+    chosen: BTreeSet<String>,
+    not_chosen: BTreeSet<String>,
+    unmet: Vec<Obligation>,
+}
+
+impl Account {
+    fn of_error(reason: impl Into<String>) -> Account {
+        Account {
+            unmet: vec![Subject::Drivers.unmet(Shortfall::Missing, reason)],
+            ..Account::default()
+        }
+    }
 }
 
 /// Commands at work. Dropping it ends them.
 pub(super) struct Calls {
     stage: watch::Sender<Stage>,
-    /// Closes when the last driver has ended.
-    drained: watch::Receiver<()>,
-    thread: Option<JoinHandle<Vec<String>>>,
+    /// Closes when the thread ends.
+    finished: watch::Receiver<Finished>,
+    thread: Option<JoinHandle<Account>>,
 }
 
 impl Calls {
@@ -52,8 +88,7 @@ impl Calls {
         events: mpsc::UnboundedSender<CallEvent>,
     ) -> Calls {
         let (stage, staged) = watch::channel(Stage::Driving);
-        let (driving, drained) = watch::channel(());
-        let (begun, has_begun) = oneshot::channel::<()>();
+        let (finishes, finished) = watch::channel(Finished::Nothing);
         let (plan, cluster, progress, stop) = (
             plan.clone(),
             cluster.clone(),
@@ -63,17 +98,29 @@ impl Calls {
         let thread = plan.commands.is_some().then(move || {
             tokio::task::spawn_blocking(move || {
                 match Runner::new(&plan, &cluster, (&progress, &stop), events, staged) {
-                    Some(runner) => runner.run(|| drop(begun), || drop(driving)),
-                    None => vec!["the system file no longer has the template of this run".into()],
+                    Some(runner) => runner.run(&finishes),
+                    None => {
+                        Account::of_error("the system file no longer has the template of this run")
+                    }
                 }
             })
         });
-        let _ = has_begun.await;
-        Calls {
+
+        let calls = Calls {
             stage,
-            drained,
+            finished,
             thread,
-        }
+        };
+        calls.wait_for(Finished::First).await;
+        calls
+    }
+
+    async fn wait_for(&self, step: Finished) {
+        let _ = self
+            .finished
+            .clone()
+            .wait_for(|finished| *finished >= step)
+            .await;
     }
 
     /// Moves on to a stage.
@@ -83,15 +130,41 @@ impl Calls {
 
     /// Waits until no driver runs any more.
     pub(super) async fn drained(&self) {
-        let _ = self.drained.clone().changed().await;
+        self.wait_for(Finished::OpenCalls).await;
     }
 
-    /// Moves on to the last stage, and waits for all calls. Returns what is missing for a verdict, as clauses.
-    pub(super) async fn finish(mut self, stage: Stage) -> Vec<String> {
-        self.reach(stage);
-        match self.thread.take() {
-            Some(thread) => thread.await.unwrap_or_else(|error| vec![error.to_string()]),
-            None => Vec::new(),
+    /// Lets the drivers work on the recovered cluster. Returns true if any did.
+    pub(super) async fn last_round(&self) -> bool {
+        self.reach(Stage::Recovered);
+        self.wait_for(Finished::LastRound { had_calls: false })
+            .await;
+        *self.finished.borrow() == Finished::LastRound { had_calls: true }
+    }
+
+    /// Runs the last commands if the cluster has recovered, waits for all calls, and records what is missing.
+    pub(super) async fn finish(mut self, ending: &mut RunEnd) {
+        self.reach(if ending.recovered_after_ns.is_some() {
+            Stage::Checking
+        } else {
+            Stage::Over
+        });
+        let Some(thread) = self.thread.take() else {
+            return;
+        };
+        let account = thread
+            .await
+            .unwrap_or_else(|error| Account::of_error(error.to_string()));
+
+        let unmet = account.unmet.iter().filter_map(Obligation::unmet);
+        ending.commands_missing = unmet.map(|unmet| unmet.reason).collect();
+        ending.obligations.extend(account.unmet);
+
+        ending.commands = Vec::from_iter(account.chosen);
+        for name in account.not_chosen {
+            ending.not_tested.push(NotTested::Command {
+                name,
+                reason: Omission::NotChosen,
+            });
         }
     }
 }

@@ -1,6 +1,8 @@
 //! Calls the commands of one template by the rules of their prefixes, and reports each call to the history.
 
-use std::collections::BTreeMap;
+mod after_faults;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -13,7 +15,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::call::{Call, Ending};
 use super::turns::Turns;
-use super::{LOOK_EVERY, Stage};
+use super::{Account, Finished, LOOK_EVERY, Stage};
 use crate::cluster::Cluster;
 use crate::cluster::sdk::{Writer, mixed};
 use crate::cluster::suite::{Suite, Template, TestCommand};
@@ -22,15 +24,18 @@ use crate::run::interpreter::CallEvent;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use crate::store::calls::{CallValue, Prefix};
+use crate::store::obligations::{Obligation, Shortfall, Subject};
 use crate::store::plan::Plan;
 use crate::util::counts::counted;
+use after_faults::Awaited;
 
 /// Most drivers that begin in a second. Each is a new process.
 const HIGHEST_RATE: f64 = 50.0;
 /// Longest pause before an `anytime_` command runs again.
 const ANYTIME_PAUSE: Duration = Duration::from_secs(1);
-/// Time limit of calls after the run was stopped.
-const AFTER_STOP: Duration = Duration::from_secs(3);
+/// Most lines and characters of output that the verdict quotes for a call that did not end.
+const QUOTED_LINES: usize = 3;
+const QUOTED_LENGTH: usize = 200;
 /// Number of calls whose background processes may live on. The oldest are killed first, but not those of `first_`.
 const MOST_LINGERING: usize = 64;
 /// Python's SDK declares no assertion by itself, so one that is never reached would be in no list. Its scanner finds them.
@@ -48,6 +53,10 @@ struct Role {
     /// Nodes on which it can run. `None` is the host of the clients.
     hosts: Vec<Option<NodeId>>,
     calls: u64,
+    /// Length of its longest call that ended by itself.
+    longest: Option<Duration>,
+    /// True if a call was killed to make way for an `eventually_` command.
+    was_dropped: bool,
     /// Time from which an `anytime_` command may run again.
     due: Instant,
 }
@@ -74,11 +83,10 @@ pub(super) struct Runner<'a> {
     running: BTreeMap<usize, Running>,
     lingering: Vec<Running>,
     last_number: u64,
-    has_finished_driver: bool,
     /// Describes a driver that did not end by itself.
-    killed_driver: Option<String>,
+    killed_driver: Option<(Shortfall, String)>,
     /// Reasons why the run proves less than it should.
-    missing: Vec<String>,
+    unmet: Vec<Obligation>,
 }
 
 impl<'a> Runner<'a> {
@@ -97,6 +105,8 @@ impl<'a> Runner<'a> {
             hosts: command.hosts(cluster.addresses().layout()),
             command,
             calls: 0,
+            longest: None,
+            was_dropped: false,
             due: Instant::now(),
         };
         let roles: Vec<Role> = template
@@ -126,34 +136,79 @@ impl<'a> Runner<'a> {
             running: BTreeMap::new(),
             lingering: Vec::new(),
             last_number: 0,
-            has_finished_driver: false,
             killed_driver: None,
-            missing: Vec::new(),
+            unmet: Vec::new(),
         })
     }
 
-    /// Runs all commands. Calls `begun` when faults may begin, and `drained` after the last driver.
-    /// Returns the reasons why the run proves too little.
-    pub(super) fn run(mut self, begun: impl FnOnce(), drained: impl FnOnce()) -> Vec<String> {
+    /// Runs all commands, and reports each step that it has finished.
+    pub(super) fn run(mut self, finished: &watch::Sender<Finished>) -> Account {
         self.declare();
-        self.with(Prefix::First)
-            .into_iter()
-            .for_each(|role| self.run_alone(role));
-        if !self.missing.is_empty() {
+        for role in self.with(Prefix::First) {
+            self.run_alone(role);
+        }
+        if !self.unmet.is_empty() {
             self.stop.sender.send_replace(true);
         }
-        begun();
+        finished.send_replace(Finished::First);
+
         if self.is_stopped() {
-            return self.missing;
+            let shortfall = self.shortfall_of_stop();
+            self.miss(
+                Subject::Drivers,
+                shortfall,
+                "the run ended before its load began".into(),
+            );
+            for role in [self.with(Prefix::Eventually), self.with(Prefix::Finally)].concat() {
+                self.skip(role);
+            }
+            return self.account();
         }
+
         self.drive();
-        let last = self.drain();
-        drained();
-        while *self.stage.borrow() == Stage::Healing {
+        self.wait(Awaited::Open);
+        finished.send_replace(Finished::OpenCalls);
+
+        self.idle_until(Stage::Recovered);
+        let had_calls = self.last_round();
+        finished.send_replace(Finished::LastRound { had_calls });
+
+        self.idle_until(Stage::Checking);
+        self.last_commands();
+        self.account()
+    }
+
+    fn idle_until(&mut self, stage: Stage) {
+        while *self.stage.borrow() < stage {
             self.look();
         }
-        last.into_iter().for_each(|role| self.run_alone(role));
-        self.missing
+    }
+
+    fn account(self) -> Account {
+        let chosen = BTreeSet::from_iter(self.roles.iter().map(|role| role.command.name.clone()));
+        let all = self
+            .suite
+            .templates()
+            .iter()
+            .flat_map(|template| &template.commands);
+        let all = BTreeSet::from_iter(all.map(|command| command.name.clone()));
+        Account {
+            not_chosen: &all - &chosen,
+            chosen,
+            unmet: self.unmet,
+        }
+    }
+
+    /// Records an unmet obligation. The first reason for each is enough.
+    fn miss(&mut self, subject: Subject, shortfall: Shortfall, reason: String) {
+        if self.unmet.iter().all(|unmet| unmet.subject != subject) {
+            self.unmet.push(subject.unmet(shortfall, reason));
+        }
+    }
+
+    /// Returns the time that a call may take without faults.
+    fn limit(&self) -> Duration {
+        self.plan.limits.command.unwrap_or(self.suite.ends_within())
     }
 
     fn with(&self, prefix: Prefix) -> Vec<usize> {
@@ -250,52 +305,17 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Ends the open calls. Returns the commands that may run after them.
-    fn drain(&mut self) -> Vec<usize> {
-        let (mut last, finally) = (self.with(Prefix::Eventually), self.with(Prefix::Finally));
-        if !last.is_empty() && finally.is_empty() && self.has_finished_driver {
-            self.kill(Prefix::drives, "was killed at the end of the run");
-        }
-        self.wait();
-        match (&self.killed_driver, finally.first()) {
-            (Some(why), Some(role)) if last.is_empty() => self.missing.push(format!(
-                "{} did not run, because {why}: let all drivers end by themselves, or name it eventually_",
-                self.roles[*role].command.name
-            )),
-            (Some(why), Some(_)) => self.progress.say(&format!("no finally_ command runs, because {why}")),
-            _ => last.extend(finally),
-        }
-        last
-    }
-
     fn run_alone(&mut self, role: usize) {
         if self.is_over() || !self.start(role) {
-            self.missing
-                .push(format!("{} did not run", self.roles[role].command.name));
+            self.skip(role);
         }
-        self.wait();
+        self.wait(Awaited::Fresh);
     }
 
-    /// Waits for the open calls, and kills those that take too long.
-    fn wait(&mut self) {
-        let (began, limit) = (Instant::now(), self.suite.ends_within());
-        let (mut is_announced, shown) = (false, humantime::format_duration(limit));
-        while let Some(running) = self.running.values().next() {
-            let is_slow = began.elapsed() > AFTER_STOP;
-            if self.is_over() || (is_slow && self.is_stopped()) {
-                self.kill(|_| true, "was killed at the end of the run");
-            } else if began.elapsed() > limit {
-                self.kill(
-                    |_| true,
-                    &format!("did not end within {shown} (commands.timeout) and was killed"),
-                );
-            } else if is_slow && !std::mem::replace(&mut is_announced, true) {
-                let name = &self.roles[running.role].command.name;
-                self.progress
-                    .say(&format!("waiting up to {shown} for the end of {name}"));
-            }
-            self.look();
-        }
+    fn skip(&mut self, role: usize) {
+        let name = self.roles[role].command.name.clone();
+        let reason = format!("{name} did not run");
+        self.miss(Subject::Command(name), self.shortfall_of_stop(), reason);
     }
 
     fn has_image(&self, node: Option<NodeId>) -> bool {
@@ -341,10 +361,12 @@ impl<'a> Runner<'a> {
                 self.running.insert(slot, running);
                 return true;
             }
-            Err(error) if !self.missing.contains(&error.to_string()) => {
-                self.missing.push(error.to_string())
-            }
-            Ok(None) | Err(_) => {}
+            Err(error) => self.miss(
+                Subject::Calls,
+                Shortfall::Missing,
+                format!("{label} could not start: {error}"),
+            ),
+            Ok(None) => {}
         }
         false
     }
@@ -358,14 +380,7 @@ impl<'a> Runner<'a> {
             // The harness may have killed the servers under it.
             let is_cut_off =
                 self.is_over() && matches!(&ending, Ending::Exited(exit) if !exit.status.success());
-            self.end(
-                slot,
-                if is_cut_off {
-                    Ending::Killed("was cut off by the end of the run".into())
-                } else {
-                    ending
-                },
-            );
+            self.end(slot, if is_cut_off { Ending::CutOff } else { ending });
         }
         self.lingering.retain_mut(|running| running.call.lingers());
         if self.lingering.len() > MOST_LINGERING {
@@ -373,47 +388,56 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn kill(&mut self, which: impl Fn(Prefix) -> bool, why: &str) {
-        let slots = self
-            .running
-            .iter()
-            .filter(|(_, running)| which(self.prefix(running.role)));
-        for slot in Vec::from_iter(slots.map(|(slot, _)| *slot)) {
-            self.end(slot, Ending::Killed(why.into()));
-        }
-    }
-
     fn end(&mut self, slot: usize, ending: Ending) {
         let Some(mut running) = self.running.remove(&slot) else {
             return;
         };
-        let (kind, problem) = match ending {
-            Ending::Exited(exit) if exit.status.success() => (Kind::Ok, None),
-            Ending::Exited(exit) => (Kind::Fail, Some(exit.status_only())),
-            Ending::Killed(why) => (Kind::Info, Some(why)),
-        };
+        let (kind, problem) = ending.outcome();
         let output = running.call.output.finish(problem.as_deref());
-        self.record(slot, &running, (kind, problem.as_deref()), output);
+        self.record(slot, &running, (kind, problem.as_deref()), output.clone());
+
         let role = &mut self.roles[running.role];
         role.due = Instant::now() + ANYTIME_PAUSE.mul_f64(self.rng.random());
-        let (prefix, clause) = (
-            role.command.prefix,
-            format!("{} {}", role.command.name, problem.unwrap_or_default()),
-        );
+        let prefix = role.command.prefix;
+        let clause = format!("{} {}", role.command.name, problem.unwrap_or_default());
+        if kind == Kind::Info {
+            return self.killed(running.role, &ending, clause, &output);
+        }
+        role.longest = role.longest.max(Some(running.call.began.elapsed()));
+        self.lingering.push(running);
+
         // Without their setup, the drivers would fail for reasons that hide this one.
         let is_fatal =
             prefix == Prefix::First || (self.plan.stop_on_violation && !prefix.is_last());
-        match kind {
-            Kind::Info if prefix.drives() => self.killed_driver = Some(clause),
-            Kind::Info if prefix != Prefix::Anytime => self.missing.push(clause),
-            Kind::Fail if is_fatal && !self.stop.sender.send_replace(true) => {
-                self.progress.line(&format!("{clause}; the run ends here"));
-            }
-            _ => {}
+        if kind == Kind::Fail && is_fatal && !self.stop.sender.send_replace(true) {
+            self.progress.line(&format!("{clause}; the run ends here"));
         }
-        if kind != Kind::Info {
-            self.has_finished_driver |= prefix.drives();
-            self.lingering.push(running);
+    }
+
+    /// Records what a call that did not end by itself leaves unproven.
+    fn killed(&mut self, role: usize, ending: &Ending, clause: String, output: &str) {
+        let prefix = self.prefix(role);
+        let shortfall = match ending {
+            Ending::CutOff => self.shortfall_of_stop(),
+            _ => Shortfall::Missing,
+        };
+        self.roles[role].was_dropped |= matches!(ending, Ending::Dropped);
+
+        // An `anytime_` command that has never ended may be a watcher, which is meant to be endless.
+        let may_be_endless = prefix == Prefix::Anytime && self.roles[role].longest.is_none();
+        let reason = format!("{clause}; {}", quote(output));
+        if prefix.runs_alone() {
+            self.miss(
+                Subject::Command(self.roles[role].command.name.clone()),
+                shortfall,
+                reason,
+            );
+        } else if matches!(ending, Ending::Hung(_) | Ending::CutOff) && !may_be_endless {
+            self.miss(Subject::Calls, shortfall, reason);
+        }
+
+        if prefix.drives() {
+            self.killed_driver.get_or_insert((shortfall, clause));
         }
     }
 
@@ -436,5 +460,19 @@ impl<'a> Runner<'a> {
             },
             error: error.map(Into::into),
         });
+    }
+}
+
+/// Quotes the end of a call's output, as a clause. A command that retries repeats its lines.
+fn quote(output: &str) -> String {
+    let lines = output
+        .lines()
+        .map(|line| checker::terminal::shortened(line, QUOTED_LENGTH));
+    let mut lines = Vec::from_iter(lines);
+    lines.dedup();
+
+    match &lines[lines.len().saturating_sub(QUOTED_LINES)..] {
+        [] => "it printed nothing".into(),
+        last => format!("its output ends with \"{}\"", last.join(" | ")),
     }
 }

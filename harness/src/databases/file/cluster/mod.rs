@@ -2,6 +2,7 @@
 
 mod journal;
 mod order;
+mod readiness;
 mod setup;
 mod status;
 mod step;
@@ -17,7 +18,6 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
 use serde_json::Value;
-use tokio::net::TcpStream;
 use tracing::debug;
 use workloads::native_lock::LockAct;
 use workloads::native_queue::QueueAct;
@@ -26,7 +26,7 @@ use workloads::{Op, Reply};
 use crate::cluster;
 use crate::cluster::actions::Operator;
 use crate::cluster::deployment::{
-    BoxFuture, Client, Deployment, Error, Lifecycle, Members, Reports,
+    BoxFuture, Client, Deployment, Error, Lifecycle, Members, Reports, Witness,
 };
 use crate::cluster::log_search::Patterns;
 use crate::cluster::suite::Suite;
@@ -294,62 +294,6 @@ impl Cluster {
         Connection::Program(Box::new(Program::new(start, node, timeout)))
     }
 
-    /// Checks that the node accepts connections, if it has a port for clients.
-    async fn listens(&self, node: NodeId) -> Result<(), Step> {
-        let service = self.commands.described(node);
-        let names_port =
-            |text: &String| text.contains("{client}") || text.contains("{client_port}");
-        let has_port = || service.client_port.is_some() || service.texts().any(names_port);
-        if !self.is_asked(node) && (service.ready.is_some() || !has_port()) {
-            return Ok(());
-        }
-        let address = self.commands.addresses.client(node);
-        let limit = self.limits.operation() / PROBE_SHARE;
-        let problem = match tokio::time::timeout(limit, TcpStream::connect(address)).await {
-            Ok(Ok(_)) => return Ok(()),
-            Ok(Err(error)) => error.kind(),
-            Err(_) => std::io::ErrorKind::TimedOut,
-        };
-        Err(Step::Port(address.port(), problem))
-    }
-
-    /// Checks that the command `ready` has succeeded for this node, if there is one.
-    async fn is_ready(&self, node: NodeId, probe: &Probe) -> Result<(), Step> {
-        let service = self.commands.described(node);
-        let Some(command) = service
-            .ready
-            .as_ref()
-            .filter(|_| !probe.is_ready.load(Relaxed))
-        else {
-            probe.is_ready.store(true, Relaxed);
-            return Ok(());
-        };
-        if let Some((at, problem)) = lock(&probe.not_ready).clone()
-            && service
-                .ready_interval
-                .is_some_and(|pause| at.elapsed() < pause.0)
-        {
-            return Err(Step::Ready(problem));
-        }
-        {
-            let mut step = lock(&probe.step);
-            if !matches!(*step, Some(Step::Ready(_))) {
-                *step = Some(Step::Ready(format!(
-                    "'{}' has not ended yet",
-                    command.join(" ")
-                )));
-            }
-        }
-        let host = self.hosts()?.host(node);
-        let within = service
-            .ready_timeout
-            .map_or(self.limits.start(), |time| time.0);
-        let done = self.commands.run_on(command, node, host, within).await;
-        probe.is_ready.store(done.is_ok(), Relaxed);
-        *lock(&probe.not_ready) = done.clone().err().map(|problem| (Instant::now(), problem));
-        done.map_err(Step::Ready)
-    }
-
     /// Notes whether the client program works.
     fn note(&self, client: &Connection) {
         let broken = match client {
@@ -589,6 +533,16 @@ impl Deployment for Cluster {
         match self.is_served_by_leader() {
             true => Box::new(ToLeader::new(self, None, timeout)),
             false => Box::new(self.connection(first, timeout, true, false)),
+        }
+    }
+
+    fn witness(&self, node: NodeId) -> Witness {
+        self.best_witness(node)
+    }
+
+    fn forget_readiness(&self) {
+        for probe in self.probes.values() {
+            probe.is_ready.store(false, Relaxed);
         }
     }
 

@@ -1,0 +1,166 @@
+//! Answers whether the load met the faults: servers were up and work was done, between the faults or after them.
+//!
+//! A client's successful operation shows both. Drivers tolerate outages, so their calls count only while servers were up.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use checker::{Operation, Outcome};
+
+use super::commands;
+use crate::checks::Input;
+use crate::nemesis::faults;
+use crate::store::injection::Injection;
+use crate::store::load::StoredRun;
+use crate::store::obligations::{Obligation, Shortfall, Subject};
+use crate::store::observation::{Observation, time_ns};
+use crate::util::counts::counted;
+
+pub(super) fn met_faults(input: &Input<'_>) -> Option<Obligation> {
+    let run = input.run;
+    if run.plan.nemesis.is_empty() {
+        return None;
+    }
+    let unmet = |reason| Some(Subject::LoadMetFaults.unmet(Shortfall::Chance, reason));
+    let Some(since_ns) = first_effect_ns(run) else {
+        return unmet("the load met no fault");
+    };
+
+    if run.plan.has_clients() {
+        let columns = run.history.columns();
+        let served = run.history.operations().iter().filter(|operation| {
+            operation.outcome == Outcome::Ok
+                && !columns.is_final(operation.invoke())
+                && columns.time_ns(operation.invoke()) >= since_ns
+        });
+        return match served.count() {
+            0 => unmet("no operation succeeded after the first fault"),
+            count => Some(Subject::LoadMetFaults.met(format!(
+                "{} succeeded after the first fault",
+                counted(count, "operation")
+            ))),
+        };
+    }
+
+    let columns = input.with_calls.columns();
+    let after_fault = |call: &Operation| {
+        let span = columns.time_ns(call.invoke()).max(since_ns)..columns.time_ns(call.complete()?);
+        (!span.is_empty()).then_some(span)
+    };
+    let calls = Vec::from_iter(commands::finished_load(input).filter_map(after_fault));
+    if calls.is_empty() {
+        return unmet(
+            "no driver finished after the first fault: let the load last longer, or the faults begin earlier",
+        );
+    }
+
+    let uptime = uptime(run);
+    let met_servers = |call: &&Range<u64>| {
+        let next = uptime.partition_point(|up| up.end <= call.start);
+        uptime.get(next).is_some_and(|up| up.start < call.end)
+    };
+    match calls.iter().filter(met_servers).count() {
+        0 => unmet(
+            "after the first fault, drivers ran only while the servers were down: give a longer --interval",
+        ),
+        count => Some(Subject::LoadMetFaults.met(format!(
+            "{} met running servers after the first fault",
+            counted(count, "call")
+        ))),
+    }
+}
+
+/// Returns true if some call or operation got its result after the last heal, or if there was no fault.
+pub(super) fn follows_last_heal(input: &Input<'_>) -> bool {
+    let heals = input
+        .run
+        .injections
+        .iter()
+        .filter_map(|fault| fault.healed_ns);
+    let Some(healed_ns) = heals.map(|[_, end]| end).max() else {
+        return true;
+    };
+
+    let history = input.with_calls;
+    let ended = history
+        .operations()
+        .iter()
+        .rev()
+        .filter(|call| call.outcome != Outcome::Info);
+    ended
+        .filter_map(Operation::complete)
+        .any(|end| history.columns().time_ns(end) > healed_ns)
+}
+
+/// Returns the time from which a fault has acted.
+fn first_effect_ns(run: &StoredRun) -> Option<u64> {
+    let acted = run.injections.iter().filter(|fault| fault.effect.is_some());
+    let began_ns = |fault: &Injection| {
+        fault
+            .injected_ns
+            .map_or(fault.planned_ns[0], |[_, end]| end)
+    };
+    let first = acted.min_by_key(|fault| began_ns(fault))?;
+
+    // A kill may wait for its moment, and the servers work undisturbed until then.
+    let lasted = began_ns(first)..=first.healed_ns.map_or(u64::MAX, |[_, end]| end);
+    let processes = run
+        .observations
+        .iter()
+        .filter(|seen| matches!(seen, Observation::Process { .. }));
+    let ended_ns = processes.map(time_ns).find(|time| lasted.contains(time));
+    Some(
+        ended_ns
+            .filter(|_| faults::record(&first.fault).ends_nodes)
+            .unwrap_or(*lasted.start()),
+    )
+}
+
+/// Returns the periods in which a majority of each group passed its probes, in order.
+fn uptime(run: &StoredRun) -> Vec<Range<u64>> {
+    // A node that is not there at the end has done its job, or fails the recovery anyway.
+    let ended_ns = run.ending.as_ref().map_or(0, |end| end.main_phase_ended_ns);
+    let servers = BTreeSet::from_iter(run.observations.iter().filter_map(|seen| match seen {
+        Observation::Status {
+            time_ns,
+            node,
+            status: Some(_),
+        } if *time_ns >= ended_ns => Some(node),
+        _ => None,
+    }));
+    let mut groups: Vec<BTreeSet<&String>> = Vec::new();
+    for group in run.plan.layout().groups() {
+        let nodes = group
+            .nodes
+            .iter()
+            .filter_map(|node| servers.get(&node.to_string()).copied());
+        groups.push(nodes.collect());
+    }
+    groups.retain(|group| !group.is_empty());
+
+    let mut up = BTreeSet::new();
+    let mut since_ns = None;
+    let mut periods = Vec::new();
+    for seen in &run.observations {
+        match seen {
+            Observation::Status {
+                node,
+                status: Some(_),
+                ..
+            } => up.insert(node),
+            Observation::Status { node, .. } | Observation::Process { node, .. } => up.remove(node),
+            _ => continue,
+        };
+
+        let has_majority =
+            |group: &BTreeSet<&String>| 2 * group.intersection(&up).count() > group.len();
+        if !up.is_empty() && groups.iter().all(has_majority) {
+            since_ns.get_or_insert(time_ns(seen));
+        } else if let Some(start) = since_ns.take() {
+            periods.push(start..time_ns(seen));
+        }
+    }
+
+    periods.extend(since_ns.map(|start| start..u64::MAX));
+    periods
+}

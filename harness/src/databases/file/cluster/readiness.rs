@@ -1,0 +1,100 @@
+//! Signs that a node serves, short of a client's request: an open port, and its health check.
+
+use std::net::SocketAddr;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Instant;
+
+use tokio::net::TcpStream;
+
+use super::step::Step;
+use super::{Cluster, PROBE_SHARE, Probe};
+use crate::cluster::deployment::Witness;
+use crate::cluster::suite::Suite as _;
+use crate::network::addresses::NodeId;
+use crate::util::sync::lock;
+
+impl Cluster {
+    pub(super) fn best_witness(&self, node: NodeId) -> Witness {
+        let service = self.commands.described(node);
+        let mut commands = self
+            .suite
+            .templates()
+            .iter()
+            .flat_map(|template| &template.commands);
+
+        if self.is_asked(node) || service.leader.is_some() {
+            Witness::Client
+        } else if service.ready.is_some() {
+            Witness::HealthCheck
+        } else if self.has_client_port(node) {
+            Witness::Port
+        } else if commands.any(|command| command.services.contains(&service.name)) {
+            Witness::Commands
+        } else {
+            Witness::Nobody
+        }
+    }
+
+    fn has_client_port(&self, node: NodeId) -> bool {
+        let service = self.commands.described(node);
+        let names_port =
+            |text: &String| text.contains("{client}") || text.contains("{client_port}");
+        service.client_port.is_some() || service.texts().any(names_port)
+    }
+
+    /// Checks that the node accepts connections, if it has a port for clients.
+    pub(super) async fn listens(&self, node: NodeId) -> Result<(), Step> {
+        let has_health_check = self.commands.described(node).ready.is_some();
+        if self.is_asked(node) || (self.has_client_port(node) && !has_health_check) {
+            return self.connect(self.commands.addresses.client(node)).await;
+        }
+        Ok(())
+    }
+
+    async fn connect(&self, address: SocketAddr) -> Result<(), Step> {
+        let limit = self.limits.operation() / PROBE_SHARE;
+        let problem = match tokio::time::timeout(limit, TcpStream::connect(address)).await {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(error)) => error.kind(),
+            Err(_) => std::io::ErrorKind::TimedOut,
+        };
+        Err(Step::Port(address.port(), problem))
+    }
+
+    /// Checks that the command `ready` has succeeded for this node, if there is one.
+    pub(super) async fn is_ready(&self, node: NodeId, probe: &Probe) -> Result<(), Step> {
+        let service = self.commands.described(node);
+        let Some(command) = service
+            .ready
+            .as_ref()
+            .filter(|_| !probe.is_ready.load(Relaxed))
+        else {
+            probe.is_ready.store(true, Relaxed);
+            return Ok(());
+        };
+        if let Some((at, problem)) = lock(&probe.not_ready).clone()
+            && service
+                .ready_interval
+                .is_some_and(|pause| at.elapsed() < pause.0)
+        {
+            return Err(Step::Ready(problem));
+        }
+        {
+            let mut step = lock(&probe.step);
+            if !matches!(*step, Some(Step::Ready(_))) {
+                *step = Some(Step::Ready(format!(
+                    "'{}' has not ended yet",
+                    command.join(" ")
+                )));
+            }
+        }
+        let host = self.hosts()?.host(node);
+        let within = service
+            .ready_timeout
+            .map_or(self.limits.start(), |time| time.0);
+        let done = self.commands.run_on(command, node, host, within).await;
+        probe.is_ready.store(done.is_ok(), Relaxed);
+        *lock(&probe.not_ready) = done.clone().err().map(|problem| (Instant::now(), problem));
+        done.map_err(Step::Ready)
+    }
+}
