@@ -50,6 +50,10 @@ pub struct Service {
     pub aliases: BTreeSet<String>,
     /// True if it publishes or exposes a port.
     pub has_ports: bool,
+    /// The TCP ports among them, as the container sees them. Of a range it has the first.
+    pub ports: BTreeSet<u16>,
+    /// Labels and annotations.
+    pub labels: BTreeMap<String, String>,
     /// Fixed address.
     pub address: Option<Ipv4Addr>,
     /// User, with an optional group after a colon.

@@ -7,7 +7,7 @@ use crate::yaml::Node;
 use crate::{env_file, mounts, words};
 
 /// Keys for the outside world, for the engine's bookkeeping, and for limits and privileges, which the sandbox sets itself.
-const IGNORED: &str = "ports expose labels label_file annotations logging attach develop platform pull_policy tty stdin_open \
+const IGNORED: &str = "label_file logging attach develop platform pull_policy tty stdin_open \
     dns dns_opt dns_search cap_add cap_drop privileged security_opt ulimits shm_size mem_limit mem_reservation \
     mem_swappiness memswap_limit cpus cpuset cpu_count cpu_percent cpu_period cpu_quota cpu_shares pids_limit \
     oom_kill_disable oom_score_adj";
@@ -24,6 +24,20 @@ pub fn read(context: &mut Context, root: &Node, name: &str, described: &Node) ->
     for (key, node) in described.fields()? {
         match key {
             "environment" | "env_file" | "extends" | "profiles" | "depends_on" | "links" => {}
+            "labels" | "annotations" => {
+                for (name, value) in node.pairs()? {
+                    service
+                        .labels
+                        .insert(name, value.text().unwrap_or_default().into());
+                }
+            }
+            "ports" | "expose" => {
+                service
+                    .ports
+                    .extend(node.items().iter().filter_map(tcp_port));
+                // Nothing is published.
+                context.other("", key, node, key)?;
+            }
             "image" => service.image = node.text()?.into(),
             "build" => service.build = Some(build(context, node)?),
             "entrypoint" => service.entrypoint = Some(words::of(context, node)?),
@@ -61,6 +75,18 @@ pub fn read(context: &mut Context, root: &Node, name: &str, described: &Node) ->
         )));
     }
     Ok(service)
+}
+
+/// Returns the container's side of an entry of `ports` or `expose`.
+fn tcp_port(entry: &Node) -> Option<u16> {
+    let text = entry.get("target").unwrap_or(entry).text().ok()?;
+    let (ports, suffix) = text.split_once('/').unwrap_or((text, "tcp"));
+    let protocol = entry
+        .get("protocol")
+        .and_then(|node| node.text().ok())
+        .unwrap_or(suffix);
+    let first = ports.rsplit(':').next()?.split('-').next()?;
+    first.parse().ok().filter(|_| protocol == "tcp")
 }
 
 fn build(context: &mut Context, described: &Node) -> Result<Build> {

@@ -15,6 +15,9 @@ use crate::source::{self, Packed, Progress};
 use crate::unpack::{self, Tree};
 use crate::{Digest, Error, Host, Image, Name, Result};
 
+/// Rises when the notes in `names` get a field, so that older ones are written again.
+const NOTE_FORMAT: u32 = 2;
+
 /// Directory with images, which processes may share.
 pub struct Cache(pub PathBuf);
 
@@ -82,7 +85,10 @@ impl Cache {
     /// See [`Error`]. The cache then keeps only the layers that were pulled completely.
     pub fn get(&self, name: &Name, host: &dyn Host) -> Result<Image> {
         let origin = Origin::of(name)?;
-        let note = self.0.join("names").join(key(&origin).hex());
+        let note = self
+            .0
+            .join("names")
+            .join(key(&(NOTE_FORMAT, &origin)).hex());
         let known = || {
             let mut image: Image = serde_json::from_slice(&fs::read(&note).ok()?).ok()?;
             image.root = self.0.join(&image.root);

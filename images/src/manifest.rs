@@ -38,6 +38,8 @@ pub struct Config {
     #[serde(deserialize_with = "or_null")]
     volumes: BTreeMap<String, serde_json::Value>,
     #[serde(deserialize_with = "or_null")]
+    exposed_ports: BTreeMap<String, serde_json::Value>,
+    #[serde(deserialize_with = "or_null")]
     shell: Vec<String>,
     #[serde(deserialize_with = "or_null")]
     healthcheck: Health,
@@ -53,6 +55,13 @@ impl Config {
     /// Returns the paths at which each container gets a volume.
     pub fn volumes(&self) -> impl Iterator<Item = &String> {
         self.volumes.keys()
+    }
+
+    /// Returns the TCP ports of the image's `EXPOSE`.
+    pub fn ports(&self) -> impl Iterator<Item = u16> {
+        self.exposed_ports
+            .keys()
+            .filter_map(|port| port.trim_end_matches("/tcp").parse().ok())
     }
 
     /// Returns the command of the image's `HEALTHCHECK`.

@@ -96,15 +96,6 @@ impl Template {
     }
 }
 
-/// Returns the services whose containers bring commands along. They keep the test's own notes, so no fault ends them unasked.
-pub fn spared(templates: &[Template]) -> Vec<String> {
-    let brought = templates
-        .iter()
-        .flat_map(|one| &one.commands)
-        .filter(|one| one.is_of_image());
-    brought.flat_map(|one| one.services.clone()).collect()
-}
-
 /// Means to start the user's commands and checks in one run.
 pub trait Suite: Send + Sync {
     /// Returns all templates.

@@ -61,7 +61,7 @@ pub struct Capabilities {
     pub actions: Actions,
     /// Names of the user's own checks.
     pub checks: Vec<String>,
-    /// The user's own commands, after [`super::Database::with_templates`].
+    /// The user's own commands, after [`super::Database::with_roles`].
     pub templates: Vec<Template>,
     /// True if its nodes can run different programs, as `--upgrade-to` needs.
     pub upgrades: bool,
@@ -121,6 +121,11 @@ impl Capabilities {
             Capability::Membership if self.actions.contains_key(ADD_MEMBER) => true,
             _ => self.offered.contains(&need),
         }
+    }
+
+    /// Returns true if the user's commands or containers put load on the database.
+    pub fn has_own_load(&self) -> bool {
+        !self.templates.is_empty() || self.services.iter().any(|service| service.is_load)
     }
 
     /// Returns true if a change of members can make a voter a learner.

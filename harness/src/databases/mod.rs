@@ -58,13 +58,31 @@ pub trait Database: Send + Sync {
     fn testing(&self, _services: &[String]) -> Result<Arc<dyn Database>, String> {
         Err(format!("{} has no services: drop the flag", self.name()))
     }
-    /// Returns the database with the commands of the user among its capabilities, or `None` if it can have none. This
-    /// fetches the images, of which `binary` may replace the one under test.
+    /// Returns the database with the user's commands and the roles of its services, or `None` if it can have none. This
+    /// fetches the images, of which `binary` may replace the one under test. The services in `may_kill` are not spared.
     ///
     /// # Errors
     /// Their directory is missing (exit code 66), or one of them could not start (65).
-    fn with_templates(&self, _binary: Option<&Path>) -> Result<Option<Arc<dyn Database>>, Failure> {
-        Ok(None)
+    fn with_roles(
+        &self,
+        _binary: Option<&Path>,
+        may_kill: &[String],
+    ) -> Result<Option<Arc<dyn Database>>, Failure> {
+        if may_kill.is_empty() {
+            Ok(None)
+        } else {
+            Err(Failure::new(
+                exit::USAGE,
+                format!("--may-kill: {} has no services: drop the flag", self.name()),
+            ))
+        }
+    }
+    /// Returns what Ordeal assumes about its containers. This fetches the images.
+    ///
+    /// # Errors
+    /// As for [`Database::with_roles`].
+    fn guesses(&self, _binary: Option<&Path>) -> Result<Vec<file::Guess>, Failure> {
+        Ok(Vec::new())
     }
     /// Returns the images of a run with these values of `--binary` and `--upgrade-to`, and fetches none.
     ///

@@ -28,7 +28,6 @@ use tokio::sync::{mpsc, watch};
 
 use crate::cluster::Cluster;
 use crate::cluster::actions::Actions;
-use crate::cluster::suite;
 use crate::nemesis::budget::Budget;
 use crate::nemesis::faults::{Active, Family, Settings, View};
 use crate::nemesis::lane::Lane;
@@ -303,8 +302,6 @@ impl Nemesis {
             needs_all_nodes: !self.serves_with_majority,
             has_disks: self.cluster.disks().are_mounted(),
             promises: self.promises.clone(),
-            spared: (self.cluster.deployment().suite())
-                .map_or_else(Vec::new, |own| suite::spared(own.templates())),
             ..Layout::new(&services, layout.total()).into()
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! Nodes are numbered through all services. Those that clients talk to come first, so a workload needs only their number.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,18 @@ use crate::util::closest::no_such;
 pub const MOST_NODES: u16 = 20;
 /// Name of the service of a database that names none.
 pub const ONLY: &str = "node";
+
+/// Faults from which a service can be exempt while it gets the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FaultClass {
+    /// Those that cut or disturb its links.
+    Network,
+    /// Those that can end it.
+    Kill,
+    /// Those that halt it or slow it down.
+    Pause,
+}
 
 /// Nodes that run the same command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +39,15 @@ pub struct Service {
     pub nodes: u16,
     /// False if it is exempt from faults.
     pub faults: bool,
+    /// Faults that it does not get, although it gets others.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub exempt_from: BTreeSet<FaultClass>,
+    /// True if only faults that name it end its nodes, because it runs the test.
+    pub spared: bool,
+    /// True if its own command is the load.
+    pub is_load: bool,
+    /// True if its nodes are containers.
+    pub has_image: bool,
     /// True if its nodes do a job and end.
     pub once: bool,
     /// True if clients talk to it.
@@ -55,6 +77,10 @@ impl Default for Service {
             group: ONLY.into(),
             nodes: 1,
             faults: true,
+            exempt_from: BTreeSet::new(),
+            spared: false,
+            is_load: false,
+            has_image: false,
             once: false,
             has_clients: true,
             has_leader: true,
@@ -68,6 +94,11 @@ impl Default for Service {
 }
 
 impl Service {
+    /// Returns true unless it is exempt from these faults.
+    pub fn gets(&self, class: FaultClass) -> bool {
+        self.faults && !self.exempt_from.contains(&class)
+    }
+
     /// Returns true if this is its name, or that of its group.
     pub fn is_named(&self, name: &str) -> bool {
         self.name == name || self.group == name
@@ -175,7 +206,7 @@ impl Layout {
         let nodes = self.nodes_where(|service| service.is_named(name));
         if nodes.is_empty() {
             let names = self.0.iter().flat_map(|one| [&*one.name, &*one.group]);
-            let names = Vec::from_iter(std::collections::BTreeSet::from_iter(names));
+            let names = Vec::from_iter(BTreeSet::from_iter(names));
             return Err(no_such("service", name, &names));
         }
         Ok(nodes)
@@ -220,11 +251,27 @@ impl Layout {
         groups
     }
 
-    /// Names a node for people: `n4 (store)`, or `n4` if there is one service.
+    /// Returns the name by which its users know a node, and which faults accept: `etcd1`, or `db.2` for a replica.
+    /// `None` if that is its number, as for the programs that get `{name}` from a system file.
+    pub fn own_name(&self, node: NodeId) -> Option<String> {
+        let (_, service) = self.all().find(|(known, _)| *known == node)?;
+        if service.name == ONLY && !self.has_several() {
+            None
+        } else if service.nodes == 1 {
+            Some(service.name.clone())
+        } else {
+            service
+                .has_image
+                .then(|| format!("{}.{}", service.name, self.position(node) + 1))
+        }
+    }
+
+    /// Names a node for people: by its own name, or else as `n4 (store)`, or as `n4` if there is one service.
     pub fn label(&self, node: NodeId) -> String {
-        match self.has_several() {
-            true => format!("{node} ({})", self.service_of(node).name),
-            false => node.to_string(),
+        match self.own_name(node) {
+            Some(name) => name,
+            None if self.has_several() => format!("{node} ({})", self.service_of(node).name),
+            None => node.to_string(),
         }
     }
 }

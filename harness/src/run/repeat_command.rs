@@ -83,19 +83,24 @@ impl RepeatCommand {
         if !plan.tested.is_empty() {
             flags += &format!(" --service {}", quoted(plan.tested.join(",").as_ref()));
         }
+        if !plan.may_kill.is_empty() {
+            flags += &format!(" --may-kill {}", quoted(plan.may_kill.join(",").as_ref()));
+        }
         let nodes = match plan.layout().size() {
             size @ ..=9 => format!(" --nodes {size}"),
             // Only a system file can ask for so many.
             _ => String::new(),
         };
-        flags += &format!(
-            " --time {}{nodes} --concurrency {} --rate {} --keys {}{replication} --seed {}",
-            plan.time.as_secs_f64(),
-            plan.concurrency,
-            plan.rate,
-            plan.keys,
-            plan.seed,
-        );
+        flags += &format!(" --time {}{nodes}", plan.time.as_secs_f64());
+        if plan.has_clients() {
+            flags += &format!(
+                " --concurrency {} --rate {} --keys {}{replication}",
+                plan.concurrency, plan.rate, plan.keys
+            );
+        } else {
+            flags += &format!(" --rate {}", plan.rate);
+        }
+        flags += &format!(" --seed {}", plan.seed);
         flags += &plan.load.flags();
         flags.extend(plan.commands.as_ref().map(|load| load.flags()));
         flags += &plan.limits.flags();

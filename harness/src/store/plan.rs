@@ -57,6 +57,9 @@ pub struct Plan {
     /// Services under test, if the user named any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tested: Vec<String>,
+    /// Value of `--may-kill`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub may_kill: Vec<String>,
     /// Number of clients that work at the same time.
     pub concurrency: usize,
     /// Maximum number of operations per second over all clients. 0 means no limit.

@@ -25,6 +25,14 @@ pub struct CallArgs {
     /// Number of parallel drivers at the same time [default: 4, or --concurrency if there is no client].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u8>(1, MOST_AT_ONCE.into()), hide_short_help = true)]
     pub drivers: Option<u8>,
+    /// Let all faults, also those of a swarm, kill these services although they run the test.
+    #[arg(
+        long,
+        value_name = "SERVICES",
+        value_delimiter = ',',
+        hide_short_help = true
+    )]
+    pub may_kill: Vec<String>,
 }
 
 /// Returns the choices that the flags describe. `None` if the system has no commands.
@@ -36,6 +44,7 @@ pub fn of(args: &RunArgs, system: &dyn Database) -> Result<Option<CommandLoad>, 
         template,
         skipped,
         drivers,
+        ..
     } = args.calls.clone();
     let (templates, is_alone) = (
         &system.capabilities().templates,
@@ -43,7 +52,10 @@ pub fn of(args: &RunArgs, system: &dyn Database) -> Result<Option<CommandLoad>, 
     );
     if templates.is_empty() {
         let flags = [
-            ("--workload commands", is_alone),
+            (
+                "--workload commands",
+                is_alone && !system.capabilities().has_own_load(),
+            ),
             ("--template", template.is_some()),
             ("--skip-command", !skipped.is_empty()),
             ("--drivers", drivers.is_some()),

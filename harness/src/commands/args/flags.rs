@@ -28,7 +28,7 @@ const STORE: &str = "Only for the built-in store";
 /// The flags of a run. `run -h` shows those that most runs need.
 #[derive(Debug, Args)]
 pub struct RunArgs {
-    /// The system under test: a name (`ordeal list systems`) or a TOML file, perhaps with :VARIANT.
+    /// The system under test: a name (`ordeal list systems`), a Compose file or a system file, perhaps with :VARIANT.
     #[arg(long, default_value = "node", help_heading = TESTED)]
     pub system: String,
     /// Size of the cluster, 1 to 9.
@@ -206,7 +206,7 @@ pub enum InterruptedIs {
 /// Flags of `ordeal table`.
 #[derive(Clone, Debug, Args)]
 pub struct TableArgs {
-    /// The systems under test, separated by commas: names, or TOML files that describe yours.
+    /// The systems under test, separated by commas: names, Compose files or system files.
     #[arg(
         long,
         default_value = "node",

@@ -29,6 +29,7 @@ use crate::commands::stored_runs;
 use crate::databases;
 use crate::nemesis::schedule;
 use crate::nemesis::support;
+use crate::network::layout::FaultClass;
 use crate::os::environment::Variables;
 use crate::run;
 use crate::run::options::{OutputOptions, RunOptions};
@@ -261,11 +262,12 @@ pub fn options(
         }
         None => {
             let system = &*databases::testing(&args.system, &args.service)?;
-            let complete = system.with_templates(args.binary.as_deref())?;
+            let complete = system.with_roles(args.binary.as_deref(), &args.calls.may_kill)?;
             let system = complete.as_deref().unwrap_or(system);
             args.nodes = nodes(args.nodes, given.has("nodes"), system)?;
-            let is_single =
-                system.capabilities().max_nodes == 1 && system.capabilities().services.len() < 2;
+            let is_single = system.capabilities().max_nodes == 1
+                && system.capabilities().services.len() < 2
+                || is_only_container(system, args.nodes);
             let lacks_links = || support::usual_links(system, sandbox) == LinkBackend::None;
             if !given.has("nemesis") && (is_single || lacks_links()) {
                 // The usual fault needs links. A single server has none, and neither has etcd in a default container.
@@ -279,9 +281,7 @@ pub fn options(
                 let mut spoken = system.capabilities().workloads();
                 let first = spoken.next().filter(|one| !workloads::uses_keys(*one));
                 args.workload = first.map_or(args.workload, |one| one.name().into());
-                if system.capabilities().verbs.is_empty()
-                    && !system.capabilities().templates.is_empty()
-                {
+                if system.capabilities().verbs.is_empty() && system.capabilities().has_own_load() {
                     args.workload = crate::store::calls::WORKLOAD.into();
                 }
             }
@@ -334,6 +334,13 @@ pub fn options(
         swarm,
         earlier: None,
     })
+}
+
+/// Returns true if faults can reach the links of only one container.
+fn is_only_container(system: &dyn databases::Database, size: u16) -> bool {
+    let layout = system.capabilities().layout(size);
+    let linked = layout.nodes_where(|service| service.gets(FaultClass::Network));
+    matches!(linked[..], [only] if layout.service_of(only).has_image)
 }
 
 fn search_budget(text: &str) -> Result<u32, String> {

@@ -104,6 +104,7 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
             false => layout.services().into(),
         },
         tested: args.service.clone(),
+        may_kill: args.calls.may_kill.clone(),
         concurrency: args
             .concurrency
             .unwrap_or(3 * usize::from(layout.serving()).max(layout.led().len())),

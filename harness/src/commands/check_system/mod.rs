@@ -1,9 +1,9 @@
-//! `ordeal check-system FILE`: tries a system file step by step, with short runs of three nodes.
+//! `ordeal check-system FILE`: tries a system file step by step, with short runs.
 
 mod mistakes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use checker::{Kind, Valid};
@@ -13,8 +13,9 @@ use workloads::Workload;
 use crate::cluster::actions;
 use crate::cluster::deployment::Capability;
 use crate::databases::Capabilities;
-use crate::nemesis::faults::{self, PARTITION};
-use crate::network::layout::Layout;
+use crate::databases::file::{Guess, compose};
+use crate::nemesis::faults::{self, FaultSpec, PARTITION, View};
+use crate::network::layout::{FaultClass, Layout};
 use crate::run::progress;
 use crate::store::calls;
 use crate::store::injection::Injection;
@@ -68,7 +69,7 @@ struct Done {
 /// Flags of `ordeal check-system`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct CheckSystemArgs {
-    /// The system file, or the name of one that comes with Ordeal.
+    /// The Compose file or system file, or the name of one that comes with Ordeal.
     file: PathBuf,
     /// The system's binary [default: the one that the file names].
     #[arg(long, value_name = "FILE")]
@@ -99,7 +100,7 @@ struct Trials<'a> {
     known: BTreeSet<String>,
 }
 
-/// Starts three nodes again and again, with and without faults, and prints a line for each step.
+/// Starts the cluster again and again, with and without faults, and prints a line for each step.
 ///
 /// # Errors
 /// The file is missing or wrong, a program is missing, or the cluster does not start.
@@ -121,12 +122,15 @@ pub fn check(args: &CheckSystemArgs) -> Result<u8, Failure> {
     if let Some(problem) = system.missing().filter(|_| args.binary.is_none()) {
         return Err(Failure::new(exit::MISSING, problem));
     }
+    print_guesses(&system.guesses(args.binary.as_deref())?, &args.file);
     let system = system
-        .with_templates(args.binary.as_deref())?
+        .with_roles(args.binary.as_deref(), &[])?
         .unwrap_or(system);
     let can = system.capabilities();
     let layout = can.layout(match can.usual_nodes {
-        Some(size) if can.services.len() > 1 => size,
+        Some(size) if can.services.len() > 1 || remarks.path.is_some() || can.has_own_load() => {
+            size
+        }
         _ => can.min_nodes.max(3).min(can.max_nodes),
     });
     if layout.has_several() {
@@ -144,7 +148,11 @@ pub fn check(args: &CheckSystemArgs) -> Result<u8, Failure> {
             Vec::from_iter(names).join(", ")
         );
     }
-    let without_verbs = templates.first().map_or(REGISTER, |_| calls::WORKLOAD);
+    let without_verbs = if can.has_own_load() {
+        calls::WORKLOAD
+    } else {
+        REGISTER
+    };
     let usual = usable.first().map_or(without_verbs, |one| one.name());
     let mut steps = Trials {
         args,
@@ -169,18 +177,23 @@ pub fn check(args: &CheckSystemArgs) -> Result<u8, Failure> {
         .take(FAULTS.len() - usize::from(steps.workload == calls::WORKLOAD))
     {
         let cuts = faults::record(nemesis).needs == Capability::Links;
-        if cuts && steps.layout.nodes_where(|one| one.faults).len() < 2 {
+        let name = nemesis.split(':').next().unwrap_or(nemesis);
+        if !FaultSpec::plain(name).can_aim(&View::of(can, steps.layout.size())) {
+            print_line!("--  {name} has no target here, so it is not tried");
             continue;
         }
         let stored = steps.with_fault(nemesis, shows)?;
         let mut injections = stored.injections.iter();
         if cuts && injections.all(|injection| injection.effect.is_none()) {
-            print_line!(
-                "      the nodes sent each other nothing: check how node.command uses {{peers}}"
-            );
+            let advice = if remarks.path.is_some() {
+                "check the host names that they use"
+            } else {
+                "check how node.command uses {peers}"
+            };
+            print_line!("      the nodes sent each other nothing: {advice}");
         }
     }
-    steps.services(&calm, can)?;
+    steps.services(&calm)?;
     steps.programs_and_actions(can)?;
     match steps.refused {
         _ if steps.workload != REGISTER => {}
@@ -188,6 +201,25 @@ pub fn check(args: &CheckSystemArgs) -> Result<u8, Failure> {
         refused => print_line!("ok  {refused} operations that failed never took effect"),
     }
     Ok(exit::worst(steps.codes))
+}
+
+fn print_guesses(guesses: &[Guess], file: &Path) {
+    if guesses.is_empty() {
+        return;
+    }
+
+    if compose::is_compose(file) {
+        let name = file.file_name().unwrap_or_default();
+        print_line!(
+            "--  Ordeal guesses. To overrule it, test a system file with format = 1, compose = {name:?} and lines from below"
+        );
+    } else {
+        print_line!("--  Ordeal guesses. To overrule it, add lines from below to the system file");
+    }
+    for guess in guesses {
+        print_line!("      {}, because {}", guess.claim, guess.reason);
+        print_line!("        otherwise: {}", guess.overruled_by);
+    }
 }
 
 impl Trials<'_> {
@@ -239,7 +271,7 @@ impl Trials<'_> {
     }
 
     /// Kills a node of each service that has lasted through the run without faults.
-    fn services(&mut self, calm: &StoredRun, can: &Capabilities) -> Result<(), Failure> {
+    fn services(&mut self, calm: &StoredRun) -> Result<(), Failure> {
         let layout = calm.plan.layout();
         for group in layout.groups().iter().filter(|_| layout.has_several()) {
             let (service, first) = (
@@ -247,8 +279,10 @@ impl Trials<'_> {
                 group.nodes[0].to_string(),
             );
             let is_end = |seen: &Observation| matches!(seen, Observation::Process { node, event, .. } if *node == first && event == "ended");
-            let is_spared = crate::cluster::suite::spared(&can.templates).contains(&service.name);
-            if service.faults && !is_spared && !calm.observations.iter().any(is_end) {
+            if service.gets(FaultClass::Kill)
+                && !service.spared
+                && !calm.observations.iter().any(is_end)
+            {
                 let shows = format!(
                     "a node of the service {} is killed, and comes back",
                     group.name
@@ -370,7 +404,8 @@ impl Trials<'_> {
             .args(["--rate", "200", "--interval", pace.interval])
             .args(["--json-lines", "--out"])
             .arg(&self.args.out);
-        if !self.layout.has_several() {
+        // The file may have more replicas than the flag takes.
+        if !self.layout.has_several() && self.layout.size() <= 9 {
             command.args(["--nodes", &self.layout.size().to_string()]);
         }
         if let Some(binary) = &self.args.binary {

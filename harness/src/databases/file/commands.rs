@@ -101,6 +101,20 @@ impl Commands {
         (self.changed(node).image).or_else(|| self.described(node).unpacked.clone())
     }
 
+    /// Returns the TCP ports that the image or the Compose file of a node names. It need not listen at any of them.
+    pub fn exposed_ports(&self, node: NodeId) -> Vec<u16> {
+        let composed = self.config.composed(self.described(node));
+        let mut ports = composed
+            .map(|service| service.ports.clone())
+            .unwrap_or_default();
+        ports.extend(
+            self.image(node)
+                .iter()
+                .flat_map(|image| image.config.ports()),
+        );
+        Vec::from_iter(ports)
+    }
+
     /// Returns the service of a node, as the file describes it.
     pub fn described(&self, node: NodeId) -> &Node {
         let name = &self.addresses.layout().service_of(node).name;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use compose::{Condition, Mount, Project, Restart, Service, Storage};
 use serde_json::{Value, json};
 
-use super::{image_builds, template};
+use super::{image_builds, roles, template};
 use crate::store::plan::TimeLimits;
 use crate::util::exit::{self, Failure};
 use crate::util::program::quoted;
@@ -42,6 +43,8 @@ pub struct Translation {
 pub struct Remarks {
     /// The Compose file, if there is one.
     pub path: Option<PathBuf>,
+    /// Its services, from which their roles are guessed.
+    pub services: Arc<[Service]>,
     /// Lines that `check-system` prints.
     pub understood: Vec<String>,
     /// Sentences that each run prints.
@@ -55,11 +58,11 @@ pub struct Remarks {
 pub fn translate(path: &Path) -> Result<Translation, Failure> {
     let shell = std::env::vars_os()
         .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-    let project = compose::read(path, shell.collect()).map_err(|error| match error {
+    let mut project = compose::read(path, shell.collect()).map_err(|error| match error {
         compose::Error::Missing(text) => Failure::new(exit::MISSING, text),
         compose::Error::Wrong(text) => Failure::new(exit::DAMAGED, text),
     })?;
-    let groups = groups(&project);
+
     let line = |key: &str, value: &Value| format!("{key} = {}", toml(value));
     let about = json!(format!("the Compose project {}", project.name));
     let top = [
@@ -71,8 +74,12 @@ pub fn translate(path: &Path) -> Result<Translation, Failure> {
     ];
     let mut lines = Vec::from(top.map(|line| (line, path.display().to_string())));
     let mut understood = Vec::new();
-    for (place, service) in &project.services {
-        let table = table(&project, service, groups.get(&*service.name));
+    let (places, services): (Vec<_>, Vec<_>) =
+        std::mem::take(&mut project.services).into_iter().unzip();
+    let groups = roles::groups::of(&services);
+    for (place, service) in places.iter().zip(&services) {
+        let mut table = table(&project, service);
+        roles::add_fields(&mut table, service, &services, &groups);
         understood.extend(describe(&service.name, &table));
         let table = template::fill_all(table, &|text| {
             template::literal(text).replace(REPLICA, "{id}")
@@ -97,6 +104,7 @@ pub fn translate(path: &Path) -> Result<Translation, Failure> {
         lines,
         remarks: Remarks {
             path: Some(path.into()),
+            services: services.into(),
             understood,
             notes,
         },
@@ -113,7 +121,7 @@ pub fn without_load(path: &Path, service: &str, templates: &str) -> Failure {
     );
     lines.lines().for_each(stdout::complain);
     let text = format!(
-        "no container of {file} has a test template in {templates}: adapt the lines above, save them beside it as ordeal.toml, and test that file"
+        "no container of {file} has a test template in {templates} or looks like a load (services.NAME.load = true): adapt the lines above, save them beside it as ordeal.toml, and test that file"
     );
     Failure::new(exit::DAMAGED, text)
 }
@@ -123,46 +131,6 @@ const REPLICA: &str = "\0";
 
 fn all(project: &Project) -> impl Iterator<Item = &Service> + Clone {
     project.services.iter().map(|(_, service)| service)
-}
-
-fn is_awaited(project: &Project, service: &Service, until: Condition) -> bool {
-    all(project).any(|other| other.depends_on.get(&service.name) == Some(&until))
-}
-
-/// Names the group of each service that shares its image: `etcd` for `etcd-1` and `etcd-2`.
-fn groups(project: &Project) -> BTreeMap<&str, String> {
-    let lasting = all(project).filter(|one| !is_awaited(project, one, Condition::Completed));
-    let mut groups = BTreeMap::new();
-    for first in lasting.clone() {
-        let is_member = |one: &&Service| {
-            one.image == first.image || one.build.is_some() && one.build == first.build
-        };
-        let members = Vec::from_iter(lasting.clone().filter(is_member).map(|one| &*one.name));
-        if members.len() == 1 || groups.contains_key(&*first.name) {
-            continue;
-        }
-        let stem = first
-            .name
-            .trim_end_matches(|sign: char| !sign.is_alphabetic());
-        let of_image = first
-            .image
-            .rsplit('/')
-            .next()
-            .and_then(|name| name.split([':', '@']).next());
-        let mut name = match !stem.is_empty() && members.iter().all(|name| name.starts_with(stem)) {
-            true => stem.to_owned(),
-            false => of_image.unwrap_or_default().to_owned(),
-        };
-        while all(project)
-            .map(|one| &one.name)
-            .chain(groups.values())
-            .any(|taken| *taken == name)
-        {
-            name += "-cluster";
-        }
-        groups.extend(members.into_iter().map(|member| (member, name.clone())));
-    }
-    groups
 }
 
 /// Allows the start as much time as Docker would wait for the slowest health check, beside the usual limit.
@@ -186,17 +154,8 @@ fn seconds(time: Duration) -> f64 {
 }
 
 /// Returns the fields of `[services.NAME]`. Those with their default are null.
-fn table(project: &Project, service: &Service, group: Option<&String>) -> Value {
-    let (health, once) = (
-        &service.health,
-        is_awaited(project, service, Condition::Completed),
-    );
-    let has_check = health.test.as_ref().is_some_and(|words| !words.is_empty());
-    // Compose does not say whether a service is a job. A server that exits has failed, even with code 0.
-    let is_server = has_check
-        || service.has_ports
-        || service.restart == Restart::Always
-        || is_awaited(project, service, Condition::Healthy);
+fn table(project: &Project, service: &Service) -> Value {
+    let health = &service.health;
     let usual_name = format!("{}-{}-{REPLICA}", project.name, service.name);
     let container = service.container_name.as_ref().unwrap_or(&usual_name);
     // A longer name does not resolve in Docker either.
@@ -224,9 +183,6 @@ fn table(project: &Project, service: &Service, group: Option<&String>) -> Value 
     json!({
         "image": service.image,
         "nodes": service.replicas,
-        "group": group,
-        "once": yes(once),
-        "may_complete": yes(!once && !is_server),
         "restart": match service.restart {
             Restart::No => None,
             Restart::OnFailure => Some("on-failure"),

@@ -1,6 +1,6 @@
 //! System file: its fields.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::num::NonZeroU16;
@@ -22,7 +22,7 @@ use crate::cluster::actions::Actions;
 use crate::cluster::deployment::Restart;
 use crate::cluster::log_search::Patterns;
 use crate::network::addresses::{self, NodeId};
-use crate::network::layout::MOST_NODES;
+use crate::network::layout::{FaultClass, MOST_NODES};
 use crate::store::plan::TimeLimits;
 use crate::store::promises::Promises;
 use crate::util::time::Time;
@@ -124,8 +124,15 @@ pub struct Node {
     #[serde(default)]
     pub once: bool,
     /// A node that exits with 0 has not crashed.
+    /// Without the field, this is guessed for the services of a Compose file.
+    pub may_complete: Option<bool>,
+    /// Its own command puts load on the others, and reports assertions.
+    pub load: Option<bool>,
+    /// Only faults that name it end its nodes. By default, this holds if it runs the test.
+    pub spared: Option<bool>,
+    /// Faults that it does not get.
     #[serde(default)]
-    pub may_complete: bool,
+    pub exempt_from: BTreeSet<FaultClass>,
     /// Ends after which a node starts again.
     #[serde(default)]
     pub restart: Restart,

@@ -28,6 +28,7 @@ mod prepared;
 mod program;
 mod programs;
 mod reader;
+mod roles;
 mod services;
 mod settings;
 mod suite;
@@ -62,6 +63,7 @@ use crate::util::sync::lock;
 use crate::util::{build, temporary};
 
 pub use self::places::Places;
+pub use self::roles::Guess;
 
 /// Placeholder for the program under test, which may stand for the program of a command.
 const BINARY: &str = "{binary}";
@@ -324,17 +326,44 @@ impl Database for Described {
         Ok(Described::new(&self.name, &self.file.path, config))
     }
 
-    fn with_templates(&self, binary: Option<&Path>) -> Result<Option<Arc<dyn Database>>, Failure> {
+    fn with_roles(
+        &self,
+        binary: Option<&Path>,
+        may_kill: &[String],
+    ) -> Result<Option<Arc<dyn Database>>, Failure> {
         let (name, file) = (self.name.clone(), self.file.clone());
         let mut capabilities = capabilities::of(&file);
         // A wrong flag must show before a long pull.
         file.images(binary, None)?;
+        for name in may_kill {
+            file.config
+                .check_killable(name)
+                .map_err(|problem| Failure::new(exit::USAGE, format!("--may-kill: {problem}")))?;
+        }
+
         capabilities.templates = file.discover(binary)?;
+        let roles = file.roles(binary, &capabilities.templates)?;
+        roles::drop_commands_of_jobs(&mut capabilities.templates, &roles);
+        let has_load = roles.iter().any(|role| role.is_load);
+        if capabilities.templates.is_empty() && !file.config.client.is_given() && !has_load {
+            return Err(file.without_load());
+        }
+
+        for (service, role) in capabilities.services.iter_mut().zip(&roles) {
+            service.is_load = role.is_load;
+            service.spared = role.is_spared && !may_kill.iter().any(|name| service.is_named(name));
+        }
         Ok(Some(Arc::new(Described {
             name,
             file,
             capabilities,
         })))
+    }
+
+    fn guesses(&self, binary: Option<&Path>) -> Result<Vec<Guess>, Failure> {
+        self.file.images(binary, None)?;
+        let roles = self.file.roles(binary, &self.file.discover(binary)?)?;
+        Ok(roles::explain(&self.file.config, &roles))
     }
 
     fn images(
@@ -482,7 +511,13 @@ impl Database for Described {
         }
         self.file
             .adopt_images(&mut config, addresses.layout(), &binary)?;
-        let templates = self.file.discover(Some(&binary))?;
+        let mut templates = self.file.discover(Some(&binary))?;
+        let roles = self.file.roles(Some(&binary), &templates)?;
+        roles::drop_commands_of_jobs(&mut templates, &roles);
+        for (service, role) in config.services.iter_mut().zip(&roles) {
+            service.may_complete = Some(role.may_complete());
+        }
+
         let commands = Commands::new(
             addresses.clone(),
             Arc::new(config),

@@ -11,7 +11,7 @@ use super::check::{Mistake, mistake};
 use super::config::{Config, Node};
 use super::template;
 use crate::network::addresses;
-use crate::network::layout::{self, Layout, MOST_NODES, ONLY};
+use crate::network::layout::{self, FaultClass, Layout, MOST_NODES, ONLY};
 
 /// List of names, or a table that gives each name a value.
 #[derive(Clone, Debug, Default)]
@@ -105,6 +105,10 @@ impl Config {
             nodes: one.size(),
             faults: one.faults && !one.once,
             once: one.once,
+            exempt_from: one.exempt_from.clone(),
+            spared: one.spared == Some(true),
+            is_load: one.load == Some(true),
+            has_image: one.image.is_some(),
             has_clients: self.has_clients(one),
             has_leader: one.group() == self.service_or_led(None).group(),
             is_tested: self.under_test().any(|tested| tested.name == one.name)
@@ -115,6 +119,25 @@ impl Config {
             addresses: one.addresses.clone(),
         });
         Layout::new(&described.collect::<Vec<_>>(), self.services[0].size())
+    }
+
+    /// Checks a name of `--may-kill`.
+    ///
+    /// # Errors
+    /// There is no such service, or it gets no kills anyway.
+    pub fn check_killable(&self, name: &str) -> Result<(), String> {
+        let layout = self.layout();
+        if layout
+            .nodes_of(name)?
+            .iter()
+            .any(|node| layout.service_of(*node).gets(FaultClass::Kill))
+        {
+            Ok(())
+        } else {
+            Err(format!(
+                "'{name}' is a job or exempt from kills: drop it, or see `ordeal check-system` for the line that changes this"
+            ))
+        }
     }
 
     /// Checks that the services under test exist, and that one program can replace theirs.
@@ -323,7 +346,8 @@ fn check_waits<'a>(
                     cycle.join(" after ")
                 ));
             }
-            if *stage == Stage::Completed && !next.once && !next.may_complete {
+            let may_complete = next.may_complete.unwrap_or(next.image.is_some());
+            if *stage == Stage::Completed && !next.once && !may_complete {
                 return wrong(format!(
                     "{name} never completes: give it once = true, or wait until it is ready"
                 ));

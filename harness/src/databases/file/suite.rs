@@ -159,17 +159,20 @@ impl File {
                     .map_err(|problem| config.places.refuse(&service.field("image"), &problem))?;
             }
         }
-        if templates.is_empty() && !config.client.is_given() {
-            let service = config.services[0].group();
-            if super::compose::is_compose(&self.path) {
-                return Err(super::compose::without_load(&self.path, service, IN_IMAGES));
-            }
-            let problem = format!(
-                "nothing puts load on the services, because no image has a test template in {IN_IMAGES}: add the lines [client], service = \"{service}\", driver = \"NAME\" and port = NUMBER to the system file, or the lines [commands] and directory = \"tests\""
-            );
-            return Err(config.places.refuse("client", &problem));
-        }
         Ok(templates)
+    }
+
+    /// Refuses a system that nothing puts load on.
+    pub(super) fn without_load(&self) -> Failure {
+        let config = &self.config;
+        let service = config.services[0].group();
+        if super::compose::is_compose(&self.path) {
+            return super::compose::without_load(&self.path, service, IN_IMAGES);
+        }
+        let problem = format!(
+            "nothing puts load on the services, because no image has a test template in {IN_IMAGES}: add the lines [client], service = \"{service}\", driver = \"NAME\" and port = NUMBER to the system file, or the lines [commands] and directory = \"tests\""
+        );
+        config.places.refuse("client", &problem)
     }
 }
 
@@ -279,8 +282,12 @@ impl Suite for OwnSuite {
 
     fn awaits_setup(&self) -> bool {
         let mut all = self.templates.iter().flat_map(|one| &one.commands);
+        let services = self.commands.addresses.layout().services();
+        let has_load = services
+            .iter()
+            .any(|service| service.is_load && service.has_image);
         (self.commands.config.commands.wait_for_setup)
-            .unwrap_or_else(|| all.any(TestCommand::is_of_image))
+            .unwrap_or_else(|| has_load || all.any(TestCommand::is_of_image))
     }
 
     fn ends_within(&self) -> Duration {

@@ -121,8 +121,6 @@ mod prelude {
 pub struct View {
     /// The services.
     pub layout: Layout,
-    /// Services that run the test's commands. Faults end their nodes only if the user names them.
-    pub spared: Vec<String>,
     /// Nodes of the group at which the fault aims. Roles and majorities count among these.
     pub nodes: Vec<NodeId>,
     /// All other nodes, unless they are exempt from faults.

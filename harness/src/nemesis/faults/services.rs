@@ -2,9 +2,8 @@
 
 use super::prelude::*;
 use super::targets::needs_roles;
-use crate::cluster::suite;
 use crate::databases::Capabilities;
-use crate::network::layout::Layout;
+use crate::network::layout::{FaultClass, Layout, Service};
 
 /// The setting `service`, which every fault has.
 pub const SERVICE: Setting =
@@ -16,7 +15,6 @@ impl View {
         View {
             actions: database.actions.clone(),
             promises: database.promises.clone(),
-            spared: suite::spared(&database.templates),
             ..View::from(database.layout(size))
         }
     }
@@ -30,6 +28,7 @@ impl View {
     fn check(&self, role: &Role) -> Result<(), String> {
         let (total, size) = (self.layout.total(), self.nodes.len());
         match role {
+            Role::Node(node) if self.layout.nodes_of(&node.to_string()).is_ok() => Ok(()),
             Role::Node(node) if !(1..=total).contains(&node.0) => {
                 Err(format!("there is no {node}: the nodes are n1 to n{total}"))
             }
@@ -61,6 +60,24 @@ impl From<Layout> for View {
     }
 }
 
+impl Fault {
+    fn is_of(&self, class: FaultClass) -> bool {
+        let uses_links = matches!(self.needs, Capability::Links | Capability::Clients);
+        // Scenarios and failpoints also pause nodes and cut them off.
+        let has_steps = self.ends_nodes && (uses_links || self.needs == Capability::Tracing);
+        match class {
+            FaultClass::Network => uses_links || has_steps,
+            FaultClass::Kill => self.ends_nodes,
+            FaultClass::Pause => self.style.0 == Family::Halted || has_steps,
+        }
+    }
+
+    /// Returns true if a service may be at the other end of the links that the fault disturbs.
+    fn may_involve(&self, service: &Service) -> bool {
+        service.gets(FaultClass::Network) || service.faults && !self.is_of(FaultClass::Network)
+    }
+}
+
 impl Settings {
     /// Returns one view for each group at which the fault can aim. They have no roles yet.
     ///
@@ -75,7 +92,8 @@ impl Settings {
         let may_hit = |node: NodeId| self.may_hit(node, named.contains(&node), whole);
         let are_targets = matches!(self.values.get(TARGETS.name), Some(Value::Roles(_)));
         // The other end of a link may belong to any service that is not exempt.
-        let must_fit = |node: &&NodeId| are_targets || !layout.service_of(**node).faults;
+        let must_fit =
+            |node: &&NodeId| are_targets || !self.fault.may_involve(layout.service_of(**node));
         (named.iter().filter(must_fit)).try_for_each(|node| may_hit(*node))?;
         let asked = match self.spec.text(SERVICE.name) {
             Some(name) => layout.nodes_of(name)?,
@@ -97,7 +115,7 @@ impl Settings {
             groups.retain(is_meant);
         }
         let views = groups.into_iter().map(|nodes| {
-            let mut outside = layout.nodes_where(|service| service.faults);
+            let mut outside = layout.nodes_where(|service| self.fault.may_involve(service));
             outside.retain(|node| !nodes.contains(node));
             View {
                 nodes,
@@ -131,14 +149,18 @@ impl Settings {
             (whole.actions.get(self.name())).is_none_or(|action| action.runs_on(service));
         Err(if !service.faults {
             format!("the service {name} is exempt from faults")
+        } else if service
+            .exempt_from
+            .iter()
+            .any(|class| self.fault.is_of(*class))
+        {
+            format!("the service {name} is exempt from {}", self.name())
         } else if let Some(asked) = asked.filter(|asked| !service.is_named(asked)) {
             format!("{node} belongs to {name}, not to {asked}")
-        } else if whole.spared.contains(name)
-            && self.fault.ends_nodes
-            && asked.is_none()
-            && !is_named
-        {
-            format!("{name} runs the test's commands, so only service={name} ends its nodes")
+        } else if service.spared && self.fault.ends_nodes && asked.is_none() && !is_named {
+            format!(
+                "{name} runs the test's commands, so only service={name} or --may-kill {name} ends its nodes"
+            )
         } else if let Some(program) = self.spec.text(PROGRAM.name).filter(lacks) {
             format!("the service {name} has no program {program}")
         } else if !has_action {
@@ -174,7 +196,6 @@ pub(in crate::nemesis) mod tests {
 
     use super::*;
     use crate::nemesis::faults::FAULTS;
-    use crate::network::layout::Service;
     use crate::store::plan::FaultPlan;
 
     /// n1 to n3 are `db`, n4 to n6 the group `store`, n7 is a `router`, n8 is spared, and n9 exempt.
@@ -185,7 +206,7 @@ pub(in crate::nemesis) mod tests {
             group: if name.starts_with('s') { "store" } else { name }.into(),
             nodes: if name == "db" { 3 } else { 1 },
             faults: name != "objects",
-
+            spared: name == "driver",
             has_clients: name == "db",
             has_leader: name == "db",
             is_tested: name == "db",
@@ -197,10 +218,7 @@ pub(in crate::nemesis) mod tests {
 
     fn drawn(text: &str) -> Vec<(FaultPlan, usize)> {
         let (settings, rng) = (parsed(text), &mut StdRng::seed_from_u64(1));
-        let whole = View {
-            spared: vec!["driver".into()],
-            ..layout().into()
-        };
+        let whole = View::from(layout());
         let views = settings.views(&whole).unwrap();
         Vec::from_iter(
             views
@@ -234,6 +252,33 @@ pub(in crate::nemesis) mod tests {
                 "{}",
                 fault.name
             );
+        }
+    }
+
+    #[test]
+    fn a_service_gets_only_the_faults_from_which_it_is_not_exempt() {
+        for (class, barred) in [
+            (FaultClass::Network, "partition"),
+            (FaultClass::Kill, "kill"),
+            (FaultClass::Pause, "pause"),
+        ] {
+            let mut services = layout().services().to_vec();
+            services[4].exempt_from.insert(class);
+            let whole = View::from(Layout::new(&services, 9));
+
+            for fault in ["partition", "kill", "pause"] {
+                let view = &parsed(fault).views(&whole).unwrap()[0];
+                let reached = if fault == "partition" {
+                    &view.outside
+                } else {
+                    &view.everyone
+                };
+                assert_eq!(
+                    reached.contains(&NodeId(7)),
+                    fault != barred,
+                    "{class:?}, {fault}"
+                );
+            }
         }
     }
 

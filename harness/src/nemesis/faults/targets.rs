@@ -9,7 +9,11 @@ impl View {
         let leader = self.leader.or(self.nodes.first().copied());
         let others = || self.nodes.iter().filter(|node| Some(**node) != leader);
         let nodes = |role: &Role| match role {
-            Role::Node(node) => vec![*node],
+            // A user who calls a service `n1` means that service.
+            Role::Node(node) => self
+                .layout
+                .nodes_of(&node.to_string())
+                .unwrap_or(vec![*node]),
             Role::Leader => Vec::from_iter(leader),
             Role::Follower(number) => Vec::from_iter(others().nth(number - 1).copied()),
             Role::Service(name, number) => {

@@ -24,6 +24,15 @@ const ONLY_ONE: f64 = 0.5;
 /// acknowledges too early, and `corruption` most damage that it does not notice.
 const SCHEDULES: [(&str, u32); 2] = [("amnesia", 5), ("corruption", 2)];
 
+/// Themes that take the turns of those that cannot act.
+const SUBSTITUTES: [Theme; 5] = [
+    Theme::All,
+    Theme::CrashPoints,
+    Theme::Schedule,
+    Theme::Disks,
+    Theme::CrashPoints,
+];
+
 /// Fewest clients of a load that is cut down for its cost.
 const FEWEST_CLIENTS: usize = 8;
 
@@ -112,7 +121,7 @@ impl Swarm {
 
     /// Draws an episode into the plan. Returns a load for it.
     pub(super) fn draw(&self, turn: Turn, plan: &mut Plan, rng: &mut StdRng) -> Load {
-        let recipe = self.possible(turn, rng);
+        let recipe = self.possible(turn, plan, rng);
         let theme = recipe.theme;
         varied::draw(&self.varied, plan, rng);
         if let Some(white_box) = self.white_box {
@@ -188,7 +197,7 @@ impl Swarm {
     }
 
     /// Returns the recipe of a turn, or another one if that cannot act.
-    fn possible(&self, turn: Turn, rng: &mut StdRng) -> Recipe {
+    fn possible(&self, turn: Turn, plan: &Plan, rng: &mut StdRng) -> Recipe {
         let is_cluster = self.view.layout.has_several() || self.sizes.iter().any(|size| *size > 2);
         let can_act = |recipe: &Recipe| match recipe.theme {
             Theme::Schedule | Theme::Members | Theme::Messages => is_cluster,
@@ -196,10 +205,25 @@ impl Swarm {
         };
         let all = self.recipes();
         let acting = || all.iter().copied().filter(can_act);
-        let other = turn.in_cycle(&[Theme::Load, Theme::CrashPoints, Theme::Load]);
+
+        // Only transactions are likely to go wrong under load alone.
+        let has_transactions = plan.has_clients()
+            && self
+                .workloads
+                .iter()
+                .any(|name| ["append", "wr"].contains(&name.as_str()));
+        let other = if has_transactions {
+            turn.in_cycle(&[Theme::Load, Theme::CrashPoints, Theme::Load])
+        } else {
+            turn.in_cycle(&SUBSTITUTES)
+        };
         (Some(turn.in_cycle(&all)).filter(can_act))
             .or_else(|| acting().find(|recipe| recipe.theme == other))
-            .or_else(|| acting().choose(rng))
+            .or_else(|| {
+                acting()
+                    .filter(|recipe| recipe.theme != Theme::Load)
+                    .choose(rng)
+            })
             .unwrap_or(usual(Theme::All))
     }
 
@@ -294,7 +318,7 @@ impl Swarm {
             view.layout.has_several()
                 && view
                     .layout
-                    .nodes_where(|one| view.spared.contains(&one.name) && one.is_named(name))
+                    .nodes_where(|service| service.spared && service.is_named(name))
                     .is_empty()
         };
         let groups = Vec::from_iter(groups.filter(is_free));

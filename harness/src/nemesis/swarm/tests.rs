@@ -359,10 +359,6 @@ fn episodes_aim_at_services_and_resize_only_the_tested_one() {
     };
     let swarm = Swarm {
         sizes: vec![3, 1],
-        view: View {
-            spared: vec!["driver".into()],
-            ..View::default()
-        },
         ..surveyed(0.3)
     };
     let mut named = BTreeSet::new();

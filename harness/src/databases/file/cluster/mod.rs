@@ -429,7 +429,8 @@ impl Deployment for Cluster {
         let service = self.commands.described(node);
         Lifecycle {
             waits: !service.after.0.is_empty(),
-            may_complete: service.once || service.may_complete && !self.is_asked(node),
+            may_complete: service.once
+                || service.may_complete == Some(true) && !self.is_asked(node),
             restart: service.restart,
         }
     }
