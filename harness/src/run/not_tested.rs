@@ -1,7 +1,7 @@
 //! Finds the services and the data that a run has left untested.
 
+use crate::cluster::Cluster;
 use crate::cluster::deployment::Witness;
-use crate::cluster::{Cluster, suite};
 use crate::nemesis::faults;
 use crate::store::injection::Injection;
 use crate::store::not_tested::NotTested;
@@ -18,9 +18,6 @@ pub(super) fn of(plan: &Plan, cluster: &Cluster, injections: &[Injection]) -> Ve
     }
 
     let layout = cluster.addresses().layout();
-    let spared = deployment
-        .suite()
-        .map_or_else(Vec::new, |own| suite::spared(own.templates()));
     for (node, described) in layout.all() {
         if described.once || cluster.processes().has_completed(node) {
             continue;
@@ -36,7 +33,7 @@ pub(super) fn of(plan: &Plan, cluster: &Cluster, injections: &[Injection]) -> Ve
         };
         if !described.faults {
             untested.push(NotTested::Exempt { service });
-        } else if spared.contains(&service) && !injections.iter().any(has_ended_it) {
+        } else if described.spared && !injections.iter().any(has_ended_it) {
             untested.push(NotTested::Spared { service });
         } else if deployment.witness(node) == Witness::Nobody && !injections.is_empty() {
             untested.push(NotTested::Recovery { service });

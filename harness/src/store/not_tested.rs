@@ -90,7 +90,7 @@ impl NotTested {
             NotTested::Spared { service } => (
                 "kills and power losses of ",
                 service.clone(),
-                "a container with test commands is spared, unless a fault names it: kill:service=NAME",
+                "a container that runs the test is spared without --may-kill NAME",
             ),
             NotTested::Exempt { service } => ("faults of ", service.clone(), "exempt"),
             NotTested::Data {
