@@ -164,6 +164,7 @@ impl Diagnosis<'_> {
                     node: node.to_string(),
                     time_ns,
                     exit: None,
+                    end: None,
                     waits_for: waits_for.map(|(_, step)| step.clone()),
                     line,
                 });

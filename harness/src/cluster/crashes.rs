@@ -8,7 +8,7 @@ use crate::cluster::deployment::Restart;
 use crate::cluster::log_search::{Reach, Span};
 use crate::cluster::programs::End;
 use crate::network::addresses::NodeId;
-use crate::store::cause::{Cause, Kind};
+use crate::store::cause::{self, Cause, Kind, Status};
 use crate::util::clock::nanos;
 use crate::util::sync::lock;
 
@@ -38,6 +38,16 @@ impl Crash {
     /// Returns the name of the program that ended, if the node has several.
     pub(super) fn program(&self) -> Option<&str> {
         self.exit.program.name.as_deref()
+    }
+
+    fn end(&self) -> cause::End {
+        let exit = &self.exit.exit;
+        let code = Status::Code(exit.code().unwrap_or_default());
+
+        cause::End {
+            program: self.program().map(String::from),
+            status: exit.signal().map_or(code, Status::Signal),
+        }
     }
 }
 
@@ -113,6 +123,7 @@ impl Diagnosis<'_> {
             node: crash.node.to_string(),
             time_ns: nanos(crash.at - self.0.began),
             exit: Some(asked(crash.was_asked, &crash.exit.status_only())),
+            end: Some(crash.end()),
             waits_for: None,
             line: self.why_ended(crash.node, &crash.exit, crash.span, Reach::Full),
         }

@@ -92,7 +92,7 @@ fn kinds(page: &CampaignPage<'_>) -> String {
             None => {
                 let (example, entry) = (
                     &page.records[kind.runs[0]].sentence,
-                    entry_for(kind.signature),
+                    entry_for(kind.signature, &Default::default()),
                 );
                 let entry = format!(
                     "<summary>Entry for the known failures</summary><pre>{}</pre>",

@@ -12,7 +12,7 @@ use checker::{Valid, Verdict};
 use crate::checks;
 use crate::report::html::text;
 use crate::store::assertions::{Assertion, Unreached};
-use crate::store::failures::{Kinds, Known, Signature, entry_for};
+use crate::store::failures::{Kinds, Known, RunFailure, entry_for};
 use crate::util::exit;
 
 /// Run whose result a CI system shows.
@@ -34,7 +34,7 @@ pub struct CiRun {
     /// Results of all checks. Empty if the run was not checked.
     pub checks: Vec<Verdict>,
     /// Signatures of its failures.
-    pub failures: Vec<Signature>,
+    pub failures: Vec<RunFailure>,
     /// Its assertions.
     pub assertions: Vec<Assertion>,
 }
@@ -99,7 +99,13 @@ fn cases_of_kinds(kinds: &Kinds<'_>, runs: &[CiRun]) -> Vec<(String, Case)> {
             None => {
                 let each: String = kind.runs.iter().map(|at| details(&runs[*at])).collect();
                 let message = format!("new failure in {count}: {}", runs[kind.runs[0]].sentence);
-                Case::Failed(message, format!("{each}\n{}\n", entry_for(kind.signature)))
+                Case::Failed(
+                    message,
+                    format!(
+                        "{each}\n{}\n",
+                        entry_for(kind.signature, &Default::default())
+                    ),
+                )
             }
         };
         cases.push((kind.signature.to_string(), case));
@@ -111,7 +117,8 @@ fn cases_of_run(run: &CiRun, known: &Known) -> Vec<(String, Case)> {
     let is_excused = known.code(run.exit_code, &run.failures) == exit::VALID;
     let case = |check: &Verdict| {
         let summary = checks::plain(&check.summary).to_owned();
-        let own = (run.failures.iter()).filter(|failure| failure.check == check.checker);
+        let own = (run.failures.iter())
+            .filter(|failure| failure.checks().contains(&check.checker.as_str()));
         match check.valid {
             Valid::No if is_excused || known.excuses(&Vec::from_iter(own.cloned())) => {
                 Case::Skipped(format!("known failure: {summary}"))

@@ -52,9 +52,17 @@ pub struct Assertion {
     /// First counterexample of an invariant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Counterexample>,
+    /// Later counterexamples that differ from all before them in their node, or in more than numbers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub further: Vec<Counterexample>,
 }
 
 impl Assertion {
+    /// Returns the counterexamples that were kept, in the order of time.
+    pub fn counterexamples(&self) -> impl Iterator<Item = &Counterexample> {
+        self.failure.iter().chain(&self.further)
+    }
+
     /// Returns true if the test has not reached what the assertion asks for.
     pub fn is_unreached(&self) -> bool {
         match self.claim {

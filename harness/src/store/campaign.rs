@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::store::assertions::Assertion;
-use crate::store::failures::{Known, Signature};
+use crate::store::failures::{Known, RunFailure};
 use crate::store::verdict::Figures;
 use crate::util::exit;
 
@@ -110,7 +110,7 @@ pub struct Record {
     pub figures: Option<Figures>,
     /// Signatures of its failures. Journals of old versions have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failures: Vec<Signature>,
+    pub failures: Vec<RunFailure>,
     /// Assertions that it was the first run to declare or to reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Assertion>,

@@ -4,6 +4,7 @@
 use std::fmt;
 
 use checker::Verdict;
+use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
 /// Everything that the harness knows about why one node failed.
@@ -17,10 +18,49 @@ pub struct Cause {
     pub time_ns: u64,
     /// End of the node, such as `exited with 2`. `None` if it still ran.
     pub exit: Option<String>,
+    /// The same as a value. Files of earlier releases lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<End>,
     /// Step of the start that a running node had not passed, with its last error.
     pub waits_for: Option<String>,
     /// Line that says why. `None` if the log has none since the node's last start.
     pub line: Option<LogLine>,
+}
+
+/// How a program of a node ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct End {
+    /// Name of the program, if the node has several.
+    pub program: Option<String>,
+    /// Its exit status.
+    pub status: Status,
+}
+
+/// Exit status of a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Status {
+    /// It exited with this code.
+    Code(i32),
+    /// This signal killed it.
+    Signal(i32),
+}
+
+/// Prints `(patroni) exited with 1`. Keys of failures have these words, so they must not change.
+impl fmt::Display for End {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(program) = &self.program {
+            write!(f, "({program}) ")?;
+        }
+
+        match self.status {
+            Status::Code(code) => write!(f, "exited with {code}"),
+            Status::Signal(number) => match Signal::try_from(number) {
+                Ok(name) => write!(f, "killed by signal {number} ({name})"),
+                Err(_) => write!(f, "killed by signal {number}"),
+            },
+        }
+    }
 }
 
 /// Kind of a node's failure.
@@ -48,6 +88,9 @@ pub struct LogLine {
     pub text: String,
     /// The same without the time stamp and the level.
     pub message: String,
+    /// Function at the top of its stack trace, if any function could have caused the message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub function: Option<String>,
     /// Reason why the harness chose the line.
     pub sign: Sign,
 }

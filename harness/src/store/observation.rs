@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::store::majority::Period;
 use crate::store::role::NodeRole;
+use crate::util::word::word_enum;
 
 /// One observation, a line of `observations.jsonl`. `time_ns` is nanoseconds since the run began.
 /// The field `kind` names the variant, as in `rolled-back`.
@@ -76,6 +77,15 @@ pub enum Observation {
         /// Which files lost what.
         lost: Lost,
     },
+    /// First time that an injected fault did this harm to any node.
+    Harm {
+        /// Time of the harm.
+        time_ns: u64,
+        /// Id of the injected fault.
+        fault: u64,
+        /// What it did.
+        harm: Harm,
+    },
     /// Change of the nodes that form a connected majority. It names none while outages do not count.
     Majority(Period),
     /// A connected majority that had lost its leader has a new one, or has acknowledged a write.
@@ -97,6 +107,50 @@ pub enum Observation {
         /// Details in words, such as how the process ended.
         detail: Option<String>,
     },
+}
+
+impl Observation {
+    /// For the start or the end of a node, returns its time, the node, and whether that is up afterwards.
+    pub fn start_or_end(&self) -> Option<(u64, &str, bool)> {
+        let Observation::Process {
+            time_ns,
+            node,
+            event,
+            ..
+        } = self
+        else {
+            return None;
+        };
+
+        match event.as_str() {
+            "started" => Some((*time_ns, node, true)),
+            "killed" | "ended" | "exited" => Some((*time_ns, node, false)),
+            _ => None,
+        }
+    }
+}
+
+word_enum! {
+    /// What a fault or a scenario does to a node. Each has the name of the fault that does only this.
+    #[derive(PartialOrd, Ord)]
+    pub enum Harm {
+        /// A process is killed.
+        Kill = "kill",
+        /// A killed node loses what it had not synced.
+        PowerLoss = "power-loss",
+        /// A process is asked to end.
+        Term = "term",
+        /// A process is stopped for a while.
+        Pause = "pause",
+        /// A link between nodes is cut.
+        Partition = "partition",
+        /// Syncs do not return.
+        DiskStall = "disk-stall",
+        /// Writes fail for lack of space.
+        DiskFull = "disk-full",
+        /// Writes or syncs fail.
+        DiskError = "disk-error",
+    }
 }
 
 /// Status that a node reports about itself.
@@ -146,6 +200,7 @@ pub fn time_ns(observation: &Observation) -> u64 {
         | Observation::Transition { time_ns, .. }
         | Observation::RolledBack { time_ns, .. }
         | Observation::PowerLoss { time_ns, .. }
+        | Observation::Harm { time_ns, .. }
         | Observation::Majority(Period { time_ns, .. })
         | Observation::Failover { time_ns, .. }
         | Observation::Process { time_ns, .. } => *time_ns,

@@ -6,6 +6,7 @@
 mod choice;
 mod quote;
 mod signs;
+mod stack;
 #[cfg(test)]
 mod tests;
 
@@ -105,6 +106,11 @@ pub fn search(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Opt
     let (offset, sign) = candidates.choose(question)?;
     lines.go_to(offset).ok()?;
     let (text, message) = quote::at(&mut lines, log.folder)?;
+    lines.go_to(offset).ok()?;
+    let function = stack::top_function(
+        &text,
+        std::iter::from_fn(|| Some(signs::plain(lines.next()?.1))),
+    );
     let name = log.path.strip_prefix(log.folder).unwrap_or(log.path);
     Some(LogLine {
         log: name.to_string_lossy().into_owned(),
@@ -115,6 +121,7 @@ pub fn search(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Opt
         },
         text,
         message,
+        function,
         sign,
     })
 }

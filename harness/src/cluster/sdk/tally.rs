@@ -149,6 +149,7 @@ impl Tally {
                 held: 0,
                 missed: 0,
                 failure: None,
+                further: Vec::new(),
             });
         let is_first = holds.is_some_and(|holds| {
             let count = if holds {

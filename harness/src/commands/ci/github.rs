@@ -139,7 +139,10 @@ fn summary(runs: &[CiRun], kinds: &Kinds<'_>, unreached: Option<&Unreached>) -> 
     }
     for kind in kinds.all.iter().filter(|kind| kind.known.is_none()) {
         // No text in an entry can begin a line, so none can end the block.
-        parts.push(format!("```toml\n{}\n```\n\n", entry_for(kind.signature)));
+        parts.push(format!(
+            "```toml\n{}\n```\n\n",
+            entry_for(kind.signature, &Default::default())
+        ));
     }
     for entry in &kinds.unused {
         parts.push(format!(

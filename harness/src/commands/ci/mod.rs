@@ -12,7 +12,7 @@ use crate::report::{CiRun, counted, junit};
 use crate::scheduler::Outcome;
 use crate::store::assertions::{Assertions, Reach};
 use crate::store::campaign::Record;
-use crate::store::failures::{Kinds, Known, Signature, entry_for};
+use crate::store::failures::{Kinds, Known, RunFailure, entry_for};
 use crate::store::plan::Plan;
 use crate::store::verdict::VerdictFile;
 use crate::store::{self, cannot_write, write_whole};
@@ -28,7 +28,7 @@ pub fn judged(folder: &Path, exit_code: u8) -> CiRun {
     let figures = verdict.as_ref().and_then(|file| file.figures.as_ref());
     let seconds = figures.map_or(0.0, |figures| figures.seconds);
     let failures = plan.as_ref().zip(verdict.as_ref());
-    let failures = failures.map(|(plan, verdict)| Signature::all_of(folder, plan, verdict));
+    let failures = failures.map(|(plan, verdict)| RunFailure::all_of(folder, plan, verdict));
     let checks = verdict.map_or(Vec::new(), |file| file.verdicts);
     let worst = checks
         .first()
@@ -187,7 +187,11 @@ impl<'a> Ci<'a> {
                 ));
             }
             lines.push(String::new());
-            lines.extend(entry_for(kind.signature).lines().map(String::from));
+            lines.extend(
+                entry_for(kind.signature, &Default::default())
+                    .lines()
+                    .map(String::from),
+            );
         }
         lines.iter().for_each(|line| stdout::complain(line));
     }

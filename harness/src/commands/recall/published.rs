@@ -10,6 +10,7 @@ use serde::Deserialize;
 use super::tries::{Goal, Hunt};
 use crate::commands::args::{RecallArgs, paths};
 use crate::databases;
+use crate::store::failures::{Entry, RunFailure};
 use crate::store::recall::Finding;
 use crate::util::closest::no_such;
 use crate::util::exit::{self, Failure};
@@ -32,8 +33,8 @@ pub(super) struct Bug {
     /// True if its makers document this behaviour.
     #[serde(default)]
     pub(super) documented: bool,
-    /// Pattern for the findings that are this bug.
-    shows: Pattern,
+    /// The failures that are this bug.
+    shows: Shows,
     /// Flags of a run that was written for it.
     #[serde(default)]
     aimed: Vec<String>,
@@ -43,15 +44,35 @@ pub(super) struct Bug {
     pub(super) control: Option<Target>,
 }
 
+/// Description of the failures that are a bug.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(try_from = "String")]
-struct Pattern(Regex);
+#[serde(try_from = "toml::Value")]
+enum Shows {
+    /// Entries as for known failures, of which one must match.
+    Entries(Vec<Entry>),
+    /// The form of earlier releases: a pattern for [`RunFailure::recall_lines`].
+    Pattern(Regex),
+}
 
-impl TryFrom<String> for Pattern {
-    type Error = regex::Error;
+impl TryFrom<toml::Value> for Shows {
+    type Error = String;
 
-    fn try_from(text: String) -> Result<Pattern, regex::Error> {
-        Regex::new(&text).map(Pattern)
+    fn try_from(value: toml::Value) -> Result<Shows, String> {
+        if let Some(pattern) = value.as_str() {
+            return Regex::new(pattern)
+                .map(Shows::Pattern)
+                .map_err(|error| error.to_string());
+        }
+        if value.as_array().is_none_or(Vec::is_empty) {
+            return Err("shows is a list of failures, such as [{ class = \"lost-write\" }]".into());
+        }
+
+        let entries =
+            Vec::<Entry>::deserialize(value).map_err(|error| error.message().to_owned())?;
+        match entries.iter().find_map(Entry::mistake) {
+            Some(mistake) => Err(mistake.into()),
+            None => Ok(Shows::Entries(entries)),
+        }
     }
 }
 
@@ -71,9 +92,21 @@ pub(super) struct Target {
 }
 
 impl Bug {
+    /// Returns true if a failure is this bug.
+    pub(super) fn shows_in(&self, failure: &RunFailure) -> bool {
+        match &self.shows {
+            Shows::Entries(entries) => entries.iter().any(|entry| entry.matches_part_of(failure)),
+            Shows::Pattern(pattern) => failure.recall_lines().any(|line| pattern.is_match(&line)),
+        }
+    }
+
     /// Returns true if a finding is this bug.
     pub(super) fn is(&self, finding: &Finding) -> bool {
-        self.shows.0.is_match(&finding.what)
+        match &finding.failure {
+            Some(failure) => self.shows_in(failure),
+            None => RunFailure::from_recall_line(&finding.what)
+                .is_some_and(|failure| self.shows_in(&failure)),
+        }
     }
 
     /// Returns true if it is this bug, and no schedule that was written for it has led there.
@@ -240,6 +273,7 @@ fn a_schedule_that_was_written_for_a_bug_does_not_find_it_blindly() {
     let bug = read(&folder, &["etcd-20418".into()]).unwrap().remove(0);
     let finding = |what: &str, schedule: &str| Finding {
         incident: None,
+        failure: None,
         what: what.into(),
         schedule: Some(schedule.into()),
         after_s: 1.0,
@@ -251,4 +285,17 @@ fn a_schedule_that_was_written_for_a_bug_does_not_find_it_blindly() {
         bug.is(&finding(stale, "stale-reader")) && !bug.is_blindly(&finding(stale, "stale-reader"))
     );
     assert!(!bug.is(&finding("3 nodes, register, nodes: panic", "amnesia")));
+}
+
+#[test]
+fn a_crash_that_logs_the_word_lost_is_no_lost_write() {
+    use crate::store::failures::Class;
+
+    let directory = crate::util::build::sources().join("bugs");
+    let bug = read(&directory, &["patroni-2779".into()])
+        .unwrap()
+        .remove(0);
+
+    assert!(bug.shows_in(&RunFailure::example(Class::LostWrite, "")));
+    assert!(!bug.shows_in(&RunFailure::example(Class::Crash, "connection lost")));
 }

@@ -15,7 +15,7 @@ use crate::nemesis::swarm::{self, Swarm};
 use crate::report::{counted, terminal};
 use crate::run::options::{RunOptions, SharedSetups};
 use crate::scheduler::{Outcome, Series};
-use crate::store::failures::Signature;
+use crate::store::failures::RunFailure;
 use crate::store::journal::Journal;
 use crate::store::keep::{self, Keep};
 use crate::store::plan::Plan;
@@ -310,13 +310,11 @@ fn add(one: &mut Try, outcome: &Outcome) -> bool {
         .unwrap_or_default()
         .to_string_lossy();
     let known = one.findings.len();
-    for Signature { check, what, .. } in Signature::all_of(&outcome.folder, &plan, &verdict) {
+    for failure in RunFailure::all_of(&outcome.folder, &plan, &verdict) {
+        let what = failure.recall_lines().next().unwrap_or_default();
         let finding = Finding {
-            what: format!(
-                "{}, {}, {check}: {what}",
-                counted(plan.nodes, "node"),
-                plan.workload
-            ),
+            what,
+            failure: Some(failure),
             schedule: plan.schedule_name.clone(),
             after_s: one.spent_s,
             run: run.to_string(),

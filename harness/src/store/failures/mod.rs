@@ -1,89 +1,185 @@
-//! Failures of many runs, grouped by their signatures, and which of them the user knows already.
+//! What went wrong in a run, as values, and which of it the user knows already.
+//!
+//! ```text
+//! checks ─► detections ─► one failure for each event ─► verdict.json, journal ─► entries match them
+//! ```
+//!
+//! Two failures are the same if their symptoms are equal. Faults, workload and size are only circumstances.
 
-mod found;
+mod anomalies;
+mod circumstances;
+mod detection;
+mod entry;
+mod events;
+mod kinds;
 mod known;
-mod signature;
+mod legacy;
+mod offer;
+mod output;
+mod symptom;
 #[cfg(test)]
 mod tests;
 mod versions;
 mod wording;
 
-use std::collections::BTreeMap;
+use std::fmt;
+use std::path::Path;
 
-pub use known::{Entry, Known, entry_for};
-pub use signature::Signature;
+use serde::{Deserialize, Serialize};
 
-/// Failures that need the same entry.
-pub struct Kind<'a> {
-    /// Signature of the first one.
-    pub signature: &'a Signature,
-    /// Entry that makes it known. `None` if it is new.
-    pub known: Option<&'a Entry>,
-    /// Positions of the runs that have it. There is at least one.
-    pub runs: Vec<usize>,
+use crate::store::injection::Injection;
+use crate::store::observation::Observation;
+use crate::store::plan::Plan;
+use crate::store::run_end::RunEnd;
+use crate::store::verdict::{Figures, VerdictFile};
+
+pub use circumstances::{Circumstances, Needs};
+pub use detection::Detection;
+pub use entry::Entry;
+pub use kinds::{Kind, Kinds};
+pub use known::Known;
+pub use offer::entry_for;
+pub use output::cause_in_details;
+pub use symptom::{Class, Symptom};
+
+/// One thing that went wrong in one run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "legacy::StoredFailure")]
+pub struct RunFailure {
+    /// What went wrong. It identifies the failure.
+    pub symptom: Symptom,
+    /// What was tested, and what was done to it.
+    pub circumstances: Circumstances,
+    /// What the checks said. The first report is a direct one.
+    reports: Vec<Report>,
 }
 
-/// All kinds of failure in some runs.
-pub struct Kinds<'a> {
-    /// The kinds: first the new ones, and among them first the frequent ones.
-    pub all: Vec<Kind<'a>>,
-    /// Known failures that no run had.
-    pub unused: Vec<&'a Entry>,
-    runs: usize,
+/// What one check said about one occurrence of a failure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct Report {
+    /// Name of the check.
+    check: String,
+    /// The check's own name for it, such as the anomaly.
+    what: String,
+    /// Value of `what` in earlier releases, which users' entries may have.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    former: Option<String>,
+    /// End of the node that crashed, such as `exited with 2`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    exit: Option<String>,
+    /// The same without how it came about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<String>,
+    /// The log line, both quoted and raw, or else the explanation. Empty if the report stands for omitted ones.
+    lines: Vec<String>,
+    /// True if the check saw only a consequence, such as a read that misses a lost write.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    follows: bool,
 }
 
-impl<'a> Kinds<'a> {
-    /// Groups the failures. `runs` has those of each run.
-    pub fn of(known: &'a Known, runs: impl Iterator<Item = &'a [Signature]>) -> Kinds<'a> {
-        let runs: Vec<&[Signature]> = runs.collect();
-        let mut groups = BTreeMap::new();
-        for (position, failures) in runs.iter().enumerate() {
-            for signature in Signature::distinct(failures) {
-                // An entry with a pattern or versions may excuse only some failures of one name.
-                let known = known.entry(signature);
-                let key = (
-                    signature.to_string(),
-                    &signature.exit,
-                    &signature.rest,
-                    known.map(|entry| entry.begins_at),
-                );
-                let kind = groups.entry(key).or_insert(Kind {
-                    signature,
-                    known,
-                    runs: Vec::new(),
-                });
-                if kind.runs.last() != Some(&position) {
-                    kind.runs.push(position);
-                }
+/// The records of a run that its failures rest on. The history is not among them, because `--keep` may delete it.
+#[derive(Clone, Copy)]
+pub struct Records<'a> {
+    /// Directory of the run, which has the logs.
+    pub directory: &'a Path,
+    /// Its plan.
+    pub plan: &'a Plan,
+    /// Its end. `None` if the harness was killed.
+    pub ending: Option<&'a RunEnd>,
+    /// Its faults.
+    pub injections: &'a [Injection],
+    /// What the harness saw and did.
+    pub observations: &'a [Observation],
+}
+
+impl RunFailure {
+    /// Returns one failure for each event that the checks have detected, the gravest first.
+    pub fn from_detections(
+        detections: Vec<Detection>,
+        run: Records<'_>,
+        figures: &Figures,
+    ) -> Vec<RunFailure> {
+        let circumstances = Circumstances::of(run, figures, &detections);
+
+        events::group(detections, run)
+            .into_iter()
+            .map(|(symptom, reports)| RunFailure {
+                symptom,
+                circumstances: circumstances.clone(),
+                reports,
+            })
+            .collect()
+    }
+
+    /// Returns the failures of the stored run in `directory`, the gravest first.
+    ///
+    /// A run in which no client worked has none, so that no list of known failures can let it pass.
+    pub fn all_of(directory: &Path, plan: &Plan, file: &VerdictFile) -> Vec<RunFailure> {
+        legacy::failures_of_run(directory, plan, file)
+    }
+
+    /// Returns the explanation or the log line.
+    pub fn evidence(&self) -> &str {
+        self.reports
+            .first()
+            .map_or("", |report| report.lines.first().unwrap_or(&report.what))
+    }
+
+    /// Returns the names of the checks that saw it, the most direct one first.
+    pub fn checks(&self) -> Vec<&str> {
+        let mut checks = Vec::new();
+        for report in &self.reports {
+            if !checks.contains(&report.check.as_str()) {
+                checks.push(report.check.as_str());
             }
         }
-        let unused = known.unused(runs.iter().copied().flatten());
-        let mut all: Vec<Kind<'_>> = groups.into_values().collect();
-        all.sort_by_key(|kind| (kind.known.is_some(), std::cmp::Reverse(kind.runs.len())));
-        let runs = runs.len();
-        Kinds { all, unused, runs }
+        checks
     }
 
-    /// Returns `3 kinds of failure in 40 runs, 1 of them new`. `None` without failures.
-    pub fn sentence(&self) -> Option<String> {
-        let new = self.all.iter().filter(|kind| kind.known.is_none()).count();
-        let runs = match self.runs {
-            1 => "1 run".into(),
-            runs => format!("{runs} runs"),
+    /// Returns the failure with only its first occurrence, to be kept as an example.
+    #[must_use]
+    pub fn abridged(mut self) -> RunFailure {
+        self.reports.truncate(1);
+        self
+    }
+
+    fn direct_reports(&self) -> impl Iterator<Item = &Report> {
+        self.reports.iter().filter(|report| !report.follows)
+    }
+
+    /// Returns a failure of three nodes without faults.
+    #[cfg(test)]
+    pub fn example(class: Class, key: &str) -> RunFailure {
+        let symptom = Symptom::new(class, key);
+        let report = Report {
+            check: class.to_string(),
+            what: key.into(),
+            lines: vec![symptom.title()],
+            ..Report::default()
         };
-        Some(match (self.all.len(), new) {
-            (0, _) => return None,
-            (1, 0) => format!("1 kind of failure in {runs}, and it is known"),
-            (1, _) => format!("1 kind of failure in {runs}, and it is new"),
-            (all, 0) => format!("{all} kinds of failure in {runs}, none of them new"),
-            (all, new) => format!("{all} kinds of failure in {runs}, {new} of them new"),
-        })
+        let circumstances = Circumstances {
+            system: "db".into(),
+            nodes: Some(3),
+            ..Circumstances::default()
+        };
+
+        RunFailure {
+            symptom,
+            circumstances,
+            reports: vec![report],
+        }
     }
 }
 
-impl Kind<'_> {
-    /// Returns `new` or `known`.
-    pub fn word(&self) -> &'static str {
-        self.known.map_or("new", |_| "known")
+/// Prints `redis: an acknowledged write is lost`.
+impl fmt::Display for RunFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{}: {}",
+            self.circumstances.full_system(),
+            self.symptom.title()
+        )
     }
 }

@@ -50,7 +50,7 @@ fn failed(check: &str, summary: &str, anomalies: &[(&str, u64)], details: Value)
 }
 
 impl Run<'_> {
-    fn with(self, verdicts: &[Value]) -> Vec<Signature> {
+    fn with(self, verdicts: &[Value]) -> Vec<RunFailure> {
         let directory = tempfile::tempdir().unwrap();
         let write = |name: &str, value: Value| {
             std::fs::write(directory.path().join(name), format!("{value}\n")).unwrap()
@@ -87,7 +87,7 @@ impl Run<'_> {
             restart_crashed: true,
             ..PLAN.clone()
         };
-        Signature::all_of(
+        RunFailure::all_of(
             directory.path(),
             &plan,
             &serde_json::from_value(file).unwrap(),
@@ -95,7 +95,7 @@ impl Run<'_> {
     }
 
     /// The node logs its line, and never comes back.
-    fn down(self) -> Vec<Signature> {
+    fn down(self) -> Vec<RunFailure> {
         let exit = Some(self.exit).filter(|exit| !exit.is_empty());
         let line = json!({ "log": "n1.log", "offset": 0, "number": 1, "text": self.line, "message": self.line, "sign": "fatal" });
         let verdicts =
@@ -127,11 +127,9 @@ fn entry(fields: &str) -> Known {
 }
 
 /// Returns the one entry that is offered, as a terminal shows it.
-fn pasted(failures: &[Signature]) -> Known {
-    let none = Known::default();
-    let kinds = Kinds::of(&none, [failures].into_iter());
-    assert_eq!(kinds.all.len(), 1, "{failures:#?}");
-    let text = entry_for(kinds.all[0].signature);
+fn pasted(failures: &[RunFailure]) -> Known {
+    assert_eq!(failures.len(), 1, "{failures:#?}");
+    let text = entry_for(&failures[0], &Needs::default());
     let lines = Vec::from_iter(text.lines().map(crate::util::stdout::shown));
     let known = entry(&lines[1..lines.len() - 1].join("\n"));
     assert!(known.excuses(failures), "{text}");
@@ -146,9 +144,8 @@ fn a_pasted_entry_excuses_its_failure_and_no_other() {
     ));
     let known = pasted(&but!(RUN, faults = &["kill", "pause"]));
     assert!(known.excuses(&but!(RUN, line = "page 6 is torn")) && !known.excuses(&[]));
+    assert!(known.excuses(&but!(RUN, faults = &["partition"])));
     for new in [
-        but!(RUN, faults = &["kill", "partition"]),
-        but!(RUN, faults = &[]),
         but!(RUN, line = "page 5 is gone"),
         but!(RUN, system = "etcd"),
         but!(RUN, system = "db.toml:unsafe"),
@@ -181,10 +178,9 @@ fn patterns_and_versions_narrow_an_entry() {
         but!(RUN, version = "db"),
         but!(upgraded, faults = &[upgrade::NAME]),
     ] {
-        let sentence = Kinds::of(&known, [&RUN.down()[..], &new].into_iter()).sentence();
-        assert_eq!(
-            sentence.unwrap(),
-            "2 kinds of failure in 2 runs, 1 of them new"
+        assert!(
+            known.excuses(&RUN.down()) && !known.excuses(&new),
+            "{new:?}"
         );
     }
     for (wrong, at, words) in [
@@ -218,7 +214,7 @@ fn one_entry_covers_a_lost_write_but_no_unrelated_read() {
     assert!(!pasted(&RUN.with(&[kept.clone(), seen(7)])).excuses(&RUN.with(&[kept, seen(8)])));
 }
 
-fn outage(shape: &str, summary: &str) -> Vec<Signature> {
+fn outage(shape: &str, summary: &str) -> Vec<RunFailure> {
     Run { shape, ..RUN }.with(&[failed(
         "outages",
         summary,
@@ -231,6 +227,9 @@ fn outage(shape: &str, summary: &str) -> Vec<Signature> {
 fn a_failure_without_a_line_is_named_by_its_sentence_and_fault() {
     let known = pasted(&outage("one", "n1, n2 served nobody for 1.5 s; more"));
     assert!(known.excuses(&outage("one", "n3 served nobody for 20.0 s")));
+    let known =
+        entry("check = 'outages'\nwhat = 'connected nodes served nobody, during kill (one)'");
+    assert!(known.excuses(&outage("one", "")));
     assert!(!known.excuses(&outage("all", "n3 served nobody for 20.0 s")));
     let stuck = |line| Run { line, ..RUN }.with(&[failed("recovery", "", &[], json!({}))]);
     let known = pasted(&stuck("n1, n2 did not answer"));

@@ -36,6 +36,11 @@ impl TryFrom<String> for Range {
 }
 
 impl Range {
+    /// Returns the range of one number.
+    pub(super) fn only(number: u64) -> Range {
+        Range(vec![(&[Equal], vec![number])])
+    }
+
     /// Compares only as many parts as a bound has, so `<=2.10` contains 2.10.27.
     pub(super) fn contains(&self, version: &str) -> bool {
         numbers(version).is_some_and(|version| {

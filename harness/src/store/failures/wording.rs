@@ -4,10 +4,12 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
-/// Most characters of a log line that a signature keeps. Later ones are mostly data.
+/// Most characters of a log line that `what` keeps. Later ones are mostly data.
 const LONGEST: usize = 160;
-/// A quote of a log has at least this many characters before its first cut.
-const UNCUT: usize = 320;
+/// Most characters of a message that a key rests on. No quote of a log is longer.
+const LONGEST_KEY: usize = 500;
+/// Most characters of the key of a longer message.
+const LONGEST_CUT_KEY: usize = 240;
 /// Stands for a number, a date, an address, a host or a hash.
 const NUMBER: char = 'N';
 
@@ -15,7 +17,7 @@ const MONTH: &str = "Jan(?:uary)?|Feb(?:ruary)?|Mar(?:ch)?|Apr(?:il)?|May|June?|
 const WEEKDAY: &str = "(?:Mon|Tues?|Wed(?:nes)?|Thu(?:rs)?|Fri|Sat(?:ur)?|Sun)(?:day)?";
 const HOST: &str = r"\w(?:[\w.-]*\w)?";
 
-fn ascii(pattern: &str) -> Regex {
+pub(super) fn ascii(pattern: &str) -> Regex {
     Regex::new(&format!("(?-u){pattern}")).expect("the tests use each expression")
 }
 
@@ -38,7 +40,59 @@ static NAMES: LazyLock<[Regex; 9]> = LazyLock::new(|| {
     .map(|pattern| ascii(&pattern))
 });
 
-/// Returns the part of a log line that is the same in every run.
+/// Returns the words of a message that tell its cause from others, and are the same in every run.
+pub(super) fn key(message: &str) -> String {
+    // Which thread fails is chance, and the name of the program changes with `--binary`.
+    static SPEAKER: LazyLock<Regex> = LazyLock::new(|| {
+        ascii(
+            r#"^thread '[ -&(-~]*' (?:\(\d+\) )?|^Exception in thread "[ !#-~]*" |^[\w./-]+: ([\w./-]+:\d+: )"#,
+        )
+    });
+    // Hexadecimal numbers and temporary names have no digit now and then.
+    static RANDOM: LazyLock<Regex> = LazyLock::new(|| {
+        ascii(
+            r"\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4,12})+\b|\b[a-f]{7,}\b|\btmp\.?\w{6,}|(, )[a-f]{1,2}(,)",
+        )
+    });
+    // These numbers name a cause.
+    static CODE: LazyLock<Regex> = LazyLock::new(|| {
+        ascii(
+            r"(?i)\b(?:errno|os error|code|status|signal|sqlstate|http(?: error)?)[ :=]{1,3}-?\d\w{0,4}\b",
+        )
+    });
+    static LIST: LazyLock<Regex> =
+        LazyLock::new(|| ascii(r#"\bN(?:['"]?(?:, ?| and | )['"]?N\b)+"#));
+
+    let message = SPEAKER.replace(message, "$1");
+    let message = RANDOM.replace_all(&message, "${1}0${2}");
+    let head = before_cut(&message);
+
+    let words = without_data(&without_names(&head));
+    let mut key = LIST.replace_all(&words, "N").into_owned();
+    if head.len() < message.len() {
+        // The place of the cut moves with the length of numbers and paths, so the words near it come and go.
+        key = key.chars().take(LONGEST_CUT_KEY).collect();
+    }
+
+    for code in CODE.find_iter(&head) {
+        key = key.replacen(&without_data(code.as_str()), code.as_str(), 1);
+    }
+    key
+}
+
+/// Returns a message up to the place at which its quote was cut.
+fn before_cut(message: &str) -> String {
+    let mut letters = message.chars();
+    let mut head: String = letters.by_ref().take(LONGEST).collect();
+    head.extend(
+        letters
+            .take(LONGEST_KEY - LONGEST)
+            .take_while(|letter| *letter != '…'),
+    );
+    head
+}
+
+/// Returns a log line as the field `what` of an entry has it.
 pub(super) fn normalized(line: &str) -> String {
     shortened(&without_data(&without_names(line)))
 }
@@ -54,25 +108,6 @@ pub(super) fn of_sentence(sentence: &str) -> String {
     shortened(&LIST.replace_all(&without_data(sentence), "N"))
 }
 
-/// Returns a regular expression for the words that [`normalized`] cuts off. `None` if there are none.
-pub(super) fn pattern_of_rest(line: &str) -> Option<String> {
-    let is_letter = |letter: char| letter.is_ascii_alphabetic() || letter == '_';
-    // The place of a cut moves with the length of numbers and paths, so the words near it come and go.
-    let cut = line.chars().position(|letter| letter == '…');
-    let cut = cut.or((line.chars().count() > UNCUT).then_some(UNCUT));
-    let head: String = line
-        .chars()
-        .take(cut.map_or(UNCUT, |cut| cut.saturating_sub(40)))
-        .collect();
-    let text = without_data(&without_names(&head));
-    let (at, _) = text.char_indices().nth(LONGEST)?;
-    let rest = &text[text[..at].trim_end_matches(is_letter).len()..];
-    let words = rest.split_whitespace().filter(|word| !word.contains('/'));
-    let words = words.flat_map(|word| word.split(|letter| !is_letter(letter)));
-    let words = words.filter(|word| word.len() > 1 && word.split('_').all(|part| part != "N"));
-    Some(Vec::from_iter(words).join(".*")).filter(|pattern| !pattern.is_empty())
-}
-
 fn shortened(text: &str) -> String {
     text.chars().take(LONGEST).collect::<String>().trim().into()
 }
@@ -81,12 +116,15 @@ fn shortened(text: &str) -> String {
 fn without_names(line: &str) -> String {
     static WORD: LazyLock<Regex> = LazyLock::new(|| ascii(HOST));
     let machine = nix::sys::utsname::uname().ok();
-    let own = machine.as_ref().and_then(|one| one.nodename().to_str());
+    let own = machine
+        .as_ref()
+        .and_then(|machine| machine.nodename().to_str());
     let own = [own, own.and_then(|name| name.split('.').next())];
     let line = WORD.replace_all(line, |word: &Captures<'_>| {
-        match own.contains(&Some(&word[0])) {
-            true => "0".into(),
-            false => word[0].to_owned(),
+        if own.contains(&Some(&word[0])) {
+            "0".into()
+        } else {
+            word[0].to_owned()
         }
     });
     NAMES.iter().fold(line.into(), |line, name| {
@@ -101,9 +139,12 @@ fn without_data(line: &str) -> String {
     let is_data =
         |part: &str| part.starts_with(NUMBER) && !part[1..].starts_with(char::is_alphabetic);
     let parts = text.split('"').enumerate();
-    let parts = parts.map(|(at, part)| match at % 2 == 1 && is_data(part) {
-        true => "…",
-        false => part,
+    let parts = parts.map(|(at, part)| {
+        if at % 2 == 1 && is_data(part) {
+            "…"
+        } else {
+            part
+        }
     });
     Vec::from_iter(parts).join("\"")
 }
@@ -201,10 +242,29 @@ mod tests {
             ],
             ["java.io.IOException 7", "java.io.IOException 8"],
             ["java.io.EOFException 7", "java.io.EOFException 8"],
+            [
+                "The current epoch, c, is older",
+                "The current epoch, 12, is older",
+            ],
+            [
+                "state abfbdfeb-1a2b-11ef-beef-0242ac110002:7",
+                "state 0bfbdfe1-abcd-11ef-b3ef-0242ac110002:9",
+            ],
+            ["rows [1, 2, 3] are missing", "rows [7] are missing"],
+            ["write 7 failed, errno=5", "write 8 failed, errno=5"],
+            ["write 7 failed, errno=28", "write 8 failed, errno=28"],
+            [
+                "thread 'main' panicked at a.rs:1:2: x",
+                "thread 'worker' (7) panicked at a.rs:9:2: x",
+            ],
+            [
+                "old: wal.c:7: put: Assertion `a' failed.",
+                "db-new: wal.c:9: put: Assertion `a' failed.",
+            ],
             ["May not open 7", "May not open 8"],
             ["Dec not open 7", "Dec not open 8"],
         ];
-        let kinds = kinds.map(|lines| lines.map(normalized));
+        let kinds = kinds.map(|lines| lines.map(key));
         assert!(kinds.iter().all(|[one, other]| one == other), "{kinds:?}");
         assert_eq!(BTreeSet::from_iter(&kinds).len(), kinds.len());
         assert_eq!(kinds[2][0], "open N.wal: I/O error");

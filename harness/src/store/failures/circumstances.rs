@@ -1,0 +1,164 @@
+//! The circumstances of a failure, and those without which it does not occur.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::os::host_info::BUILD;
+use crate::store::failures::{Class, Detection, Records, versions};
+use crate::store::observation::{Harm, Observation};
+use crate::store::upgrade;
+use crate::store::verdict::Figures;
+
+/// This fault stops a node for milliseconds at a time, which nobody would call a pause.
+const SLOW_CPU: &str = "slow-cpu";
+
+/// What was tested in a run, and what was done to it. Journals of earlier releases lack some of this.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Circumstances {
+    /// Name of the database, or of its system file without directory, extension and variant.
+    pub system: String,
+    /// Variant of a user's file, empty if it ran without one. A shipped system has its variant in `system`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub variant: Option<String>,
+    /// Versions that ran, two in an upgrade. Empty unless all are known.
+    pub versions: Vec<String>,
+    /// Name of the workload.
+    pub workload: Option<String>,
+    /// Number of nodes, as `--nodes` counts them.
+    pub nodes: Option<usize>,
+    /// Settings of the system file that the user or the swarm has chosen.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<String, String>,
+    /// The faults that acted, and each [`Harm`] that they did.
+    pub faults: BTreeSet<String>,
+    /// Only the faults that had their intended effect.
+    pub effective: BTreeSet<String>,
+}
+
+impl Circumstances {
+    pub(super) fn of(
+        run: Records<'_>,
+        figures: &Figures,
+        detections: &[Detection],
+    ) -> Circumstances {
+        let effective = effective_faults(run, figures);
+        let mut faults = &effective | &harmful_faults(run);
+
+        // An outage can keep a scenario from reaching its goal. The scenario has acted all the same.
+        for outage in detections
+            .iter()
+            .filter(|detection| detection.symptom.class == Class::Outage)
+        {
+            faults.extend(
+                outage
+                    .faults_meanwhile(run)
+                    .map(|injection| injection.fault.clone()),
+            );
+        }
+
+        let path = Path::new(&run.plan.system);
+        let extension = path.extension().and_then(|extension| extension.to_str());
+        Circumstances {
+            system: path
+                .file_stem()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .into(),
+            variant: extension.map(|end| end.split_once(':').unwrap_or_default().1.into()),
+            versions: versions_of(run).unwrap_or_default(),
+            workload: Some(run.plan.workload.clone()),
+            nodes: Some(run.plan.layout().size().into()),
+            settings: run.plan.settings.clone(),
+            faults,
+            effective,
+        }
+    }
+
+    /// Returns the name of the system with its variant: `mydb:unsafe`.
+    pub fn full_system(&self) -> String {
+        match self.variant.as_deref() {
+            None | Some("") => self.system.clone(),
+            Some(variant) => format!("{}:{variant}", self.system),
+        }
+    }
+}
+
+fn effective_faults(run: Records<'_>, figures: &Figures) -> BTreeSet<String> {
+    let kinds = figures.faults.iter().filter(|kind| kind.with_effect > 0);
+    let injections = run
+        .injections
+        .iter()
+        .filter(|injection| injection.effect.is_some());
+    let parts = injections.flat_map(|injection| &injection.acts_as);
+
+    kinds
+        .map(|kind| &kind.fault)
+        .chain(parts)
+        .cloned()
+        .collect()
+}
+
+/// Returns what was done to the nodes, and the names of the faults that did it.
+fn harmful_faults(run: Records<'_>) -> BTreeSet<String> {
+    let names: BTreeMap<u64, &str> = run
+        .injections
+        .iter()
+        .map(|injection| (injection.id, injection.fault.as_str()))
+        .collect();
+
+    let mut faults = BTreeSet::new();
+    for observation in run.observations {
+        let (id, harms) = match observation {
+            Observation::Harm { fault, harm, .. } => (fault, std::slice::from_ref(harm)),
+            Observation::PowerLoss { fault, .. } => (fault, &[Harm::Kill, Harm::PowerLoss][..]),
+            _ => continue,
+        };
+        let Some(&name) = names.get(id) else {
+            continue;
+        };
+
+        faults.insert(name.to_owned());
+        if name != SLOW_CPU {
+            faults.extend(harms.iter().map(Harm::to_string));
+        }
+    }
+    faults
+}
+
+fn versions_of(run: Records<'_>) -> Option<Vec<String>> {
+    let (_, first) = run
+        .ending?
+        .environment
+        .iter()
+        .find(|(label, _)| label == BUILD)?;
+    let upgraded = upgrade::versions(run.injections).map(|versions| versions.to);
+
+    [first]
+        .into_iter()
+        .chain(&upgraded)
+        .map(|line| versions::find(line))
+        .collect()
+}
+
+/// Circumstances without which a failure does not occur.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Needs {
+    /// Exactly this number of nodes.
+    pub nodes: Option<usize>,
+    /// One of these faults. Empty if nothing is claimed.
+    pub faults: BTreeSet<String>,
+}
+
+impl Needs {
+    /// Returns true if a run had all that is needed.
+    pub fn are_met_by(&self, circumstances: &Circumstances) -> bool {
+        let has_nodes = self.nodes.is_none() || self.nodes == circumstances.nodes;
+        let has_fault = self.faults.is_empty() || !self.faults.is_disjoint(&circumstances.faults);
+
+        has_nodes && has_fault
+    }
+}

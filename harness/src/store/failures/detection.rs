@@ -1,0 +1,359 @@
+//! What a single check has found. Each constructor decides the symptom of one kind of failure.
+
+use std::fs::File;
+use std::ops::RangeInclusive;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use checker::{Violation, terminal};
+
+use crate::store::assertions::Counterexample;
+use crate::store::cause::{Cause, Kind, LogLine, Sign, Status};
+use crate::store::failures::anomalies::{self, Loss};
+use crate::store::failures::{Class, Records, Report, Symptom, legacy, output, wording};
+use crate::store::injection::Injection;
+
+/// Length in bytes of the longest line that an entry's pattern sees.
+const LONGEST_LINE: usize = 2000;
+
+/// A failure as one check sees it. Other checks may see the same event.
+#[derive(Clone, Debug)]
+pub struct Detection {
+    /// Its service follows later from `node`.
+    pub(super) symptom: Symptom,
+    pub(super) report: Report,
+    /// Name of the node that failed.
+    pub(super) node: Option<String>,
+    /// When it happened, in nanoseconds since the run began.
+    pub(super) time_ns: Option<RangeInclusive<u64>>,
+    pub(super) source: Source,
+}
+
+/// What can tie a detection to those of other checks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// Operations that contradict each other.
+    History {
+        loss: Loss,
+        /// Events that completed them.
+        events: Vec<u64>,
+        /// Events that acknowledged writes which are certainly lost.
+        lost: Vec<u64>,
+    },
+    /// An assertion, and the call in which it failed.
+    Assertion {
+        message: String,
+        call: Option<String>,
+    },
+    /// A command, with the cause in its output.
+    Command { cause: String, call: Option<String> },
+    /// The wait for the recovery.
+    Recovery,
+    /// Nothing does.
+    Other,
+}
+
+impl Detection {
+    fn new(symptom: Symptom, what: &str, explanation: &str) -> Detection {
+        let report = Report {
+            what: what.into(),
+            lines: vec![terminal::shortened(explanation, LONGEST_LINE).into()],
+            ..Report::default()
+        };
+
+        Detection {
+            symptom,
+            report,
+            node: None,
+            time_ns: None,
+            source: Source::Other,
+        }
+    }
+
+    /// Describes a failure that has neither a violation nor a log line.
+    fn unnamed(symptom: Symptom, what: &str, summary: &str) -> Detection {
+        let mut detection = Detection::new(symptom, what, summary);
+        detection.report.former = Some(legacy::UNNAMED.into());
+        detection
+    }
+
+    /// Names the check that found it.
+    #[must_use]
+    pub fn by(mut self, check: &str) -> Detection {
+        self.report.check = check.into();
+        self
+    }
+
+    /// Returns the name of the check that found it.
+    pub fn check(&self) -> &str {
+        &self.report.check
+    }
+
+    /// Returns the key of its symptom.
+    pub fn key(&self) -> &str {
+        &self.symptom.key
+    }
+
+    /// Describes a contradiction in the history.
+    pub fn anomaly(violation: &Violation) -> Detection {
+        let essential = violation
+            .operations
+            .iter()
+            .filter(|operation| operation.essential);
+        let ends_ns = essential.clone().filter_map(|operation| operation.end_ns);
+        let events: Vec<u64> = essential
+            .filter_map(|operation| operation.complete)
+            .collect();
+
+        // The later operations only reveal a loss, and may reveal other bugs too.
+        let loss = Loss::shown_by(&violation.anomaly);
+        let lost = Vec::from_iter(events.iter().copied().min().filter(|_| loss.is_certain()));
+
+        let symptom = anomaly_symptom(&violation.anomaly);
+        Detection {
+            time_ns: ends_ns
+                .clone()
+                .min()
+                .zip(ends_ns.max())
+                .map(|(first, last)| first..=last),
+            source: Source::History { loss, lost, events },
+            ..Detection::new(symptom, &violation.anomaly, &violation.explanation)
+        }
+    }
+
+    /// Describes the writes that these events acknowledged, and that are missing at the end. The `violations` explain only some.
+    pub fn lost_writes(
+        violations: &[Violation],
+        events: impl Iterator<Item = u64>,
+    ) -> Vec<Detection> {
+        let mut detections: Vec<Detection> = violations.iter().map(Detection::anomaly).collect();
+        if let Some(Source::History { lost, .. }) =
+            detections.first_mut().map(|first| &mut first.source)
+        {
+            lost.extend(events);
+        }
+        detections
+    }
+
+    /// Describes a violation whose name is its key.
+    pub fn named(class: Class, violation: &Violation) -> Detection {
+        let symptom = Symptom::new(class, &violation.anomaly);
+        Detection::new(symptom, &violation.anomaly, &violation.explanation)
+    }
+
+    /// Describes a failure that only the summary of its check explains.
+    pub fn summarized(class: Class, key: &str, summary: &str) -> Detection {
+        Detection::unnamed(
+            Symptom::new(class, key),
+            &wording::of_sentence(summary),
+            summary,
+        )
+    }
+
+    /// Describes a counterexample of the assertion with this message.
+    pub fn assertion(message: &str, example: &Counterexample, violation: &Violation) -> Detection {
+        let key = with_cause(message, &output::cause_in_details(&example.details));
+        let symptom = Symptom::new(Class::Assertion, key);
+
+        Detection {
+            node: example.origin.node.clone(),
+            source: Source::Assertion {
+                message: message.into(),
+                call: example.origin.call.clone(),
+            },
+            ..Detection::new(symptom, &violation.anomaly, &violation.explanation)
+        }
+    }
+
+    /// Describes a failed call, which is the operation of `violation`.
+    pub fn call(violation: &Violation, output: &str) -> Detection {
+        let cause = output::cause_in_output(output);
+        let symptom = Symptom::new(Class::Command, with_cause(&violation.anomaly, &cause));
+        let call = violation.operations.first();
+
+        Detection {
+            node: call.and_then(|call| call.node.as_deref()).map(String::from),
+            time_ns: call.and_then(|call| Some(call.start_ns..=call.end_ns?)),
+            source: Source::Command {
+                cause,
+                call: call.and_then(|call| call.words.clone()),
+            },
+            ..Detection::new(symptom, &violation.anomaly, &violation.explanation)
+        }
+    }
+
+    /// Describes a failed command of the table `checks`.
+    pub fn own_check(name: &str, output: &str, summary: &str) -> Detection {
+        let cause = output::cause_in_output(output);
+        let key = with_cause(name, &cause);
+
+        Detection {
+            source: Source::Command { cause, call: None },
+            ..Detection::summarized(Class::Command, &key, summary)
+        }
+    }
+
+    /// Describes why a node ended or did not recover. `None` if it still runs, and has logged no error.
+    pub fn cause(cause: &Cause, directory: &Path) -> Option<Detection> {
+        let end = cause
+            .end
+            .clone()
+            .or_else(|| legacy::end_of(cause.exit.as_deref()?));
+
+        // A program that exits says why in its last line. Any other was in the middle of something, which is chance.
+        let has_exited = end
+            .as_ref()
+            .is_some_and(|end| matches!(end.status, Status::Code(_)));
+        let line = cause
+            .line
+            .as_ref()
+            .filter(|line| has_exited || line.sign >= Sign::Error);
+
+        let symptom = match (&end, line) {
+            (Some(end), None) => Symptom::new(Class::Crash, end.to_string()),
+            (Some(end), Some(line)) if line.sign == Sign::LastLine => {
+                Symptom::new(Class::Crash, with_cause(&end.to_string(), &key_of(line)))
+            }
+            (Some(_), Some(line)) => Symptom::new(Class::Crash, key_of(line)),
+            (None, Some(line)) if line.sign >= Sign::Fatal => {
+                Symptom::new(Class::Stuck, key_of(line))
+            }
+            (None, Some(line)) => Symptom::new(Class::NoRecovery, key_of(line)),
+            (None, None) => return None,
+        };
+
+        let what = line
+            .map(|line| wording::normalized(&line.message))
+            .or(cause.exit.clone())?;
+        let report = Report {
+            former: legacy::former_name(cause.kind, line).filter(|former| *former != what),
+            what,
+            exit: cause.exit.clone(),
+            status: end.map(|end| end.to_string()),
+            lines: line
+                .map(|line| quoted_and_raw(line, directory))
+                .unwrap_or_default(),
+            ..Report::default()
+        };
+
+        Some(Detection {
+            symptom,
+            report,
+            node: Some(cause.node.clone()),
+            time_ns: Some(cause.time_ns..=cause.time_ns),
+            source: if cause.kind == Kind::FailedRecovery {
+                Source::Recovery
+            } else {
+                Source::Other
+            },
+        })
+    }
+
+    /// Describes a failed recovery: by the errors in the logs, or else by what was `missing`.
+    pub fn failed_recovery(
+        missing: &str,
+        causes: &[Cause],
+        summary: &str,
+        run: Records<'_>,
+    ) -> Vec<Detection> {
+        let explained: Vec<Detection> = causes
+            .iter()
+            .filter_map(|cause| Detection::cause(cause, run.directory))
+            .collect();
+        if !explained.is_empty() {
+            return explained;
+        }
+
+        let problem = run
+            .ending
+            .and_then(|ending| ending.not_recovered.as_deref());
+        let what = wording::of_sentence(problem.unwrap_or(legacy::UNNAMED));
+        let of_node = |node: Option<&String>| Detection {
+            node: node.cloned(),
+            source: Source::Recovery,
+            ..Detection::unnamed(Symptom::new(Class::NoRecovery, missing), &what, summary)
+        };
+
+        match run.ending.map(|ending| ending.silent.as_slice()) {
+            None | Some([]) => vec![of_node(None)],
+            Some(silent) => silent.iter().map(Some).map(of_node).collect(),
+        }
+    }
+
+    /// Describes a time in which a connected majority served nobody.
+    pub fn outage(time_ns: RangeInclusive<u64>, summary: &str, run: Records<'_>) -> Detection {
+        let mut outage = Detection::unnamed(Symptom::new(Class::Outage, ""), "", summary);
+        outage.time_ns = Some(time_ns);
+        outage.report.what = legacy::name_of_outage(outage.faults_meanwhile(run));
+        outage
+    }
+
+    /// Describes each limit of the service level that a run has broken.
+    pub fn broken_limits(limits: &[&str], summary: &str) -> Vec<Detection> {
+        let what = format!("{} beyond the limit", limits.join(" and "));
+        let of_limit = |limit: &&str| {
+            Detection::unnamed(Symptom::new(Class::ServiceLevel, *limit), &what, summary)
+        };
+
+        limits.iter().map(of_limit).collect()
+    }
+
+    /// Returns the faults that were active in the middle of its time.
+    pub(super) fn faults_meanwhile<'a>(
+        &self,
+        run: Records<'a>,
+    ) -> impl Iterator<Item = &'a Injection> + use<'a> {
+        let middle_ns = self
+            .time_ns
+            .as_ref()
+            .map_or(0, |time| time.start().midpoint(*time.end()));
+
+        run.injections.iter().filter(move |injection| {
+            injection
+                .injected_ns
+                .is_some_and(|[began, _]| began <= middle_ns)
+                && injection
+                    .healed_ns
+                    .is_none_or(|[_, ended]| middle_ns <= ended)
+        })
+    }
+}
+
+pub(super) fn anomaly_symptom(anomaly: &str) -> Symptom {
+    if Loss::shown_by(anomaly).is_certain() {
+        Symptom::new(Class::LostWrite, "")
+    } else {
+        Symptom::new(Class::Anomaly, anomalies::key(anomaly))
+    }
+}
+
+pub(super) fn with_cause(name: &str, cause: &str) -> String {
+    if cause.is_empty() {
+        name.into()
+    } else {
+        format!("{name}: {cause}")
+    }
+}
+
+fn key_of(line: &LogLine) -> String {
+    let message = wording::key(&line.message);
+    match &line.function {
+        Some(function) => format!("{message}, in {function}"),
+        None => message,
+    }
+}
+
+/// Returns the quote of a line, and the line as the log has it, unless that is the same or the log is gone.
+fn quoted_and_raw(line: &LogLine, directory: &Path) -> Vec<String> {
+    let mut bytes = [0; LONGEST_LINE];
+    let length =
+        File::open(directory.join(&line.log)).and_then(|log| log.read_at(&mut bytes, line.offset));
+    let text = String::from_utf8_lossy(&bytes[..length.unwrap_or(0)]);
+    let raw = text.lines().next().filter(|raw| *raw != line.text);
+
+    [line.text.as_str()]
+        .into_iter()
+        .chain(raw)
+        .map(String::from)
+        .collect()
+}

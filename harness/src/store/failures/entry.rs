@@ -1,0 +1,217 @@
+//! The one matcher of failures. Files of known failures and of published bugs both consist of its entries.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Deserializer, de};
+
+use crate::store::failures::anomalies::Loss;
+use crate::store::failures::versions::Range;
+use crate::store::failures::{Circumstances, Class, Report, RunFailure, Symptom, legacy};
+use crate::util::pattern::Pattern;
+
+/// Description of a failure. Each field that it has narrows it.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Entry {
+    // The symptom.
+    class: Option<Class>,
+    service: Option<String>,
+    key: Option<String>,
+    key_pattern: Option<Pattern>,
+
+    // The circumstances.
+    system: Option<String>,
+    /// Empty for the system without a variant.
+    variant: Option<String>,
+    versions: Option<Range>,
+    #[serde(deserialize_with = "number_or_range")]
+    nodes: Option<Range>,
+    /// Faults of which one must have acted, whatever others did.
+    needs: Option<BTreeSet<String>>,
+    /// Faults of which one must have had an effect, and no other.
+    faults: Option<BTreeSet<String>>,
+
+    // What a check said.
+    check: Option<String>,
+    what: Option<String>,
+    line: Option<Pattern>,
+    exit: Option<String>,
+
+    /// Why the failure is accepted, or a link.
+    pub reason: String,
+    /// Line of the file on which the entry begins.
+    #[serde(skip)]
+    pub begins_at: usize,
+}
+
+impl Entry {
+    /// Returns true if it describes every occurrence of a failure.
+    pub fn matches(&self, failure: &RunFailure) -> bool {
+        failure
+            .direct_reports()
+            .all(|report| self.matches_report(failure, report))
+    }
+
+    /// Returns true if it describes an occurrence of a failure, or one of its consequences.
+    pub fn matches_part_of(&self, failure: &RunFailure) -> bool {
+        failure
+            .reports
+            .iter()
+            .any(|report| self.matches_report(failure, report))
+    }
+
+    pub(super) fn matches_report(&self, failure: &RunFailure, report: &Report) -> bool {
+        let has_line = |pattern: &Pattern| {
+            report
+                .lines
+                .iter()
+                .any(|line| pattern.is_match(line.as_bytes()))
+        };
+        // The space keeps `exited with 1` from matching `exited with 134`.
+        let has_exit = |words: &String| {
+            report
+                .exit
+                .as_ref()
+                .is_some_and(|exit| format!("{exit} ").contains(&format!("{words} ")))
+        };
+
+        self.matches_symptom(&failure.symptom)
+            && self.matches_system(&failure.circumstances)
+            && self.matches_faults(&failure.circumstances)
+            && legacy::has_name(
+                report,
+                failure.symptom.class,
+                self.check.as_deref(),
+                self.what.as_deref(),
+            )
+            && self.line.as_ref().is_none_or(has_line)
+            && self.exit.as_ref().is_none_or(has_exit)
+    }
+
+    fn matches_symptom(&self, symptom: &Symptom) -> bool {
+        self.class.is_none_or(|class| class == symptom.class)
+            && (self.service.is_none() || self.service == symptom.service)
+            && self.key.as_ref().is_none_or(|key| *key == symptom.key)
+            && self
+                .key_pattern
+                .as_ref()
+                .is_none_or(|pattern| pattern.is_match(symptom.key.as_bytes()))
+    }
+
+    fn matches_system(&self, run: &Circumstances) -> bool {
+        let full_name = run.full_system();
+        let (name, variant) = match &run.variant {
+            Some(variant) => (run.system.as_str(), variant.as_str()),
+            None => full_name.split_once(':').unwrap_or((&full_name, "")),
+        };
+
+        let has_name = |system: &String| {
+            *system == run.system
+                || *system == full_name
+                || (system == name && self.variant.is_some())
+        };
+        let has_versions = |range: &Range| {
+            !run.versions.is_empty() && run.versions.iter().all(|version| range.contains(version))
+        };
+        let has_nodes = |range: &Range| {
+            run.nodes
+                .is_some_and(|nodes| range.contains(&nodes.to_string()))
+        };
+
+        self.system.as_ref().is_none_or(has_name)
+            && self.variant.as_ref().is_none_or(|own| own == variant)
+            && self.versions.as_ref().is_none_or(has_versions)
+            && self.nodes.as_ref().is_none_or(has_nodes)
+    }
+
+    fn matches_faults(&self, run: &Circumstances) -> bool {
+        // A run need not have had all of them, because chance decides which have an effect.
+        let has_only = |faults: &BTreeSet<String>| {
+            run.effective.is_subset(faults) && run.effective.is_empty() == faults.is_empty()
+        };
+
+        self.needs
+            .as_ref()
+            .is_none_or(|needs| !needs.is_disjoint(&run.faults))
+            && self.faults.as_ref().is_none_or(has_only)
+    }
+
+    /// See [`super::Known::may_cover`]. A wrong yes only lets a run go on to its end.
+    pub(super) fn may_match(&self, check: &str, what: Option<&str>) -> bool {
+        let class = legacy::class_of_check(check);
+        let own_class = self
+            .class
+            .or(self.check.as_deref().map(legacy::class_of_check));
+
+        // Only the end of the run shows whether an anomaly is the consequence of a lost write.
+        let is_for_losses = self.class == Some(Class::LostWrite)
+            || self.check.as_deref() == Some("kept")
+            || self
+                .what
+                .as_deref()
+                .is_some_and(|own| Loss::shown_by(own).is_certain());
+        if is_for_losses {
+            return class == Class::Anomaly;
+        }
+
+        let has_name = what.is_none_or(|what| self.what.as_deref().is_none_or(|own| own == what));
+        own_class == Some(class) && has_name
+    }
+
+    /// Says what is wrong with it, wherever it stands.
+    pub fn mistake(&self) -> Option<&'static str> {
+        if self.class.is_none() && self.check.is_none() {
+            Some("this entry names no failure: add class or check")
+        } else if self.needs.as_ref().is_some_and(BTreeSet::is_empty) {
+            Some("needs is empty: name the faults that can cause this failure, or drop it")
+        } else {
+            None
+        }
+    }
+
+    /// Says why it must not excuse failures.
+    pub(super) fn why_no_excuse(&self) -> Option<&'static str> {
+        let names_cause = self.key.is_some()
+            || self.key_pattern.is_some()
+            || self.what.is_some()
+            || self.line.is_some();
+
+        if self.reason.trim().is_empty() {
+            Some("reason is empty: say why this failure is accepted, or give a link")
+        } else if !names_cause && self.class.is_some_and(Class::has_keys) {
+            Some("this entry would excuse every failure of its class: add key or line")
+        } else if !names_cause && self.class.is_none() && self.check.is_some() {
+            Some("this entry would excuse every failure of its check: add what or line")
+        } else {
+            self.mistake()
+        }
+    }
+
+    /// Describes the entry: `crash: the cache is torn`.
+    pub fn name(&self) -> String {
+        let kind = self
+            .check
+            .clone()
+            .or(self.class.map(|class| class.to_string()))
+            .unwrap_or_default();
+        let text = self.key.as_deref().or(self.what.as_deref());
+        let pattern = self.key_pattern.as_ref().or(self.line.as_ref());
+
+        match text.or(pattern.map(Pattern::as_str)) {
+            Some(cause) => format!("{kind}: {cause}"),
+            None => kind,
+        }
+    }
+}
+
+fn number_or_range<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Range>, D::Error> {
+    let range = match toml::Value::deserialize(from)? {
+        toml::Value::Integer(number @ 1..) => Some(Range::only(number.unsigned_abs())),
+        toml::Value::String(text) => Range::try_from(text).ok(),
+        _ => None,
+    };
+
+    range
+        .map(Some)
+        .ok_or_else(|| de::Error::custom("nodes is a number such as 1, or a range such as \">=3\""))
+}

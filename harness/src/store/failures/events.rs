@@ -1,0 +1,294 @@
+//! Joins what the checks have detected, so that one event is one failure.
+//!
+//! An entry for a failure also excuses its consequences. So each rule here needs a tie between the two, such as a shared
+//! operation. That both are in one run is not enough.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::store::failures::anomalies::Loss;
+use crate::store::failures::detection::{Source, with_cause};
+use crate::store::failures::{Class, Detection, Records, Report, Symptom, output};
+use crate::store::observation::Observation;
+
+/// Most occurrences of a failure that keep their lines. No entry with a pattern excuses a further one.
+const MOST_REPORTS: usize = 100;
+/// Most causes of one command or assertion that are failures of their own. So many are rather data than causes.
+const MOST_CAUSES: usize = 10;
+/// Longest time from a crash until the harness sees it.
+const NOTICED_WITHIN_NS: u64 = 1_000_000_000;
+
+/// Returns the symptom of each event, with what the checks said about it.
+pub(super) fn group(
+    mut detections: Vec<Detection>,
+    run: Records<'_>,
+) -> BTreeMap<Symptom, Vec<Report>> {
+    name_services(&mut detections, run);
+    limit_causes(&mut detections);
+    join_losses(&mut detections, run);
+
+    // A cause may be a consequence itself, so it must have its final symptom before others take that over.
+    detections.sort_by_key(|detection| {
+        (
+            detection.symptom.class == Class::Command,
+            detection.symptom.class,
+            detection.source == Source::Recovery,
+        )
+    });
+    for index in 0..detections.len() {
+        let (earlier, rest) = detections.split_at_mut(index);
+        if let Some(cause) = cause_of(&rest[0], earlier, run) {
+            rest[0].symptom = cause.symptom.clone();
+            rest[0].report.follows = true;
+        }
+    }
+
+    detections.sort_by_key(|detection| detection.report.follows);
+    let mut events: BTreeMap<Symptom, Vec<Report>> = BTreeMap::new();
+    for detection in detections {
+        add_report(
+            events.entry(detection.symptom).or_default(),
+            detection.report,
+        );
+    }
+    events
+}
+
+fn add_report(reports: &mut Vec<Report>, mut report: Report) {
+    if reports.len() >= MOST_REPORTS {
+        report.lines.clear();
+    }
+
+    // One example of each consequence is enough.
+    let is_repeated = |known: &Report| {
+        *known == report
+            || (report.follows && known.check == report.check && known.what == report.what)
+    };
+    if !reports.iter().any(is_repeated) {
+        reports.push(report);
+    }
+}
+
+fn name_services(detections: &mut [Detection], run: Records<'_>) {
+    let layout = run.plan.layout();
+    if !layout.has_several() {
+        return;
+    }
+
+    // A Compose file has a service for each replica, such as `etcd0` and `etcd1`. Which of them fails is chance.
+    let has_replicas = |name: &str| {
+        layout
+            .services()
+            .iter()
+            .filter(|service| unnumbered(&service.name) == unnumbered(name))
+            .count()
+            > 1
+    };
+
+    for (node, service) in layout.all() {
+        let node = Some(node.to_string());
+        let name = if has_replicas(&service.name) {
+            unnumbered(&service.name)
+        } else {
+            &service.name
+        };
+
+        for detection in detections
+            .iter_mut()
+            .filter(|detection| detection.node == node)
+        {
+            detection.symptom.service = Some(name.into());
+        }
+    }
+}
+
+fn unnumbered(name: &str) -> &str {
+    name.trim_end_matches(|letter: char| !letter.is_alphabetic())
+}
+
+fn limit_causes(detections: &mut [Detection]) {
+    let mut causes: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for detection in detections {
+        let name = match &detection.source {
+            Source::Assertion { message, .. } => message,
+            Source::Command { .. } => &detection.report.what,
+            _ => continue,
+        };
+
+        let keys = causes.entry(name.clone()).or_default();
+        if keys.len() < MOST_CAUSES {
+            keys.insert(detection.symptom.key.clone());
+        } else if !keys.contains(&detection.symptom.key) {
+            detection.symptom.key = with_cause(name, "further causes");
+        }
+    }
+}
+
+/// Gives the symptom of a lost write to each anomaly that one explains.
+fn join_losses(detections: &mut [Detection], run: Records<'_>) {
+    let restarts_ns = restarts_of_all_ns(run);
+    let spans_restart = |detection: &Detection| {
+        detection
+            .time_ns
+            .as_ref()
+            .is_some_and(|time| restarts_ns.iter().any(|restart| time.contains(restart)))
+    };
+
+    let mut lost_events = BTreeSet::new();
+    let mut most_direct = Loss::Impossible;
+    let mut only_across_restarts = true;
+    for detection in detections.iter() {
+        if let Source::History { loss, lost, .. } = &detection.source {
+            most_direct = most_direct.min(*loss);
+            lost_events.extend(lost.iter().copied());
+            only_across_restarts &= spans_restart(detection);
+        }
+    }
+
+    // Many workloads overwrite a lost write before a check can name it. But if the database contradicts only what it
+    // had said before all its nodes were down, then it has forgotten that.
+    let has_forgotten = most_direct == Loss::Possible && only_across_restarts;
+    if !most_direct.is_certain() && !has_forgotten {
+        return;
+    }
+
+    for detection in detections {
+        let Source::History { loss, events, .. } = &detection.source else {
+            continue;
+        };
+
+        let has_lost_write = events.iter().any(|event| lost_events.contains(event));
+        let surrounds_lost_write = || match (events.iter().min(), events.iter().max()) {
+            (Some(first), Some(last)) if first < last => {
+                lost_events.range(first..last).next().is_some()
+            }
+            // A single operation, such as the read of a sum, contradicts all that came before it.
+            (_, last) => lost_events.first() < last,
+        };
+        let is_explained = match loss {
+            Loss::Missing | Loss::Undone => true,
+            Loss::Possible => has_lost_write || spans_restart(detection) || surrounds_lost_write(),
+            Loss::Unlikely => has_lost_write || spans_restart(detection),
+            Loss::Impossible => has_lost_write,
+        };
+
+        if is_explained {
+            detection.symptom = Symptom::new(Class::LostWrite, "");
+            detection.report.follows = *loss > most_direct;
+        }
+    }
+}
+
+/// Returns the times at which a node started after all nodes that serve clients had been down.
+fn restarts_of_all_ns(run: Records<'_>) -> Vec<u64> {
+    let layout = run.plan.layout();
+    let serving: BTreeSet<String> = layout
+        .all()
+        .take(layout.serving().into())
+        .map(|(node, _)| node.to_string())
+        .collect();
+
+    let mut down = BTreeSet::new();
+    let mut restarts_ns = Vec::new();
+    for (time_ns, node, is_up) in run
+        .observations
+        .iter()
+        .filter_map(Observation::start_or_end)
+    {
+        if !serving.contains(node) {
+            continue;
+        }
+
+        if !is_up {
+            down.insert(node);
+        } else if down.remove(node) && down.len() + 1 == serving.len() {
+            restarts_ns.push(time_ns);
+        }
+    }
+    restarts_ns
+}
+
+/// Returns the detection of which `effect` is a consequence, or another view.
+fn cause_of<'a>(
+    effect: &Detection,
+    others: &'a [Detection],
+    run: Records<'_>,
+) -> Option<&'a Detection> {
+    let is_crash = |other: &&Detection| other.report.exit.is_some();
+    let is_of_recovery = |other: &&Detection| other.source == Source::Recovery;
+    let mut others = others.iter();
+
+    match (effect.symptom.class, &effect.source) {
+        // The recovery names a crash again, or the same fatal error of a node that has not ended yet.
+        (Class::Crash | Class::Stuck, Source::Recovery) => others.filter(is_crash).find(|crash| {
+            let is_same_node = effect.node == crash.node && effect.time_ns == crash.time_ns;
+            let is_same_cause = effect.symptom.key == crash.symptom.key
+                && effect.symptom.service == crash.symptom.service;
+            !is_of_recovery(crash) && (is_same_node || is_same_cause)
+        }),
+
+        // A program reports a failed assertion, and then ends over it.
+        (Class::Crash, _) => {
+            others.find(|other| other.node == effect.node && quotes_assertion(effect, other))
+        }
+
+        // No cluster recovers while a node stays down or is stuck. The other nodes only complain about that.
+        (Class::NoRecovery, _) => others.find(|other| {
+            let stays_down =
+                is_crash(other) && (is_of_recovery(other) || !run.plan.restart_crashed);
+            stays_down || other.symptom.class == Class::Stuck
+        }),
+
+        // An outage that never ends is the beginning of the failed recovery.
+        (Class::Outage, _) => {
+            let ended_ns = effect
+                .time_ns
+                .as_ref()?
+                .end()
+                .saturating_add(NOTICED_WITHIN_NS);
+            let lasts = ended_ns >= run.ending?.main_phase_ended_ns;
+            others.find(|other| lasts && is_of_recovery(other) && !is_crash(other))
+        }
+
+        (_, Source::Command { cause, call }) => others.find(|other| match &other.source {
+            Source::Assertion {
+                call: asserting, ..
+            } => {
+                call == asserting
+                    && ((call.is_some() && cause.is_empty()) || quotes_assertion(effect, other))
+            }
+            _ => {
+                is_crash(other)
+                    && output::is_connection_error(cause)
+                    && is_down_during(other, effect, run)
+            }
+        }),
+
+        _ => None,
+    }
+}
+
+fn quotes_assertion(effect: &Detection, assertion: &Detection) -> bool {
+    matches!(&assertion.source, Source::Assertion { message, .. } if !message.is_empty() && effect.symptom.key.ends_with(message.as_str()))
+}
+
+/// Returns true if a crash kept a node from answering a call.
+fn is_down_during(crash: &Detection, call: &Detection, run: Records<'_>) -> bool {
+    // Nothing tells which of several services the call has tried to reach.
+    let (Some(crash_ns), Some(call_ns), None) =
+        (&crash.time_ns, &call.time_ns, &crash.symptom.service)
+    else {
+        return false;
+    };
+
+    let has_crashed = *crash_ns.start() <= call_ns.end().saturating_add(NOTICED_WITHIN_NS);
+    let before_call_ns = *crash_ns.start()..call_ns.start().saturating_sub(NOTICED_WITHIN_NS);
+    let mut changes = run
+        .observations
+        .iter()
+        .filter_map(Observation::start_or_end);
+    let is_back = changes.any(|(time_ns, node, is_up)| {
+        is_up && Some(node) == crash.node.as_deref() && before_call_ns.contains(&time_ns)
+    });
+
+    has_crashed && !is_back
+}

@@ -1,0 +1,383 @@
+//! Reads the failures of earlier releases, which stored sentences. No other module knows their wordings.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use checker::{Valid, Verdict};
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::store::assertions::Assertions;
+use crate::store::cause::{self, End, Kind, LogLine, Sign, Status};
+use crate::store::failures::detection::{anomaly_symptom, with_cause};
+use crate::store::failures::{
+    Circumstances, Class, Detection, Records, Report, RunFailure, Symptom, output, wording,
+};
+use crate::store::injection::Injection;
+use crate::store::load;
+use crate::store::observation::Harm;
+use crate::store::plan::Plan;
+use crate::store::verdict::{LOST_WRITE, VerdictFile};
+use crate::util::counts::counted;
+
+/// The first release called every failure so that had neither an anomaly nor a log line.
+pub(super) const UNNAMED: &str = "failed";
+
+/// Returns the failures of a run whose `verdict.json` does not list them.
+pub(super) fn failures_of_run(
+    directory: &Path,
+    plan: &Plan,
+    file: &VerdictFile,
+) -> Vec<RunFailure> {
+    let failed: Vec<&Verdict> = file
+        .verdicts
+        .iter()
+        .filter(|verdict| verdict.valid == Valid::No)
+        .collect();
+    let Some(figures) = file.figures.as_ref().filter(|_| !failed.is_empty()) else {
+        return Vec::new();
+    };
+
+    // A missing or damaged file only leaves the circumstances incomplete.
+    let ending = load::ending(directory).unwrap_or_default();
+    let run = Records {
+        directory,
+        plan,
+        ending: ending.as_ref(),
+        injections: &load::injections(directory).unwrap_or_default(),
+        observations: &load::observations(directory).unwrap_or_default(),
+    };
+
+    let detections = failed
+        .iter()
+        .flat_map(|verdict| Detection::all_in_stored(verdict, run));
+    RunFailure::from_detections(detections.collect(), run, figures)
+}
+
+impl Detection {
+    /// Recovers what a check found from its stored verdict, which is invalid. That is at least one thing.
+    pub fn all_in_stored(verdict: &Verdict, run: Records<'_>) -> Vec<Detection> {
+        let Verdict {
+            checker,
+            summary,
+            details,
+            ..
+        } = verdict;
+        let class = class_of_check(checker);
+        let violations = verdict.violations.iter();
+
+        let mut detections: Vec<Detection> = match class {
+            _ if run.plan.checks.contains(checker) => {
+                vec![Detection::own_check(
+                    checker,
+                    details["output"].as_str().unwrap_or_default(),
+                    summary,
+                )]
+            }
+            Class::LostWrite | Class::Anomaly => {
+                let lost = details["lost"].as_array().into_iter().flatten();
+                Detection::lost_writes(
+                    &verdict.violations,
+                    lost.filter_map(|write| write["event"].as_u64()),
+                )
+            }
+            Class::Invariant | Class::Stuck => violations
+                .map(|violation| Detection::named(class, violation))
+                .collect(),
+            Class::Command => violations
+                .map(|violation| Detection::call(violation, output_in(&violation.explanation)))
+                .collect(),
+            Class::Assertion => {
+                let assertions = Assertions::of(verdict).unwrap_or_default().assertions;
+                let examples = assertions.iter().flat_map(|assertion| {
+                    assertion
+                        .counterexamples()
+                        .map(|example| (&assertion.message, example))
+                });
+                examples
+                    .zip(violations)
+                    .map(|((message, example), violation)| {
+                        Detection::assertion(message, example, violation)
+                    })
+                    .collect()
+            }
+            Class::Damage => {
+                let key = if details["unnoticed"].is_null() {
+                    "at the end"
+                } else {
+                    "unnoticed"
+                };
+                vec![Detection::summarized(class, key, summary)]
+            }
+            Class::Crash => cause::of(verdict)
+                .iter()
+                .filter_map(|cause| Detection::cause(cause, run.directory))
+                .collect(),
+            Class::NoRecovery => {
+                let problem = run.ending.and_then(|ending| ending.not_recovered.as_ref());
+                Detection::failed_recovery(
+                    &missing_in(problem.unwrap_or(summary)),
+                    &cause::of(verdict),
+                    summary,
+                    run,
+                )
+            }
+            Class::Outage => {
+                let [from_ns, to_ns] =
+                    ["from_ns", "to_ns"].map(|end| details[end].as_u64().unwrap_or(0));
+                vec![Detection::outage(from_ns..=to_ns, summary, run)]
+            }
+            Class::ServiceLevel => {
+                let limits = details.as_object().into_iter().flatten();
+                let broken = limits.filter(|(_, limit)| limit["valid"] == json!(Valid::No));
+                Detection::broken_limits(
+                    &Vec::from_iter(broken.map(|(name, _)| name.as_str())),
+                    summary,
+                )
+            }
+        };
+
+        if detections.is_empty() {
+            detections.push(Detection::summarized(
+                class,
+                &wording::of_sentence(summary),
+                summary,
+            ));
+        }
+        detections
+            .into_iter()
+            .map(|detection| detection.by(checker))
+            .collect()
+    }
+}
+
+/// Returns the class of most failures of a check. Stored verdicts and old entries name only the check.
+pub(super) fn class_of_check(check: &str) -> Class {
+    match check {
+        "assertions" => Class::Assertion,
+        "commands" => Class::Command,
+        "white-box" => Class::Invariant,
+        "files" => Class::Damage,
+        "nodes" => Class::Crash,
+        "progress" => Class::Stuck,
+        "recovery" => Class::NoRecovery,
+        "outages" => Class::Outage,
+        "service-level" => Class::ServiceLevel,
+        _ => Class::Anomaly,
+    }
+}
+
+/// Returns the output that the explanation of a failed call quotes.
+fn output_in(explanation: &str) -> &str {
+    let (_, rest) = explanation
+        .split_once("and ends with:\n")
+        .unwrap_or_default();
+    rest.split("\nFaults at that time: ").next().unwrap_or(rest)
+}
+
+/// Returns the key for a sentence about a failed recovery.
+fn missing_in(problem: &str) -> String {
+    wording::of_sentence(problem)
+}
+
+/// Reads `was asked to end and (patroni) exited with 1`.
+pub(super) fn end_of(exit: &str) -> Option<End> {
+    let (before, status) = if let Some((before, code)) = exit.split_once("exited with ") {
+        (before, Status::Code(code.parse().ok()?))
+    } else {
+        let (before, signal) = exit.split_once("killed by signal ")?;
+        (
+            before,
+            Status::Signal(signal.split(' ').next()?.parse().ok()?),
+        )
+    };
+
+    let program = before.split(['(', ')']).nth(1).map(String::from);
+    Some(End { program, status })
+}
+
+/// Returns the `what` of a crash or a failed recovery in the first release.
+pub(super) fn former_name(kind: Kind, line: Option<&LogLine>) -> Option<String> {
+    let is_crash = kind == Kind::Crash;
+    match line.filter(|line| is_crash || line.sign >= Sign::Error) {
+        Some(line) => Some(wording::with_names(&line.message)),
+        None => (!is_crash).then(|| UNNAMED.into()),
+    }
+}
+
+/// Returns the `what` of an outage during these faults.
+pub(super) fn name_of_outage<'a>(faults: impl Iterator<Item = &'a Injection>) -> String {
+    let names: BTreeSet<String> = faults
+        .map(|injection| {
+            format!(
+                "{} ({})",
+                injection.fault,
+                wording::of_sentence(&injection.shape)
+            )
+        })
+        .collect();
+
+    if names.is_empty() {
+        "connected nodes served nobody, while no fault acted".into()
+    } else {
+        format!(
+            "connected nodes served nobody, during {}",
+            Vec::from_iter(names).join(" and ")
+        )
+    }
+}
+
+/// Returns true if any release has given a report the `check` and the `what` of an entry.
+pub(super) fn has_name(
+    report: &Report,
+    class: Class,
+    check: Option<&str>,
+    what: Option<&str>,
+) -> bool {
+    let is = |own_check: &str, own_what: &str| {
+        // An entry of the first release may name a day. One with a digit must not match other numbers.
+        let is_dated = |what: &str| {
+            !what.bytes().any(|byte| byte.is_ascii_digit()) && wording::normalized(what) == own_what
+        };
+        check.is_none_or(|check| check == own_check)
+            && what.is_none_or(|what| what == own_what || is_dated(what))
+    };
+
+    is(&report.check, &report.what)
+        || report
+            .former
+            .as_ref()
+            .is_some_and(|former| is(&report.check, former))
+        || (class == Class::LostWrite && is("kept", LOST_WRITE))
+        || (report.exit.is_some() && is("nodes", &report.what))
+}
+
+/// A failure in a journal of any release.
+#[derive(Deserialize)]
+#[serde(untagged)]
+pub(super) enum StoredFailure {
+    Current {
+        symptom: Symptom,
+        circumstances: Circumstances,
+        reports: Vec<Report>,
+    },
+    Signature(Signature),
+}
+
+/// What one check said in an earlier release.
+#[derive(Default, Deserialize)]
+pub(super) struct Signature {
+    check: String,
+    /// `check` and `what` of the failure that this one is another view of.
+    same_as: Option<(String, String)>,
+    #[serde(flatten)]
+    report: Report,
+    #[serde(flatten)]
+    circumstances: Circumstances,
+}
+
+impl From<StoredFailure> for RunFailure {
+    fn from(stored: StoredFailure) -> RunFailure {
+        match stored {
+            StoredFailure::Current {
+                symptom,
+                circumstances,
+                reports,
+            } => RunFailure {
+                symptom,
+                circumstances,
+                reports,
+            },
+            StoredFailure::Signature(signature) => signature.into_failure(),
+        }
+    }
+}
+
+impl Signature {
+    fn into_failure(self) -> RunFailure {
+        let symptom = self.symptom();
+
+        let mut circumstances = self.circumstances;
+        circumstances.effective.clone_from(&circumstances.faults);
+        if ["power-loss", "crash-point"]
+            .iter()
+            .any(|fault| circumstances.faults.contains(*fault))
+        {
+            circumstances
+                .faults
+                .extend([Harm::Kill, Harm::PowerLoss].map(|harm| harm.to_string()));
+        }
+
+        let report = Report {
+            check: self.check,
+            ..self.report
+        };
+        RunFailure {
+            symptom,
+            circumstances,
+            reports: vec![report],
+        }
+    }
+
+    fn symptom(&self) -> Symptom {
+        let (check, what) = match &self.same_as {
+            Some((check, what)) => (check, what),
+            None => (&self.check, &self.report.what),
+        };
+        let explanation = self.report.lines.first().map_or("", String::as_str);
+        let class = class_of_check(check);
+
+        let key = match class {
+            // Only the user's own checks had a name of their own, and no anomaly.
+            Class::Anomaly if self.report.former.is_some() => {
+                let cause = output::cause_in_output(&explanation.replace("; ", "\n"));
+                return Symptom::new(Class::Command, with_cause(check, &cause));
+            }
+            Class::LostWrite | Class::Anomaly => return anomaly_symptom(what),
+            Class::Command => with_cause(what, &output::cause_in_output(output_in(explanation))),
+            Class::Assertion => {
+                let message = what
+                    .trim_start_matches("assertion \"")
+                    .trim_end_matches("\" failed");
+                with_cause(message, &output::cause_in_details(explanation))
+            }
+            Class::Crash => end_of(what).map_or_else(|| wording::key(what), |end| end.to_string()),
+            Class::NoRecovery => missing_in(what),
+            Class::Outage => String::new(),
+            Class::ServiceLevel => what.trim_end_matches(" beyond the limit").into(),
+            Class::Invariant | Class::Damage | Class::Stuck => what.clone(),
+        };
+        Symptom::new(class, key)
+    }
+}
+
+impl RunFailure {
+    /// Returns a line for each report, as `recall` names it: `1 node, register, kept: acknowledged write lost`.
+    ///
+    /// Files of published bugs from earlier releases have a pattern for these lines.
+    pub fn recall_lines(&self) -> impl Iterator<Item = String> {
+        let nodes = counted(self.circumstances.nodes.unwrap_or(0), "node");
+        let workload = self.circumstances.workload.as_deref().unwrap_or_default();
+
+        self.reports
+            .iter()
+            .map(move |report| format!("{nodes}, {workload}, {}: {}", report.check, report.what))
+    }
+
+    /// Reads such a line, which is all that an old journal of `recall` has.
+    pub fn from_recall_line(line: &str) -> Option<RunFailure> {
+        let (nodes, rest) = line.split_once(", ")?;
+        let (workload, rest) = rest.split_once(", ")?;
+        let (check, what) = rest.split_once(": ")?;
+
+        let mut signature = Signature {
+            check: check.into(),
+            ..Signature::default()
+        };
+        signature.report.what = what.into();
+        signature.report.lines = vec![what.into()];
+        signature.circumstances.nodes = nodes.split(' ').next()?.parse().ok();
+        signature.circumstances.workload = Some(workload.into());
+        Some(signature.into_failure())
+    }
+}
