@@ -32,6 +32,11 @@ impl Guest {
 }
 
 impl ProcessControl<'_> {
+    /// Returns true while a fault may make the programs of a node fail, such as a disk that returns errors.
+    pub fn is_impaired(self, node: NodeId) -> bool {
+        !self.0.member(node).may_end_by.is_empty()
+    }
+
     /// Starts a command on a node, or else among the clients. Returns `None` if the node is down or paused.
     ///
     /// # Errors

@@ -77,7 +77,7 @@ impl Pacing {
         let servers = cluster
             .addresses()
             .layout()
-            .nodes_where(|service| service.faults && !service.once);
+            .nodes_where(|service| service.faults && !service.once && !service.spared);
         let is_blind = !self.has_clients && servers.into_iter().any(is_unsure);
 
         let mut streak = self.streak.lock().await;

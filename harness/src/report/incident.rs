@@ -297,7 +297,7 @@ impl<'a> Incident<'a> {
             (What::Violation(violation), _) => violation.anomaly.clone(),
             (What::Crash, _) => format!("{} crashed", node.unwrap_or("a node")),
             (What::FailedStart, _) => format!("{} did not start", node.unwrap_or("the cluster")),
-            (What::NoRecovery, Some(node)) => format!("{node} answered for the last time"),
+            (What::NoRecovery, Some(node)) => format!("{node} counted as up for the last time"),
             (What::NoRecovery, None) => "the last fault had ended".into(),
         }
     }

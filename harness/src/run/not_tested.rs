@@ -35,7 +35,10 @@ pub(super) fn of(plan: &Plan, cluster: &Cluster, injections: &[Injection]) -> Ve
             untested.push(NotTested::Exempt { service });
         } else if described.spared && !injections.iter().any(has_ended_it) {
             untested.push(NotTested::Spared { service });
-        } else if deployment.witness(node) == Witness::Nobody && !injections.is_empty() {
+        } else if deployment.witness(node) == Witness::Nobody
+            && !described.is_load
+            && !injections.is_empty()
+        {
             untested.push(NotTested::Recovery { service });
         }
     }

@@ -30,7 +30,7 @@ word_enum! {
         Anytime = "anytime_",
         /// Runs after the faults, even if drivers were killed.
         Eventually = "eventually_",
-        /// Runs after the faults, if all drivers ended by themselves.
+        /// Runs after the faults. Its failure counts only if all drivers ended by themselves.
         Finally = "finally_",
     }
 }

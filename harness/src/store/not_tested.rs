@@ -51,7 +51,7 @@ pub enum NotTested {
 pub enum Omission {
     /// The run ended before its turn.
     NoTurn,
-    /// All its calls were killed.
+    /// All its calls were killed, or failed for a reason that Ordeal may have caused.
     Killed,
     /// The seed, the swarm or a flag chose others.
     NotChosen,
@@ -110,7 +110,7 @@ impl NotTested {
             NotTested::Command { name, reason } => {
                 let reason = match reason {
                     Omission::NoTurn => "never got a turn",
-                    Omission::Killed => "killed in every call",
+                    Omission::Killed => "no call had a result",
                     Omission::NotChosen => "not chosen",
                 };
                 ("", name.clone(), reason)

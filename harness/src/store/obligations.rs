@@ -20,6 +20,8 @@ pub enum Subject {
     AnyEffect,
     /// A driver finished.
     Drivers,
+    /// The load in a container's entry point did something.
+    EntryPoint,
     /// Servers were up and work was done, between the faults or after them.
     LoadMetFaults,
     /// Somebody looked whether the cluster recovered after the last heal.
@@ -43,6 +45,7 @@ impl fmt::Display for Subject {
             Subject::Operations => f.write_str("enough operations succeeded"),
             Subject::AnyEffect => f.write_str("a fault had an effect"),
             Subject::Drivers => f.write_str("a driver finished"),
+            Subject::EntryPoint => f.write_str("the load did anything"),
             Subject::LoadMetFaults => f.write_str("the load met the faults"),
             Subject::Recovery => f.write_str("the cluster recovered"),
             Subject::FinalReads => f.write_str("the final reads were answered"),

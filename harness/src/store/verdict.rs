@@ -1,6 +1,6 @@
 //! Results of all checks, and the figures of the run (`verdict.json`).
 //!
-//! Older files lack `interrupted` and `figures`. If the nodes did not start, `verdicts[]` has only the check `nodes`,
+//! Older files lack `interrupted`, `figures` and `obligations`. If the nodes did not start, `verdicts[]` has only the check `nodes`,
 //! with the details `causes`, `node` and `log_end`.
 //!
 //! # Violations

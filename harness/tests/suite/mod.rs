@@ -3,6 +3,7 @@
 mod assertions;
 mod commands;
 mod containers;
+mod obligations;
 mod sdks;
 
 use std::fs;

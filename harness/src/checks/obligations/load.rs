@@ -47,7 +47,12 @@ pub(super) fn met_faults(input: &Input<'_>) -> Option<Obligation> {
         let span = columns.time_ns(call.invoke()).max(since_ns)..columns.time_ns(call.complete()?);
         (!span.is_empty()).then_some(span)
     };
-    let calls = Vec::from_iter(commands::finished_load(input).filter_map(after_fault));
+    let mut calls = Vec::from_iter(commands::finished_load(input).filter_map(after_fault));
+    calls.extend(
+        entry_point_ran_until_ns(run)
+            .filter(|end| *end > since_ns)
+            .map(|end| since_ns..end),
+    );
     if calls.is_empty() {
         return unmet(
             "no driver finished after the first fault: let the load last longer, or the faults begin earlier",
@@ -70,6 +75,41 @@ pub(super) fn met_faults(input: &Input<'_>) -> Option<Obligation> {
     }
 }
 
+/// Answers for a load that has neither operations nor calls. Only assertions, its own or the servers', show its work.
+pub(super) fn of_entry_point(input: &Input<'_>) -> Option<Obligation> {
+    if !is_in_entry_point(input.run) {
+        return None;
+    }
+
+    let assertions = input.assertions.assertions.iter();
+    Some(match assertions.filter(|assertion| assertion.held + assertion.missed > 0).count() {
+        0 => Subject::EntryPoint.unmet(Shortfall::Missing, "no assertion was reached, so nothing shows that the load did anything: let it assert what it has checked"),
+        reached => Subject::EntryPoint.met(format!("it reached {}", counted(reached, "assertion"))),
+    })
+}
+
+fn is_in_entry_point(run: &StoredRun) -> bool {
+    !run.plan.has_clients() && run.plan.commands.is_none()
+}
+
+/// Returns when such a load was last seen running. It counts as one long call.
+fn entry_point_ran_until_ns(run: &StoredRun) -> Option<u64> {
+    if !is_in_entry_point(run) {
+        return None;
+    }
+
+    let hosts = run.plan.layout().nodes_where(|service| service.is_load);
+    let hosts = Vec::from_iter(hosts.iter().map(ToString::to_string));
+    run.observations.iter().rev().find_map(|seen| match seen {
+        Observation::Status {
+            time_ns,
+            node,
+            status: Some(_),
+        } if hosts.contains(node) => Some(*time_ns),
+        _ => None,
+    })
+}
+
 /// Returns true if some call or operation got its result after the last heal, or if there was no fault.
 pub(super) fn follows_last_heal(input: &Input<'_>) -> bool {
     let heals = input
@@ -80,6 +120,10 @@ pub(super) fn follows_last_heal(input: &Input<'_>) -> bool {
     let Some(healed_ns) = heals.map(|[_, end]| end).max() else {
         return true;
     };
+
+    if entry_point_ran_until_ns(input.run) > Some(healed_ns) {
+        return true;
+    }
 
     let history = input.with_calls;
     let ended = history

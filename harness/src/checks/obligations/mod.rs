@@ -48,6 +48,8 @@ fn required(plan: &Plan, cast: &[String]) -> Vec<Subject> {
 
     if plan.commands.is_some() {
         subjects.extend([Subject::Drivers, Subject::Calls]);
+    } else if !plan.has_clients() {
+        subjects.push(Subject::EntryPoint);
     }
     let must_end = |name: &&String| Prefix::of(name).is_some_and(Prefix::runs_alone);
     subjects.extend(cast.iter().filter(must_end).cloned().map(Subject::Command));
@@ -77,6 +79,7 @@ pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
     answers.extend(effects::answers(&run.plan, &run.injections));
     answers.extend(clients::answers(input));
     answers.extend(commands::answers(input));
+    answers.extend(load::of_entry_point(input));
     answers.extend(load::met_faults(input));
     answers
 }

@@ -230,6 +230,18 @@ impl Sdk {
         }
     }
 
+    /// Counts no failed assertion during `work`. Returns the message of the first one instead.
+    pub fn without_failures(&self, work: impl FnOnce()) -> Option<String> {
+        self.look();
+        lock(&self.state).tally.is_in_doubt = true;
+        work();
+        self.look();
+
+        let tally = &mut lock(&self.state).tally;
+        tally.is_in_doubt = false;
+        tally.doubted.take()
+    }
+
     /// Returns true if a program has written the setup record.
     pub fn is_set_up(&self) -> bool {
         lock(&self.state).tally.is_set_up

@@ -71,6 +71,10 @@ pub(super) struct Tally {
     malformed: Malformed,
     /// True after the setup record.
     pub(super) is_set_up: bool,
+    /// True while counterexamples prove nothing.
+    pub(super) is_in_doubt: bool,
+    /// Message of the first such counterexample.
+    pub(super) doubted: Option<String>,
     /// The first assertion that was broken.
     pub(super) broken: Option<String>,
 }
@@ -82,6 +86,8 @@ impl Tally {
             assertions: BTreeMap::new(),
             malformed: Malformed::default(),
             is_set_up: false,
+            is_in_doubt: false,
+            doubted: None,
             broken: None,
         }
     }
@@ -123,6 +129,10 @@ impl Tally {
         .transpose()?;
         let breaks = claim.is_invariant() && holds == Some(false);
         let key = (claim, excerpt(&record.message, LONGEST_TEXT));
+        if breaks && self.is_in_doubt {
+            self.doubted.get_or_insert(key.1);
+            return Ok(());
+        }
         let is_new = !self.assertions.contains_key(&key);
         // The limit must not turn an invalid run into an unknown one.
         if is_new && self.assertions.len() >= MOST_ASSERTIONS && !(breaks && self.broken.is_none())

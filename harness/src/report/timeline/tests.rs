@@ -158,7 +158,7 @@ fn the_files_of_a_power_loss_stand_beside_the_failure_that_followed() {
             "recovery",
             "failed-recovery",
             "the cluster did not recover: n2 did not answer",
-            "n2 answered for the last time at ",
+            "n2 counted as up for the last time at ",
         ),
     ] {
         let folder = tempfile::tempdir().unwrap();

@@ -23,6 +23,10 @@ const OF_CONTAINER: [i32; 2] = [125, 128 + libc::SIGKILL];
 pub(super) enum Ending {
     /// It ended by itself.
     Exited(Exit),
+    /// It failed while a fault made the disk or the resources of its own node fail.
+    Impaired(Exit),
+    /// It failed, but it may rely on drivers that were killed.
+    Doubted(Exit),
     /// It died with its node.
     LostHost(NodeId),
     /// It was killed to make way for an `eventually_` command.
@@ -39,6 +43,10 @@ impl Ending {
         let clause = match self {
             Ending::Exited(exit) if exit.status.success() => return (Kind::Ok, None),
             Ending::Exited(exit) => return (Kind::Fail, Some(exit.status_only())),
+            Ending::Impaired(exit) => {
+                format!("{} under a fault of its own node", exit.status_only())
+            }
+            Ending::Doubted(exit) => exit.status_only(),
             Ending::LostHost(node) => format!("was killed with {node}"),
             Ending::Dropped => "was killed at the end of the run".into(),
             Ending::CutOff => "was cut off by the end of the run".into(),

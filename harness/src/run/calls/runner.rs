@@ -11,6 +11,7 @@ use checker::Kind;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
+use sandbox::process::Exit;
 use tokio::sync::{mpsc, watch};
 
 use super::call::{Call, Ending};
@@ -52,6 +53,8 @@ struct Role {
     command: TestCommand,
     /// Nodes on which it can run. `None` is the host of the clients.
     hosts: Vec<Option<NodeId>>,
+    /// Hosts of all commands of this name. They stand in if its own containers have done their job and ended.
+    stand_ins: Vec<Option<NodeId>>,
     calls: u64,
     /// Length of its longest call that ended by itself.
     longest: Option<Duration>,
@@ -65,6 +68,8 @@ struct Running {
     call: Call,
     role: usize,
     number: u64,
+    /// True if a fault has made the disk or the resources of its node fail.
+    was_impaired: bool,
 }
 
 /// The commands of a run.
@@ -103,6 +108,12 @@ impl<'a> Runner<'a> {
         let template = Template::choose(suite.templates(), load, &mut rng)?;
         let role = |command: TestCommand| Role {
             hosts: command.hosts(cluster.addresses().layout()),
+            stand_ins: template
+                .commands
+                .iter()
+                .filter(|other| other.path == command.path)
+                .flat_map(|other| other.hosts(cluster.addresses().layout()))
+                .collect(),
             command,
             calls: 0,
             longest: None,
@@ -229,9 +240,27 @@ impl<'a> Runner<'a> {
         *self.stage.borrow() == Stage::Over
     }
 
+    /// Returns true if all containers of a command have done their job and ended.
+    fn has_left(&self, role: usize) -> bool {
+        self.roles[role]
+            .hosts
+            .iter()
+            .all(|host| self.has_completed(*host))
+    }
+
+    fn has_completed(&self, host: Option<NodeId>) -> bool {
+        host.is_some_and(|node| self.cluster.processes().has_completed(node))
+    }
+
     fn hosts_up(&self, role: usize) -> Vec<Option<NodeId>> {
-        let hosts = self.roles[role].hosts.iter().copied();
+        let hosts = if self.has_left(role) {
+            &self.roles[role].stand_ins
+        } else {
+            &self.roles[role].hosts
+        };
         hosts
+            .iter()
+            .copied()
             .filter(|host| host.is_none_or(|node| self.cluster.processes().is_up(node)))
             .collect()
     }
@@ -306,10 +335,21 @@ impl<'a> Runner<'a> {
     }
 
     fn run_alone(&mut self, role: usize) {
-        if self.is_over() || !self.start(role) {
-            self.skip(role);
+        // A call does not count if its container ends under it.
+        while self.roles[role].calls == 0 {
+            let stands_in = |other: usize| {
+                self.roles[other].command.path == self.roles[role].command.path
+                    && !self.has_left(other)
+            };
+            if self.has_left(role) && (0..self.roles.len()).any(stands_in) {
+                return;
+            }
+
+            if self.is_over() || !self.start(role) {
+                return self.skip(role);
+            }
+            self.wait(Awaited::Fresh);
         }
-        self.wait(Awaited::Fresh);
     }
 
     fn skip(&mut self, role: usize) {
@@ -356,7 +396,15 @@ impl<'a> Runner<'a> {
         match self.spawn(self.suite.call(&command.path, node), node, (&label, seed)) {
             Ok(Some(call)) => {
                 let slot = (0..=self.running.len()).find(|slot| !self.running.contains_key(slot));
-                let (slot, running) = (slot.unwrap_or_default(), Running { call, role, number });
+                let (slot, running) = (
+                    slot.unwrap_or_default(),
+                    Running {
+                        call,
+                        role,
+                        number,
+                        was_impaired: false,
+                    },
+                );
                 self.record(slot, &running, (Kind::Invoke, None), String::new());
                 self.running.insert(slot, running);
                 return true;
@@ -373,18 +421,49 @@ impl<'a> Runner<'a> {
 
     /// Waits a moment, and records the calls that have ended.
     fn look(&mut self) {
+        for running in self.running.values_mut() {
+            running.was_impaired |= running
+                .call
+                .node
+                .is_some_and(|node| self.cluster.processes().is_impaired(node));
+        }
         std::thread::sleep(LOOK_EVERY);
+
         let ended = (self.running.iter_mut())
             .filter_map(|(slot, running)| Some((*slot, running.call.look()?)));
         for (slot, ending) in Vec::from_iter(ended) {
-            // The harness may have killed the servers under it.
-            let is_cut_off =
-                self.is_over() && matches!(&ending, Ending::Exited(exit) if !exit.status.success());
-            self.end(slot, if is_cut_off { Ending::CutOff } else { ending });
+            let ending = match ending {
+                Ending::Exited(exit) if !exit.status.success() => {
+                    self.failure(&self.running[&slot], exit)
+                }
+                other => other,
+            };
+            self.end(slot, ending);
         }
+
         self.lingering.retain_mut(|running| running.call.lingers());
         if self.lingering.len() > MOST_LINGERING {
             self.lingering.remove(1);
+        }
+    }
+
+    /// Decides whether a call has failed because of the database, or may have because of Ordeal.
+    fn failure(&self, running: &Running, exit: Exit) -> Ending {
+        let prefix = self.prefix(running.role);
+        let is_impaired = running
+            .call
+            .node
+            .is_some_and(|node| self.cluster.processes().is_impaired(node));
+
+        if self.is_over() {
+            // The harness may have killed the servers under it.
+            Ending::CutOff
+        } else if prefix == Prefix::Finally && self.killed_driver.is_some() {
+            Ending::Doubted(exit)
+        } else if !prefix.runs_alone() && (running.was_impaired || is_impaired) {
+            Ending::Impaired(exit)
+        } else {
+            Ending::Exited(exit)
         }
     }
 
@@ -417,6 +496,17 @@ impl<'a> Runner<'a> {
     /// Records what a call that did not end by itself leaves unproven.
     fn killed(&mut self, role: usize, ending: &Ending, clause: String, output: &str) {
         let prefix = self.prefix(role);
+        match ending {
+            Ending::Doubted(_) => return self.doubt(role, &format!("{clause}; {}", quote(output))),
+            Ending::LostHost(node) if self.has_completed(Some(*node)) => {
+                self.roles[role].calls -= 1;
+                if prefix.runs_alone() {
+                    return;
+                }
+            }
+            _ => {}
+        }
+
         let shortfall = match ending {
             Ending::CutOff => self.shortfall_of_stop(),
             _ => Shortfall::Missing,

@@ -90,6 +90,8 @@ struct Probe {
     for_members: tokio::sync::Mutex<Option<Connection>>,
     /// True if the port has been open and the command `ready` has succeeded.
     is_ready: AtomicBool,
+    /// True if a port that its container exposes has been open.
+    has_listened: AtomicBool,
     /// Time and error of the last failure of that command.
     not_ready: Mutex<Option<(Instant, String)>>,
     /// Set when the setup of the node's group is done.

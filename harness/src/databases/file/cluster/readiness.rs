@@ -13,6 +13,9 @@ use crate::cluster::suite::Suite as _;
 use crate::network::addresses::NodeId;
 use crate::util::sync::lock;
 
+/// Most exposed ports of a container that are tried.
+const MOST_PORTS: usize = 32;
+
 impl Cluster {
     pub(super) fn best_witness(&self, node: NodeId) -> Witness {
         let service = self.commands.described(node);
@@ -30,6 +33,8 @@ impl Cluster {
             Witness::Port
         } else if commands.any(|command| command.services.contains(&service.name)) {
             Witness::Commands
+        } else if self.probes[&node].has_listened.load(Relaxed) {
+            Witness::Port
         } else {
             Witness::Nobody
         }
@@ -48,7 +53,40 @@ impl Cluster {
         if self.is_asked(node) || (self.has_client_port(node) && !has_health_check) {
             return self.connect(self.commands.addresses.client(node)).await;
         }
+        if !self.has_client_port(node)
+            && matches!(self.best_witness(node), Witness::Port | Witness::Nobody)
+        {
+            return self.listens_on_exposed_port(node).await;
+        }
         Ok(())
+    }
+
+    /// Checks that a container accepts connections again, if it ever did. Many images expose ports that stay closed.
+    async fn listens_on_exposed_port(&self, node: NodeId) -> Result<(), Step> {
+        // Like a health check, one success lasts. Servers log or count connections that say nothing.
+        let probe = &self.probes[&node];
+        let has_listened = probe.has_listened.load(Relaxed);
+        if has_listened && probe.is_ready.load(Relaxed) {
+            return Ok(());
+        }
+
+        let host = self.commands.addresses.client(node).ip();
+        let mut first_error = Ok(());
+        for port in self
+            .commands
+            .exposed_ports(node)
+            .into_iter()
+            .take(MOST_PORTS)
+        {
+            let connected = self.connect(SocketAddr::new(host, port)).await;
+            if connected.is_ok() {
+                probe.has_listened.store(true, Relaxed);
+                return Ok(());
+            }
+            first_error = first_error.and(connected);
+        }
+
+        if has_listened { first_error } else { Ok(()) }
     }
 
     async fn connect(&self, address: SocketAddr) -> Result<(), Step> {

@@ -85,7 +85,7 @@ impl Runner<'_> {
         self.prefix(role).is_load(has_drivers)
     }
 
-    /// Runs the `eventually_` commands, and the `finally_` commands if all drivers ended by themselves.
+    /// Runs the `eventually_` commands, and then the `finally_` commands.
     pub(super) fn last_commands(&mut self) {
         for role in self.with(Prefix::Eventually) {
             self.run_alone(role);
@@ -96,12 +96,49 @@ impl Runner<'_> {
                 self.run_alone(role);
                 continue;
             };
+
+            // The user's checks would take its files at face value.
+            if self.plan.checks.is_empty() && self.unmet.is_empty() {
+                self.run_in_doubt(role);
+                continue;
+            }
+
             let name = self.roles[role].command.name.clone();
             let reason = format!(
                 "{name} did not run, because {why}: let all drivers end by themselves, or name it eventually_"
             );
             self.miss(Subject::Command(name), shortfall, reason);
         }
+    }
+
+    /// Runs a `finally_` command although a driver was killed. It may rely on whole calls, so only its success counts.
+    fn run_in_doubt(&mut self, role: usize) {
+        let Some(sdk) = self.cluster.sdk() else {
+            return self.skip(role);
+        };
+
+        let broken = sdk.without_failures(|| {
+            self.run_alone(role);
+            // This reads its last records.
+            self.lingering.retain(|running| running.role != role);
+        });
+        if let Some(message) = broken {
+            let name = &self.roles[role].command.name;
+            self.doubt(
+                role,
+                &format!("the assertion \"{message}\" failed during {name}"),
+            );
+        }
+    }
+
+    /// Records the failure of such a command.
+    pub(super) fn doubt(&mut self, role: usize, failure: &str) {
+        let why = self.killed_driver.as_ref().map_or("", |(_, why)| why);
+        let reason = format!(
+            "{failure}. That proves nothing, because {why}: if the command copes with killed drivers, name it eventually_"
+        );
+        let name = self.roles[role].command.name.clone();
+        self.miss(Subject::Command(name), Shortfall::Missing, reason);
     }
 
     /// Waits for the open calls, and kills those that take too long.
