@@ -8,7 +8,7 @@ use harness::commands::args::{self, Given, RunArgs, UserCommand};
 use harness::commands::ci::{Ci, Outputs};
 use harness::commands::{
     bench, campaign, check, check_system, completions, demo, doctor, fault_table, list, merge,
-    modes, recall, repeat, shrink, stored_runs, swarm, tour,
+    modes, morning, recall, repeat, shrink, stored_runs, swarm, tour, verify,
 };
 use harness::os::orphans;
 use harness::scheduler;
@@ -51,9 +51,22 @@ const SYSTEM_FILES: build::Carried = system_files![
 
 fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<u8, Failure> {
     let ci = flags.ci.clone();
-    let options = args::options(flags, given, in_all_modes)?;
+    let mut options = args::options(flags, given, in_all_modes)?;
     let ci = Ci::new(&ci, None)?;
+    options.known = ci.known.clone();
     options.say_notes();
+
+    // With --repeat the user chooses the number of runs.
+    if let Some(replayed) = options
+        .command
+        .replay
+        .as_ref()
+        .filter(|_| !in_all_modes && !given.has("repeat"))
+        && let Some(finding) = morning::directory::read(replayed)?
+    {
+        return verify::run(finding, &options, &ci);
+    }
+
     match &options.swarm {
         _ if in_all_modes => modes::compare(&options, &ci),
         Some(swarm) => swarm::run(&options, swarm, &ci),

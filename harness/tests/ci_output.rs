@@ -143,10 +143,10 @@ fn a_campaign_is_green_with_known_failures_and_red_with_a_new_one() {
     );
     let (code, said) = campaign("third");
     assert_ne!(code, Some(0), "{said}");
-    let crash = "new, in 2 runs: db, nodes: page N is torn, without faults";
+    let crash = "new, in 2 runs: a node crashes: page N is torn";
     assert!(
-        said.contains(crash) && said.contains("1 of them new"),
+        said.contains(crash) && said.contains("runs: 1 new"),
         "{said}"
     );
-    assert!(read("junit.xml").contains("new failure in 2 of 2 runs"));
+    assert!(read("junit.xml").contains(crash));
 }

@@ -35,6 +35,7 @@ fn runs(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     let mut runs: Vec<PathBuf> = folders.map(|entry| entry.path()).collect();
+    runs.retain(|run| !run.ends_with("findings"));
     runs.sort();
     runs
 }
@@ -190,7 +191,7 @@ fn a_killed_campaign_goes_on_and_does_each_run_once() {
 }
 
 #[test]
-fn parts_of_a_campaign_are_merged_and_a_failed_seed_runs_again_first() {
+fn parts_of_a_campaign_are_merged_and_a_failed_plan_runs_again_first() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = campaign(folder.path());
     // No database answers that fast, so each run breaks the service level.
@@ -223,7 +224,7 @@ fn parts_of_a_campaign_are_merged_and_a_failed_seed_runs_again_first() {
     let output = harness(&arguments, &merged).output().expect("it starts");
     let [_, progress] = said(&output);
     assert!(
-        progress.contains("3 seeds that failed last time run first"),
+        progress.contains("it first repeats 1 plan of earlier nights"),
         "{progress}"
     );
     let first = progress.lines().find(|line| line.starts_with("1. "));

@@ -22,6 +22,8 @@ pub struct Disks {
     of: BTreeMap<NodeId, Disk>,
     /// Seed of the choices what a power loss takes.
     seed: u64,
+    /// True if a power loss takes no writes.
+    pub keeps_unsynced: bool,
     losses: AtomicU64,
     /// Set by [`Disks::keep_first`].
     keeps_first: std::sync::OnceLock<()>,
@@ -181,6 +183,15 @@ impl<'a> DiskControl<'a> {
         let Some(disk) = self.0.disks.of.get(&node) else {
             return Ok(());
         };
+        if self.0.disks.keeps_unsynced {
+            disk.settle();
+            // This loses nothing now, but keeps late calls of the dead node from the files.
+            return disk
+                .lose_power(Loss::All, 0)
+                .map(drop)
+                .map_err(|error| error.to_string());
+        }
+
         let draw = self.0.disks.seed ^ self.0.disks.losses.fetch_add(1, Relaxed);
         let drawn = [Loss::All, Loss::Some, Loss::Torn][(draw % 3) as usize];
         let lost = disk

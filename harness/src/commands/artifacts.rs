@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use crate::commands::morning::directory::ESSENTIAL;
+use crate::findings::Finding;
 use crate::report::{self, CiRun};
-use crate::store::failures::Known;
 use crate::store::{self, campaign, cannot_write, write_whole};
 use crate::util::exit::{self, Failure};
 
@@ -16,17 +17,34 @@ const FILES: [&str; 4] = [
     store::INJECTIONS,
 ];
 
+/// File name of the list of all runs, if the first page is that of the findings.
+const RUNS: &str = "runs.html";
+
 /// Copies the files of the worst runs into `folder`, at most `limit_mb` megabytes, and writes a page that
-/// lists all runs.
+/// lists all runs. `morning` is a directory with a page, and its findings. These come first.
 ///
 /// # Errors
 /// Exit code 73 if a file cannot be written.
-pub fn write(folder: &Path, limit_mb: u64, runs: &[CiRun], known: &Known) -> Result<(), Failure> {
+pub fn write(
+    folder: &Path,
+    limit_mb: u64,
+    runs: &[CiRun],
+    morning: Option<(&Path, &[&Finding])>,
+) -> Result<(), Failure> {
     let mut left = limit_mb * 1_000_000;
+    if let Some((out, findings)) = morning {
+        copy_findings(out, findings, folder, &mut left)
+            .map_err(|error| cannot_write(folder, &error))?;
+    }
+
     let mut sorted: Vec<&CiRun> = runs.iter().collect();
     // Known failures must not take the room of a new one.
-    let codes = |run: &&CiRun| [known.code(run.exit_code, &run.failures), run.exit_code];
-    sorted.sort_by_key(|run| codes(run).map(exit::rank));
+    sorted.sort_by_key(|run| {
+        (
+            run.is_excused || run.exit_code == exit::VALID,
+            exit::rank(run.exit_code),
+        )
+    });
     let mut listed: Vec<(&CiRun, Option<PathBuf>)> = Vec::new();
     for run in sorted {
         let source = run.report.as_deref().and_then(Path::parent);
@@ -47,10 +65,58 @@ pub fn write(folder: &Path, limit_mb: u64, runs: &[CiRun], known: &Known) -> Res
         }
         listed.push((run, name));
     }
-    let page = folder.join(campaign::INDEX);
+    let page = folder.join(if morning.is_some() {
+        RUNS
+    } else {
+        campaign::INDEX
+    });
     let written = fs::create_dir_all(folder)
         .and_then(|()| write_whole(&page, report::artifacts(&listed, limit_mb).as_bytes()));
     written.map_err(|error| cannot_write(&page, &error))
+}
+
+/// Copies the page and the findings. Each gets what its replay needs, and then its other files while bytes are `left`.
+fn copy_findings(
+    out: &Path,
+    findings: &[&Finding],
+    folder: &Path,
+    left: &mut u64,
+) -> io::Result<()> {
+    let mut names: Vec<PathBuf> = Vec::new();
+    for finding in findings {
+        for directory in [finding.directory(), finding.directory().join("nodes")] {
+            let entries = fs::read_dir(out.join(&directory))
+                .into_iter()
+                .flatten()
+                .flatten();
+            names.extend(
+                entries
+                    .filter(|entry| entry.path().is_file())
+                    .map(|entry| directory.join(entry.file_name())),
+            );
+        }
+    }
+    names.sort_by_key(|name| {
+        (
+            !ESSENTIAL.iter().any(|file| name.ends_with(file)),
+            !name.ends_with(store::REPORT),
+        )
+    });
+
+    for name in [campaign::INDEX, campaign::FINDINGS]
+        .map(PathBuf::from)
+        .into_iter()
+        .chain(names)
+    {
+        let content = fs::read(out.join(&name))?;
+        if let Some(rest) = left.checked_sub(content.len() as u64) {
+            let copy = folder.join(name);
+            fs::create_dir_all(copy.parent().unwrap_or(folder))?;
+            fs::write(copy, content)?;
+            *left = rest;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the size of the files of a run, in bytes.
@@ -87,9 +153,7 @@ mod tests {
                 command: "harness --seed 7".into(),
                 report: Some(folder.join(store::REPORT)),
                 seconds: 1.0,
-                checks: Vec::new(),
-                failures: Vec::new(),
-                assertions: Vec::new(),
+                ..CiRun::default()
             }
         };
         let runs = [
@@ -99,7 +163,7 @@ mod tests {
             run("unknown", exit::UNKNOWN, 400_000),
         ];
         let folder = out.path().join("artifacts");
-        write(&folder, 1, &runs, &Known::default()).unwrap();
+        write(&folder, 1, &runs, None).unwrap();
         let there = |name: &str| folder.join(name).join(store::REPORT).is_file();
         let names = ["valid", "large", "small", "unknown"];
         assert_eq!(names.map(there), [false, false, true, true]);

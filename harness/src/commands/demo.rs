@@ -91,13 +91,11 @@ struct One {
 }
 
 impl Series for One {
-    type Id = ();
-
-    fn next(&mut self) -> Result<Option<((), RunOptions)>, Failure> {
-        Ok(self.options.take().map(|options| ((), options)))
+    fn next(&mut self, _: u64) -> Option<RunOptions> {
+        self.options.take()
     }
 
-    fn ended(&mut self, (): (), outcome: Outcome) -> Result<(), Failure> {
+    fn ended(&mut self, _: u64, outcome: Outcome) -> Result<(), Failure> {
         self.outcome = Some(outcome);
         Ok(())
     }

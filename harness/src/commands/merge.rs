@@ -5,14 +5,17 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::commands::args::MergeArgs;
-use crate::commands::campaign::{print_results, write_page};
-use crate::commands::ci::{self, Ci};
-use crate::report::{self, CiRun};
-use crate::store::campaign::{self, Description, JOURNAL, Record, Shard};
+use crate::commands::campaign::{nights, print_results, publish};
+use crate::commands::ci::Ci;
+use crate::commands::morning::Morning;
+use crate::commands::swarm::print_gaps;
+use crate::findings::{Night, Summary};
+use crate::report::counted;
+use crate::store::campaign::{self, Description, JOURNAL, Shard};
 use crate::store::cannot_write;
 use crate::store::journal::{self, Recorded};
+use crate::store::record::Record;
 use crate::util::exit::{self, Failure};
-use crate::util::stdout::print_line;
 
 /// Part of a campaign.
 struct Part {
@@ -24,6 +27,7 @@ struct Part {
     left_out: Vec<(String, String)>,
     current: Recorded<Record>,
     earlier: Vec<Recorded<Record>>,
+    night: Night,
 }
 
 /// Copies all runs of the parts into a new folder, and writes a page with all results there. Returns the
@@ -33,14 +37,86 @@ struct Part {
 /// A part is no folder of a campaign or belongs to another one, the new folder is in use, or it cannot be
 /// written.
 pub fn merge(args: &MergeArgs) -> Result<u8, Failure> {
-    let parts: Result<Vec<Part>, Failure> =
-        args.parts.iter().map(|part| Part::read(part)).collect();
-    let parts = parts?;
-    let first = &parts[0];
-    let copy_of_known = Some(first.folder.join(campaign::KNOWN)).filter(|file| file.exists());
+    let mut parts: Vec<Part> = args
+        .parts
+        .iter()
+        .map(|part| Part::read(part))
+        .collect::<Result<_, _>>()?;
+    let copy_of_known = Some(parts[0].folder.join(campaign::KNOWN)).filter(|file| file.exists());
     let ci = Ci::new(&args.ci, copy_of_known.as_deref())?;
-    let mut missing: BTreeSet<u32> = (1..=first.shard.count).collect();
+
+    // The order on the command line must not decide anything else.
+    parts.sort_by_key(|part| part.shard);
+    let gaps = gaps(&parts)?;
+
+    let out = &args.out;
+    if fs::read_dir(out).is_ok_and(|mut entries| entries.next().is_some()) {
+        let text = format!(
+            "{} is not empty: choose another directory with --out",
+            out.display()
+        );
+        return Err(Failure::new(exit::USAGE, text));
+    }
+
+    let mut night = Night::default();
     for part in &parts {
+        night.join(part.night.clone());
+    }
+    for part in &parts {
+        part.copy_into(out, &night)?;
+    }
+
+    let (earlier, whole) = joined_series(&parts);
+    let mut morning = Morning::new(out, &parts[0].description.name, &earlier);
+    let left_out = BTreeSet::from_iter(parts.iter().flat_map(|part| part.left_out.clone()));
+    morning.left_out = left_out.into_iter().collect();
+
+    let summary = Summary::of(&night, &ci.known);
+    let state = format!(
+        "{} of {}{gaps}",
+        summary.extent(),
+        counted(parts.len(), "part")
+    );
+    print_results(&state, &summary);
+    print_gaps(&summary, []);
+
+    let code = publish(&mut morning, &summary, &state, gaps.is_empty(), &ci)?;
+    nights::save(&earlier, &whole, &night, out)?;
+    Ok(code)
+}
+
+/// Returns the earlier series of all parts, and their last ones as one.
+fn joined_series(parts: &[Part]) -> (Vec<Recorded<Record>>, Recorded<Record>) {
+    let mut whole = Recorded::new(serde_json::to_string(&parts[0].description).unwrap_or_default());
+    let mut earlier: Vec<Recorded<Record>> = Vec::new();
+
+    for part in parts {
+        for (mut name, record) in part.current.results.clone() {
+            // Each part repeats the open findings.
+            if whole.results.contains_key(&name) {
+                name += &format!(", part {}", part.shard);
+            }
+            whole.results.insert(name, record);
+        }
+
+        // Parts that began with the same merged directory have the same earlier campaigns.
+        for past in &part.earlier {
+            if earlier.iter().all(|joined| joined.seed != past.seed) {
+                earlier.push(past.clone());
+            }
+        }
+    }
+    (earlier, whole)
+}
+
+/// Names the parts that are missing or not finished, as clauses after a semicolon.
+///
+/// # Errors
+/// Exit code 64 if the parts do not belong together.
+fn gaps(parts: &[Part]) -> Result<String, Failure> {
+    let first = &parts[0];
+    let mut missing: BTreeSet<u32> = (1..=first.shard.count).collect();
+    for part in parts {
         if part.description != first.description || part.shard.count != first.shard.count {
             let (one, other) = (first.folder.display(), part.folder.display());
             let text =
@@ -54,72 +130,22 @@ pub fn merge(args: &MergeArgs) -> Result<u8, Failure> {
             return Err(Failure::new(exit::USAGE, text));
         }
     }
-    let out = &args.out;
-    if fs::read_dir(out).is_ok_and(|mut entries| entries.next().is_some()) {
-        let text = format!(
-            "{} is not empty: choose another directory with --out",
-            out.display()
+
+    let mut gaps = String::new();
+    if !missing.is_empty() {
+        gaps += &format!(
+            "; of {} parts, these are missing: {}",
+            first.shard.count,
+            listed(&missing)
         );
-        return Err(Failure::new(exit::USAGE, text));
     }
 
-    fs::create_dir_all(out).map_err(|error| cannot_write(out, &error))?;
-    let mut whole = Recorded::new(serde_json::to_string(&first.description).unwrap_or_default());
-    let mut earlier: Vec<Recorded<Record>> = Vec::new();
-    let mut unfinished = Vec::new();
-    for part in &parts {
-        for record in part.current.results.values() {
-            if let Some(run) = &record.run {
-                copy(&part.folder.join(run), &out.join(run))?;
-            }
-        }
-        if !part.current.finished {
-            unfinished.push(part.shard.to_string());
-        }
-        whole.results.extend(part.current.results.clone());
-        // Parts that began with the same merged folder have the same earlier campaigns.
-        let is_new = |past: &&Recorded<Record>| earlier.iter().all(|known| known.seed != past.seed);
-        let new: Vec<Recorded<Record>> = part.earlier.iter().filter(is_new).cloned().collect();
-        earlier.extend(new);
-    }
-    let mut state = format!(
-        "{} of {}",
-        report::counted(whole.results.len() as u64, "run"),
-        report::counted(parts.len() as u64, "part")
-    );
-    if !missing.is_empty() {
-        let (names, count) = (listed(&missing), first.shard.count);
-        state += &format!("; of {count} parts, these are missing: {names}");
-    }
+    let unfinished = parts.iter().filter(|part| !part.current.finished);
+    let unfinished = Vec::from_iter(unfinished.map(|part| part.shard.to_string()));
     if !unfinished.is_empty() {
-        state += &format!("; not finished: {}", unfinished.join(", "));
+        gaps += &format!("; not finished: {}", unfinished.join(", "));
     }
-    let left_out: BTreeSet<_> = parts
-        .iter()
-        .flat_map(|part| part.left_out.clone())
-        .collect();
-    let left_out: Vec<(String, String)> = left_out.into_iter().collect();
-    let page = write_page(
-        out,
-        &first.description,
-        &state,
-        &whole,
-        &earlier,
-        &left_out,
-        &ci.known,
-    )?;
-    let records: Vec<&Record> = whole.results.values().collect();
-    print_results(&state, &records, &ci.known);
-    print_line!("page: {}", page.display());
-    let is_whole = missing.is_empty() && unfinished.is_empty();
-    let code = match campaign::exit_code(records.iter().copied(), &ci.known) {
-        exit::VALID if !is_whole => exit::UNKNOWN,
-        code => code,
-    };
-    let runs: Vec<CiRun> = records.iter().map(|run| ci::of_record(run, out)).collect();
-    earlier.push(whole);
-    journal::save(&out.join(JOURNAL), &earlier)?;
-    ci.publish(&runs, code)
+    Ok(gaps)
 }
 
 fn listed(numbers: &BTreeSet<u32>) -> String {
@@ -128,6 +154,33 @@ fn listed(numbers: &BTreeSet<u32>) -> String {
 }
 
 impl Part {
+    /// Copies its runs, and the directories of the findings whose plans the merged night has taken from it.
+    fn copy_into(&self, out: &Path, merged: &Night) -> Result<(), Failure> {
+        let runs = self
+            .night
+            .records
+            .iter()
+            .filter_map(|record| record.run.as_deref());
+        let runs = runs.filter_map(|run| Path::new(run).file_name());
+        let mut copies = Vec::from_iter(runs.map(|run| (self.folder.join(run), out.join(run))));
+
+        for own in &self.night.findings {
+            let taken = merged.findings.iter().find(|finding| {
+                finding.symptom() == own.symptom() && finding.examination == own.examination
+            });
+            copies.extend(taken.map(|taken| {
+                (
+                    self.folder.join(own.directory()),
+                    out.join(taken.directory()),
+                )
+            }));
+        }
+
+        // A part may have only its journal.
+        copies.retain(|(from, to)| from.is_dir() && !to.exists());
+        copies.iter().try_for_each(|(from, to)| copy(from, to))
+    }
+
     /// Reads the last campaign in a folder.
     fn read(folder: &Path) -> Result<Part, Failure> {
         let path = folder.join(JOURNAL);
@@ -144,16 +197,14 @@ impl Part {
             let description: Description = serde_json::from_str(&current.series).ok()?;
             Some((current, description))
         });
-        let (mut current, mut description) = read.ok_or_else(|| {
+        let (current, mut description) = read.ok_or_else(|| {
             let text = format!("{} names no campaign: drop this directory", path.display());
             Failure::new(exit::DAMAGED, text)
         })?;
-        for record in current.results.values_mut() {
-            ci::add_signatures(record, folder);
-        }
         let whole = Shard { index: 1, count: 1 };
         Ok(Part {
             folder: folder.to_owned(),
+            night: nights::read(&earlier, &current, folder)?,
             left_out: std::mem::take(&mut description.left_out),
             shard: description.shard.take().unwrap_or(whole),
             description,

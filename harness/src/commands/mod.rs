@@ -14,6 +14,8 @@ pub mod fault_table;
 pub mod list;
 pub mod merge;
 pub mod modes;
+pub mod morning;
+mod one_finding;
 pub mod recall;
 mod redraw;
 pub mod repeat;
@@ -21,6 +23,7 @@ pub mod shrink;
 pub mod stored_runs;
 pub mod swarm;
 pub mod tour;
+pub mod verify;
 
 mod compare;
 mod prune;

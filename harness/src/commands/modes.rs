@@ -8,12 +8,12 @@ use checker::{History, Verdict};
 use serde_json::json;
 
 use crate::checks::catalogue;
-use crate::commands::ci::{self, Ci};
+use crate::commands::ci::Ci;
 use crate::commands::repeat::in_turn;
 use crate::databases;
 use crate::metrics::by_kind;
 use crate::os::host_info;
-use crate::report::{self, CiRun};
+use crate::report::{self};
 use crate::run::options::RunOptions;
 use crate::run::progress::Style;
 use crate::scheduler::Outcome;
@@ -61,16 +61,10 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
     let names = all.iter().map(|mode| mode.name().into()).collect();
     let modes = in_turn(options, "modes", names, &next, &row)?;
     if let Some(run) = modes.failed {
-        let code = run.exit_code;
-        return ci.publish(&[run], code);
+        return ci.publish_records(&options.out, vec![run]);
     }
     let (rows, interrupted) = (modes.ended, modes.interrupted);
     let exit_code = exit::worst(rows.iter().map(|row| row.exit_code));
-    let runs = rows.iter();
-    let runs: Vec<CiRun> = runs
-        .map(|row| ci::judged(&row.run, row.exit_code))
-        .collect();
-    let code_for_ci = exit::worst(runs.iter().map(|run| ci.code(run)));
     let majority = options.in_mode(Replication::Majority).plan;
     let comparison = Comparison {
         format: 1,
@@ -79,6 +73,7 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
         rows,
         exit_code,
     };
+    let runs = comparison.rows.iter().map(|row| (&*row.run, row.exit_code));
     let name = format!("{}-modes-{}", host_info::utc_compact(), options.plan.seed);
     let folder = options.out.join(name);
     write(&comparison, &folder)?;
@@ -92,7 +87,7 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
             "page": page.to_string_lossy(),
         });
         stdout::json(&summary);
-        return ci.publish(&runs, code_for_ci);
+        return ci.publish_stored(options, runs);
     }
     print_line!("");
     print_line!("table: {} and {}", table.display(), page.display());
@@ -100,7 +95,7 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
     format_table(&comparison)
         .lines()
         .for_each(|line| print_line!("{line}"));
-    ci.publish(&runs, code_for_ci)
+    ci.publish_stored(options, runs)
 }
 
 fn write(comparison: &Comparison, folder: &Path) -> Result<(), Failure> {

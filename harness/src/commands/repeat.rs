@@ -2,25 +2,25 @@
 //! N`, also together with `--replay`. If the harness was killed, the same command goes on where it
 //! stopped.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::commands::ci::{self, Ci};
+use crate::commands::ci::Ci;
 use crate::nemesis::schedule;
-use crate::report::CiRun;
 use crate::run;
 use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, Style};
-use crate::scheduler::{Outcome, Scheduler, Series};
-use crate::store;
+use crate::scheduler::{Outcome, Scheduler};
+use crate::series::{self, Break, Job, Slot, Source};
 use crate::store::journal::{self, Journal};
 use crate::store::keep::{self, Keep};
 use crate::store::plan::Plan;
+use crate::store::record::Record;
 use crate::store::repeats::{counted, name};
-use crate::store::verdict::VerdictFile;
 use crate::util::exit::{self, Failure};
 use crate::util::stdout::{self, print_line};
 
@@ -32,10 +32,9 @@ use crate::util::stdout::{self, print_line};
 pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
     if options.repeat <= 1 {
         let (code, folder) = run::run(options)?;
-        let run = ci::judged(&folder, code);
-        let code = ci.code(&run);
-        return ci.publish(&[run], code);
+        return ci.publish_stored(options, [(&*folder, code)]);
     }
+
     let next = |done: &[Done]| {
         let mut next = options.clone();
         match done.first().and_then(|first| first.plan.clone()) {
@@ -45,11 +44,12 @@ pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
         }
         next
     };
-    let result = |at: usize, Outcome { folder, code, .. }| {
-        let mut plan = (at == 0).then(|| options.plan.clone());
+    let result = |position: usize, Outcome { folder, code, .. }| {
+        let mut plan = (position == 0).then(|| options.plan.clone());
         if let Some(plan) = &mut plan {
             if !plan.nemesis.is_empty() && plan.schedule.is_empty() {
-                (plan.schedule, plan.specs) = (schedule::replay(&folder)?, Vec::new());
+                plan.schedule = schedule::replay(&folder)?;
+                plan.specs.clear();
             }
             plan.repeats = plan.repeats.take().or_else(|| name(&folder));
             keep::apply(&folder, options.keep, code)?;
@@ -60,33 +60,36 @@ pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
             plan,
         })
     };
+
     let names = (1..=options.repeat).map(|number| number.to_string());
     let what = format!("--repeat {}", options.repeat);
     let repeats = in_turn(options, &what, names.collect(), &next, &result)?;
-    if let Some(run) = repeats.failed {
-        let code = run.exit_code;
-        return ci.publish(&[run], code);
+    if let Some(record) = repeats.failed {
+        return ci.publish_records(&options.out, vec![record]);
     }
+
     let codes: Vec<u8> = repeats.ended.iter().map(|run| run.exit_code).collect();
     let mut text = format!("the same plan {}", counted(&codes));
     if repeats.interrupted && codes.len() < options.repeat as usize {
         text += &format!("; interrupted after {} of {}", codes.len(), options.repeat);
     }
-    let code = exit::worst(codes);
     match options.shown.style {
         Style::JsonLines => stdout::json(&json!({
             "type": "repeated",
             "text": text,
-            "exit_code": code,
+            "exit_code": exit::worst(codes),
             "interrupted": repeats.interrupted,
         })),
         _ => print_line!("{text}"),
     }
-    let runs = repeats.ended.iter();
-    let runs: Vec<CiRun> = runs
-        .map(|run| ci::judged(&run.folder, run.exit_code))
-        .collect();
-    ci.publish(&runs, exit::worst(runs.iter().map(|run| ci.code(run))))
+
+    ci.publish_stored(
+        options,
+        repeats
+            .ended
+            .iter()
+            .map(|run| (&*run.folder, run.exit_code)),
+    )
 }
 
 /// Does one run of the plan for each name, one after another. `what` names the command. `next` makes a run's options
@@ -102,30 +105,39 @@ pub fn in_turn<T: Clone + Serialize + DeserializeOwned>(
     result: &dyn Fn(usize, Outcome) -> Result<T, Failure>,
 ) -> Result<Results<T>, Failure> {
     run::check_installed(options)?;
+
     // The seed is a part of the plan. So without `--seed` these are always new runs.
     let series = format!("{what}: {}", json!(options.plan));
-    let journal: Journal<T> = Journal::open(&journal::path(&options.out, &series), &series)?;
-    let done = journal.results().len();
-    if done > 0 {
-        let text = format!("the same runs were stopped after {done} and go on there");
+    let mut journal: Journal<T> = Journal::open(&journal::path(&options.out, &series), &series)?;
+    let ended = Vec::from_iter(names.iter().map_while(|name| journal.result(name).cloned()));
+    if !ended.is_empty() {
+        let text = format!(
+            "the same runs were stopped after {} and go on there",
+            ended.len()
+        );
         Progress::new(options.shown.style).say(&text);
     }
-    let ended = names.iter().map_while(|name| journal.result(name).cloned());
-    let so_far = Results {
-        ended: ended.collect(),
-        interrupted: false,
-        failed: None,
-    };
+
     let mut runs = InTurn {
         names,
         next,
         result,
-        journal,
-        so_far,
+        ended,
+        failed: None,
     };
-    Scheduler::with_output()?.run(&mut runs)?;
-    runs.journal.delete()?;
-    Ok(runs.so_far)
+    let broken = series::run(
+        &mut runs,
+        Some(&mut journal),
+        &mut Scheduler::with_output()?,
+        Duration::ZERO,
+    )?;
+    journal.delete()?;
+
+    Ok(Results {
+        ended: runs.ended,
+        interrupted: broken == Some(Break::Interrupted),
+        failed: runs.failed,
+    })
 }
 
 /// Result of a run in the journal.
@@ -144,56 +156,44 @@ pub struct Results<T> {
     /// True if the user interrupted the last of them.
     pub interrupted: bool,
     /// A run in which no client worked. The others would end in the same way.
-    pub failed: Option<CiRun>,
+    pub failed: Option<Record>,
 }
 
 struct InTurn<'a, T> {
     names: Vec<String>,
     next: &'a dyn Fn(&[T]) -> RunOptions,
     result: &'a dyn Fn(usize, Outcome) -> Result<T, Failure>,
-    journal: Journal<T>,
-    so_far: Results<T>,
+    ended: Vec<T>,
+    failed: Option<Record>,
 }
 
-impl<T: Clone + Serialize + DeserializeOwned> Series for InTurn<'_, T> {
-    type Id = usize;
+impl<T: Clone + Serialize + DeserializeOwned> Source for InTurn<'_, T> {
+    type Entry = T;
 
-    fn next(&mut self) -> Result<Option<(usize, RunOptions)>, Failure> {
-        let (so_far, at) = (&self.so_far, self.so_far.ended.len());
-        let goes_on = !so_far.interrupted && so_far.failed.is_none() && at < self.names.len();
-        Ok(goes_on.then(|| (at, (self.next)(&so_far.ended))))
+    fn next(&mut self, _: &Slot) -> Option<Job> {
+        let position = self.ended.len();
+        let name = self.names.get(position).filter(|_| self.failed.is_none())?;
+
+        Some(Job::search(
+            name.clone(),
+            position,
+            (self.next)(&self.ended),
+        ))
     }
 
-    fn begins(&mut self, at: &usize, folder: &Path) -> Result<(), Failure> {
-        self.journal.begin(&self.names[*at], folder)
-    }
+    fn ended(
+        &mut self,
+        job: &Job,
+        record: Record,
+        outcome: &Outcome,
+    ) -> Result<Option<T>, Failure> {
+        if !record.has_worked() {
+            self.failed = Some(record);
+            return Ok(None);
+        }
 
-    fn ended(&mut self, at: usize, outcome: Outcome) -> Result<(), Failure> {
-        let Some(end) = End::of(&outcome.folder) else {
-            self.so_far.failed = Some(ci::unjudged(&outcome));
-            return Ok(());
-        };
-        self.so_far.interrupted = end.interrupted || outcome.interrupted;
-        let result = (self.result)(at, outcome)?;
-        self.so_far.ended.push(result.clone());
-        self.journal.end(&self.names[at], result)
-    }
-}
-
-/// End of a run that was checked.
-pub struct End {
-    /// True if the user interrupted the run.
-    pub interrupted: bool,
-}
-
-impl End {
-    /// Reads the end of the run in `folder`. `None` if no client worked, or if the run was not
-    /// checked.
-    pub fn of(folder: &Path) -> Option<End> {
-        let verdict: VerdictFile = store::read_json(&folder.join(store::VERDICT)).ok()?;
-        verdict.figures.as_ref()?;
-        Some(End {
-            interrupted: verdict.interrupted,
-        })
+        let result = (self.result)(job.position, outcome.clone())?;
+        self.ended.push(result.clone());
+        Ok(Some(result))
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::nemesis::faults::{Kind, SERVICE, Setting, View};
+use crate::nemesis::faults::{Kind, PAUSE, PROGRAM, SERVICE, Setting, View};
 use crate::network::addresses::{self, NodeId};
 use crate::network::layout::Layout;
 use crate::store::fault_spec::Chosen;
@@ -164,6 +164,29 @@ pub fn in_smaller_cluster(entry: &ScheduledFault, layout: &Layout) -> Option<Sch
     // A cut between groups may have lost a whole group.
     entry.spec = entry.spec.check().ok()?.spec;
     fits(&entry.spec).then_some(entry)
+}
+
+/// Returns the fault with a pause in place of its crash. `None` if it does more than to end nodes.
+pub fn without_crash(entry: &ScheduledFault) -> Option<ScheduledFault> {
+    let fault = entry.spec.row();
+    let mut spec = entry.spec.clone();
+
+    if fault.has_setting("then") {
+        spec = spec.with("then", Chosen::word("resume"));
+        spec.settings
+            .retain(|name, Chosen(value, _)| name != "phase" || value != "restart");
+    } else if fault.ends_nodes && fault.has_setting("targets") {
+        spec.fault = PAUSE.name.into();
+        spec.settings
+            .retain(|name, _| ["targets", SERVICE.name, PROGRAM.name].contains(&name.as_str()));
+    } else if fault.ends_nodes {
+        return None;
+    }
+
+    Some(ScheduledFault {
+        spec: spec.check().ok()?.spec,
+        ..entry.clone()
+    })
 }
 
 /// Returns the schedule as a TOML file. `about` becomes the comment at its top.

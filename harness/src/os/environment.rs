@@ -9,6 +9,7 @@ use std::path::Path;
 
 use clap::Args;
 
+use crate::os::secrets::Secrets;
 use crate::util::exit::{self, Failure};
 
 /// The flags that add variables to the environment of nodes and helper programs.
@@ -98,6 +99,15 @@ impl Variables {
             given.insert(name.clone(), value);
         }
         Ok(Variables { given })
+    }
+
+    /// Returns their values, to keep them out of files.
+    pub fn secrets(&self) -> Secrets {
+        Secrets::of(
+            self.given
+                .values()
+                .map(|value| value.to_string_lossy().into_owned()),
+        )
     }
 
     /// Returns the variables with their values, which may be secrets.

@@ -1,8 +1,10 @@
 //! The machine around a run: its description and resources, the environment of programs, and orphans of earlier runs.
 
+pub mod cpu;
 pub mod environment;
 pub mod host_info;
 pub mod memory;
 pub mod orphans;
 pub mod scheduling_gaps;
+pub mod secrets;
 pub mod sparse_files;

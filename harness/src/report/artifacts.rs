@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use crate::report::ci_job::CiRun;
 use crate::report::html::{Html, Table, code, text};
-use crate::report::junit::CiRun;
 use crate::report::small_page::{small_page, verdict};
 use crate::report::units::counted;
 

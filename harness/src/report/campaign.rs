@@ -3,19 +3,17 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use crate::findings::Summary;
 use crate::metrics::proportion;
 use crate::report::html::{Html, Table, code, text};
 use crate::report::small_page::{small_page, verdict};
 use crate::report::units;
 use crate::store::assertions::Reach;
-use crate::store::campaign::{Record, Shard};
-use crate::store::failures::{Kinds, Known, entry_for};
+use crate::store::campaign::Shard;
+use crate::store::record::Record;
 use crate::store::verdict::Figures;
 use crate::util::exit;
 use crate::util::median::median;
-
-/// Most earlier campaigns in the table of trends.
-const EARLIER: usize = 9;
 
 /// Content of the page.
 pub struct CampaignPage<'a> {
@@ -25,24 +23,28 @@ pub struct CampaignPage<'a> {
     pub shard: Option<Shard>,
     /// State of the campaign, in a sentence.
     pub state: &'a str,
-    /// Runs of this campaign.
-    pub records: Vec<&'a Record>,
+    /// Its runs and findings.
+    pub summary: &'a Summary<'a>,
+    /// Its directory.
+    pub out: &'a Path,
+    /// Faults that its runs could have had. `merge` does not know them.
+    pub faults: &'a [String],
+    /// The same for workloads.
+    pub workloads: &'a [String],
     /// Runs of earlier campaigns, the oldest campaign first.
-    pub earlier: Vec<Vec<&'a Record>>,
+    pub earlier: &'a [Vec<Record>],
     /// Combinations that cannot run, each with the reason.
     pub left_out: &'a [(String, String)],
-    /// Failures that do not fail the job.
-    pub known: &'a Known,
 }
 
 /// Returns the whole page. It loads nothing. Links lead to the reports of the runs.
 pub fn campaign(page: &CampaignPage<'_>) -> String {
     let mut body = kinds(page);
     for part in [
-        grid(&page.records),
-        failures(&page.records),
-        unreached(&page.records).unwrap_or_default(),
-        outages(&page.records),
+        grid(&page.summary.runs),
+        failures(&page.summary.runs),
+        unreached(&page.summary.runs).unwrap_or_default(),
+        outages(&page.summary.runs),
         trends(page),
         left_out(page.left_out),
     ] {
@@ -52,7 +54,7 @@ pub fn campaign(page: &CampaignPage<'_>) -> String {
         .shard
         .map_or(String::new(), |shard| format!(", part {shard}"));
     let title = format!("Campaign {}{part}", page.name);
-    let heading = format!("{title}: {}", tally(&page.records));
+    let heading = format!("{title}: {}", tally(&page.summary.runs));
     small_page(&title, &heading, &text(page.state).to_string(), &body)
 }
 
@@ -72,57 +74,24 @@ fn unreached(records: &[&Record]) -> Option<String> {
     ))
 }
 
-/// Returns the kinds of failure, each with links to its runs, and the known ones that did not occur.
 fn kinds(page: &CampaignPage<'_>) -> String {
-    /// Most runs of one kind that get a link.
-    const LINKS: usize = 5;
-    let kinds = Kinds::of(page.known, page.records.iter().map(|run| &run.failures[..]));
+    let summary = page.summary;
     let mut out = String::new();
-    out.extend((kinds.sentence()).map(|sentence| format!("<h2>{}</h2>\n", text(sentence))));
-    for kind in &kinds.all {
-        let link = |at: &usize| {
-            let run = page.records[*at];
-            let result = verdict(run.exit_code, run.run.as_deref().map(Path::new));
-            format!("{result} (seed {})", run.seed)
-        };
-        let links = Vec::from_iter(kind.runs.iter().take(LINKS).map(link)).join(", ");
-        let more = if kind.runs.len() > LINKS { ", …" } else { "" };
-        let (tone, below) = match kind.known {
-            Some(entry) => ("", format!("<p>Reason: {}</p>", text(&entry.reason))),
-            None => {
-                let (example, entry) = (
-                    &page.records[kind.runs[0]].sentence,
-                    entry_for(kind.signature, &Default::default()),
-                );
-                let entry = format!(
-                    "<summary>Entry for the known failures</summary><pre>{}</pre>",
-                    text(entry)
-                );
-                (
-                    " invalid",
-                    format!("<p>{}</p><details>{entry}</details>", text(example)),
-                )
-            }
-        };
+    for finding in &summary.findings {
         out += &format!(
-            "<section style=\"overflow-wrap:anywhere\"><h3><span class=\"badge{tone}\">{}</span> {}</h3>\n<p>{}: {links}{more}</p>\n{below}</section>\n",
-            kind.word(),
-            text(kind.signature.to_string()),
-            units::counted(kind.runs.len() as u64, "run"),
+            "<h2>{}</h2><p>{}</p>",
+            text(summary.heading(finding)),
+            text(summary.details(finding).join(" "))
         );
     }
-    if !kinds.unused.is_empty() {
-        let caption = "No run had these. If they are fixed, delete their entries.";
-        let mut table = Table::new(caption, &["Failure", "Reason"]);
-        for entry in &kinds.unused {
-            table.row(vec![entry.name().into(), entry.reason.as_str().into()]);
-        }
-        out += &format!("<h2>Known failures that did not occur</h2>\n{table}");
+    for entry in summary.unused_entries() {
+        out += &format!(
+            "<p>Did not occur: {} ({})</p>",
+            text(entry.name()),
+            text(&entry.reason)
+        );
     }
-    match out.is_empty() {
-        true => out,
-        false => out + "<h2>Verdicts</h2>\n",
-    }
+    out
 }
 
 /// Counts the results of runs: `12 valid, 1 invalid`.
@@ -268,8 +237,8 @@ fn outages(records: &[&Record]) -> String {
 /// Returns the table of trends. It compares only runs with the same settings on machines of the same
 /// size, so a row can have gaps.
 fn trends(page: &CampaignPage<'_>) -> String {
-    let skipped = page.earlier.len().saturating_sub(EARLIER);
-    let campaigns = page.earlier.iter().skip(skipped).chain([&page.records]);
+    let earlier = Vec::from_iter(page.earlier.iter().map(Vec::from_iter));
+    let campaigns = earlier.iter().chain([&page.summary.runs]);
     let campaigns: Vec<_> = campaigns
         .map(|runs| grouped(runs, |run| run.setting))
         .collect();
@@ -277,7 +246,7 @@ fn trends(page: &CampaignPage<'_>) -> String {
         "Medians of this campaign and of earlier ones, the oldest first. Only runs with the same settings on a machine of the same size are compared.",
         &["Runs", "Latency, p99", "Longest outage", "Served a second"],
     );
-    let now = grouped(&page.records, |run| (run.combination(), run.setting));
+    let now = grouped(&page.summary.runs, |run| (run.combination(), run.setting));
     for (combination, setting) in now.keys() {
         let runs: Vec<_> = campaigns
             .iter()
@@ -344,8 +313,7 @@ mod tests {
                 p99_ms: Some(p99_ms),
                 ..Figures::default()
             }),
-            failures: Vec::new(),
-            assertions: Vec::new(),
+            ..Record::default()
         }
     }
 
@@ -364,10 +332,15 @@ mod tests {
             name: "nightly",
             shard: None,
             state: "3 runs",
-            records: now.iter().collect(),
-            earlier: vec![before.iter().collect()],
+            summary: &Summary::of(
+                &crate::findings::Night::default().with(now),
+                &Default::default(),
+            ),
+            out: Path::new("out"),
+            faults: &[],
+            workloads: &[],
+            earlier: &[before.into()],
             left_out: &[("etcd transactions kill".into(), "no such operation".into())],
-            known: &Known::default(),
         });
         for words in [
             "Campaign nightly: 2 valid, 1 invalid",

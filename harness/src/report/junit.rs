@@ -1,51 +1,18 @@
 //! Results for continuous integration, in the XML format of JUnit.
 //!
 //! `--junit` writes a test suite for each run, and a case for each check. With several runs, an extra first suite lists
-//! the kinds of failure. Known failures are marked as skipped. In a run with an unknown verdict, all cases that did not
+//! the findings. Known failures are marked as skipped. In a run with an unknown verdict, all cases that did not
 //! fail are marked as skipped.
 
 use std::fmt::Write as _;
-use std::path::PathBuf;
 
 use checker::{Valid, Verdict};
 
 use crate::checks;
+use crate::report::ci_job::{CiFinding, CiJob, CiRun};
 use crate::report::html::text;
-use crate::store::assertions::{Assertion, Unreached};
-use crate::store::failures::{Kinds, Known, RunFailure, entry_for};
+use crate::store::assertions::Unreached;
 use crate::util::exit;
-
-/// Run whose result a CI system shows.
-pub struct CiRun {
-    /// What was tested: `node register kill,pause`.
-    pub name: String,
-    /// Seed of the run. `None` if it never began.
-    pub seed: Option<u64>,
-    /// Exit code of the run.
-    pub exit_code: u8,
-    /// Result in one sentence.
-    pub sentence: String,
-    /// Command that repeats the run.
-    pub command: String,
-    /// Path of the report. `None` if there is none.
-    pub report: Option<PathBuf>,
-    /// Length of the run in seconds.
-    pub seconds: f64,
-    /// Results of all checks. Empty if the run was not checked.
-    pub checks: Vec<Verdict>,
-    /// Signatures of its failures.
-    pub failures: Vec<RunFailure>,
-    /// Its assertions.
-    pub assertions: Vec<Assertion>,
-}
-
-impl CiRun {
-    /// Returns the name with the seed: `node register kill, seed 7`.
-    pub fn title(&self) -> String {
-        let seed = self.seed.map(|seed| format!(", seed {seed}"));
-        format!("{}{}", self.name, seed.unwrap_or_default())
-    }
-}
 
 /// Result of a test case.
 enum Case {
@@ -56,71 +23,85 @@ enum Case {
     Failed(String, String),
 }
 
-/// Returns the whole file. It has a test suite for each run, and in it a test case for each check. If
-/// several runs have failures, a suite with a case for each kind of failure comes first.
-///
-/// An unknown run has no passed cases: a CI system would show them as a success. `unreached` says whether its
-/// assertions fail the job.
-pub fn junit(runs: &[CiRun], known: &Known, unreached: Option<(&Unreached, bool)>) -> String {
-    let kinds = Kinds::of(known, runs.iter().map(|run| &run.failures[..]));
-    let sentence = kinds.sentence().filter(|_| runs.len() > 1);
-    let first = sentence.map(|name| suite(&name, "failures", 0.0, cases_of_kinds(&kinds, runs)));
-    let of_run = |run: &CiRun| {
-        let class = run.name.replace(' ', ".");
-        suite(&run.title(), &class, run.seconds, cases_of_run(run, known))
-    };
-    let unreached = unreached.map(|(Unreached { heading, all }, fails)| {
-        let case = |name: &String| match fails {
-            true => (
+/// Returns the whole file. An unknown run has no passed cases: a CI system would show them as a success.
+pub fn junit(job: &CiJob<'_>) -> String {
+    let mut suites = String::new();
+
+    if let Some(headline) = job.headline.as_ref().filter(|_| !job.is_single) {
+        suites += &suite(
+            headline,
+            "failures",
+            0.0,
+            job.findings.iter().map(case_of_finding).collect(),
+        );
+    }
+    if let Some(why) = &job.why_unknown {
+        let case = Case::Failed(why.clone(), String::new());
+        suites += &suite(
+            "the job is unknown",
+            "evidence",
+            0.0,
+            vec![("evidence".into(), case)],
+        );
+    }
+
+    if let Some(Unreached { heading, all }) = &job.unreached {
+        let case = |name: &String| {
+            let why = "it never held".into();
+            (
                 name.clone(),
-                Case::Failed("it never held".into(), String::new()),
-            ),
-            false => (name.clone(), Case::Skipped("it never held".into())),
+                if job.fails_unreached {
+                    Case::Failed(why, String::new())
+                } else {
+                    Case::Skipped(why)
+                },
+            )
         };
-        suite(heading, "assertions", 0.0, all.iter().map(case).collect())
-    });
-    let suites: String = first
-        .into_iter()
-        .chain(unreached)
-        .chain(runs.iter().map(of_run))
-        .collect();
+        suites += &suite(heading, "assertions", 0.0, all.iter().map(case).collect());
+    }
+
+    for run in &job.runs {
+        suites += &suite(
+            &run.title(),
+            &run.name.replace(' ', "."),
+            run.seconds,
+            cases_of_run(run),
+        );
+    }
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"ordeal\">\n{suites}</testsuites>\n"
     )
 }
 
-/// Returns a case for each kind of failure. Its name is the signature, so CI can follow it over nights.
-fn cases_of_kinds(kinds: &Kinds<'_>, runs: &[CiRun]) -> Vec<(String, Case)> {
-    let mut cases = Vec::new();
-    for kind in &kinds.all {
-        let count = format!("{} of {} runs", kind.runs.len(), runs.len());
-        let case = match kind.known {
-            Some(entry) => Case::Skipped(format!("known failure in {count}: {}", entry.reason)),
-            None => {
-                let each: String = kind.runs.iter().map(|at| details(&runs[*at])).collect();
-                let message = format!("new failure in {count}: {}", runs[kind.runs[0]].sentence);
-                Case::Failed(
-                    message,
-                    format!(
-                        "{each}\n{}\n",
-                        entry_for(kind.signature, &Default::default())
-                    ),
-                )
-            }
-        };
-        cases.push((kind.signature.to_string(), case));
-    }
-    cases
+/// The name of the case stays the same, so CI can follow it over nights.
+fn case_of_finding(finding: &CiFinding) -> (String, Case) {
+    let CiFinding {
+        heading,
+        details,
+        command,
+        ..
+    } = finding;
+
+    let case = match &finding.entry {
+        Some(entry) => {
+            let command = command.as_deref().unwrap_or_default();
+            Case::Failed(
+                heading.clone(),
+                format!("{}\nrepeat: {command}\n\n{entry}\n", details.join("\n")),
+            )
+        }
+        None if finding.is_gone => Case::Passed,
+        None => Case::Skipped(format!("{heading}. {}", details.join(" "))),
+    };
+    (finding.name.clone(), case)
 }
 
-fn cases_of_run(run: &CiRun, known: &Known) -> Vec<(String, Case)> {
-    let is_excused = known.code(run.exit_code, &run.failures) == exit::VALID;
+fn cases_of_run(run: &CiRun) -> Vec<(String, Case)> {
     let case = |check: &Verdict| {
         let summary = checks::plain(&check.summary).to_owned();
-        let own = (run.failures.iter())
-            .filter(|failure| failure.checks().contains(&check.checker.as_str()));
         match check.valid {
-            Valid::No if is_excused || known.excuses(&Vec::from_iter(own.cloned())) => {
+            Valid::No if run.exit_code == exit::UNKNOWN => Case::Skipped(run.sentence.clone()),
+            Valid::No if run.is_excused || run.excused_checks.contains(&check.checker) => {
                 Case::Skipped(format!("known failure: {summary}"))
             }
             Valid::No => Case::Failed(summary, details(run)),
@@ -138,6 +119,7 @@ fn cases_of_run(run: &CiRun, known: &Known) -> Vec<(String, Case)> {
         exit::VALID => None,
         _ if has(Valid::No) => None,
         exit::UNKNOWN => (!has(Valid::Unknown)).then(|| Case::Skipped(run.sentence.clone())),
+        _ if run.is_excused => Some(Case::Skipped(format!("known failure: {}", run.sentence))),
         _ => Some(Case::Failed(run.sentence.clone(), details(run))),
     };
     cases.extend(rest.map(|case| ("run".into(), case)));
@@ -188,8 +170,11 @@ fn details(run: &CiRun) -> String {
 mod tests {
     use super::*;
 
-    fn junit(runs: &[CiRun]) -> String {
-        super::junit(runs, &Known::default(), None)
+    fn junit(runs: [CiRun; 1]) -> String {
+        super::junit(&CiJob {
+            runs: runs.into(),
+            ..CiJob::default()
+        })
     }
 
     fn run(exit_code: u8, checks: &[(&str, Valid)]) -> CiRun {
@@ -209,14 +194,13 @@ mod tests {
             report: Some("results/x/report.html".into()),
             seconds: 1.5,
             checks: checks.iter().map(verdict).collect(),
-            failures: Vec::new(),
-            assertions: Vec::new(),
+            ..CiRun::default()
         }
     }
 
     #[test]
     fn each_check_is_a_case_and_an_unknown_run_never_passes() {
-        let broken = junit(&[run(exit::INVALID, &[("a", Valid::No), ("b", Valid::Yes)])]);
+        let broken = junit([run(exit::INVALID, &[("a", Valid::No), ("b", Valid::Yes)])]);
         assert!(
             broken.contains("tests=\"2\" failures=\"1\" errors=\"0\" skipped=\"0\""),
             "{broken}"
@@ -225,7 +209,7 @@ mod tests {
             broken.contains("<failure message=\"k1 &lt; &quot;k2&quot;\">report: results/x"),
             "{broken}"
         );
-        let unknown = junit(&[run(
+        let unknown = junit([run(
             exit::UNKNOWN,
             &[("a", Valid::Unknown), ("b", Valid::Yes)],
         )]);
@@ -233,12 +217,12 @@ mod tests {
             unknown.contains("tests=\"2\" failures=\"0\" errors=\"0\" skipped=\"2\""),
             "{unknown}"
         );
-        let killed = junit(&[run(exit::UNKNOWN, &[])]);
+        let killed = junit([run(exit::UNKNOWN, &[])]);
         assert!(
             killed.contains("<skipped message=\"it was killed\"/>"),
             "{killed}"
         );
-        let crashed = junit(&[run(exit::INTERNAL, &[])]);
+        let crashed = junit([run(exit::INTERNAL, &[])]);
         assert!(crashed.contains("failures=\"1\""), "{crashed}");
     }
 }

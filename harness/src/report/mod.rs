@@ -5,7 +5,9 @@ mod focus;
 pub mod terminal;
 
 mod artifacts;
+mod bug_report;
 mod campaign;
+mod ci_job;
 mod data;
 mod embed;
 mod html;
@@ -35,9 +37,11 @@ use crate::store;
 use crate::util::exit::Failure;
 
 pub use artifacts::artifacts;
+pub use bug_report::bug_report;
 pub use campaign::{CampaignPage, campaign, failure_rate, tally};
+pub use ci_job::{CiFinding, CiJob, CiRun};
 pub use focus::stretches;
-pub use junit::{CiRun, junit};
+pub use junit::junit;
 pub use modes::modes;
 pub use run::Run;
 pub use sections::planted;

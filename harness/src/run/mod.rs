@@ -199,10 +199,11 @@ fn run_in_sandbox(
         let earlier = options.earlier.clone().unwrap_or_default();
         let addresses = addresses.with_variables(options.variables.clone()).with_prepared(earlier.prepared);
         let addresses = Arc::new(addresses.with_client_links(support::needs(plan, Capability::Clients)));
-        let disks = match support::needs_disks(plan, database) {
+        let mut disks = match support::needs_disks(plan, database) {
             true => Disks::mount(&addresses, plan.disk_model, plan.seed)?,
             false => Disks::default(),
         };
+        disks.keeps_unsynced = plan.keeps_unsynced;
         if options.earlier.is_some() {
             disks.sync_alone();
         }

@@ -12,6 +12,7 @@ use crate::os::environment::Variables;
 use crate::run::progress::{Progress, Style};
 use crate::run::repeat_command::RepeatCommand;
 use crate::store;
+use crate::store::failures::Known;
 use crate::store::keep::Keep;
 use crate::store::plan::Plan;
 use crate::store::replication::Replication;
@@ -49,6 +50,8 @@ pub struct RunOptions {
     pub swarm: Option<Swarm>,
     /// What the earlier episodes of a swarm have left for this one. `None` for other runs.
     pub earlier: Option<Earlier>,
+    /// Failures at which `--stop-on-violation` does not stop.
+    pub known: Known,
 }
 
 impl RunOptions {

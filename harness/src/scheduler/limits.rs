@@ -21,8 +21,15 @@ pub struct Limits {
     pub jobs: usize,
     /// Most memory in bytes that the processes of one run may use together.
     pub memory: u64,
-    /// Time at which all runs are asked to end. `None` if there is no such time.
-    pub until: Option<Instant>,
+}
+
+/// End of the time for all runs.
+#[derive(Clone, Copy, Debug)]
+pub struct Deadline {
+    /// Runs are asked to end, so that they check what they have recorded.
+    pub interrupt: Instant,
+    /// They are killed.
+    pub kill: Instant,
 }
 
 impl Limits {
@@ -33,7 +40,14 @@ impl Limits {
         Limits {
             jobs,
             memory: all / jobs as u64,
-            until: None,
+        }
+    }
+
+    /// Returns the limits for a series that decides by itself how many runs go on. It expects `jobs` of them.
+    pub fn for_source(jobs: usize) -> Limits {
+        Limits {
+            jobs: usize::MAX,
+            ..Limits::of_jobs(jobs)
         }
     }
 }

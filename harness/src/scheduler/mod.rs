@@ -1,7 +1,7 @@
 //! Scheduler of runs: executes the runs of a series, each in a process of its own, and several at a
 //! time. It keeps them within limits, passes interrupts on, and leaves no process running.
 //!
-//! `--repeat`, `modes`, `table` and `campaign` are such series.
+//! The loop in `series` decides which runs these are.
 
 mod limits;
 mod process;
@@ -29,7 +29,7 @@ use crate::util::exit::{self, Failure};
 use crate::util::signals::Interrupts;
 use crate::util::stdout;
 
-pub use limits::{CHECKED_WITHIN, Limits, short_jobs, usual_jobs};
+pub use limits::{CHECKED_WITHIN, Deadline, Limits, short_jobs, usual_jobs};
 pub use process::execute;
 
 /// How often the scheduler compares the runs with their limits.
@@ -39,45 +39,37 @@ pub const LOG: &str = "harness.log";
 
 /// Runs that belong together. The scheduler asks for the next one whenever there is room for it.
 pub trait Series {
-    /// Identifies a run of the series.
-    type Id;
-
-    /// Returns the next run. `None` if none can begin now. The scheduler asks again after the end of
-    /// each run, and stops when no run goes on.
-    ///
-    /// # Errors
-    /// The series cannot go on. All its runs are killed.
-    fn next(&mut self) -> Result<Option<(Self::Id, RunOptions)>, Failure>;
+    /// Returns the run with this number. `None` if none can begin now. The scheduler asks again once a second and
+    /// after the end of each run, and stops when no run goes on.
+    fn next(&mut self, number: u64) -> Option<RunOptions>;
 
     /// Is called before a run begins in `folder`.
     ///
     /// # Errors
-    /// As for [`Series::next`].
-    fn begins(&mut self, _id: &Self::Id, _folder: &Path) -> Result<(), Failure> {
+    /// The series cannot go on. All its runs are killed.
+    fn begins(
+        &mut self,
+        _number: u64,
+        _folder: &Path,
+        _options: &mut RunOptions,
+    ) -> Result<(), Failure> {
         Ok(())
     }
 
     /// Is called when a run has ended.
     ///
     /// # Errors
-    /// As for [`Series::next`].
-    fn ended(&mut self, id: Self::Id, outcome: Outcome) -> Result<(), Failure>;
+    /// As for [`Series::begins`].
+    fn ended(&mut self, number: u64, outcome: Outcome) -> Result<(), Failure>;
 
-    /// Returns how many runs may go on at the moment, if the series decides that in place of [`Limits::jobs`].
-    fn jobs(&self) -> Option<usize> {
+    /// Is called once a second. Returns the end of the time for all runs, if there is one.
+    fn tick(&mut self) -> Option<Deadline> {
         None
     }
 
-    /// Is called once a second with the number of cores that all runs have used. Returns the time at which they must
-    /// end, if the series decides that in place of [`Limits::until`].
-    fn looked(&mut self, _cores: f64) -> Option<Instant> {
-        None
-    }
-
-    /// Returns false if nobody needs the result of a run that goes on. The scheduler then kills it and deletes
-    /// its folder. It asks after the end of each other run.
-    fn needs(&self, _id: &Self::Id) -> bool {
-        true
+    /// Returns true if nobody needs the runs that go on. The scheduler then kills them and deletes their folders.
+    fn is_satisfied(&self) -> bool {
+        false
     }
 }
 
@@ -98,60 +90,6 @@ pub struct Outcome {
     pub interrupted: bool,
     /// What it used of the machine.
     pub usage: Usage,
-}
-
-/// A series whose runs have numbers, so that [`Scheduler::run_all`] knows no types of identifiers. So the
-/// compiler builds it once, and not again for each series.
-trait Numbered {
-    fn next(&mut self, number: u64) -> Result<Option<RunOptions>, Failure>;
-    fn begins(&mut self, number: u64, folder: &Path) -> Result<(), Failure>;
-    fn ended(&mut self, number: u64, outcome: Outcome) -> Result<(), Failure>;
-    fn needs(&self, number: u64) -> bool;
-    fn jobs(&self) -> Option<usize>;
-    fn looked(&mut self, cores: f64) -> Option<Instant>;
-}
-
-/// The runs of a series that go on.
-struct Identified<'a, S: Series> {
-    series: &'a mut S,
-    ids: BTreeMap<u64, S::Id>,
-}
-
-impl<S: Series> Numbered for Identified<'_, S> {
-    fn next(&mut self, number: u64) -> Result<Option<RunOptions>, Failure> {
-        let next = self.series.next()?;
-        Ok(next.map(|(id, options)| {
-            self.ids.insert(number, id);
-            options
-        }))
-    }
-
-    fn begins(&mut self, number: u64, folder: &Path) -> Result<(), Failure> {
-        match self.ids.get(&number) {
-            Some(id) => self.series.begins(id, folder),
-            None => Ok(()),
-        }
-    }
-
-    fn ended(&mut self, number: u64, outcome: Outcome) -> Result<(), Failure> {
-        match self.ids.remove(&number) {
-            Some(id) => self.series.ended(id, outcome),
-            None => Ok(()),
-        }
-    }
-
-    fn needs(&self, number: u64) -> bool {
-        let id = self.ids.get(&number);
-        id.is_some_and(|id| self.series.needs(id))
-    }
-
-    fn jobs(&self) -> Option<usize> {
-        self.series.jobs()
-    }
-
-    fn looked(&mut self, cores: f64) -> Option<Instant> {
-        self.series.looked(cores)
-    }
 }
 
 /// Run that goes on.
@@ -239,12 +177,7 @@ impl Scheduler {
     ///
     /// # Errors
     /// The series cannot go on, or a run cannot start. All current runs are killed.
-    pub fn run<S: Series>(&mut self, series: &mut S) -> Result<(), Failure> {
-        let ids = BTreeMap::new();
-        self.run_all(&mut Identified { series, ids })
-    }
-
-    fn run_all(&mut self, series: &mut dyn Numbered) -> Result<(), Failure> {
+    pub fn run(&mut self, series: &mut dyn Series) -> Result<(), Failure> {
         let Scheduler {
             limits,
             shown,
@@ -261,21 +194,24 @@ impl Scheduler {
         let done = runtime.block_on(async {
             let mut ends: JoinSet<(u64, io::Result<Exit>)> = JoinSet::new();
             let mut look = tokio::time::interval(LOOK_EVERY);
+            look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             let mut number = 0;
             loop {
                 while !*interrupted
-                    && limits::have_room(going.len(), series.jobs().unwrap_or(limits.jobs))
-                    && let Some(options) = series.next(number)?
+                    && limits::have_room(going.len(), limits.jobs)
+                    && let Some(mut options) = series.next(number)
                 {
                     let mut fresh = Fresh::new(&options.out)?;
                     drop(fresh.name(&options.plan, &host_info::utc_compact())?);
-                    series.begins(number, fresh.path())?;
+                    series.begins(number, fresh.path(), &mut options)?;
                     let process = Arc::new(start(&options, &fresh)?);
                     let one = Going {
                         fresh,
                         process: process.clone(),
                         began: Instant::now(),
-                        most: limits::longest(options.plan.time),
+                        most: limits::longest(
+                            options.plan.time + options.plan.time_for_last_commands(),
+                        ),
                         cut_short: None,
                         usage: Usage::default(),
                         cpu_time_seen: Duration::ZERO,
@@ -293,11 +229,8 @@ impl Scheduler {
                         let (number, exit) = ended.map_err(|error| internal(error.into()))?;
                         let Some(one) = going.remove(&number) else { continue };
                         series.ended(number, one.end(exit.map_err(internal)?))?;
-                        let numbers = going.keys().copied();
-                        let unneeded: Vec<u64> =
-                            numbers.filter(|number| !series.needs(*number)).collect();
-                        for one in unneeded.iter().filter_map(|number| going.remove(number)) {
-                            one.give_up()?;
+                        while series.is_satisfied() && let Some((_, unneeded)) = going.pop_first() {
+                            unneeded.give_up()?;
                         }
                     }
                     () = interrupts.next() => {
@@ -312,13 +245,8 @@ impl Scheduler {
                         }
                     }
                     _ = look.tick() => {
-                        let mut used = Duration::ZERO;
-                        for one in going.values_mut() {
-                            let before = one.usage.cpu_time;
-                            one.enforce(limits);
-                            used += one.usage.cpu_time - before;
-                        }
-                        limits.until = series.looked(used.div_duration_f64(LOOK_EVERY)).or(limits.until);
+                        let deadline = series.tick();
+                        going.values_mut().for_each(|run| run.enforce(limits, deadline));
                     }
                 }
             }
@@ -335,10 +263,11 @@ impl Scheduler {
 impl Going {
     /// Ends the run if it breaks a limit. First asks it to end, so that it checks what it has
     /// recorded. Later kills it.
-    fn enforce(&mut self, limits: &Limits) {
+    fn enforce(&mut self, limits: &Limits, deadline: Option<Deadline>) {
         let took = self.began.elapsed();
         if let Some((_, asked)) = &self.cut_short {
-            if asked.elapsed() > limits::CHECKED_WITHIN {
+            let is_late = deadline.is_some_and(|deadline| Instant::now() > deadline.kill);
+            if is_late || asked.elapsed() > limits::CHECKED_WITHIN {
                 let _ = self.process.ask_to_end(Signal::SIGKILL);
             }
             return;
@@ -358,7 +287,7 @@ impl Going {
         } else if took > self.most {
             let most = self.most.as_secs() / 60;
             (format!("it took longer than {most} min"), Signal::SIGINT)
-        } else if limits.until.is_some_and(|until| Instant::now() > until) {
+        } else if deadline.is_some_and(|deadline| Instant::now() > deadline.interrupt) {
             ("the time for all runs was over".into(), Signal::SIGINT)
         } else {
             return;

@@ -21,6 +21,7 @@ use crate::run;
 use crate::run::options::{OutputOptions, RunOptions};
 use crate::run::progress::Style;
 use crate::run::repeat_command::RepeatCommand;
+use crate::store::failures::Known;
 use crate::store::keep::Keep;
 use crate::store::plan::Plan;
 use crate::store::seen::Earlier;
@@ -43,6 +44,8 @@ struct Handed {
     variables: Vec<(OsString, OsString)>,
     keep: Keep,
     earlier: Option<Earlier>,
+    /// Content of the file of known failures.
+    known: String,
     is_verbose: bool,
     /// Name of this program in advice and in commands.
     program: String,
@@ -70,6 +73,7 @@ pub fn start(
         variables: options.variables.pairs(),
         keep: options.keep,
         earlier: options.earlier.clone(),
+        known: options.known.text.clone(),
         is_verbose: debug_log::is_on(),
         program: program::name().into(),
     };
@@ -123,6 +127,7 @@ pub fn execute() -> Result<u8, Failure> {
         notes: Vec::new(),
         swarm: None,
         earlier: handed.earlier,
+        known: Known::from_text(handed.known),
     };
     run::run(&options).map(|(code, _)| code)
 }

@@ -19,6 +19,7 @@ struct Equal {
     outcomes: Vec<Outcome>,
     /// The series breaks off when this number of runs is left.
     fails_at: Option<usize>,
+    deadline: Option<Deadline>,
 }
 
 impl Equal {
@@ -30,19 +31,26 @@ impl Equal {
             most: 0,
             outcomes: Vec::new(),
             fails_at: None,
+            deadline: None,
         }
     }
 }
 
 impl Series for Equal {
-    type Id = ();
-
-    fn next(&mut self) -> Result<Option<((), RunOptions)>, Failure> {
-        if self.fails_at == Some(self.left) {
+    fn begins(&mut self, _: u64, _: &Path, _: &mut RunOptions) -> Result<(), Failure> {
+        if self.fails_at == Some(self.left + 1) {
             return Err(Failure::new(exit::CANNOT_WRITE, "the series is over"));
         }
+        Ok(())
+    }
+
+    fn tick(&mut self) -> Option<Deadline> {
+        self.deadline
+    }
+
+    fn next(&mut self, _: u64) -> Option<RunOptions> {
         if self.left == 0 {
-            return Ok(None);
+            return None;
         }
         self.left -= 1;
         self.going += 1;
@@ -60,17 +68,18 @@ impl Series for Equal {
             shown: OutputOptions::default(),
             sandbox: Default::default(),
             repeat: 1,
-            variables: Variables::read(&variables)?,
+            variables: Variables::read(&variables).unwrap(),
             keep: Keep::All,
             command: Default::default(),
             notes: Vec::new(),
             swarm: None,
             earlier: None,
+            known: Default::default(),
         };
-        Ok(Some(((), options)))
+        Some(options)
     }
 
-    fn ended(&mut self, (): (), outcome: Outcome) -> Result<(), Failure> {
+    fn ended(&mut self, _: u64, outcome: Outcome) -> Result<(), Failure> {
         self.going -= 1;
         self.outcomes.push(outcome);
         Ok(())
@@ -106,15 +115,7 @@ fn a_run_beyond_a_limit_ends_and_the_outcome_names_the_limit() {
     let patient = "trap 'exit 3' INT; while :; do sleep 0.1; done";
     let limits = Limits::of_jobs(1);
     for (limits, code, why) in [
-        (
-            Limits {
-                // By then the script handles the signal.
-                until: Some(Instant::now() + Duration::from_secs(3)),
-                ..limits.clone()
-            },
-            3,
-            "the time for all runs was over",
-        ),
+        (limits.clone(), 3, "the time for all runs was over"),
         (
             Limits {
                 memory: 0,
@@ -126,6 +127,12 @@ fn a_run_beyond_a_limit_ends_and_the_outcome_names_the_limit() {
     ] {
         let folder = tempfile::tempdir().unwrap();
         let mut series = Equal::new(folder.path(), 1);
+        // By then the script handles the signal.
+        let interrupt = Instant::now() + Duration::from_secs(3);
+        series.deadline = Some(Deadline {
+            interrupt,
+            kill: interrupt + CHECKED_WITHIN,
+        });
         let mut scheduler = scheduler(folder.path(), patient, limits);
         scheduler.run(&mut series).unwrap();
         let outcome = &series.outcomes[0];

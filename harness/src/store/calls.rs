@@ -1,5 +1,7 @@
 //! The user's own commands and checks in the files of a run: which may run, and how their calls ended.
 
+use std::time::Duration;
+
 use checker::Valid;
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +16,8 @@ pub const LOG: &str = "nodes/commands.log";
 pub const HOST: &str = "commands";
 /// Largest number of parallel drivers.
 pub const MOST_AT_ONCE: u8 = 64;
+/// Time limit of a command or a check, unless the file sets one. Final checks often retry for three minutes before they fail.
+pub const TIMEOUT: Duration = Duration::from_secs(240);
 
 word_enum! {
     /// Beginning of a command's name, which says when it runs.

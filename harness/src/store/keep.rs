@@ -6,6 +6,7 @@ use std::{fs, io};
 use crate::store::verdict::VerdictFile;
 use crate::store::{self, logs, seen};
 use crate::util::exit::{self, Failure};
+use crate::util::files;
 
 /// Files that `--keep figures` keeps.
 const FIGURES: [&str; 4] = [store::PLAN, store::VERDICT, store::REPORT, seen::FILE];
@@ -65,43 +66,54 @@ pub fn apply(folder: &Path, keep: Keep, code: u8) -> Result<(), Failure> {
 /// As for [`apply`].
 pub fn trim(folder: &Path, keep: Keep) -> Result<(), Failure> {
     let going = going(folder, keep).map_err(|error| cannot_delete(folder, &error))?;
-    let path = folder.join(store::VERDICT);
-    let mut verdict: VerdictFile = store::read_json(&path)?;
-    let deleted = &mut verdict.evidence.deleted;
-    deleted.extend(going.iter().cloned());
-    deleted.sort();
-    deleted.dedup();
+    delete(folder, going)
+}
+
+/// Deletes all files of a run but these.
+///
+/// # Errors
+/// As for [`apply`].
+pub fn only(folder: &Path, kept: &[&str]) -> Result<(), Failure> {
+    let mut going = names(folder, "").map_err(|error| cannot_delete(folder, &error))?;
+    going.retain(|name| !kept.contains(&name.as_str()));
+    delete(folder, going)
+}
+
+fn delete(folder: &Path, going: Vec<String>) -> Result<(), Failure> {
     // Write the verdict before deleting anything. If the harness is stopped in between, some
     // evidence is left over, but every verdict can still be explained.
-    store::write_json(&path, &verdict).map_err(|error| store::cannot_write(&path, &error))?;
-    for name in going {
-        let path = folder.join(name);
-        let deleted = if path.is_dir() {
-            fs::remove_dir_all(&path)
-        } else {
-            fs::remove_file(&path)
-        };
-        deleted.map_err(|error| cannot_delete(&path, &error))?;
+    let path = folder.join(store::VERDICT);
+    if path.exists() {
+        let mut verdict: VerdictFile = store::read_json(&path)?;
+        let deleted = &mut verdict.evidence.deleted;
+        deleted.extend(going.iter().cloned());
+        deleted.sort();
+        deleted.dedup();
+        store::write_json(&path, &verdict).map_err(|error| store::cannot_write(&path, &error))?;
+    }
+
+    for path in going.iter().map(|name| folder.join(name)) {
+        files::remove(&path).map_err(|error| cannot_delete(&path, &error))?;
     }
     Ok(())
 }
 
+fn names(folder: &Path, below: &str) -> io::Result<Vec<String>> {
+    fs::read_dir(folder.join(below))?
+        .map(|entry| Ok(format!("{below}{}", entry?.file_name().to_string_lossy())))
+        .collect()
+}
+
 /// Returns the names of the files and folders to delete from the folder of a valid run.
 fn going(folder: &Path, keep: Keep) -> io::Result<Vec<String>> {
-    let names = |below: &str| -> io::Result<Vec<String>> {
-        let entries = fs::read_dir(folder.join(below))?;
-        entries
-            .map(|entry| Ok(format!("{below}{}", entry?.file_name().to_string_lossy())))
-            .collect()
-    };
-    let mut all = names("")?;
+    let mut all = names(folder, "")?;
     if keep == Keep::Figures {
         all.retain(|name| !FIGURES.contains(&name.as_str()));
         return Ok(all);
     }
     all.retain(|name| name == "bin" || name == store::SDK);
     // The logs stay with their stamps, because people and the report read them.
-    all.extend((names("nodes/")?.into_iter()).filter(|name| !logs::belongs_to_log(name)));
+    all.extend((names(folder, "nodes/")?.into_iter()).filter(|name| !logs::belongs_to_log(name)));
     Ok(all)
 }
 

@@ -25,6 +25,7 @@ pub mod observation;
 pub mod plan;
 pub mod promises;
 pub mod recall;
+pub mod record;
 pub mod repeats;
 pub mod replication;
 pub mod role;
@@ -347,7 +348,8 @@ pub fn write_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
 
 /// Writes a temporary file and renames it. Readers therefore never see an incomplete file.
 pub fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let aside = path.with_extension("tmp");
+    // Two swarms may write their pages into one directory.
+    let aside = path.with_extension(format!("{}.tmp", std::process::id()));
     fs::write(&aside, bytes)?;
     fs::rename(aside, path)
 }

@@ -81,6 +81,9 @@ pub struct Plan {
     /// File system whose power losses the disks of the harness imitate. A plan names it unless it is the default.
     #[serde(default, skip_serializing_if = "DiskModel::is_default")]
     pub disk_model: DiskModel,
+    /// True if power losses take no writes, as if only the processes had died. A control of a finding sets it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_unsynced: bool,
     /// Replication mode: it decides when the database acknowledges a write.
     #[serde(default)]
     pub replication: Replication,
@@ -180,6 +183,12 @@ impl Plan {
     pub fn set_specs(&mut self, specs: Vec<FaultSpec>) {
         self.nemesis = specs.iter().map(|spec| spec.fault.clone()).collect();
         self.specs = specs;
+    }
+
+    /// Returns the time to allow for the user's last commands and checks, beside the plan.
+    pub fn time_for_last_commands(&self) -> Duration {
+        let has_any = self.commands.is_some() || !self.checks.is_empty();
+        self.limits.command.unwrap_or(calls::TIMEOUT) * u32::from(has_any)
     }
 
     /// Returns false if the user's commands are the only load.

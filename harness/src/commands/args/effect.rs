@@ -23,7 +23,8 @@ use crate::util::word::Word as _;
 
 /// Flags that have an effect together with `--replay`. All others follow from the
 /// plan of the earlier run.
-const WITH_REPLAY: [&str; 19] = [
+const WITH_REPLAY: &[&str] = &[
+    "known",
     "replay",
     "binary",
     "out",
@@ -72,10 +73,12 @@ impl Given {
     ///
     /// # Errors
     /// Such a flag was given: exit code 64.
-    pub fn check_replay(&self, replayed: &Plan) -> Result<(), Failure> {
+    pub fn check_replay(&self, replayed: &Plan, is_finding: bool) -> Result<(), Failure> {
         if let Some(flag) = self
             .0
             .iter()
+            // On another machine the system file of a finding may have another path.
+            .filter(|flag| !is_finding || *flag != "system")
             .find(|flag| !WITH_REPLAY.contains(&flag.as_str()))
         {
             return Err(usage(format!(

@@ -10,7 +10,7 @@ use clap::Args;
 use crate::commands::args::limits::LimitArgs;
 use crate::commands::args::load::LoadArgs;
 use crate::os::environment::EnvArgs;
-use crate::store::campaign::Shard;
+use crate::store::campaign::{DISK_LIMIT_MB, Shard};
 use crate::store::keep::Keep;
 use crate::store::plan::MOST_KEYS;
 use crate::util::values::{address, rate, time, whole};
@@ -114,7 +114,7 @@ pub struct RunArgs {
     #[arg(long, value_name = "FILE|NAME", hide_short_help = true, help_heading = FAULTS)]
     pub schedule: Option<PathBuf>,
     /// Repeat the plan of an earlier run, with the same faults on the same nodes at the same times. Flags that would
-    /// change the plan are refused.
+    /// change the plan are refused. The directory of a finding is repeated until it fails or is shown to be gone.
     #[arg(long, value_name = "RUN", help_heading = FAULTS)]
     pub replay: Option<PathBuf>,
     /// Maximum number of nodes that faults may take down at once [default: one fault may take down all its targets;
@@ -258,7 +258,10 @@ pub struct CampaignArgs {
     /// Test these systems instead, separated by commas: names, or TOML files that describe yours.
     #[arg(long, value_name = "SYSTEMS", value_delimiter = ',')]
     pub system: Vec<String>,
-    /// Time for all runs, such as 90m or 2h [default: as in the file; if it has none, there is no limit].
+    /// The system's binary or image.
+    #[arg(long, value_name = "FILE")]
+    pub binary: Option<String>,
+    /// Time limit of the whole command, such as 90m or 2h [default: as in the file; if it has none, there is no limit].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(BUDGET[0], BUDGET[1]))]
     pub budget: Option<Duration>,
     /// Number of runs at the same time [default: as many as the machine carries].
@@ -276,6 +279,9 @@ pub struct CampaignArgs {
         hide_possible_values = true
     )]
     pub keep: Keep,
+    /// Limit of the directory in megabytes. The campaign thins out its own runs to stay below it, unless --keep is all.
+    #[arg(long, value_name = "MB", default_value_t = DISK_LIMIT_MB, allow_negative_numbers = true, value_parser = whole::<u64>(1, 100_000_000))]
+    pub disk_limit: u64,
     /// Directory for the runs and the page with all results [default: results/campaigns/NAME].
     #[arg(long, value_name = "DIRECTORY")]
     pub out: Option<PathBuf>,
@@ -353,7 +359,7 @@ pub enum UnknownIs {
 pub enum Preset {
     /// A quick look at a change
     PullRequest,
-    /// Every fault
+    /// The swarm for two hours
     Nightly,
     /// Long runs
     Soak,
@@ -417,6 +423,9 @@ pub struct ShrinkArgs {
     /// The system's binary, if the run was started with one.
     #[arg(long, value_name = "FILE")]
     pub binary: Option<PathBuf>,
+    /// Known failures. Of several failures in the run, the gravest other one is shrunk.
+    #[arg(long, value_name = "FILE")]
+    pub known: Option<PathBuf>,
     /// Directory for the smallest schedule and a run that failed with it [default: results/shrink/RUN].
     #[arg(long, value_name = "DIRECTORY")]
     pub out: Option<PathBuf>,

@@ -25,8 +25,10 @@ use sandbox::links::LinkBackend;
 use crate::checks::slo;
 use crate::checks::{MAX_BUDGET, USUAL_BUDGET};
 use crate::commands::check_system::CheckSystemArgs;
+use crate::commands::morning::directory;
 use crate::commands::stored_runs;
 use crate::databases;
+use crate::findings::Finding;
 use crate::nemesis::schedule;
 use crate::nemesis::support;
 use crate::network::layout::FaultClass;
@@ -103,7 +105,7 @@ pub enum UserCommand {
     Merge(MergeArgs),
     /// Measure how many planted or published bugs the swarm finds, and how soon (docs/reference/swarm.md).
     Recall(RecallArgs),
-    /// Repeat a failed run with less and less, and write the smallest schedule of faults that still fails.
+    /// Confirm the failure of a run, shrink the run, and test with controls what the failure needs.
     Shrink(ShrinkArgs),
     /// Do a run that another harness planned. It is on standard input.
     #[command(hide = true)]
@@ -193,10 +195,58 @@ fn usage(message: impl Into<String>) -> Failure {
 /// Reads the plan of an earlier run, with the faults that were injected then.
 fn replayed(run: &Path) -> Result<Plan, Failure> {
     let mut plan: Plan = store::read_json(&run.join(store::PLAN))?;
-    plan.schedule = schedule::replay(run)?;
+    if !plan.nemesis.is_empty() {
+        plan.schedule = schedule::replay(run)?;
+    }
     plan.specs = Vec::new();
     // A repeated run already names the first run of its series.
     plan.repeats = plan.repeats.or_else(|| repeats::name(run));
+    Ok(plan)
+}
+
+/// Returns the smallest plan of the finding in `run`. Its binary and its limits become the defaults of their flags.
+fn plan_of(
+    finding: &Finding,
+    run: &Path,
+    args: &mut RunArgs,
+    given: &Given,
+) -> Result<Plan, Failure> {
+    let Some(smallest) = finding.examination.smallest() else {
+        let text = format!(
+            "{} has no plan, because its run is gone: wait for its next sighting",
+            finding.id
+        );
+        return Err(Failure::new(exit::MISSING, text));
+    };
+
+    let mut plan = smallest.plan.clone();
+    plan.system.clone_from(if given.has("system") {
+        &args.system
+    } else {
+        &finding.system
+    });
+    if databases::file::path_in(&plan.system).is_some_and(|file| !file.exists()) {
+        let text = format!(
+            "{} was found with {}, which is not here: name it with --system",
+            finding.id, plan.system
+        );
+        return Err(Failure::new(exit::MISSING, text));
+    }
+
+    if args.binary.is_none()
+        && let Some(binary) = plan.binary.as_ref().filter(|binary| binary.exists())
+    {
+        stdout::complain(&format!(
+            "testing {}, as the finding did; --binary names another",
+            binary.display()
+        ));
+        args.binary = Some(binary.clone());
+    }
+    args.slo = args
+        .slo
+        .take()
+        .or(Some(run.join(store::SLO)).filter(|slo| slo.exists()));
+    args.keep.get_or_insert(Keep::Failed);
     Ok(plan)
 }
 
@@ -252,10 +302,14 @@ pub fn options(
         live: args.live,
     };
     let sandbox = plan::named("--sandbox", &args.sandbox, &Wanted::NAMED)?;
-    let (mut plan, notes, swarm) = match &args.replay {
+    let (mut plan, notes, swarm) = match &args.replay.clone() {
         Some(run) => {
-            let plan = replayed(run)?;
-            given.check_replay(&plan)?;
+            let finding = directory::read(run)?;
+            let plan = match &finding {
+                Some(finding) => plan_of(finding, run, &mut args, given)?,
+                None => replayed(run)?,
+            };
+            given.check_replay(&plan, finding.is_some())?;
             environment::check_replay(&variables, &plan)?;
             let notes = differences(run, &plan, &mut args.binary);
             (plan, notes, None)
@@ -333,6 +387,7 @@ pub fn options(
         notes,
         swarm,
         earlier: None,
+        known: Default::default(),
     })
 }
 

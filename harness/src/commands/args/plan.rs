@@ -116,6 +116,7 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
         crash_model,
         disk_model: named("disk model", &args.disk_model, &disk_models)?,
         replication,
+        keeps_unsynced: false,
         strict: args.strict,
         promises: system.capabilities().promises.clone(),
         repeats: None,

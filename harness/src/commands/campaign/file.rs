@@ -28,6 +28,7 @@ const FIELDS: &[&str] = &[
     "rounds",
     "budget",
     "jobs",
+    "examine",
     "run",
 ];
 /// Flags of a run that `[run]` must not have, and what to use instead.
@@ -68,6 +69,8 @@ pub struct CampaignFile {
     pub budget: Option<Duration>,
     /// Number of runs at the same time.
     pub jobs: Option<u16>,
+    /// True if new findings are confirmed, shrunk and controlled.
+    pub examine: bool,
     /// Other flags of each run.
     pub flags: Vec<String>,
 }
@@ -80,6 +83,7 @@ pub struct CampaignFile {
 pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, Failure> {
     let mut reader = Reader {
         text,
+        systems: Vec::new(),
         mistakes: Mistakes::new(file),
     };
     let (table, errors) = DeTable::parse_recoverable(text);
@@ -108,6 +112,7 @@ pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, 
         [] => reader.names(&table, "systems", "node", "--system"),
         given => given.to_vec(),
     };
+    reader.systems.clone_from(&systems);
     // A system that cannot be read is reported by itself.
     let read: Vec<_> = systems
         .iter()
@@ -125,15 +130,22 @@ pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, 
         rounds: reader.value(&table, "rounds", whole::<u32>(1, 1_000_000)),
         budget: reader.value(&table, "budget", time(BUDGET[0], BUDGET[1])),
         jobs: reader.value(&table, "jobs", whole::<u16>(1, 64)),
+        examine: reader.value(&table, "examine", yes_or_no).unwrap_or(false),
         flags: reader.flags(&table),
     };
     reader.mistakes.refuse()?;
     Ok(campaign)
 }
 
+fn yes_or_no(text: &str) -> Result<bool, String> {
+    text.parse().map_err(|_| "write true or false".into())
+}
+
 struct Reader<'a> {
     text: &'a str,
     mistakes: Mistakes<'a>,
+    /// The campaign's systems, once they are read.
+    systems: Vec<String>,
 }
 
 impl Reader<'_> {
@@ -149,9 +161,21 @@ impl Reader<'_> {
 
     /// Checks a flag of a run by itself. Whether it works with each database is checked later.
     fn check(&mut self, at: usize, flag: &str) {
-        match args::read_run([OsString::from(flag)]) {
-            Err(failure) if failure.code != exit::UNAVAILABLE => self.refused(at, failure),
-            _ => {}
+        let refusal = |flags: &[&str]| {
+            let failure = args::read_run(flags.iter().map(OsString::from)).err();
+            failure.filter(|failure| failure.code != exit::UNAVAILABLE)
+        };
+
+        // The defaults of a run, the built-in store under partitions, may be all that is wrong.
+        let quiet = "--nemesis=none";
+        if let Some(failure) = refusal(&[flag])
+            && refusal(&[flag, quiet]).is_some()
+            && self
+                .systems
+                .iter()
+                .all(|system| refusal(&[flag, quiet, "--system", system]).is_some())
+        {
+            self.refused(at, failure);
         }
     }
 
@@ -291,6 +315,7 @@ fn one_text(value: &DeValue<'_>) -> Option<String> {
     match value {
         DeValue::String(text) => Some(text.to_string()),
         DeValue::Integer(number) => Some(number.to_string()),
+        DeValue::Boolean(yes) => Some(yes.to_string()),
         DeValue::Float(number) => Some(number.to_string()),
         _ => None,
     }
@@ -336,6 +361,7 @@ mod tests {
             rounds = 0\n[run]\ntime = \"soon\"\nseed = 1\ncolor = \"red\"\n";
         let mut reader = Reader {
             text,
+            systems: Vec::new(),
             mistakes: Mistakes::new("x.toml"),
         };
         let table = DeTable::parse(text).unwrap().into_inner();

@@ -3,29 +3,38 @@
 
 mod file;
 mod mistakes;
+pub mod nights;
 mod plan;
 mod queue;
-mod series;
+mod released;
+mod source;
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::commands::args::CampaignArgs;
-use crate::commands::ci::Ci;
+use crate::commands::ci::{Ci, Ending};
+use crate::commands::morning::Morning;
+use crate::commands::swarm::print_gaps;
 use crate::databases;
-use crate::report::counted;
+use crate::findings::{Agenda, Night, Summary, Tolerance};
+use crate::report::{self, counted};
 use crate::scheduler::{Limits, Scheduler, usual_jobs};
-use crate::store::campaign::{Description, JOURNAL, Record};
+use crate::series::{self, Break, Budget, Retention};
+use crate::store::campaign::Description;
 use crate::store::journal::Journal;
+use crate::store::keep::Keep;
+use crate::store::record::Record;
 use crate::util::exit::{self, Failure};
-use crate::util::stdout;
+use crate::util::stdout::{self, print_line};
 use file::CampaignFile;
 use plan::{Combination, Combinations};
 use queue::Queue;
-use series::Campaign;
+use source::{Campaign, Settings};
 
-pub use series::{print_results, write_page};
+/// Time that a campaign needs beyond the plan of a single run.
+const AROUND: Duration = Duration::from_secs(15);
 
 /// Campaigns that come with Ordeal, by name.
 const PRESETS: [(&str, &str); 3] = [
@@ -40,49 +49,187 @@ const PRESETS: [(&str, &str); 3] = [
 /// # Errors
 /// The campaign file has mistakes, something is not installed, or another process works in the folder.
 pub fn run(args: &CampaignArgs) -> Result<u8, Failure> {
+    let began = Instant::now();
     let source = Source::of(args)?;
     let beside = args
         .file
         .as_ref()
         .map(|file| file.with_extension("known.toml"));
     let ci = Ci::new(&args.ci, beside.as_deref())?;
-    for system in &args.system {
-        databases::named(system)?;
-    }
-    let file = file::read(&source.place, &source.text, &args.system)?;
-    let default = || Path::new("results/campaigns").join(&source.name);
-    let out = args.out.clone().unwrap_or_else(default);
-    let jobs = args.jobs.or(file.jobs).map_or_else(usual_jobs, usize::from);
-    let budget = args.budget.or(file.budget);
-    // Without a budget the campaign would never end.
-    let rounds = file.rounds.or(budget.is_none().then_some(1));
-    let mut combinations = plan::combine(&source.place, &file, &out, args.keep, jobs)?;
-    for combination in &mut combinations.all {
-        let labels = args.labels.given.iter().cloned();
-        combination.options.plan.labels.extend(labels);
-    }
-    check(&combinations, budget)?;
+    let file = read(args, &source)?;
 
-    let description = describe(args, &file, source.name, rounds, &combinations);
+    let usual_out = || Path::new("results/campaigns").join(&source.name);
+    let out = args.out.clone().unwrap_or_else(usual_out);
+    let jobs = file.jobs.map_or_else(usual_jobs, usize::from);
+    let mut combinations = plan::combine(&source.place, &file, &out, args.keep, jobs)?;
+    check(&combinations, file.budget)?;
+
+    let description = describe(args, &file, &source.name, &combinations);
     let series = serde_json::to_string(&description).unwrap_or_default();
-    let mut journal = Journal::open(&out.join(JOURNAL), &series)?;
+    let mut journal = nights::open(&out, &series)?;
     if args.fresh && !journal.results().is_empty() {
         journal.begin_anew()?;
     }
-    let names = combinations.all.iter().map(Combination::name);
-    let (seed, earlier) = (journal.current().seed, journal.earlier());
-    let queue = Queue::new(names.collect(), rounds, args.shard, seed, earlier);
-    say_what_comes(&queue, &combinations, &journal, jobs, &out);
-    let all = combinations.all.iter_mut();
-    let _setups: Vec<_> = all.map(|one| one.options.share_setups()).collect();
-    let mut campaign = Campaign::new(ci, out, description, combinations, queue, journal, budget);
-    campaign.fits_jobs = args.jobs.or(file.jobs).is_none();
-    let mut scheduler = Scheduler::new(Limits {
-        until: campaign.ends_at(),
-        ..Limits::of_jobs(jobs)
-    })?;
-    let done = scheduler.run(&mut campaign);
-    campaign.conclude(done, scheduler.was_interrupted())
+
+    let mut morning = Morning::new(&out, &source.name, journal.earlier());
+    morning.shard = args.shard;
+    morning.left_out = combinations.left_out;
+    for Combination { draws, .. } in &mut combinations.all {
+        draws
+            .options
+            .plan
+            .labels
+            .extend(args.labels.given.iter().cloned());
+        draws.options.known = ci.known.clone();
+        morning.expect(&draws.options);
+    }
+
+    let names = combinations.all.iter().map(Combination::name).collect();
+    let queue = Queue::new(names, file.rounds, args.shard, journal.current().seed);
+    let planned = queue.planned();
+    let mut campaign = Campaign {
+        settings: Settings {
+            budget: file.budget.map(Budget::hard),
+            jobs: file.jobs.map(usize::from),
+            examines: file.examine,
+        },
+        known: &ci.known,
+        combinations: combinations.all,
+        queue: queue.peekable(),
+        names: journal.results().keys().cloned().collect(),
+        night: nights::read(journal.earlier(), journal.current(), &out)?,
+        morning,
+        retention: (args.keep != Keep::All).then(|| Retention::open(&out, args.disk_limit)),
+    };
+    campaign.note_misfits();
+    announce(&campaign, planned);
+
+    // The preparation counts, so that the budget is the time of the whole command.
+    let worked = worked(&campaign.night) + began.elapsed();
+    let mut scheduler = Scheduler::new(Limits::for_source(jobs))?;
+    let ended = series::run(&mut campaign, Some(&mut journal), &mut scheduler, worked);
+
+    let stopped = ended
+        .as_ref()
+        .map_or(Some("it broke off"), |broken| broken.map(Break::reason));
+    let concluded = conclude(&mut campaign, &journal, stopped, &ci);
+    match ended.and(concluded) {
+        Err(failure)
+            if Summary::of(&campaign.night, &ci.known).exit_code(Tolerance::None)
+                == exit::INVALID =>
+        {
+            stdout::complain(&format!("ordeal: {failure}"));
+            Ok(exit::INVALID)
+        }
+        concluded => concluded,
+    }
+}
+
+/// Reads the campaign. The flags override its fields.
+fn read(args: &CampaignArgs, source: &Source) -> Result<CampaignFile, Failure> {
+    for system in &args.system {
+        databases::named(system)?;
+    }
+
+    let mut file = file::read(&source.place, &source.text, &args.system)?;
+    file.jobs = args.jobs.or(file.jobs);
+    file.budget = args.budget.or(file.budget);
+    // Without a budget the campaign would never end.
+    file.rounds = file.rounds.or(file.budget.is_none().then_some(1));
+
+    if let Some(binary) = &args.binary {
+        file.flags.retain(|flag| !flag.starts_with("--binary="));
+        file.flags.push(format!("--binary={binary}"));
+    }
+    Ok(file)
+}
+
+fn worked(night: &Night) -> Duration {
+    let worked_s = night.records.last().map_or(0.0, |last| last.worked_s);
+    Duration::try_from_secs_f64(worked_s).unwrap_or_default()
+}
+
+/// Prints and writes the results, and returns the exit code. `stopped` says why the same command would do more runs.
+fn conclude(
+    campaign: &mut Campaign<'_>,
+    journal: &Journal<Record>,
+    stopped: Option<&str>,
+    ci: &Ci<'_>,
+) -> Result<u8, Failure> {
+    let why_over = stopped.or(campaign.why_over());
+    let summary = Summary::of(&campaign.night, &ci.known);
+
+    let minutes = worked(&campaign.night).as_secs().div_ceil(60);
+    let mut state = format!("{} in {minutes} min", summary.extent());
+    state.extend(why_over.map(|why| format!("; {why}")));
+
+    print_results(&state, &summary);
+    print_gaps(
+        &summary,
+        campaign
+            .combinations
+            .iter()
+            .filter_map(|combination| combination.draws.options.swarm.as_ref()),
+    );
+    if stopped.is_some() {
+        stdout::complain("the same command does the rest");
+    }
+
+    let code = publish(
+        &mut campaign.morning,
+        &summary,
+        &state,
+        stopped.is_none(),
+        ci,
+    )?;
+    if stopped.is_none() {
+        nights::save(
+            journal.earlier(),
+            journal.current(),
+            &campaign.night,
+            &campaign.morning.out,
+        )?;
+    }
+    Ok(code)
+}
+
+/// Prints how many runs had which result, and each failed run that no finding reports.
+pub fn print_results(state: &str, summary: &Summary<'_>) {
+    print_line!("{state}: {}", report::tally(&summary.runs));
+
+    for run in summary
+        .runs
+        .iter()
+        .filter(|run| run.has_failed() && run.failures.is_empty())
+    {
+        print_line!("{}, seed {}: {}", run.combination(), run.seed, run.result());
+        print_line!("  repeat: {}", run.command);
+    }
+}
+
+/// Writes the page and the output for CI, and returns the exit code.
+///
+/// # Errors
+/// Exit code 73 if a file cannot be written.
+pub fn publish(
+    morning: &mut Morning,
+    summary: &Summary<'_>,
+    state: &str,
+    is_complete: bool,
+    ci: &Ci<'_>,
+) -> Result<u8, Failure> {
+    // CI gets the findings even if the disk has no room for the page.
+    let page = morning.write(summary, state);
+    let ending = Ending {
+        out: &morning.out,
+        tolerance: Tolerance::None,
+        is_complete,
+        has_page: page.is_ok(),
+    };
+    let code = ci.publish(summary, &ending)?;
+
+    print_line!("page: {}", page?.display());
+    Ok(code)
 }
 
 /// Text of a campaign.
@@ -107,7 +254,7 @@ impl Source {
         }
         let path = args.file.as_deref().unwrap_or(Path::new(""));
         let place = path.display().to_string();
-        let text = fs::read_to_string(path).map_err(|error| {
+        let text = checker::history::read_text(path).map_err(|error| {
             let text = format!("cannot read the campaign {place}: {error}");
             Failure::new(exit::MISSING, text)
         })?;
@@ -119,14 +266,17 @@ impl Source {
 
 /// Refuses a campaign that could not do a single run.
 fn check(combinations: &Combinations, budget: Option<Duration>) -> Result<(), Failure> {
-    let times = combinations.all.iter().map(|one| one.options.plan.time);
+    let times = combinations
+        .all
+        .iter()
+        .map(|combination| combination.draws.shortest());
     let Some(shortest) = times.min() else {
         let reasons = &combinations.left_out;
         let (name, reason) = reasons.first().cloned().unwrap_or_default();
         let text = format!("no run of this campaign can work here; the first is {name}: {reason}");
         return Err(Failure::new(exit::UNAVAILABLE, text));
     };
-    let least = shortest + series::AROUND;
+    let least = shortest + AROUND;
     match budget {
         Some(budget) if budget < least => {
             let (budget, least) = (budget.as_secs(), least.as_secs());
@@ -142,8 +292,7 @@ fn check(combinations: &Combinations, budget: Option<Duration>) -> Result<(), Fa
 fn describe(
     args: &CampaignArgs,
     file: &CampaignFile,
-    name: String,
-    rounds: Option<u32>,
+    name: &str,
     combinations: &Combinations,
 ) -> Description {
     let own = file
@@ -152,12 +301,12 @@ fn describe(
         .filter_map(|name| databases::file::path_in(name));
     let files = own.map(|path| crc32c::crc32c(&fs::read(path).unwrap_or_default()));
     Description {
-        name,
+        name: name.into(),
         systems: file.systems.clone(),
         workloads: file.workloads.clone(),
         faults: file.faults.clone(),
         flags: file.flags.clone(),
-        rounds,
+        rounds: file.rounds,
         files: files.collect(),
         shard: args.shard,
         left_out: combinations.left_out.clone(),
@@ -165,34 +314,43 @@ fn describe(
 }
 
 /// Says how many runs there will be, and what is special about them.
-fn say_what_comes(
-    queue: &Queue,
-    combinations: &Combinations,
-    journal: &Journal<Record>,
-    jobs: usize,
-    out: &Path,
-) {
-    let (all, left_out) = (combinations.all.len(), combinations.left_out.len());
-    let all = counted(all, "combination");
-    let runs = match queue.planned() {
-        Some(count) => format!("{} of {all}", counted(count, "run")),
-        None => format!("runs of {all} until the budget is used up"),
+fn announce(campaign: &Campaign<'_>, planned: Option<usize>) {
+    let combinations = counted(campaign.combinations.len(), "combination");
+    let runs = match planned {
+        Some(count) => format!("{} of {combinations}", counted(count, "run")),
+        None => format!("runs of {combinations} until the budget is used up"),
     };
-    let mut lines = vec![format!("{runs}, {jobs} at a time, in {}", out.display())];
-    if left_out > 0 {
-        lines.push(format!(
+    let jobs = campaign
+        .settings
+        .jobs
+        .map_or("as many at a time as fit".into(), |jobs| {
+            format!("{jobs} at a time")
+        });
+    stdout::complain(&format!(
+        "{runs}, {jobs}, in {}",
+        campaign.morning.out.display()
+    ));
+
+    if let left_out @ 1.. = campaign.morning.left_out.len() {
+        stdout::complain(&format!(
             "{} cannot run here: the page says why",
             counted(left_out, "combination")
         ));
     }
-    match (journal.results().len(), queue.again()) {
-        (0, 0) => {}
-        (0, 1) => lines.push("the seed that failed last time runs first".into()),
-        (0, again) => lines.push(format!("{again} seeds that failed last time run first")),
-        (done, _) => lines.push(format!(
+
+    let agenda = Agenda {
+        night: &campaign.night,
+        running: &[],
+    };
+    if let done @ 1.. = campaign.night.records.len() {
+        stdout::complain(&format!(
             "the same campaign was stopped after {} and goes on there; --fresh begins anew",
             counted(done, "run")
-        )),
+        ));
+    } else if let repeats @ 1.. = agenda.first().len() {
+        stdout::complain(&format!(
+            "it first repeats {} of earlier nights",
+            counted(repeats, "plan")
+        ));
     }
-    lines.iter().for_each(|line| stdout::complain(line));
 }

@@ -12,6 +12,7 @@ use crate::databases::Database;
 use crate::nemesis::swarm;
 use crate::nemesis::{faults, support};
 use crate::run::options::RunOptions;
+use crate::series::Draws;
 use crate::store::calls;
 use crate::store::keep::Keep;
 use crate::store::plan::FaultSpec;
@@ -28,7 +29,7 @@ pub struct Combination {
     /// Value of `--nemesis`.
     pub faults: String,
     /// Options of its runs, apart from the seed.
-    pub options: Box<RunOptions>,
+    pub draws: Draws,
     /// Number that identifies the settings of its runs (see `Record::setting`).
     pub setting: u32,
 }
@@ -131,7 +132,7 @@ pub fn combine(
                         workload: workload.clone(),
                         faults: faults.to_string(),
                         setting: setting(&options.plan, jobs),
-                        options: Box::new(options),
+                        draws: Draws::new(options),
                     }),
                     Err(failure) if failure.code == exit::UNAVAILABLE => {
                         let name = format!("{system} {workload} {faults}");

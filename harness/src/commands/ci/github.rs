@@ -6,10 +6,9 @@ use std::path::Path;
 
 use checker::terminal;
 
-use crate::report::{CiRun, counted};
+use crate::report::{CiFinding, CiJob, CiRun};
 use crate::store::assertions::Unreached;
 use crate::store::cannot_write;
-use crate::store::failures::{Kind, Kinds, entry_for};
 use crate::util::exit::{self, Failure};
 use crate::util::markdown;
 use crate::util::stdout::print_line;
@@ -25,23 +24,23 @@ const MOST_ANNOTATIONS: usize = 10;
 ///
 /// # Errors
 /// Exit code 73 if the summary cannot be written.
-pub(super) fn publish(
-    runs: &[CiRun],
-    kinds: &Kinds<'_>,
-    unreached: Option<(&Unreached, bool)>,
-) -> Result<(), Failure> {
-    let never_held = unreached.map(|(found, fails)| {
-        let level = if fails { "error" } else { "notice" };
+pub(super) fn publish(job: &CiJob<'_>) -> Result<(), Failure> {
+    let never_held = job.unreached.as_ref().map(|found| {
+        let level = if job.fails_unreached {
+            "error"
+        } else {
+            "notice"
+        };
         format!(
             "::{level} title=never held::{}: see the summary",
             found.heading
         )
     });
-    for line in annotations(runs, kinds).into_iter().chain(never_held) {
+    for line in annotations(job).into_iter().chain(never_held) {
         // `print_line` would disarm the command in the line.
         let _ = writeln!(std::io::stdout(), "{line}");
     }
-    let summary = summary(runs, kinds, unreached.map(|(found, _)| found));
+    let summary = summary(job);
     let Some(path) = std::env::var_os(SUMMARY) else {
         summary.lines().for_each(|line| print_line!("{line}"));
         return Ok(());
@@ -58,30 +57,33 @@ fn not_valid(runs: &[CiRun]) -> Vec<&CiRun> {
     wrong
 }
 
-/// Returns an annotation for each kind of failure, each other run that was not valid, and each known
+/// Returns an annotation for each finding, each other run that was not valid, and each known
 /// failure that did not occur.
-fn annotations(runs: &[CiRun], kinds: &Kinds<'_>) -> Vec<String> {
+fn annotations(job: &CiJob<'_>) -> Vec<String> {
     let title = |run: &CiRun| format!("{}: {}", exit::word(run.exit_code), run.title());
     let mut all: Vec<(&str, String, Vec<String>)> = Vec::new();
-    for kind in &kinds.all {
-        let run = &runs[kind.runs[0]];
-        let count = counted(kind.runs.len() as u64, "run");
-        let mut lines = vec![format!(
-            "{} failure in {count}: {}",
-            kind.word(),
-            kind.signature
-        )];
-        lines.push(
-            kind.known
-                .map_or(&run.sentence, |entry| &entry.reason)
-                .clone(),
+    for finding in job.findings.iter().filter(|finding| finding.is_news) {
+        let level = if finding.entry.is_some() {
+            "error"
+        } else {
+            "notice"
+        };
+        let mut lines = vec![finding.heading.clone()];
+        lines.extend(finding.details.iter().cloned());
+        lines.extend(
+            finding
+                .command
+                .iter()
+                .map(|command| format!("repeat: {command}")),
         );
-        lines.push(format!("repeat: {}", run.command));
-        all.push((kind.known.map_or("error", |_| "notice"), title(run), lines));
+        all.push((level, finding.name.clone(), lines));
     }
-    for run in not_valid(runs)
+    if let Some(why) = &job.why_unknown {
+        all.push(("error", "the job is unknown".into(), vec![why.clone()]));
+    }
+    for run in not_valid(&job.runs)
         .into_iter()
-        .filter(|run| run.failures.is_empty())
+        .filter(|run| !run.has_findings)
     {
         let is_unknown = run.exit_code == exit::UNKNOWN;
         let lines = vec![run.sentence.clone(), format!("repeat: {}", run.command)];
@@ -91,7 +93,7 @@ fn annotations(runs: &[CiRun], kinds: &Kinds<'_>) -> Vec<String> {
             lines,
         ));
     }
-    for entry in &kinds.unused {
+    for entry in &job.unused {
         all.push((
             "notice",
             "a known failure did not occur".into(),
@@ -122,29 +124,32 @@ fn annotations(runs: &[CiRun], kinds: &Kinds<'_>) -> Vec<String> {
     lines
 }
 
-/// Returns a summary in Markdown: the kinds of failure, and then the runs that were not valid.
-fn summary(runs: &[CiRun], kinds: &Kinds<'_>, unreached: Option<&Unreached>) -> String {
+/// Returns a summary in Markdown: the findings, and then the runs that were not valid.
+fn summary(job: &CiJob<'_>) -> String {
+    let runs = &job.runs;
     let count = |code: u8| runs.iter().filter(|run| run.exit_code == code).count();
     let (valid, unknown) = (count(exit::VALID), count(exit::UNKNOWN));
     let failed = runs.len() - valid - unknown;
     let mut parts = vec![format!(
         "### Ordeal: {valid} valid, {failed} failed, {unknown} unknown\n\n"
     )];
-    if let Some(sentence) = kinds.sentence() {
-        parts.push(format!(
-            "{sentence}.\n\n| | failure | runs | reason, or how to repeat it |\n|---|---|---|---|\n"
-        ));
-        parts.extend(kinds.all.iter().map(|kind| row_of_kind(kind, runs)));
-        parts.push("\n".into());
-    }
-    for kind in kinds.all.iter().filter(|kind| kind.known.is_none()) {
-        // No text in an entry can begin a line, so none can end the block.
-        parts.push(format!(
-            "```toml\n{}\n```\n\n",
-            entry_for(kind.signature, &Default::default())
-        ));
-    }
-    for entry in &kinds.unused {
+    parts.extend(
+        job.headline
+            .iter()
+            .map(|headline| format!("{headline}.\n\n")),
+    );
+    parts.extend(
+        job.findings
+            .iter()
+            .filter(|finding| finding.is_news)
+            .map(section),
+    );
+    parts.extend(
+        job.why_unknown
+            .iter()
+            .map(|why| format!("The job is unknown: {}\n\n", markdown::cell(why))),
+    );
+    for entry in &job.unused {
         parts.push(format!(
             "A known failure did not occur: {}\n\n",
             markdown::cell(&entry.name())
@@ -155,7 +160,7 @@ fn summary(runs: &[CiRun], kinds: &Kinds<'_>, unreached: Option<&Unreached>) -> 
         parts.push("| run | result | what happened | repeat it |\n|---|---|---|---|\n".into());
     }
     parts.extend(wrong.into_iter().map(row_of_run));
-    if let Some(Unreached { heading, all }) = unreached {
+    if let Some(Unreached { heading, all }) = &job.unreached {
         parts.push(format!("\n{heading}:\n\n"));
         parts.extend(all.iter().map(|one| format!("- {}\n", markdown::cell(one))));
     }
@@ -169,17 +174,29 @@ fn summary(runs: &[CiRun], kinds: &Kinds<'_>, unreached: Option<&Unreached>) -> 
     out
 }
 
-fn row_of_kind(kind: &Kind<'_>, runs: &[CiRun]) -> String {
-    let last = match kind.known {
-        Some(entry) => markdown::cell(&entry.reason),
-        None => markdown::code(&runs[kind.runs[0]].command),
-    };
-    let signature = markdown::cell(&kind.signature.to_string());
-    format!(
-        "| {} | {signature} | {} | {last} |\n",
-        kind.word(),
-        kind.runs.len()
-    )
+fn section(finding: &CiFinding) -> String {
+    let mut section = format!("#### {}\n\n", markdown::cell(&finding.heading));
+    section.extend(
+        finding
+            .details
+            .iter()
+            .map(|line| format!("- {}\n", markdown::cell(line))),
+    );
+    section.extend(
+        finding
+            .command
+            .iter()
+            .map(|command| format!("- {}\n", markdown::code(command))),
+    );
+
+    // No text in an entry can begin a line, so none can end the block.
+    section.extend(
+        finding
+            .entry
+            .iter()
+            .map(|entry| format!("\n```toml\n{entry}\n```\n")),
+    );
+    section + "\n"
 }
 
 fn row_of_run(run: &CiRun) -> String {

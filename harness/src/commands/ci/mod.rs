@@ -1,103 +1,42 @@
-//! Output for continuous integration: a JUnit file, annotations and a summary for GitHub Actions.
+//! The end of a job: its findings on the terminal, a JUnit file, output for GitHub Actions, and its exit code.
 
 mod github;
 mod unfinished;
 
 use std::path::Path;
 
-use crate::checks;
 use crate::commands::args::{CiArgs, UnknownIs};
 use crate::commands::artifacts;
-use crate::report::{CiRun, counted, junit};
-use crate::scheduler::Outcome;
-use crate::store::assertions::{Assertions, Reach};
-use crate::store::campaign::Record;
-use crate::store::failures::{Kinds, Known, RunFailure, entry_for};
-use crate::store::plan::Plan;
-use crate::store::verdict::VerdictFile;
-use crate::store::{self, cannot_write, write_whole};
+use crate::findings::{Night, Summary, Tolerance};
+use crate::report::{CiFinding, CiJob, CiRun, junit};
+use crate::run::options::RunOptions;
+use crate::series::record;
+use crate::store::assertions::Reach;
+use crate::store::failures::Known;
+use crate::store::record::{Record, Standing};
+use crate::store::{cannot_write, load, write_whole};
 use crate::util::exit::{self, Failure};
-use crate::util::stdout;
+use crate::util::stdout::complain;
 
 pub use unfinished::Outputs;
-
-/// Reads a finished run for the output. Files that are missing leave gaps in it.
-pub fn judged(folder: &Path, exit_code: u8) -> CiRun {
-    let plan: Option<Plan> = store::read_json(&folder.join(store::PLAN)).ok();
-    let verdict: Option<VerdictFile> = store::read_json(&folder.join(store::VERDICT)).ok();
-    let figures = verdict.as_ref().and_then(|file| file.figures.as_ref());
-    let seconds = figures.map_or(0.0, |figures| figures.seconds);
-    let failures = plan.as_ref().zip(verdict.as_ref());
-    let failures = failures.map(|(plan, verdict)| RunFailure::all_of(folder, plan, verdict));
-    let checks = verdict.map_or(Vec::new(), |file| file.verdicts);
-    let worst = checks
-        .first()
-        .map(|worst| checks::plain(&worst.summary).to_owned());
-    CiRun {
-        name: plan.as_ref().map_or("run".into(), |plan| {
-            let faults = match &plan.nemesis[..] {
-                [] => "none".into(),
-                faults => faults.join(","),
-            };
-            format!("{} {} {faults}", plan.system, plan.workload)
-        }),
-        seed: plan.as_ref().map(|plan| plan.seed),
-        exit_code,
-        sentence: worst.unwrap_or_else(|| "the run was not checked".into()),
-        command: plan.map_or(String::new(), |plan| plan.command),
-        report: Some(folder.join(store::REPORT)).filter(|report| report.is_file()),
-        seconds,
-        assertions: checks
-            .iter()
-            .find_map(Assertions::of)
-            .unwrap_or_default()
-            .assertions,
-        checks,
-        failures: failures.unwrap_or_default(),
-    }
-}
-
-/// Reads a run in which no client worked. It may have ended before it wrote a verdict.
-pub fn unjudged(outcome: &Outcome) -> CiRun {
-    let mut run = judged(&outcome.folder, outcome.code);
-    if run.checks.is_empty() {
-        run.sentence = format!("the run {}", outcome.exit);
-    }
-    run
-}
-
-/// Reads a run of the campaign in the folder `out` for the output.
-pub fn of_record(record: &Record, out: &Path) -> CiRun {
-    let folder = record.run.as_ref().map(|run| out.join(run));
-    let read = folder.map(|folder| judged(&folder, record.exit_code));
-    let (report, checks) = read.map_or((None, Vec::new()), |run| (run.report, run.checks));
-    CiRun {
-        name: record.combination(),
-        seed: Some(record.seed),
-        exit_code: record.exit_code,
-        sentence: record.sentence.clone(),
-        command: record.command.clone(),
-        report,
-        seconds: record.took_s,
-        checks,
-        failures: record.failures.clone(),
-        assertions: record.assertions.clone(),
-    }
-}
-
-/// Gives a record of an old version the signatures of its failures, if its run is still in `out`.
-pub fn add_signatures(record: &mut Record, out: &Path) {
-    let is_old = record.has_failed() && record.failures.is_empty();
-    if let Some(run) = record.run.as_ref().filter(|_| is_old) {
-        record.failures = judged(&out.join(run), record.exit_code).failures;
-    }
-}
 
 /// The flags for CI, with the failures that do not fail the job.
 pub struct Ci<'a> {
     args: &'a CiArgs,
     /// Known failures.
     pub known: Known,
+}
+
+/// How a command ends. Commands differ in this on purpose.
+pub struct Ending<'a> {
+    /// Directory of the runs.
+    pub out: &'a Path,
+    /// How many runs may prove nothing without `--unknown-is ok`.
+    pub tolerance: Tolerance,
+    /// False if runs or shards are missing. The job is then unknown at best.
+    pub is_complete: bool,
+    /// True if `out` has a page and the directories of the findings.
+    pub has_page: bool,
 }
 
 impl<'a> Ci<'a> {
@@ -114,85 +53,215 @@ impl<'a> Ci<'a> {
         Ok(Ci { args, known })
     }
 
-    /// Returns the exit code with which a run counts for the job.
-    pub fn code(&self, run: &CiRun) -> u8 {
-        self.known.code(run.exit_code, &run.failures)
+    /// Publishes the runs of one plan. Each is a directory and an exit code.
+    ///
+    /// # Errors
+    /// As for [`Ci::publish`].
+    pub fn publish_stored<'r>(
+        &self,
+        options: &RunOptions,
+        runs: impl IntoIterator<Item = (&'r Path, u8)>,
+    ) -> Result<u8, Failure> {
+        let records = runs.into_iter().map(|(directory, code)| {
+            let plan = load::plan(directory).ok();
+            let stored = record::read(directory, plan.as_ref().unwrap_or(&options.plan), code);
+            record::without_secrets(stored, options)
+        });
+        self.publish_records(&options.out, records.collect())
     }
 
-    /// Writes what the flags ask for, and returns the exit code for CI. `code` is that of all runs.
+    /// Publishes the runs of one plan, which are in `out`.
+    ///
+    /// # Errors
+    /// As for [`Ci::publish`].
+    pub fn publish_records(&self, out: &Path, records: Vec<Record>) -> Result<u8, Failure> {
+        let ending = Ending {
+            out,
+            tolerance: Tolerance::None,
+            is_complete: true,
+            has_page: false,
+        };
+        self.publish(
+            &Summary::of(&Night::default().with(records), &self.known),
+            &ending,
+        )
+    }
+
+    /// Prints the findings, writes what the flags ask for, and returns the job's exit code.
     ///
     /// # Errors
     /// Exit code 73 if a file cannot be written.
-    pub fn publish(&self, runs: &[CiRun], code: u8) -> Result<u8, Failure> {
-        let (args, known) = (self.args, &self.known);
-        let kinds = Kinds::of(known, runs.iter().map(|run| &run.failures[..]));
-        // A single run has printed its verdict already.
-        if known.path.is_some() || runs.len() > 1 {
-            self.list(&kinds);
-        }
-        let unreached =
-            Reach::of(runs.iter().flat_map(|run| &run.assertions)).unreached(runs.len());
-        let unreached = unreached.as_ref().map(|found| (found, args.fail_unreached));
-        if let Some((found, _)) = unreached.filter(|(_, fails)| *fails || runs.len() > 1) {
-            stdout::complain(&format!("{}:", found.heading));
-            found
-                .all
+    pub fn publish(&self, summary: &Summary<'_>, ending: &Ending<'_>) -> Result<u8, Failure> {
+        let args = self.args;
+        let is_single = summary.night.records.len() == 1 && !ending.has_page;
+        let code = self.exit_code(summary, ending, is_single);
+
+        let reach = Reach::of(summary.night.records.iter().flat_map(|run| &run.assertions));
+
+        let findings = summary.findings.iter();
+        let job = CiJob {
+            headline: summary.headline(),
+            findings: findings
+                .map(|finding| {
+                    CiFinding::of(finding, summary, ending.has_page.then_some(ending.out))
+                })
+                .collect(),
+            unused: summary.unused_entries(),
+            why_unknown: (code == exit::UNKNOWN)
+                .then(|| why_unknown(summary, ending, is_single))
+                .flatten(),
+            unreached: reach.unreached(summary.runs.len()),
+            fails_unreached: args.fail_unreached,
+            runs: summary
+                .runs
                 .iter()
-                .for_each(|one| stdout::complain(&format!("  {one}")));
-        }
+                .map(|record| CiRun::of(record, ending.out, &self.known))
+                .collect(),
+            is_single,
+        };
+        self.print(&job);
+
         if let Some(path) = &args.junit {
-            let written = write_whole(path, junit(runs, known, unreached).as_bytes());
-            written.map_err(|error| cannot_write(path, &error))?;
+            write_whole(path, junit(&job).as_bytes())
+                .map_err(|error| cannot_write(path, &error))?;
         }
         if let Some(folder) = &args.artifacts {
-            artifacts::write(folder, args.artifacts_limit, runs, known)?;
+            let morning = ending
+                .has_page
+                .then_some((ending.out, &summary.findings[..]));
+            artifacts::write(folder, args.artifacts_limit, &job.runs, morning)?;
         }
         if args.github {
-            github::publish(runs, &kinds, unreached)?;
+            github::publish(&job)?;
         }
-        if args.fail_unreached && unreached.is_some() {
-            return Ok(exit::worst([code, exit::UNKNOWN]));
-        }
-        if code == exit::UNKNOWN && args.unknown_is == UnknownIs::Ok {
-            stdout::complain("the result is unknown, which counts as ok here (--unknown-is ok)");
-            return Ok(exit::VALID);
-        }
-        Ok(code)
+
+        let is_unreached = job.fails_unreached && job.unreached.is_some();
+        Ok(if is_unreached {
+            exit::worst([code, exit::UNKNOWN])
+        } else {
+            code
+        })
     }
 
-    /// Prints the kinds of failure, the entries to paste for new ones, and the entries that no run needed.
-    fn list(&self, kinds: &Kinds<'_>) {
-        let mut lines = Vec::from_iter(kinds.sentence());
-        for kind in &kinds.all {
-            let runs = counted(kind.runs.len() as u64, "run");
-            let reason = kind.known.map(|entry| format!(" ({})", entry.reason));
-            let (word, reason) = (kind.word(), reason.unwrap_or_default());
-            lines.push(format!("  {word}, in {runs}: {}{reason}", kind.signature));
+    fn exit_code(&self, summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> u8 {
+        let strict = summary.exit_code(ending.tolerance);
+        if !ending.is_complete {
+            return exit::worst([strict, exit::UNKNOWN]);
         }
-        let path = self.known.path.as_deref();
-        let file = path.map_or("a file for --known".into(), |path| {
-            path.display().to_string()
+        if self.args.unknown_is != UnknownIs::Ok {
+            return strict;
+        }
+
+        let lenient = summary.exit_code(if is_single {
+            Tolerance::All
+        } else {
+            Tolerance::Half
         });
-        for entry in &kinds.unused {
-            let (line, name) = (entry.begins_at, entry.name());
-            lines.push(format!(
-                "{file}:{line}: this known failure did not occur this time: {name}"
+        if lenient != strict {
+            complain("the result is unknown, which counts as ok here (--unknown-is ok)");
+        }
+        lenient
+    }
+
+    fn print(&self, job: &CiJob<'_>) {
+        // A single run has printed its verdict already.
+        if !job.is_single || self.known.path.is_some() {
+            self.print_findings(job);
+        }
+
+        if let Some(unreached) = job
+            .unreached
+            .as_ref()
+            .filter(|_| job.fails_unreached || !job.is_single)
+        {
+            complain(&format!("{}:", unreached.heading));
+            unreached
+                .all
+                .iter()
+                .for_each(|assertion| complain(&format!("  {assertion}")));
+        }
+
+        let was_lenient = self.known.path.is_some() || self.args.unknown_is == UnknownIs::Ok;
+        if let Some(why) = job
+            .why_unknown
+            .as_ref()
+            .filter(|_| !job.is_single || was_lenient)
+        {
+            complain(&format!("the job is unknown: {why}"));
+        }
+        if !job.is_single || self.known.path.is_some() {
+            self.print_entries(job);
+        }
+    }
+
+    fn known_file(&self) -> String {
+        self.known
+            .path
+            .as_ref()
+            .map_or("a file for --known".into(), |path| {
+                path.display().to_string()
+            })
+    }
+
+    fn print_findings(&self, job: &CiJob<'_>) {
+        job.headline.iter().for_each(|headline| complain(headline));
+        for finding in job.findings.iter().filter(|finding| finding.is_news) {
+            complain(&format!("  {}", finding.heading));
+            finding
+                .details
+                .iter()
+                .for_each(|line| complain(&format!("    {line}")));
+
+            if let Some(command) = finding.command.as_ref().filter(|_| !job.is_single) {
+                complain(&format!("    repeat: {command}"));
+            }
+        }
+
+        for entry in &job.unused {
+            let place = format!("{}:{}", self.known_file(), entry.begins_at);
+            complain(&format!(
+                "{place}: this known failure did not occur this time: {}",
+                entry.name()
             ));
         }
-        let new = kinds.all.iter().filter(|kind| kind.known.is_none());
-        for (number, kind) in new.enumerate() {
-            if number == 0 {
-                lines.push(format!(
-                    "To accept a new failure, paste its entry into {file} and give the reason:"
-                ));
-            }
-            lines.push(String::new());
-            lines.extend(
-                entry_for(kind.signature, &Default::default())
-                    .lines()
-                    .map(String::from),
-            );
+    }
+
+    /// These come last, so that a script can take the rest of the output.
+    fn print_entries(&self, job: &CiJob<'_>) {
+        let entries = Vec::from_iter(
+            job.findings
+                .iter()
+                .filter_map(|finding| finding.entry.as_ref()),
+        );
+        if !entries.is_empty() {
+            complain(&format!(
+                "To accept a new failure, paste its entry into {} and give the reason:",
+                self.known_file()
+            ));
         }
-        lines.iter().for_each(|line| stdout::complain(line));
+
+        for entry in entries {
+            complain("");
+            entry.lines().for_each(complain);
+        }
+    }
+}
+
+/// Says why no tolerance lets a job pass. `None` if `--unknown-is ok` would.
+fn why_unknown(summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> Option<String> {
+    let unchecked = summary
+        .runs
+        .iter()
+        .filter(|run| run.standing(summary.known) == Standing::Unchecked);
+    let gap = unchecked
+        .flat_map(|run| &run.unmet)
+        .find(|unmet| !unmet.is_forgivable());
+
+    if let Some(gap) = gap {
+        Some(gap.to_string())
+    } else if !ending.is_complete || summary.runs.is_empty() {
+        Some("runs with a verdict are missing".into())
+    } else {
+        (!is_single && summary.proves_too_little()).then(|| "most runs proved nothing".into())
     }
 }

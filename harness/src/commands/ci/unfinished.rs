@@ -6,8 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::commands::ci::github;
-use crate::report::{CiRun, junit};
-use crate::store::failures::{Kinds, Known};
+use crate::report::{CiJob, CiRun, junit};
 use crate::store::write_whole;
 use crate::util::exit::{self, Failure};
 use crate::util::program;
@@ -54,25 +53,24 @@ impl Outputs {
 
     /// Ignores errors, because they would hide the failure.
     fn write(&self, failure: &Failure, to_github: bool) {
-        let runs = [CiRun {
+        let run = CiRun {
             name: "harness".into(),
-            seed: None,
+
             exit_code: failure.code,
             sentence: failure.message.clone(),
             command: self.command.clone(),
-            report: None,
-            seconds: 0.0,
-            checks: Vec::new(),
-            failures: Vec::new(),
-            assertions: Vec::new(),
-        }];
-        let known = Known::default();
-        let kinds = Kinds::of(&known, std::iter::empty());
+            ..CiRun::default()
+        };
+        let job = CiJob {
+            runs: vec![run],
+            ..CiJob::default()
+        };
+
         if let Some(path) = &self.junit {
-            let _ = write_whole(path, junit(&runs, &known, None).as_bytes());
+            let _ = write_whole(path, junit(&job).as_bytes());
         }
         if to_github {
-            let _ = github::publish(&runs, &kinds, None);
+            let _ = github::publish(&job);
         }
     }
 }

@@ -7,16 +7,16 @@ mod trial;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
 
 use crate::commands::args::TableArgs;
-use crate::commands::repeat::End;
 use crate::databases;
 use crate::os::host_info;
-use crate::run::options::RunOptions;
-use crate::scheduler::{Limits, Outcome, Scheduler, Series};
+use crate::scheduler::{Limits, Outcome, Scheduler};
+use crate::series::{self, Break, Job, Slot, Source};
 use crate::store::journal::{self, Journal};
+use crate::store::record::Record;
 use crate::store::{cannot_write, write_whole};
 use crate::util::counts::counted;
 use crate::util::exit::{self, Failure};
@@ -47,11 +47,9 @@ pub fn print(args: &TableArgs) -> Result<u8, Failure> {
         count: cells.iter().filter(|cell| cell.run.is_ok()).count(),
         next: 0,
         cells,
-        journal,
-        unfinished: BTreeMap::new(),
-        disk_full: false,
+        trials: journal.results().clone(),
     };
-    let before = table.journal.results().len();
+    let before = journal.results().len();
     if before > 0 {
         let count = table.count;
         let text = format!(
@@ -59,8 +57,14 @@ pub fn print(args: &TableArgs) -> Result<u8, Failure> {
         );
         stdout::complain(&text);
     }
-    Scheduler::new(Limits::of_jobs(args.jobs.into()))?.run(&mut table)?;
-    table.print()
+    let mut scheduler = Scheduler::new(Limits::of_jobs(args.jobs.into()))?;
+    let broken = series::run(
+        &mut table,
+        Some(&mut journal),
+        &mut scheduler,
+        Duration::ZERO,
+    )?;
+    table.print(journal, broken)
 }
 
 /// Returns the text that identifies the table. A table with other flags or with a changed system file
@@ -90,10 +94,8 @@ struct Table<'a> {
     next: usize,
     /// Number of runs.
     count: usize,
-    journal: Journal<Trial>,
-    /// Results of runs that ended early. The same command does them again.
-    unfinished: BTreeMap<usize, Trial>,
-    disk_full: bool,
+    /// Results by the name of their cell, also of runs that ended early.
+    trials: BTreeMap<String, Trial>,
 }
 
 impl Cell {
@@ -120,82 +122,75 @@ impl Cell {
     }
 }
 
-impl Series for Table<'_> {
-    type Id = usize;
+impl Source for Table<'_> {
+    type Entry = Trial;
 
-    fn next(&mut self) -> Result<Option<(usize, RunOptions)>, Failure> {
-        while !self.disk_full
-            && let Some(cell) = self.cells.get(self.next)
-        {
+    fn next(&mut self, _: &Slot) -> Option<Job> {
+        while let Some(cell) = self.cells.get(self.next) {
             self.next += 1;
             if let Ok(options) = &cell.run
-                && self.journal.result(&cell.name()).is_none()
+                && !self.trials.contains_key(&cell.name())
             {
-                return Ok(Some((self.next - 1, (**options).clone())));
+                return Some(Job::search(cell.name(), self.next - 1, (**options).clone()));
             }
         }
-        Ok(None)
+        None
     }
 
-    fn begins(&mut self, at: &usize, folder: &Path) -> Result<(), Failure> {
-        self.journal.begin(&self.cells[*at].name(), folder)
-    }
-
-    fn ended(&mut self, at: usize, outcome: Outcome) -> Result<(), Failure> {
-        let cell = &self.cells[at];
-        let trial = cell.ended(&outcome);
-        let judged = End::of(&outcome.folder);
-        // What broke a promise stays, even if the user interrupted the run.
-        let is_whole = outcome.code == exit::INVALID
-            || !judged.map_or(outcome.interrupted, |end| end.interrupted);
-        self.disk_full |= outcome.code == exit::CANNOT_WRITE;
-        let name = match &self.args.system[..] {
-            [_] => cell.fault.clone(),
-            _ => cell.name(),
+    fn ended(
+        &mut self,
+        job: &Job,
+        record: Record,
+        outcome: &Outcome,
+    ) -> Result<Option<Trial>, Failure> {
+        let cell = &self.cells[job.position];
+        let trial = Trial {
+            exit_code: Some(record.exit_code),
+            ..cell.ended(outcome)
         };
-        if is_whole && !self.disk_full {
-            self.journal.end(&cell.name(), trial)?;
+        self.trials.insert(cell.name(), trial.clone());
+
+        let name = if self.args.system.len() == 1 {
+            &cell.fault
         } else {
-            self.unfinished.insert(at, trial);
-        }
-        let ended = self.journal.results().len() + self.unfinished.len();
-        let verdict = exit::word(outcome.code);
-        stdout::complain(&format!("{ended} of {}: {name} {verdict}", self.count));
-        Ok(())
+            &job.name
+        };
+        let verdict = exit::word(record.exit_code);
+        stdout::complain(&format!(
+            "{} of {}: {name} {verdict}",
+            self.trials.len(),
+            self.count
+        ));
+
+        Ok(series::is_final(&record, outcome).then_some(trial))
     }
 }
 
 impl Table<'_> {
     /// Returns the results of all cells, also of those without a run.
-    fn trials(&self) -> Vec<Trial> {
-        let trial = |(at, cell): (usize, &Cell)| {
-            if let Err(reason) = &cell.run {
-                return cell.trial(None, Err(format!("not here: {reason}")));
-            }
-            let ended = self.journal.result(&cell.name());
-            let ended = ended.or_else(|| self.unfinished.get(&at)).cloned();
-            let why = match self.disk_full {
-                true => "not begun: the disk is full",
-                false => "not begun: interrupted",
-            };
-            ended.unwrap_or_else(|| cell.trial(Some(exit::UNKNOWN), Err(why.into())))
+    fn trials(&self, broken: Option<Break>) -> Vec<Trial> {
+        let why = broken.unwrap_or(Break::Interrupted).reason();
+        let trial = |cell: &Cell| match (&cell.run, self.trials.get(&cell.name())) {
+            (Err(reason), _) => cell.trial(None, Err(format!("not here: {reason}"))),
+            (Ok(_), Some(trial)) => trial.clone(),
+            (Ok(_), None) => cell.trial(Some(exit::UNKNOWN), Err(format!("not begun: {why}"))),
         };
-        self.cells.iter().enumerate().map(trial).collect()
+        self.cells.iter().map(trial).collect()
     }
 
     /// Prints the table and returns the worst exit code. If all runs have ended, also writes the
     /// file and deletes the journal.
-    fn print(self) -> Result<u8, Failure> {
-        let trials = self.trials();
+    fn print(self, journal: Journal<Trial>, broken: Option<Break>) -> Result<u8, Failure> {
+        let trials = self.trials(broken);
         markdown::HEAD
             .lines()
             .for_each(|line| print_line!("{line}"));
         for trial in &trials {
             print_line!("{}", markdown::line(trial));
         }
-        if self.journal.results().len() == self.count {
+        if journal.results().len() == self.count {
             write(self.args, &trials)?;
-            self.journal.delete()?;
+            journal.delete()?;
         } else {
             stdout::complain("the same command does the rest");
         }

@@ -14,7 +14,6 @@ use std::time::Duration;
 use crate::commands::args::{self, RecallArgs};
 use crate::os::host_info;
 use crate::run::options::RunOptions;
-use crate::scheduler::{Limits, Scheduler};
 use crate::store::journal::Journal;
 use crate::store::recall::Try;
 use crate::store::{cannot_write, write_whole};
@@ -81,15 +80,14 @@ fn hunt(hunts: Vec<Hunt>, args: &RecallArgs) -> Result<(Vec<Try>, bool), Failure
     if args.fresh && !journal.results().is_empty() {
         journal.begin_anew()?;
     }
-    let mut tries = Tries::new(hunts, args, journal);
+    let tries = Tries::new(&hunts, args, journal);
     let (left, stored) = (tries.left(), tries.stored());
     stdout::complain(&format!(
         "{left} tries of at most {budget:.0} s, {together} at a time; {stored} are stored in {}",
         args.out.display()
     ));
-    let mut scheduler = Scheduler::new(Limits::of_jobs(together.into()))?;
-    scheduler.run(&mut tries)?;
-    let is_partial = scheduler.was_interrupted() || tries.stored() < stored + left;
+    tries.run(together)?;
+    let is_partial = tries.stored() < stored + left;
     Ok((tries.results(), is_partial))
 }
 

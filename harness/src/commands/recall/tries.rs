@@ -1,34 +1,28 @@
 //! The tries of `ordeal recall`. Each is a swarm with several episodes at a time, or a series of aimed runs.
 
-use std::fs;
-use std::path::Path;
-use std::time::{Duration, Instant};
+use std::collections::VecDeque;
+use std::sync::Mutex;
+use std::thread;
+use std::time::Duration;
 
 use checker::Valid;
 
 use super::published::Bug;
 use crate::checks::catalogue;
 use crate::commands::args::RecallArgs;
-use crate::commands::repeat::End;
-use crate::commands::{ci, redraw};
-use crate::nemesis::swarm::{self, Swarm};
+use crate::commands::redraw;
 use crate::report::{counted, terminal};
-use crate::run::options::{RunOptions, SharedSetups};
-use crate::scheduler::{Outcome, Series};
-use crate::store::failures::RunFailure;
-use crate::store::journal::Journal;
+use crate::run::options::RunOptions;
+use crate::scheduler::{Limits, Outcome, Scheduler};
+use crate::series::{self, Episodes, Job, Observer, record};
+use crate::store::cannot_write;
+use crate::store::journal::{self, Journal};
 use crate::store::keep::{self, Keep};
-use crate::store::plan::Plan;
 use crate::store::recall::{self, Finding, Try};
-use crate::store::verdict::VerdictFile;
-use crate::store::{self, cannot_write};
+use crate::store::record::Record;
 use crate::util::exit::Failure;
-use crate::util::stdout;
-
-/// Shortest time that is worth another episode.
-const LEAST: Duration = Duration::from_secs(4);
-/// Time that an episode usually needs in addition to its planned time, to recover and be checked.
-const AROUND: Duration = Duration::from_secs(2);
+use crate::util::sync::lock;
+use crate::util::{files, stdout};
 
 /// A search that each try repeats.
 pub(super) struct Hunt {
@@ -64,272 +58,229 @@ impl Goal {
     }
 }
 
-/// A try on its way.
-struct Ongoing {
-    /// Position of its hunt.
-    hunt: usize,
-    /// Options of its episodes. Each try learns about the database by itself.
-    options: RunOptions,
-    setups: Option<SharedSetups>,
-    so_far: Try,
-    /// Times at which its first and its last episode began.
-    began: Option<[Instant; 2]>,
-    /// Number of episodes that have begun.
-    begun: u32,
-    /// Number of episodes that go on.
-    going: usize,
-    is_over: bool,
-}
-
 /// All tries of the command.
-pub(super) struct Tries {
-    hunts: Vec<Hunt>,
+pub(super) struct Tries<'a> {
     budget: Duration,
-    /// Number of tries at the same time.
-    together: usize,
-    tries: Vec<Ongoing>,
-    journal: Journal<Try>,
-    interrupted: bool,
+    /// Tries that have not begun.
+    waiting: Mutex<VecDeque<(&'a Hunt, Try)>>,
+    journal: Mutex<Journal<Try>>,
 }
 
-impl Tries {
+impl<'a> Tries<'a> {
     /// Plans the tries that the journal lacks. The first tries of all bugs come before the second ones.
-    pub(super) fn new(hunts: Vec<Hunt>, args: &RecallArgs, journal: Journal<Try>) -> Tries {
-        let numbers = 1..=args.tries;
-        let all = numbers.flat_map(|number| (0..hunts.len()).map(move |hunt| (hunt, number)));
-        let ongoing = |(hunt, number): (usize, u32)| Ongoing {
-            so_far: Try {
-                bug: hunts[hunt].name.clone(),
-                number,
-                ..Try::default()
-            },
-            options: hunts[hunt].options.clone(),
-            hunt,
-            setups: None,
-            began: None,
-            begun: 0,
-            going: 0,
-            is_over: false,
-        };
-        let tries = all.map(ongoing);
+    pub(super) fn new(hunts: &'a [Hunt], args: &RecallArgs, journal: Journal<Try>) -> Tries<'a> {
+        let mut waiting = VecDeque::new();
+        for number in 1..=args.tries {
+            waiting.extend(hunts.iter().map(|hunt| {
+                (
+                    hunt,
+                    Try {
+                        bug: hunt.name.clone(),
+                        number,
+                        ..Try::default()
+                    },
+                )
+            }));
+        }
+        waiting.retain(|(_, planned)| journal.result(&name(planned)).is_none());
+
         Tries {
-            tries: tries
-                .filter(|one| journal.result(&name(&one.so_far)).is_none())
-                .collect(),
             budget: super::budget(args),
-            together: args.together.into(),
-            hunts,
-            journal,
-            interrupted: false,
+            waiting: waiting.into(),
+            journal: journal.into(),
         }
     }
 
-    /// Returns the number of tries that have not ended.
+    /// Returns the number of tries that have not begun.
     pub(super) fn left(&self) -> usize {
-        self.tries.iter().filter(|one| !one.is_over).count()
+        lock(&self.waiting).len()
     }
 
     /// Returns the number of tries that have ended, now or in earlier calls.
     pub(super) fn stored(&self) -> usize {
-        self.journal.results().len()
+        lock(&self.journal).results().len()
     }
 
     /// Returns all tries that have ended.
-    pub(super) fn results(self) -> Vec<Try> {
-        self.journal.results().values().cloned().collect()
-    }
-}
-
-impl Ongoing {
-    /// Returns the time since the first episode began.
-    fn spent(&self) -> Duration {
-        self.began
-            .map_or(Duration::ZERO, |[first, _]| first.elapsed())
+    pub(super) fn results(&self) -> Vec<Try> {
+        lock(&self.journal).results().values().cloned().collect()
     }
 
-    /// Returns the time that is left for the next episode, or `None` if that is too little.
-    fn left(&self, budget: Duration) -> Option<Duration> {
-        let left = budget.checked_sub(self.spent()).filter(|_| !self.is_over)?;
-        match &self.options.swarm {
-            Some(swarm) if !swarm.profile.is_empty() => swarm.fit(left),
-            _ => Some(Duration::from_secs(left.checked_sub(AROUND)?.as_secs()))
-                .filter(|left| *left >= LEAST),
-        }
-    }
+    /// Does the tries, `together` at a time. Each swarm sees the load of the others, and gives way.
+    pub(super) fn run(&self, together: u16) -> Result<(), Failure> {
+        let work = || {
+            let mut scheduler = Scheduler::new(Limits::for_source(together.into()))?;
+            let next = || lock(&self.waiting).pop_front();
 
-    /// Returns true if another episode may begin, while `together` tries share the machine.
-    fn has_room(&self, together: usize) -> bool {
-        let since = self.began.map_or(Duration::MAX, |[_, last]| last.elapsed());
-        let has_room = |swarm: &Swarm| {
-            let shares = if swarm.given.contains("jobs") {
-                1
-            } else {
-                together
-            };
-            swarm.has_room(self.going * shares, since)
+            while let Some((hunt, planned)) = next() {
+                self.run_try(hunt, planned, together, &mut scheduler)
+                    .inspect_err(|_| lock(&self.waiting).clear())?;
+            }
+            Ok(())
         };
-        self.going == 0 || self.options.swarm.as_ref().is_some_and(has_room)
+
+        thread::scope(|scope| {
+            let workers = Vec::from_iter((0..together).map(|_| scope.spawn(work)));
+            workers.into_iter().try_for_each(|worker| {
+                worker
+                    .join()
+                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            })
+        })
     }
-}
 
-fn name(one: &Try) -> String {
-    format!("{}, try {}", one.bug, one.number)
-}
-
-impl Series for Tries {
-    type Id = usize;
-
-    fn next(&mut self) -> Result<Option<(usize, RunOptions)>, Failure> {
-        let all = self.tries.iter_mut().enumerate();
-        // A try that only waits for its last episodes leaves its place to the next one.
-        let open = all.filter_map(|(at, one)| Some((at, one.left(self.budget)?, one)));
-        let next = open
-            .take(self.together)
-            .find(|(.., one)| one.has_room(self.together));
-        let Some((at, left, one)) = next.filter(|_| !self.interrupted) else {
-            return Ok(None);
-        };
-        if one.began.is_none() {
-            one.setups = one.options.share_setups();
-        }
-        one.began.get_or_insert([Instant::now(); 2])[1] = Instant::now();
-        let first = format!("{} {}", self.journal.current().seed, name(&one.so_far));
-        let mut base = one.options.clone();
-        let is_split = (base.swarm.as_ref()).is_none_or(|swarm| swarm.white_box.is_some());
-        if !is_split {
-            base.plan.time = left;
-        }
-        let mut options = base.seeded(swarm::seed(
-            crc32c::crc32c(first.as_bytes()).into(),
-            one.begun,
-        ));
-        (one.begun, one.going) = (one.begun + 1, one.going + 1);
-        options.plan.time = options.plan.time.min(left);
-        // Once the evidence has shown the bug, episodes go on to learn whether clients see it, too.
-        options.plan.stop_on_evidence = one.so_far.inside_s.is_none();
-        options.plan.command = options.command.of_run(&options.plan);
+    fn run_try(
+        &self,
+        hunt: &Hunt,
+        so_far: Try,
+        together: u16,
+        scheduler: &mut Scheduler,
+    ) -> Result<(), Failure> {
+        let name = name(&so_far);
+        let mut options = hunt.options.clone();
+        options.plan.seed =
+            crc32c::crc32c(format!("{} {name}", lock(&self.journal).current().seed).as_bytes())
+                .into();
         options.keep = Keep::All;
-        Ok(Some((at, options)))
-    }
 
-    fn jobs(&self) -> Option<usize> {
-        // Each try has a limit of its own.
-        Some(usize::MAX)
-    }
+        // It lets the next call delete the episodes that a kill has left.
+        let mut own_journal = Journal::open(&journal::path(&options.out, &name), &name)?;
+        let mut episodes = Episodes::new(
+            options,
+            self.budget,
+            Search {
+                goal: &hunt.goal,
+                so_far,
+            },
+        )?;
+        episodes.draws.sharers = together.into();
+        episodes.is_punctual = true;
 
-    fn looked(&mut self, cores: f64) -> Option<Instant> {
-        let swarms = self
-            .tries
-            .iter_mut()
-            .filter_map(|one| one.options.swarm.as_mut());
-        swarms.for_each(|swarm| swarm.profile.note_load(cores));
-        None
-    }
+        let broken = series::run(
+            &mut episodes,
+            Some(&mut own_journal),
+            scheduler,
+            Duration::ZERO,
+        )?;
+        own_journal.delete()?;
 
-    fn begins(&mut self, at: &usize, folder: &Path) -> Result<(), Failure> {
-        self.journal.begin(&name(&self.tries[*at].so_far), folder)
-    }
-
-    fn ended(&mut self, at: usize, outcome: Outcome) -> Result<(), Failure> {
-        self.interrupted |= outcome.interrupted;
-        let one = &mut self.tries[at];
-        let goal = &self.hunts[one.hunt].goal;
-        one.going -= 1;
-        if outcome.interrupted {
-            // The next call does the whole try again.
-            one.is_over = true;
-            return remove(&outcome.folder);
+        // The next call does a try again that was interrupted, or that searched nothing.
+        let ended = episodes.observer.so_far;
+        if broken.is_some() {
+            lock(&self.waiting).clear();
+        } else if ended.episodes > 0 {
+            stdout::complain(&in_words(&ended, &hunt.goal));
+            lock(&self.journal).end(&name, ended)?;
         }
-        if one.begun == 1 && End::of(&outcome.folder).is_none() {
-            // That is no miss, because nothing was searched. The next call tries again.
-            let why = ci::judged(&outcome.folder, outcome.code).sentence;
-            stdout::complain(&format!("{} does not count: {why}", name(&one.so_far)));
-            (one.is_over, one.setups) = (true, None);
-            return Ok(());
-        }
-        one.so_far.spent_s = one.spent().as_secs_f64();
-        let is_too_small = one.options.learn(&outcome.folder, outcome.usage);
-        match (!is_too_small && add(&mut one.so_far, &outcome), goal) {
-            (false, _) => remove(&outcome.folder)?,
-            // Nobody needs the files of nodes with a planted bug later. Those of others may explain an alarm.
-            (true, Goal::SeenByClients | Goal::AnyFailure) => {
-                keep::trim(&outcome.folder, Keep::Failed)?
-            }
-            (true, _) => {
-                let incident = redraw::checked_run(&outcome.folder)
-                    .ok()
-                    .and_then(|run| terminal::first_incident(&run));
-                for finding in one
-                    .so_far
-                    .findings
-                    .iter_mut()
-                    .filter(|finding| outcome.folder.ends_with(&finding.run))
-                {
-                    finding.incident.clone_from(&incident);
-                }
-            }
-        }
-        let goes_on = one.going > 0 || one.left(self.budget).is_some();
-        if goes_on && !goal.is_reached(&one.so_far) {
-            return Ok(());
-        }
-        (one.is_over, one.setups) = (true, None);
-        stdout::complain(&in_words(&one.so_far, goal));
-        self.journal.end(&name(&one.so_far), one.so_far.clone())
-    }
-
-    fn needs(&self, at: &usize) -> bool {
-        !self.tries[*at].is_over
+        Ok(())
     }
 }
 
-/// Adds what an episode found. Returns true if that is new, so that its folder must stay.
-fn add(one: &mut Try, outcome: &Outcome) -> bool {
-    one.episodes += 1;
-    one.fired |= recall::has_fired(&outcome.folder);
-    let verdict: Option<VerdictFile> = store::read_json(&outcome.folder.join(store::VERDICT)).ok();
-    let plan: Option<Plan> = store::read_json(&outcome.folder.join(store::PLAN)).ok();
-    // A cluster that did not start has met no fault.
-    let Some((verdict, plan)) = verdict.filter(|file| file.figures.is_some()).zip(plan) else {
-        return false;
+fn name(planned: &Try) -> String {
+    format!("{}, try {}", planned.bug, planned.number)
+}
+
+/// A try on its way.
+struct Search<'a> {
+    goal: &'a Goal,
+    so_far: Try,
+}
+
+impl Observer for Search<'_> {
+    fn begins(&mut self, job: &mut Job) {
+        // Once the evidence has shown the bug, episodes go on to learn whether clients see it, too.
+        job.options.plan.stop_on_evidence = self.so_far.inside_s.is_none();
+    }
+
+    fn ended(&mut self, job: &Job, record: Record, outcome: &Outcome) -> Result<(), Failure> {
+        let directory = &outcome.folder;
+        if self.so_far.episodes == 0 && !record.has_worked() && !outcome.interrupted {
+            stdout::complain(&format!(
+                "{} does not count: {}",
+                name(&self.so_far),
+                record.sentence
+            ));
+            return Ok(());
+        }
+
+        let before = self.so_far.findings.len();
+        add(&mut self.so_far, job, record, outcome);
+        let new = &mut self.so_far.findings[before..];
+        if new.is_empty() || outcome.interrupted {
+            return files::remove(directory).map_err(|error| cannot_write(directory, &error));
+        }
+
+        // Nobody needs the files of nodes with a planted bug later. Those of others may explain an alarm.
+        if matches!(self.goal, Goal::SeenByClients | Goal::AnyFailure) {
+            return keep::trim(directory, Keep::Failed);
+        }
+
+        let incident = redraw::checked_run(directory)
+            .ok()
+            .and_then(|run| terminal::first_incident(&run));
+        new.iter_mut()
+            .for_each(|finding| finding.incident.clone_from(&incident));
+        Ok(())
+    }
+
+    fn is_satisfied(&self) -> bool {
+        self.goal.is_reached(&self.so_far)
+    }
+}
+
+/// Adds what an episode found.
+fn add(so_far: &mut Try, job: &Job, record: Record, outcome: &Outcome) {
+    so_far.episodes += 1;
+    so_far.spent_s = record.worked_s;
+    so_far.fired |= recall::has_fired(&outcome.folder);
+    let Some(verdict) = record::verdict(&outcome.folder).filter(|_| !record.failures.is_empty())
+    else {
+        return;
     };
-    for check in verdict.verdicts.iter().filter(|one| one.valid == Valid::No) {
+
+    for check in verdict
+        .verdicts
+        .iter()
+        .filter(|check| check.valid == Valid::No)
+    {
         let found_s = match check.checker.as_str() {
-            name if name == catalogue::WHITE_BOX.name => &mut one.inside_s,
-            name if catalogue::is_of_clients(name) => &mut one.clients_s,
-            _ => &mut one.others_s,
+            name if name == catalogue::WHITE_BOX.name => &mut so_far.inside_s,
+            name if catalogue::is_of_clients(name) => &mut so_far.clients_s,
+            _ => &mut so_far.others_s,
         };
-        found_s.get_or_insert(one.spent_s);
-        if !one.checks.contains(&check.checker) {
-            one.checks.push(check.checker.to_string());
+        found_s.get_or_insert(record.worked_s);
+
+        if !so_far.checks.contains(&check.checker) {
+            so_far.checks.push(check.checker.to_string());
         }
     }
-    let run = outcome
-        .folder
-        .file_name()
-        .unwrap_or_default()
-        .to_string_lossy();
-    let known = one.findings.len();
-    for failure in RunFailure::all_of(&outcome.folder, &plan, &verdict) {
+
+    let run = record.run.unwrap_or_default();
+    let schedule = &job.options.plan.schedule_name;
+    for failure in record.failures {
         let what = failure.recall_lines().next().unwrap_or_default();
-        let finding = Finding {
-            what,
-            failure: Some(failure),
-            schedule: plan.schedule_name.clone(),
-            after_s: one.spent_s,
-            run: run.to_string(),
-            incident: None,
+        let is_same = |earlier: &Finding| {
+            let has_same_views = earlier
+                .failure
+                .iter()
+                .all(|earlier| earlier.recall_lines().eq(failure.recall_lines()));
+            earlier.what == what && earlier.schedule == *schedule && has_same_views
         };
-        if !(one.findings.iter())
-            .any(|known| (&known.what, &known.schedule) == (&finding.what, &finding.schedule))
-        {
-            one.findings.push(finding);
+
+        if !so_far.findings.iter().any(is_same) {
+            so_far.findings.push(Finding {
+                what,
+                failure: Some(failure),
+                schedule: schedule.clone(),
+                after_s: record.worked_s,
+                run: run.clone(),
+                incident: None,
+            });
         }
     }
-    if one.run.is_none() && one.findings.len() > known {
-        (one.run, one.command) = (Some(run.into()), Some(plan.command));
-    }
-    one.findings.len() > known
+
+    so_far.run.get_or_insert(run);
+    so_far.command.get_or_insert(record.command);
 }
 
 fn in_words(one: &Try, goal: &Goal) -> String {
@@ -352,11 +303,4 @@ fn in_words(one: &Try, goal: &Goal) -> String {
         one.spent_s,
         one.checks.join(", ")
     )
-}
-
-fn remove(folder: &Path) -> Result<(), Failure> {
-    match folder.exists() {
-        true => fs::remove_dir_all(folder).map_err(|error| cannot_write(folder, &error)),
-        false => Ok(()),
-    }
 }

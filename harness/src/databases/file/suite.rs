@@ -18,12 +18,11 @@ use super::image_files::ImageFiles;
 use super::{File, template};
 use crate::cluster::suite::{IN_IMAGES, Suite, Template, TestCommand};
 use crate::network::addresses::NodeId;
+use crate::store::calls::TIMEOUT;
 use crate::store::{self, calls};
 use crate::util::exit::{self, Failure};
 use crate::util::time::Time;
 
-/// Time limit of a command or a check, unless the file sets one. Final checks often retry for three minutes before they fail.
-const TIMEOUT: Duration = Duration::from_secs(240);
 /// Placeholders of commands and checks, beside those of a node.
 const PLACEHOLDERS: [&str; 4] = ["here", "work", "run", "history"];
 

@@ -70,7 +70,7 @@ pub use disk_full::DISK_FULL;
 pub use failpoint::FAILPOINT;
 pub use handover::HANDOVER;
 pub use injector::Active;
-pub use kill::{KILL, took_power};
+pub use kill::{KILL, POWER_LOSS, TERM, took_power};
 pub use link_scenario::LINK_SCENARIO;
 pub use membership::Move;
 pub use on_program::PROGRAM;

@@ -26,6 +26,7 @@ use crate::nemesis::faults::{self, Theme, View, Weights};
 use crate::store::fault_spec::Chosen;
 use crate::store::plan::{Cadence, FaultSpec, Plan};
 use crate::store::seen::{Earlier, Seen};
+use crate::util::counts::counted;
 use theme::Turn;
 
 pub use profile::{Profile, Usage};
@@ -116,14 +117,25 @@ impl Swarm {
         }
     }
 
+    /// Describes what the survey has measured.
+    pub fn measurements(&self) -> String {
+        format!(
+            "measured {}: {} at a time",
+            self.profile.in_words(),
+            counted(self.at_once(), "episode")
+        )
+    }
+
     /// Returns true if another episode may begin beside `going` ones, the last of which began `since` ago.
-    pub fn has_room(&self, going: usize, since: Duration) -> bool {
+    pub fn has_room(&self, going: usize, since: Duration, idle_cpus: f64) -> bool {
         // A slow start takes much more CPU time than the rest, so it also needs a lull.
         let stagger = (self.profile.start() / 2).saturating_sub(Duration::from_secs(1));
         let fills_lulls = self.jobs.is_none() && !self.needs_survey();
         going == 0
             || going < self.at_once() && since >= stagger && (stagger.is_zero() || !fills_lulls)
-            || fills_lulls && since >= stagger.max(LOAD_SHOWS) && self.profile.has_lull(going)
+            || fills_lulls
+                && since >= stagger.max(LOAD_SHOWS)
+                && self.profile.has_lull(going, idle_cpus)
     }
 
     /// Returns the longest plan for an episode that must be over within `left`. `None` if that is too short for a verdict.
@@ -215,7 +227,7 @@ impl Swarm {
     }
 
     /// Returns the workloads to draw from.
-    fn drawn_workloads(&self) -> Vec<&str> {
+    pub fn drawn_workloads(&self) -> Vec<&str> {
         let known = self.workloads.iter().map(String::as_str);
         known
             .filter(|name| self.workloads.len() == 1 || !NO_WORKLOADS.contains(name))

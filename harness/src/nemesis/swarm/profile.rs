@@ -55,8 +55,6 @@ pub struct Profile {
     extras_s: Vec<f64>,
     /// Cores that the survey used, with a load of usual size.
     usual_cores: f64,
-    /// Cores that all episodes together have used in the last seconds.
-    busy_cores: f64,
     /// Sums over all episodes, and the most memory of one.
     usage: Usage,
 }
@@ -124,19 +122,13 @@ impl Profile {
         }
     }
 
-    /// Notes how many cores all episodes have used in the last second.
-    pub fn note_load(&mut self, cores: f64) {
-        // A peak counts at once, and a lull only after some seconds.
-        self.busy_cores = cores.max(0.7 * self.busy_cores + 0.3 * cores);
-    }
-
-    /// Returns true if the episodes leave CPU time for one more, although they need it on average. Their clusters then
+    /// Returns true if the machine has CPU time for one more episode, although they need it on average. Their clusters then
     /// wait for timeouts.
-    pub(super) fn has_lull(&self, going: usize) -> bool {
+    pub(super) fn has_lull(&self, going: usize, idle_cpus: f64) -> bool {
         let most = self.most(cores(), memory::total().unwrap_or(u64::MAX));
         // They may all wake at the same moment.
         going < most.min(2 * self.at_once() + 2)
-            && self.busy_cores + self.cores_used().min(1.0) / 2.0 <= cores() as f64 * BUSY
+            && self.cores_used().min(1.0) / 2.0 + cores() as f64 * (1.0 - BUSY) <= idle_cpus
     }
 
     /// Returns the share of its drawn load that an episode of this length gets.
@@ -152,7 +144,7 @@ impl Profile {
     }
 
     /// Returns the shortest time in which an episode is likely to reach a verdict.
-    pub(super) fn least(&self) -> Duration {
+    pub fn least(&self) -> Duration {
         let fault_s = self
             .restart()
             .as_secs_f64()

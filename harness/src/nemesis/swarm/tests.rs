@@ -322,14 +322,16 @@ fn an_episode_begins_only_if_it_fits_with_its_start_and_two_failovers() {
 #[test]
 fn clusters_that_wait_make_room_for_some_more() {
     let (mut swarm, long) = (costly(), Duration::from_secs(60));
-    swarm.profile.note_load(1000.0);
-    assert!(swarm.has_room(0, long) && !swarm.has_room(1, long));
-    (0..60).for_each(|_| swarm.profile.note_load(0.0));
+
+    assert!(swarm.has_room(0, long, 0.0) && !swarm.has_room(1, long, 0.0));
+
     assert!(
-        swarm.has_room(2, long) && !swarm.has_room(4, long) && !swarm.has_room(1, Duration::ZERO)
+        swarm.has_room(2, long, 1000.0)
+            && !swarm.has_room(4, long, 1000.0)
+            && !swarm.has_room(1, Duration::ZERO, 1000.0)
     );
     swarm.jobs = Some(1);
-    assert!(!swarm.has_room(1, long));
+    assert!(!swarm.has_room(1, long, 1000.0));
 }
 
 #[test]

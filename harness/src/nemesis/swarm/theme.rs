@@ -120,13 +120,31 @@ impl Turn {
         self.0 / themes.len() * count(themes) + count(&themes[..self.0 % themes.len()])
     }
 
-    /// Chooses by weight. Steps of the golden ratio give each choice its share within few turns, also within one theme.
+    /// Chooses by weight. Steps of the golden ratio give each choice its share within few turns.
     pub(super) fn by_weight<T: Copy>(self, all: &[T], weight: impl Fn(T) -> u32) -> Option<T> {
         let sum: u32 = all.iter().copied().map(&weight).sum();
-        let mut left = (self.0 as f64 * 0.618_033_988_749_895).fract() * f64::from(sum);
+
+        // 24 such steps are almost 5/6, so a theme would meet only six choices. Each cycle has a step of its own.
+        let in_cycle = (self.0 % THEMES.len()) as f64 * 0.618_033_988_749_895;
+        let of_cycle = (self.0 / THEMES.len()) as f64 * std::f64::consts::SQRT_2;
+
+        let mut left = (in_cycle + of_cycle).fract() * f64::from(sum);
         all.iter().copied().find(|one| {
             left -= f64::from(weight(*one));
             left < 0.0
         })
+    }
+}
+
+#[test]
+fn each_turn_of_the_cycle_meets_each_workload_within_twenty_cycles() {
+    let workloads = Vec::from_iter(0..11);
+
+    for first in 0..THEMES.len() {
+        let turns = (0..20).map(|cycle| Turn(first + cycle * THEMES.len()));
+        let met = std::collections::BTreeSet::from_iter(
+            turns.map(|turn| turn.by_weight(&workloads, |_| 1)),
+        );
+        assert_eq!(met.len(), workloads.len());
     }
 }

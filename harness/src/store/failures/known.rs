@@ -113,12 +113,12 @@ impl Known {
         !failures.is_empty() && failures.iter().all(|failure| self.entry(failure).is_some())
     }
 
-    /// Returns the exit code with which a run counts for the job.
-    pub fn code(&self, exit_code: u8, failures: &[RunFailure]) -> u8 {
-        if exit::blames_database(exit_code) && self.excuses(failures) {
-            exit::VALID
-        } else {
-            exit_code
+    /// Parses a text that another process has read already. A wrong one has no entries.
+    pub fn from_text(text: String) -> Known {
+        Known {
+            path: None,
+            entries: parse(&text).unwrap_or_default(),
+            text,
         }
     }
 }

@@ -6,18 +6,21 @@ pub mod broken_off;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Seek as _, Write as _};
+use std::io::{self, Read as _, Seek as _, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use crate::store::{
-    cannot_write, check_writable, missing, missing_folders, remove_empty, write_whole,
-};
+use crate::store::{cannot_write, check_writable, missing, missing_folders, remove_empty};
 use crate::util::exit::{self, Failure};
+
+/// Largest journal that is read.
+const LARGEST_BYTES: u64 = 2 << 30;
 
 /// Open journal. Its file is locked, so no second process can continue the series.
 ///
@@ -44,6 +47,10 @@ pub struct Recorded<T> {
     pub finished: bool,
     /// Results of the runs that have ended, by the name of the run.
     pub results: BTreeMap<String, T>,
+    /// What a finished series leaves for the next one.
+    pub memory: Option<Value>,
+    /// Its lines as they were read, so that [`save`] changes nothing that another release has written.
+    lines: Option<String>,
     /// Runs that have begun but not ended, by their folder.
     open: BTreeMap<String, String>,
 }
@@ -60,6 +67,8 @@ enum Line<T> {
     Begun { run: String, folder: String },
     /// A run has ended with this result.
     Ended { run: String, result: T },
+    /// The series leaves this for the next one.
+    Memory(Value),
     /// The series has come to its end.
     Finished,
 }
@@ -89,11 +98,14 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
         check_writable(&folder, &made)?;
         fs::create_dir_all(&folder).map_err(|error| cannot_write(&folder, &error))?;
         let mut file = locked(path)?;
-        let text = io::read_to_string(&file).map_err(unwritable)?;
+        let text = text_of(&file, path)?;
         let (mut earlier, length) = read::<T>(path, &text)?;
         // The last line is incomplete if the machine lost power.
         file.set_len(length as u64).map_err(unwritable)?;
         file.seek(io::SeekFrom::End(0)).map_err(unwritable)?;
+        if length > 0 && !text[..length].ends_with('\n') {
+            file.write_all(b"\n").map_err(unwritable)?;
+        }
         for past in &mut earlier {
             for folder in std::mem::take(&mut past.open).into_keys() {
                 broken_off::delete(path, &folder)?;
@@ -173,16 +185,7 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
         };
         self.append(&line)?;
         self.current.take(line);
-        Ok(())
-    }
-
-    /// Notes that the series has come to its end. The next process begins a new one.
-    ///
-    /// # Errors
-    /// Exit code 73 if the note cannot be written.
-    pub fn finish(&mut self) -> Result<(), Failure> {
-        self.append(&Line::Finished)?;
-        self.current.finished = true;
+        self.current.lines = None;
         Ok(())
     }
 
@@ -217,8 +220,28 @@ impl<T> Recorded<T> {
             seed: rand::random(),
             finished: false,
             results: BTreeMap::new(),
+            memory: None,
+            lines: None,
             open: BTreeMap::new(),
         }
+    }
+
+    /// Returns the same series with other content.
+    #[must_use]
+    pub fn replaced(&self, results: BTreeMap<String, T>, memory: Option<Value>) -> Recorded<T> {
+        Recorded {
+            seed: self.seed,
+            results,
+            memory,
+            ..Recorded::new(self.series.clone())
+        }
+    }
+
+    /// Ends the series with what it leaves for the next one. [`save`] makes that durable.
+    pub fn finish(&mut self, memory: Value) {
+        self.finished = true;
+        self.memory = Some(memory);
+        self.lines = None;
     }
 
     fn first_line(&self) -> Line<T> {
@@ -238,6 +261,7 @@ impl<T> Recorded<T> {
                 self.open.retain(|_, other| *other != run);
                 self.results.insert(run, result);
             }
+            Line::Memory(memory) => self.memory = Some(memory),
             Line::Finished => self.finished = true,
         }
     }
@@ -255,7 +279,7 @@ pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Vec<Recorded<T>>, Failur
     if let Err(TryLockError::WouldBlock) = file.try_lock_shared() {
         return Err(in_use(path, "wait for its end"));
     }
-    let text = io::read_to_string(&file).map_err(missing)?;
+    let text = text_of(&file, path)?;
     Ok(read(path, &text)?.0)
 }
 
@@ -266,18 +290,60 @@ pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Vec<Recorded<T>>, Failur
 pub fn save<T: Serialize + Clone>(path: &Path, all: &[Recorded<T>]) -> Result<(), Failure> {
     let mut text = Vec::new();
     for past in all {
+        if let Some(lines) = &past.lines {
+            text.extend_from_slice(lines.as_bytes());
+            continue;
+        }
+
         let ended = past.results.iter().map(|(run, result)| Line::Ended {
             run: run.clone(),
             result: result.clone(),
         });
         let first = std::iter::once(past.first_line());
-        for line in first.chain(ended).chain([Line::Finished]) {
+        let memory = past.memory.clone().map(Line::Memory);
+        for line in first.chain(ended).chain(memory).chain([Line::Finished]) {
             let written = serde_json::to_writer(&mut text, &line);
             written.map_err(|error| cannot_write(path, &error.into()))?;
             text.push(b'\n');
         }
     }
-    write_whole(path, &text).map_err(|error| cannot_write(path, &error))
+
+    // The new file replaces the only copy, so it must be on the disk first.
+    let replace = || -> io::Result<()> {
+        let aside = path.with_extension("tmp");
+        let mut file = File::create(&aside)?;
+        file.write_all(&text)?;
+        file.sync_data()?;
+        fs::rename(aside, path)
+    };
+    replace().map_err(|error| cannot_write(path, &error))
+}
+
+fn damaged(place: impl Display, problem: impl Display) -> Failure {
+    Failure::new(
+        exit::DAMAGED,
+        format!("{place}: {problem}; delete the file to begin anew"),
+    )
+}
+
+/// Reads the file, apart from a character that a power loss has torn.
+fn text_of(mut file: &File, path: &Path) -> Result<String, Failure> {
+    if file
+        .metadata()
+        .is_ok_and(|metadata| metadata.len() > LARGEST_BYTES)
+    {
+        return Err(damaged(path.display(), "a journal has at most 2 GiB"));
+    }
+
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)
+        .map_err(|error| missing(path, &error))?;
+    match std::str::from_utf8(&bytes) {
+        Err(error) if error.error_len().is_some() => {
+            Err(damaged(path.display(), "it is not text in UTF-8"))
+        }
+        _ => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+    }
 }
 
 /// Opens and locks the file.
@@ -323,25 +389,35 @@ fn read<T: DeserializeOwned>(
     path: &Path,
     text: &str,
 ) -> Result<(Vec<Recorded<T>>, usize), Failure> {
-    let length = text.rfind('\n').map_or(0, |end| end + 1);
     let mut all: Vec<Recorded<T>> = Vec::new();
-    for (at, line) in text[..length].lines().enumerate() {
-        let damaged = |problem: &dyn std::fmt::Display| {
-            let (path, number) = (path.display(), at + 1);
-            let text = format!("{path}:{number}: {problem}; delete the file to begin anew");
-            Failure::new(exit::DAMAGED, text)
+    let mut length = 0;
+
+    for (number, whole) in (1..).zip(text.split_inclusive('\n')) {
+        let place = || format!("{}:{number}", path.display());
+        let json = whole
+            .trim_start_matches('\u{feff}')
+            .trim()
+            .trim_end_matches('\0');
+
+        let line = match serde_json::from_str::<Line<T>>(json) {
+            Err(error) if error.is_eof() && !whole.ends_with('\n') => break,
+            Err(_) if whole.trim().is_empty() => None,
+            parsed => Some(parsed.map_err(|error| damaged(place(), error))?),
         };
-        match serde_json::from_str(line).map_err(|error| damaged(&error))? {
-            Line::Series { of, seed } => all.push(Recorded {
-                seed,
-                ..Recorded::new(of)
-            }),
-            line => {
-                let last = all.last_mut();
-                last.ok_or_else(|| damaged(&"no series begins before this line"))?
-                    .take(line);
-            }
+        length += whole.len();
+        let Some(line) = line else { continue };
+
+        if let Line::Series { of, seed } = &line {
+            all.push(Recorded {
+                seed: *seed,
+                ..Recorded::new(of.clone())
+            });
         }
+        let series = all
+            .last_mut()
+            .ok_or_else(|| damaged(place(), "no series begins before this line"))?;
+        series.lines.get_or_insert_default().extend([json, "\n"]);
+        series.take(line);
     }
     Ok((all, length))
 }

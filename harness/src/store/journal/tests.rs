@@ -40,7 +40,15 @@ fn what_has_ended_stays_and_what_broke_off_is_deleted() {
     drop(journal);
     journal = Journal::open(&path, "b").unwrap();
     assert_eq!(journal.current().seed, seed, "it goes on");
-    journal.finish().unwrap();
+    save(
+        &path,
+        &[
+            journal.earlier(),
+            &[journal.current().replaced(BTreeMap::new(), None)],
+        ]
+        .concat(),
+    )
+    .unwrap();
     drop(journal);
     journal = Journal::open(&path, "b").unwrap();
     assert_ne!(journal.current().seed, seed, "it begins again");
@@ -62,4 +70,42 @@ fn a_damaged_journal_deletes_nothing_outside() {
         assert_eq!(refused.code, exit::DAMAGED, "{refused}");
     }
     assert!(outer.path().join("precious").is_dir());
+}
+
+#[test]
+fn a_damaged_journal_is_refused_and_stays_as_it_is() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("runs.jsonl");
+
+    for content in [
+        &b"an error page"[..],
+        b"\xff\xfe{\0",
+        b"{\"series\":{\"of\":\"a\",\"seed\":1}}\n{\"ended\n\"finished\"\n",
+    ] {
+        fs::write(&path, content).unwrap();
+        assert_eq!(
+            Journal::<u8>::open(&path, "a").err().unwrap().code,
+            exit::DAMAGED
+        );
+        assert_eq!(fs::read(&path).unwrap(), content);
+    }
+}
+
+#[test]
+fn a_journal_that_an_editor_saved_keeps_every_result() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("runs.jsonl");
+    let lines = [
+        r#"{"series":{"of":"a","seed":1}}"#,
+        "",
+        r#"{"ended":{"run":"1","result":7}}"#,
+    ];
+    fs::write(&path, format!("\u{feff}{}", lines.join("\r\n"))).unwrap();
+
+    for _ in 0..2 {
+        assert_eq!(
+            Journal::<u8>::open(&path, "a").unwrap().result("1"),
+            Some(&7)
+        );
+    }
 }

@@ -1,0 +1,68 @@
+//! Completes the records that earlier releases wrote. They name a run's directory and command, but not its plan.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::Path;
+
+use crate::commands::args;
+use crate::series::{self, record};
+use crate::store::load;
+use crate::store::record::{Record, Reproducer};
+
+/// Flags of a stored command that are about its machine. Each has a value.
+const OF_THE_MACHINE: [&str; 4] = ["--binary", "--out", "--slo", "--pass-env"];
+
+/// Gives failed records of earlier releases their failures, and one of each kind its plan. `out` may have their runs.
+pub fn complete(records: &mut [Record], out: &Path) {
+    let mut planned = BTreeSet::new();
+
+    for old in records
+        .iter_mut()
+        .filter(|record| record.ended_utc.is_none() && record.has_failed())
+    {
+        let directory = old.run.as_ref().map(|run| out.join(run));
+        let stored =
+            directory.and_then(|directory| Some((load::plan(&directory).ok()?, directory)));
+
+        if let Some((plan, directory)) = &stored {
+            let failures = record::read(directory, plan, old.exit_code).failures;
+            if !failures.is_empty() {
+                old.failures = failures;
+            }
+        }
+
+        let symptoms = Vec::from_iter(old.failures.iter().map(|failure| failure.symptom.clone()));
+        if planned.insert((old.combination(), symptoms)) {
+            let exact =
+                stored.and_then(|(plan, directory)| series::reproducer(&directory, &plan).ok());
+            old.reproducer = exact.or_else(|| from_command(&old.command)).map(Box::new);
+        }
+    }
+}
+
+/// Returns the plan of a command. It draws its faults again, from the same seed.
+fn from_command(command: &str) -> Option<Reproducer> {
+    let mut words = shlex::split(command)?
+        .into_iter()
+        .skip_while(|word| word != "--system");
+    let mut flags = Vec::new();
+
+    while let Some(word) = words.next() {
+        if OF_THE_MACHINE.contains(&word.as_str()) {
+            words.next();
+        } else {
+            flags.push(OsString::from(word));
+        }
+    }
+    if flags.is_empty() {
+        return None;
+    }
+
+    let plan = *args::read_run(flags).ok()?.plan;
+    Some(Reproducer {
+        by_roles: plan.schedule.clone(),
+        failed_by: None,
+        freedom: series::freedom(&plan),
+        plan,
+    })
+}

@@ -1,0 +1,316 @@
+//! A campaign as a source of runs: it follows up on findings, and spends the rest of its budget on fresh seeds.
+
+use std::collections::BTreeSet;
+use std::iter::Peekable;
+use std::time::Duration;
+
+use crate::commands::campaign::plan::Combination;
+use crate::commands::campaign::queue::Queue;
+use crate::commands::morning::Morning;
+use crate::findings::{Agenda, FollowUp, Night, Summary};
+use crate::scheduler::{Outcome, usual_jobs};
+use crate::series::{self, Budget, Job, Retention, Slot, Source};
+use crate::store::assertions::Reach;
+use crate::store::failures::Known;
+use crate::store::record::{Purpose, Record};
+use crate::util::exit::Failure;
+use crate::util::stdout;
+
+/// Repeats may use this share of the budget, and so may experiments.
+const FOLLOW_UP_SHARE: f64 = 1.0 / 3.0;
+/// Most repeats in a campaign without a budget, beside the first one of each finding.
+const REPEATS_WITHOUT_BUDGET: usize = 30;
+/// Number of findings that are examined side by side while half of their share is left. After that it is one.
+const SIDE_BY_SIDE: usize = 3;
+
+/// What the user has chosen for the loop.
+pub struct Settings {
+    /// Time for the whole campaign.
+    pub budget: Option<Budget>,
+    /// Number of runs at a time. `None` fits it to the machine.
+    pub jobs: Option<usize>,
+    /// True if new findings are confirmed, shrunk and controlled.
+    pub examines: bool,
+}
+
+/// A campaign on its way.
+pub struct Campaign<'a> {
+    /// Its settings.
+    pub settings: Settings,
+    /// Failures that do not fail the job.
+    pub known: &'a Known,
+    /// What it tests.
+    pub combinations: Vec<Combination>,
+    /// The runs with fresh seeds.
+    pub queue: Peekable<Queue>,
+    /// Names of the runs that have begun, or that ended in an earlier process.
+    pub names: BTreeSet<String>,
+    /// Its results so far.
+    pub night: Night,
+    /// Writer of the page and the findings.
+    pub morning: Morning,
+    /// Keeper of the disk limit. `None` with `--keep all`.
+    pub retention: Option<Retention>,
+}
+
+impl Campaign<'_> {
+    /// Marks the findings whose plans cannot run tonight, and drops such retries.
+    pub fn note_misfits(&mut self) {
+        let misfit = |system: &str, plan| match self
+            .combinations
+            .iter()
+            .find(|combination| combination.system == system)
+        {
+            Some(combination) => series::misfit(plan, &combination.draws.options),
+            None => Some(format!("this campaign does not test {system}")),
+        };
+
+        let findings = self.night.findings.iter();
+        let misfits = Vec::from_iter(findings.map(|finding| {
+            let smallest = finding
+                .examination
+                .smallest()
+                .filter(|_| !finding.is_seen())?;
+            misfit(&finding.system, &smallest.plan)
+        }));
+        let retries = self
+            .night
+            .retries
+            .iter()
+            .filter(|retry| misfit(&retry.plan.system, &retry.plan).is_none());
+
+        self.night.retries = retries.cloned().collect();
+        for (finding, misfit) in self.night.findings.iter_mut().zip(misfits) {
+            finding.misfit = misfit;
+        }
+    }
+
+    /// Says why runs of the queue were left out. `None` if all were done.
+    pub fn why_over(&mut self) -> Option<&'static str> {
+        if self.is_all_dead() {
+            return Some("no client worked in the latest runs, so no more begin");
+        }
+        self.queue
+            .peek()
+            .map(|_| "the budget has no room for another run")
+    }
+
+    fn is_dead(&self, system: &str) -> bool {
+        let own = self
+            .combinations
+            .iter()
+            .filter(|combination| combination.system == system);
+        series::are_dead(own.map(|combination| &combination.draws))
+    }
+
+    fn is_all_dead(&self) -> bool {
+        self.combinations
+            .iter()
+            .all(|combination| self.is_dead(&combination.system))
+    }
+
+    fn has_room(&self, slot: &Slot) -> bool {
+        let running = slot.running.len();
+        let has_cpus = match self.settings.jobs {
+            Some(jobs) => running < jobs,
+            None => self.combinations.iter().all(|Combination { draws, .. }| {
+                if draws.fitted_swarm().is_some() && !draws.needs_survey() {
+                    draws.has_room(slot)
+                } else {
+                    running < usual_jobs() && !slot.is_crowded
+                }
+            }),
+        };
+
+        running == 0
+            || has_cpus
+                && self
+                    .retention
+                    .iter()
+                    .all(|retention| retention.has_room(running))
+    }
+
+    fn left(&self, slot: &Slot) -> Duration {
+        const ENDLESS: Duration = Duration::from_secs(u32::MAX as u64);
+        self.settings
+            .budget
+            .map_or(ENDLESS, |budget| budget.left(slot.worked))
+    }
+
+    /// Returns how much of their share the runs of a purpose have used, with one more run. It is 0 without a budget.
+    fn used(&self, slot: &Slot, is_meant: impl Fn(&Purpose) -> bool) -> f64 {
+        let ended = self
+            .night
+            .records
+            .iter()
+            .filter(|record| is_meant(&record.purpose));
+        let ended_s: f64 = ended.clone().map(|record| record.share_s).sum();
+        let usual_s = ended_s / ended.count().max(1) as f64;
+        let coming = 1 + slot
+            .running
+            .iter()
+            .filter(|purpose| is_meant(purpose))
+            .count();
+
+        self.settings.budget.map_or(0.0, |budget| {
+            (ended_s + coming as f64 * usual_s) / (budget.planned.as_secs_f64() * FOLLOW_UP_SHARE)
+        })
+    }
+
+    /// Returns the follow-ups that their shares of the budget allow, the most urgent first.
+    fn follow_ups(&self, slot: &Slot, waits_for_survey: bool) -> Vec<FollowUp> {
+        let agenda = Agenda {
+            night: &self.night,
+            running: &slot.running,
+        };
+        let is_repeat =
+            |purpose: &Purpose| matches!(purpose, Purpose::Repeat(_) | Purpose::Retry(_));
+        let may_repeat = self.used(slot, is_repeat) <= 1.0;
+
+        let mut follow_ups = if may_repeat {
+            agenda.first()
+        } else {
+            Vec::new()
+        };
+        if waits_for_survey {
+            return follow_ups;
+        }
+
+        let repeats = self
+            .night
+            .records
+            .iter()
+            .filter(|record| is_repeat(&record.purpose))
+            .count();
+        if may_repeat && (self.settings.budget.is_some() || repeats < REPEATS_WITHOUT_BUDGET) {
+            follow_ups.extend(agenda.repeats());
+        }
+
+        let used = self.used(slot, |purpose| {
+            matches!(purpose, Purpose::Experiment { .. })
+        });
+        if self.settings.examines && used <= 1.0 {
+            follow_ups
+                .extend(agenda.experiments(self.known, if used < 0.5 { SIDE_BY_SIDE } else { 1 }));
+        }
+        follow_ups
+    }
+
+    /// Returns the run of a follow-up. `None` if it does not fit into the budget.
+    fn job_of(&self, follow_up: FollowUp, slot: &Slot) -> Option<Job> {
+        let system = &follow_up.plan.system;
+        let position = self
+            .combinations
+            .iter()
+            .position(|combination| combination.system == *system)?;
+        let draws = &self.combinations[position].draws;
+        if self.is_dead(system) || !draws.fits(follow_up.plan.time, self.left(slot)) {
+            return None;
+        }
+
+        let numbered = (2..).map(|number| format!("{} ({number})", follow_up.title));
+        let name = [follow_up.title.clone()]
+            .into_iter()
+            .chain(numbered)
+            .find(|name| !self.names.contains(name))?;
+        Some(series::job_of(follow_up, name, position, &draws.options))
+    }
+
+    /// Returns the next run of the queue, which stays there until its name is taken.
+    fn fresh_job(&mut self, slot: &Slot) -> Option<Job> {
+        while !self.is_all_dead() {
+            let run = self.queue.peek()?.clone();
+            let Combination { system, draws, .. } = &self.combinations[run.combination];
+
+            if !self.names.contains(&run.name) && !self.is_dead(system) {
+                let longest = draws.longest(self.left(slot))?;
+                return Some(draws.job(run.name, run.combination, run.seed, longest));
+            }
+            self.queue.next();
+        }
+        None
+    }
+}
+
+impl Source for Campaign<'_> {
+    type Entry = Record;
+
+    fn next(&mut self, slot: &Slot) -> Option<Job> {
+        if !self.has_room(slot) {
+            return None;
+        }
+
+        // Runs go one at a time until the survey, so only the most urgent follow-ups come before it.
+        let fresh = self.fresh_job(slot);
+        let waits_for_survey = fresh
+            .as_ref()
+            .is_some_and(|job| job.purpose == Purpose::Survey);
+        let mut follow_ups = self.follow_ups(slot, waits_for_survey).into_iter();
+        let job = follow_ups
+            .find_map(|follow_up| self.job_of(follow_up, slot))
+            .or(fresh)?;
+
+        if job.is_alone && !slot.running.is_empty() {
+            return None;
+        }
+        self.names.insert(job.name.clone());
+        Some(job)
+    }
+
+    fn ended(
+        &mut self,
+        job: &Job,
+        mut record: Record,
+        outcome: &Outcome,
+    ) -> Result<Option<Record>, Failure> {
+        if !series::is_final(&record, outcome) {
+            return Ok(None);
+        }
+        if let (Some(retention), Some(run)) = (&mut self.retention, &record.run) {
+            retention.add(run)?;
+        }
+
+        if matches!(job.purpose, Purpose::Search | Purpose::Survey) {
+            let combination = &mut self.combinations[job.position];
+            let Some(learned) = combination.draws.learn(job, record, outcome) else {
+                return Ok(None);
+            };
+            record = Record {
+                workload: combination.workload.clone(),
+                faults: combination.faults.clone(),
+                setting: combination.setting,
+                ..learned
+            };
+        }
+
+        let reach = Reach::of(self.night.records.iter().flat_map(|run| &run.assertions));
+        record
+            .assertions
+            .retain(|assertion| reach.grows_by(assertion));
+
+        self.night.add(record.clone());
+        stdout::complain(&format!(
+            "{}. {}: {}",
+            self.night.records.len(),
+            job.name,
+            record.result()
+        ));
+        Ok(Some(record))
+    }
+
+    fn recorded(&mut self) -> Result<(), Failure> {
+        self.morning.write(
+            &Summary::of(&self.night, self.known),
+            "The campaign goes on.",
+        )?;
+
+        match &mut self.retention {
+            Some(retention) => retention.enforce(&self.night),
+            None => Ok(()),
+        }
+    }
+
+    fn budget(&self) -> Option<Budget> {
+        self.settings.budget
+    }
+}

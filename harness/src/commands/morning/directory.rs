@@ -1,0 +1,144 @@
+//! The directory of a finding: its plan, a bug report, and a copy of its smallest run. It is made to be passed on.
+
+use std::path::Path;
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::morning::write;
+use crate::findings::{Finding, is_by_roles};
+use crate::nemesis::portable;
+use crate::os::secrets::Secrets;
+use crate::report;
+use crate::store::plan::Plan;
+use crate::store::{self, cannot_write, logs};
+use crate::util::exit::{self, Failure};
+use crate::util::files;
+
+/// File with the finding itself, which `--replay` reads.
+const FINDING: &str = "finding.json";
+/// File with the bug report.
+pub const BUG_REPORT: &str = "report.md";
+/// File with the faults of the smallest plan.
+pub const SCHEDULE: &str = "schedule.toml";
+/// Files without which a finding is of no use elsewhere.
+pub const ESSENTIAL: [&str; 3] = [FINDING, BUG_REPORT, store::SLO];
+/// Version of the format of `finding.json`.
+const FORMAT: u32 = 1;
+/// Larger files of a run are not copied, and no larger finding is read.
+const LARGEST_FILE_BYTES: u64 = 32 << 20;
+
+#[derive(Serialize, Deserialize)]
+struct Stored<T> {
+    format: u32,
+    finding: T,
+}
+
+/// Reads the finding in a directory. `None` if it is the directory of something else, such as a run.
+///
+/// # Errors
+/// Exit code 65 if the file is damaged or of another format.
+pub fn read(directory: &Path) -> Result<Option<Finding>, Failure> {
+    let path = directory.join(FINDING);
+    let Ok(metadata) = path.metadata() else {
+        return Ok(None);
+    };
+
+    let damaged = |problem: &dyn std::fmt::Display| {
+        let text = format!(
+            "{}: {problem}; copy the finding from its campaign again",
+            path.display()
+        );
+        Failure::new(exit::DAMAGED, text)
+    };
+    if metadata.len() > LARGEST_FILE_BYTES {
+        return Err(damaged(&"a finding has at most 32 MiB"));
+    }
+
+    let text = checker::history::read_text(&path).map_err(|error| damaged(&error))?;
+    let stored: Stored<Finding> = serde_json::from_str(&text).map_err(|error| damaged(&error))?;
+    if stored.format != FORMAT {
+        return Err(damaged(&format!(
+            "this Ordeal reads findings of format {FORMAT}"
+        )));
+    }
+    Ok(Some(stored.finding))
+}
+
+/// Writes the files that follow from the journal alone.
+///
+/// # Errors
+/// Exit code 73 if a file cannot be written.
+pub fn describe(finding: &Finding, directory: &Path) -> Result<(), Failure> {
+    let unwritable = |error: io::Error| cannot_write(directory, &error);
+    fs::create_dir_all(directory).map_err(unwritable)?;
+    store::write_json(
+        &directory.join(FINDING),
+        &Stored {
+            format: FORMAT,
+            finding,
+        },
+    )
+    .map_err(unwritable)?;
+    write(&directory.join(BUG_REPORT), &report::bug_report(finding))?;
+
+    let plan = finding.examination.smallest().map(|case| &case.plan);
+    match plan.filter(|plan| !plan.schedule.is_empty() && is_by_roles(plan)) {
+        Some(plan) => {
+            let about = format!(
+                "The faults of {}, which fails in {}.",
+                finding.id,
+                finding.examination.reproduced()
+            );
+            write(
+                &directory.join(SCHEDULE),
+                &portable::file(&plan.schedule, &about),
+            )
+        }
+        None => files::remove(&directory.join(SCHEDULE)).map_err(unwritable),
+    }
+}
+
+/// Returns true if the directory has a copy of this run. The run itself may have been thinned out since.
+pub(super) fn has_copy(directory: &Path, run: &Path) -> bool {
+    let plan = |directory: &Path| store::read_json::<Plan>(&directory.join(store::PLAN)).ok();
+    plan(directory).is_some_and(|copied| Some(copied) == plan(run))
+}
+
+/// Replaces the directory's content by a run's own files and its logs. The nodes' data may hold anything, and stays out.
+pub(super) fn copy_run(run: &Path, directory: &Path, secrets: &Secrets) -> Result<(), Failure> {
+    let copy = || -> io::Result<()> {
+        files::remove(directory)?;
+        fs::create_dir_all(directory.join("nodes"))?;
+
+        for below in ["", "nodes/"] {
+            for entry in fs::read_dir(run.join(below))
+                .into_iter()
+                .flatten()
+                .flatten()
+            {
+                let name = format!("{below}{}", entry.file_name().to_string_lossy());
+                let metadata = entry.metadata()?;
+                let is_wanted = if below.is_empty() {
+                    is_shareable(&name)
+                } else {
+                    logs::belongs_to_log(&name)
+                };
+
+                if is_wanted && metadata.is_file() && metadata.len() <= LARGEST_FILE_BYTES {
+                    fs::write(
+                        directory.join(&name),
+                        secrets.masked_bytes(&fs::read(entry.path())?),
+                    )?;
+                }
+            }
+        }
+        Ok(())
+    };
+    copy().map_err(|error| cannot_write(directory, &error))
+}
+
+/// The debug log has whole environments and requests.
+fn is_shareable(name: &str) -> bool {
+    !name.starts_with('.') && name != store::DEBUG_LOG
+}

@@ -1,0 +1,187 @@
+//! The files that a user reads after many runs: the page, `findings.json`, and a directory for each finding.
+
+pub mod directory;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+
+use crate::findings::{Finding, Summary};
+use crate::os::secrets::Secrets;
+use crate::report::{self, CampaignPage};
+use crate::run::options::RunOptions;
+use crate::store::campaign::{self, Shard};
+use crate::store::journal::Recorded;
+use crate::store::record::Record;
+use crate::store::{self, cannot_write};
+use crate::util::exit::Failure;
+
+/// Version of the format of `findings.json`.
+const FORMAT: u32 = 1;
+/// Most earlier nights that the page compares.
+const EARLIER_NIGHTS: usize = 9;
+
+/// Writer of these files.
+#[derive(Default)]
+pub struct Morning {
+    /// Directory of the runs.
+    pub out: PathBuf,
+    /// Name of the campaign.
+    pub name: String,
+    /// Part of the campaign. `None` for all of it.
+    pub shard: Option<Shard>,
+    /// Combinations that cannot run, each with the reason.
+    pub left_out: Vec<(String, String)>,
+    earlier: Vec<Vec<Record>>,
+    faults: Vec<String>,
+    workloads: Vec<String>,
+    secrets: Secrets,
+    /// Runs that the findings' directories have, by ID.
+    copied: BTreeMap<String, Option<String>>,
+}
+
+impl Morning {
+    /// Prepares to write into `out`, after these nights.
+    pub fn new(out: &Path, name: &str, earlier: &[Recorded<Record>]) -> Morning {
+        let recent = &earlier[earlier.len().saturating_sub(EARLIER_NIGHTS)..];
+
+        Morning {
+            out: out.into(),
+            name: name.into(),
+            earlier: recent
+                .iter()
+                .map(|night| night.results.values().cloned().collect())
+                .collect(),
+            ..Morning::default()
+        }
+    }
+
+    /// Notes the faults and workloads that runs with these options could test, and their secrets.
+    pub fn expect(&mut self, options: &RunOptions) {
+        self.secrets = options.variables.secrets();
+
+        match &options.swarm {
+            Some(swarm) => {
+                self.faults.extend(swarm.faults.iter().cloned());
+                self.workloads
+                    .extend(swarm.drawn_workloads().into_iter().map(String::from));
+            }
+            None => {
+                self.faults.extend(options.plan.nemesis.iter().cloned());
+                self.workloads.push(options.plan.workload.clone());
+            }
+        }
+
+        for names in [&mut self.faults, &mut self.workloads] {
+            names.sort();
+            names.dedup();
+        }
+    }
+
+    /// Writes all files. `state` says how far the runs are. Returns the path of the page.
+    ///
+    /// # Errors
+    /// Exit code 73 if a file cannot be written.
+    pub fn write(&mut self, summary: &Summary<'_>, state: &str) -> Result<PathBuf, Failure> {
+        fs::create_dir_all(&self.out).map_err(|error| cannot_write(&self.out, &error))?;
+        for finding in &summary.findings {
+            self.write_directory(finding, summary)?;
+        }
+
+        let findings = Vec::from_iter(
+            summary
+                .findings
+                .iter()
+                .map(|finding| entry(finding, summary)),
+        );
+        let list = self.out.join(campaign::FINDINGS);
+        store::write_json(&list, &json!({"format": FORMAT, "findings": findings}))
+            .map_err(|error| cannot_write(&list, &error))?;
+
+        let known = self.out.join(campaign::KNOWN);
+        if !summary.known.text.is_empty() || known.exists() {
+            write(&known, &summary.known.text)?;
+        }
+
+        let page = CampaignPage {
+            name: &self.name,
+            shard: self.shard,
+            state,
+            summary,
+            out: &self.out,
+            faults: &self.faults,
+            workloads: &self.workloads,
+            earlier: &self.earlier,
+            left_out: &self.left_out,
+        };
+        let path = self.out.join(campaign::INDEX);
+        write(&path, &report::campaign(&page))?;
+        Ok(path)
+    }
+
+    fn write_directory(&mut self, finding: &Finding, summary: &Summary<'_>) -> Result<(), Failure> {
+        let directory = self.out.join(finding.directory());
+        let smallest = finding
+            .examination
+            .smallest()
+            .and_then(|case| case.run.clone());
+        let first = finding
+            .records()
+            .first()
+            .and_then(|first| summary.night.records[*first].run.clone());
+        let run = [smallest, first]
+            .into_iter()
+            .flatten()
+            .find(|run| self.out.join(run).join(store::REPORT).is_file());
+
+        let copied = self.copied.insert(finding.id.clone(), run.clone());
+        if copied.as_ref() != Some(&run)
+            && let Some(run) = &run
+            && !directory::has_copy(&directory, &self.out.join(run))
+        {
+            directory::copy_run(&self.out.join(run), &directory, &self.secrets)?;
+        }
+
+        // Most findings of a long memory do not change during a night.
+        if copied.is_none() || finding.tonight != Default::default() {
+            directory::describe(finding, &directory)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns a finding's entry in `findings.json`.
+fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
+    let controls = finding.examination.claims().iter().map(|claim| {
+        json!({"control": claim.control, "failed": claim.rate.failed, "tries": claim.rate.tries, "shows_need": claim.shows_need()})
+    });
+    let smallest = finding.examination.smallest().map(|case| {
+        json!({"faults": case.plan.schedule.len(), "nodes": case.plan.nodes, "seconds": case.plan.time.as_secs_f64()})
+    });
+
+    json!({
+        "id": finding.id,
+        "title": finding.symptom().title(),
+        "state": finding.state(),
+        "known": finding.entry(summary.known).is_some(),
+        "runs": finding.tonight.seen,
+        "reproduced": finding.examination.reproduced(),
+        "directory": finding.directory(),
+        "system": finding.system,
+        "symptom": finding.symptom(),
+        "needs": finding.needs(),
+        "controls": Vec::from_iter(controls),
+        "smallest": smallest,
+        "first_seen": finding.first,
+        "last_seen": finding.last,
+        "valid_repeats": finding.passes,
+        "runs_since": finding.runs_since,
+        "misfit": finding.misfit,
+    })
+}
+
+fn write(path: &Path, text: &str) -> Result<(), Failure> {
+    store::write_whole(path, text.as_bytes()).map_err(|error| cannot_write(path, &error))
+}

@@ -1,0 +1,120 @@
+//! Follow-ups on a single finding as a source of runs. `shrink` and `--replay FINDING` are this.
+
+use crate::findings::{Agenda, Answer, Finding, FollowUp, Night};
+use crate::run::options::RunOptions;
+use crate::run::progress::Progress;
+use crate::scheduler::Outcome;
+use crate::series::{self, Budget, Job, Retention, Slot, Source};
+use crate::store::record::Record;
+use crate::util::exit::Failure;
+
+/// Runs about one finding, until the agenda wants no more.
+pub struct OneFinding {
+    /// The night, whose first finding is the one.
+    pub night: Night,
+    /// Chooses the next run.
+    pub choose: fn(Agenda<'_>, &Finding) -> Option<FollowUp>,
+    /// The time limit, if there is one.
+    pub budget: Option<Budget>,
+    /// Deletes the runs that nobody needs. `None` keeps all.
+    pub retention: Option<Retention>,
+    options: RunOptions,
+}
+
+impl OneFinding {
+    /// Prepares the runs. `options` replay the finding's plan.
+    pub fn new(
+        night: Night,
+        mut options: RunOptions,
+        choose: fn(Agenda<'_>, &Finding) -> Option<FollowUp>,
+    ) -> OneFinding {
+        // The options stand for the user's choices, so the swarm's must leave them.
+        if let Some(freedom) = night.findings[0].examination.freedom() {
+            options
+                .plan
+                .node_flags
+                .retain(|flag| !freedom.drawn.contains(flag));
+            options
+                .plan
+                .settings
+                .retain(|name, value| !freedom.drawn.contains(&format!("{name}={value}")));
+        }
+
+        OneFinding {
+            night,
+            choose,
+            budget: None,
+            retention: None,
+            options,
+        }
+    }
+
+    /// Returns the finding.
+    pub fn finding(&self) -> &Finding {
+        &self.night.findings[0]
+    }
+}
+
+impl Source for OneFinding {
+    type Entry = ();
+
+    fn next(&mut self, slot: &Slot) -> Option<Job> {
+        let agenda = Agenda {
+            night: &self.night,
+            running: &slot.running,
+        };
+        let follow_up = (self.choose)(agenda, self.finding())?;
+
+        let has_room = slot.running.is_empty() || !follow_up.is_alone && slot.has_lull();
+        let has_time = self
+            .budget
+            .is_none_or(|budget| follow_up.plan.time <= budget.left(slot.worked));
+        let name = follow_up.title.clone();
+        (has_room && has_time).then(|| series::job_of(follow_up, name, 0, &self.options))
+    }
+
+    fn ended(
+        &mut self,
+        job: &Job,
+        record: Record,
+        outcome: &Outcome,
+    ) -> Result<Option<()>, Failure> {
+        if !series::is_final(&record, outcome) {
+            return Ok(None);
+        }
+
+        // If the first run cannot start, no other will.
+        let is_first = self
+            .night
+            .records
+            .iter()
+            .all(|earlier| earlier.worked_s == 0.0);
+        if is_first && !record.has_worked() && outcome.cut_short.is_none() {
+            return Err(Failure::new(record.exit_code, record.sentence));
+        }
+
+        let answer = match self.finding().answer(&record) {
+            Answer::Failed(..) => "it failed".into(),
+            Answer::Passed => "it did not fail".into(),
+            Answer::Inconclusive => format!("no verdict on it, {}", record.result()),
+        };
+        Progress::new(self.options.shown.style).say(&format!("{}: {answer}", job.name));
+
+        if let (Some(retention), Some(run)) = (&mut self.retention, &record.run) {
+            retention.add(run)?;
+        }
+        self.night.add(record);
+        Ok(Some(()))
+    }
+
+    fn recorded(&mut self) -> Result<(), Failure> {
+        match &mut self.retention {
+            Some(retention) => retention.enforce(&self.night),
+            None => Ok(()),
+        }
+    }
+
+    fn budget(&self) -> Option<Budget> {
+        self.budget
+    }
+}

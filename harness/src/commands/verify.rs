@@ -1,0 +1,121 @@
+//! `--replay FINDING`: answers whether a build still has a finding.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::commands::ci::{Ci, Ending};
+use crate::commands::one_finding::OneFinding;
+use crate::findings::{Answer, Finding, Memory, Night, State, Summary, Tolerance};
+use crate::run;
+use crate::run::options::RunOptions;
+use crate::run::progress::{Progress, Style};
+use crate::scheduler::{Limits, Scheduler, short_jobs};
+use crate::series;
+use crate::store::{self, cannot_write};
+use crate::util::exit::{self, Failure};
+use crate::util::stdout::{self, print_line};
+
+/// Repeats a finding as often as its rate demands. Returns its own exit code if it shows, 0 if it is gone, and else 2.
+///
+/// # Errors
+/// Its plan does not fit the system (exit code 69), or runs cannot begin.
+pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
+    run::check_installed(options)?;
+    if let Some(misfit) = series::misfit(&options.plan, options) {
+        let text = format!(
+            "the plan of {} no longer fits, because {misfit}: use the system file that it was found with",
+            finding.id
+        );
+        return Err(Failure::new(exit::UNAVAILABLE, text));
+    }
+
+    let rate = finding.examination.reproduced();
+    Progress::new(options.shown.style).say(&match rate.passes_needed() {
+        Some(needed) => format!(
+            "{} failed in {rate}, so it is gone after {needed} valid repeats",
+            finding.id
+        ),
+        None => format!(
+            "{} has not reproduced so far, so valid repeats cannot show that it is gone",
+            finding.id
+        ),
+    });
+
+    // What the campaign's nights saw of other builds says nothing about this one.
+    let mut night = Night::after(
+        Memory {
+            findings: vec![finding],
+            ..Memory::default()
+        },
+        &[],
+    );
+    night.findings[0].system = options.plan.system.clone();
+    night.findings[0].reopen();
+
+    let mut source = OneFinding::new(night, options.clone(), |agenda, finding| {
+        agenda.verification(finding)
+    });
+    let mut scheduler = Scheduler::new(Limits {
+        jobs: short_jobs(),
+        ..Limits::of_jobs(1)
+    })?;
+    series::run(&mut source, None, &mut scheduler, Duration::ZERO)?;
+
+    let finding = source.finding();
+    let is_gone = finding.state() == State::Gone;
+    let ending = Ending {
+        out: &options.out,
+        tolerance: Tolerance::Half,
+        is_complete: is_gone,
+        has_page: false,
+    };
+    ci.publish(&Summary::of(&source.night, &ci.known), &ending)?;
+
+    let (answer, code) = if finding.is_seen() {
+        ("STILL THERE", finding.symptom().class.exit_code())
+    } else if is_gone {
+        ("GONE", exit::VALID)
+    } else {
+        ("UNKNOWN", exit::UNKNOWN)
+    };
+    print(&source, options, answer, code)?;
+    Ok(code)
+}
+
+fn print(source: &OneFinding, options: &RunOptions, answer: &str, code: u8) -> Result<(), Failure> {
+    let finding = source.finding();
+    let failed = source
+        .night
+        .records
+        .iter()
+        .find_map(|record| match finding.answer(record) {
+            Answer::Failed(_, run) => Some(options.out.join(run?)),
+            _ => None,
+        });
+    if let Some(run) = &failed {
+        store::make_latest(run).map_err(|error| cannot_write(run, &error))?;
+    }
+
+    let report = failed.map(|run| run.join(store::REPORT));
+    let counts = finding.tonight;
+    let text = format!(
+        "{answer}: {}. Repeats: {} failed, {} valid, {} without a verdict on it.",
+        finding.symptom().title(),
+        counts.seen,
+        counts.passed,
+        counts.inconclusive
+    );
+
+    if options.shown.style == Style::JsonLines {
+        stdout::json(
+            &json!({"type": "finding", "id": finding.id, "text": text, "exit_code": code, "report": report}),
+        );
+        return Ok(());
+    }
+    print_line!("{text}");
+    if let Some(report) = report {
+        print_line!("  report: {}", report.display());
+    }
+    Ok(())
+}

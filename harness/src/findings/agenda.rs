@@ -1,0 +1,201 @@
+//! The runs that follow up on a night's findings, in the order of their urgency.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use crate::findings::control::Control;
+use crate::findings::experiment::{Experiment, Question};
+use crate::findings::finding::{Counts, Finding, State};
+use crate::findings::night::Night;
+use crate::findings::words;
+use crate::store::failures::Known;
+use crate::store::plan::Plan;
+use crate::store::record::{Freedom, Purpose};
+
+/// Number of gone findings that a night repeats. They take turns.
+const REGRESSIONS: usize = 3;
+/// Most repeats that `--replay` does of a finding that has not reproduced.
+const TRIES_WITHOUT_RATE: u32 = 10;
+/// Time that a plan gains with each run that had no verdict. A shrunk plan may do too little work for one.
+const EXTENSION: Duration = Duration::from_secs(2);
+
+/// A run that follows up on an earlier one.
+#[derive(Clone, Debug)]
+pub struct FollowUp {
+    /// Why it is done.
+    pub purpose: Purpose,
+    /// The same in words: `lost-write-3f2a again`.
+    pub title: String,
+    /// Its plan.
+    pub plan: Plan,
+    /// Parts of the plan that were drawn.
+    pub freedom: Freedom,
+    /// True if no other run may go on beside it.
+    pub is_alone: bool,
+}
+
+/// A night, and the runs that have begun but not ended.
+#[derive(Clone, Copy)]
+pub struct Agenda<'a> {
+    /// The night.
+    pub night: &'a Night,
+    /// Purposes of the runs that go on.
+    pub running: &'a [Purpose],
+}
+
+impl Agenda<'_> {
+    /// Returns the runs that begin a night: those that lacked time, and one repeat of each open finding.
+    pub fn first(self) -> Vec<FollowUp> {
+        let retries = self.night.retries.iter().map(|retry| FollowUp {
+            purpose: Purpose::Retry(retry.plan.seed),
+            title: format!("seed {} again", retry.plan.seed),
+            plan: retry.plan.clone(),
+            freedom: retry.freedom.clone(),
+            is_alone: false,
+        });
+
+        let mut open = Vec::from_iter(self.night.findings.iter().filter(|finding| {
+            finding.state() == State::Open && finding.tonight == Counts::default()
+        }));
+        open.sort_by_key(|finding| (Reverse(nights_untested(finding)), finding.symptom().class));
+
+        let repeats = open.into_iter().filter_map(|finding| self.repeat(finding));
+        retries
+            .chain(repeats)
+            .filter(|run| self.running(&run.purpose) == 0)
+            .collect()
+    }
+
+    /// Returns the repeats that decide whether an open finding is gone, or a gone one is back.
+    pub fn repeats(self) -> Vec<FollowUp> {
+        let runnable = self
+            .night
+            .findings
+            .iter()
+            .filter(|finding| finding.misfit.is_none());
+        let (mut gone, mut open): (Vec<_>, Vec<_>) =
+            runnable.partition(|finding| finding.before == Some(State::Gone));
+
+        gone.sort_by_key(|finding| {
+            (
+                Reverse(nights_untested(finding)),
+                finding.passes.saturating_sub(finding.tonight.passed),
+            )
+        });
+        open.extend(gone.into_iter().take(REGRESSIONS));
+
+        // A rare finding needs hundreds of repeats, and must not keep the others waiting.
+        open.sort_by_key(|finding| finding.repeats_wanted());
+        open.into_iter()
+            .filter_map(|finding| self.repeat(finding))
+            .collect()
+    }
+
+    /// Returns the next experiments on the `most` gravest findings that are not known.
+    pub fn experiments(self, known: &Known, most: usize) -> Vec<FollowUp> {
+        // On a fixed build every control would pass, so a finding must have shown tonight.
+        let mut findings = Vec::from_iter(self.night.findings.iter().filter(|finding| {
+            finding.is_seen()
+                && !finding.examination.experiments().is_empty()
+                && finding.entry(known).is_none()
+        }));
+        findings
+            .sort_by_key(|finding| (finding.examination.has_controls(), finding.symptom().class));
+
+        findings
+            .into_iter()
+            .take(most)
+            .filter_map(|finding| self.experiment(finding))
+            .collect()
+    }
+
+    /// Returns the next repeat of a finding that the user asks about. One without a rate gets more tries than in a night.
+    pub fn verification(self, finding: &Finding) -> Option<FollowUp> {
+        if finding.is_seen() || finding.passes_missing().is_some() {
+            return self.repeat(finding);
+        }
+
+        let tries = finding.tonight.passed + finding.tonight.inconclusive;
+        self.repeat_if_wanted(finding, TRIES_WITHOUT_RATE.saturating_sub(tries))
+    }
+
+    fn repeat(self, finding: &Finding) -> Option<FollowUp> {
+        self.repeat_if_wanted(finding, finding.repeats_wanted())
+    }
+
+    /// Returns `None` if enough repeats have begun.
+    fn repeat_if_wanted(self, finding: &Finding, wanted: u32) -> Option<FollowUp> {
+        let purpose = Purpose::Repeat(finding.id.clone());
+
+        // One failure is enough, so further repeats wait until some have passed.
+        if self.running(&purpose) >= wanted.min(1 + finding.tonight.passed) {
+            return None;
+        }
+
+        Some(FollowUp {
+            purpose,
+            title: format!("{} again", finding.id),
+            plan: extended(
+                finding,
+                &finding.examination.smallest()?.plan,
+                finding.tonight.inconclusive,
+            ),
+            freedom: finding.examination.freedom()?.clone(),
+            is_alone: false,
+        })
+    }
+
+    /// Returns the next run of a finding's examination. `None` if enough have begun.
+    pub fn experiment(self, finding: &Finding) -> Option<FollowUp> {
+        let experiments = finding.examination.experiments();
+        let purpose = |experiment: &Experiment| Purpose::Experiment {
+            finding: finding.id.clone(),
+            number: experiment.number,
+        };
+        let is_alone =
+            |experiment: &Experiment| experiment.question == Question::Control(Control::Alone);
+
+        // To empty the machine costs most, so that control comes last.
+        let next = experiments
+            .iter()
+            .filter(|experiment| !is_alone(experiment) || experiments.len() == 1)
+            .find(|experiment| self.running(&purpose(experiment)) < experiment.wanted())?;
+
+        let size = words::size(&next.case.plan);
+        let question = match &next.question {
+            Question::Confirm(_) => format!("confirm with {size}"),
+            Question::Reduce(_) => format!("shrink to {size}"),
+            Question::Measure | Question::Triple => format!("measure with {size}"),
+            Question::Control(control) => format!("control {}", control.condition()),
+        };
+        Some(FollowUp {
+            purpose: purpose(next),
+            title: format!("{}, {question}", finding.id),
+            plan: extended(finding, &next.case.plan, next.inconclusive),
+            freedom: finding.examination.freedom()?.clone(),
+            is_alone: is_alone(next),
+        })
+    }
+
+    fn running(self, purpose: &Purpose) -> u32 {
+        self.running
+            .iter()
+            .filter(|running| *running == purpose)
+            .count() as u32
+    }
+}
+
+fn nights_untested(finding: &Finding) -> usize {
+    let nights = finding.nights.iter().rev();
+    nights
+        .take_while(|counts| **counts == Counts::default())
+        .count()
+}
+
+fn extended(finding: &Finding, plan: &Plan, inconclusive: u32) -> Plan {
+    Plan {
+        system: finding.system.clone(),
+        time: plan.time + EXTENSION * inconclusive,
+        ..plan.clone()
+    }
+}

@@ -1,0 +1,148 @@
+//! Controls: a failing plan with one thing changed. They show what a failure needs.
+
+use sandbox::disk::DiskModel;
+use serde::{Deserialize, Serialize};
+
+use crate::findings::rate::{CHANCE, Rate};
+use crate::findings::reduction::{is_by_roles, resized, with_faults};
+use crate::nemesis::faults::{KILL, POWER_LOSS, TERM};
+use crate::nemesis::portable;
+use crate::store::failures::{Circumstances, Needs};
+use crate::store::plan::Plan;
+use crate::store::record::Freedom;
+
+/// Faults that take unsynced writes.
+const POWER_LOSSES: [&str; 1] = [POWER_LOSS.name];
+/// Faults that end a node's process.
+const CRASHES: [&str; 3] = [KILL.name, POWER_LOSS.name, TERM.name];
+
+/// The thing that a control changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Control {
+    /// A killed process in place of each power loss.
+    KilledProcess,
+    /// No faults.
+    NoFaults,
+    /// Three nodes in place of one.
+    ThreeNodes,
+    /// A pause in place of each crash.
+    NoCrash,
+    /// Power losses under ext4's model.
+    Ext4,
+    /// No other run on the machine.
+    Alone,
+}
+
+impl Control {
+    /// All controls, the most telling first.
+    pub const ALL: [Control; 6] = [
+        Control::KilledProcess,
+        Control::NoFaults,
+        Control::ThreeNodes,
+        Control::NoCrash,
+        Control::Ext4,
+        Control::Alone,
+    ];
+
+    /// Returns the control's plan. `None` if it does not apply to a plan that failed in these circumstances.
+    pub fn plan(self, plan: &Plan, failed: &Circumstances, freedom: &Freedom) -> Option<Plan> {
+        let had = |faults: &[&str]| faults.iter().any(|fault| failed.faults.contains(*fault));
+
+        let changed = match self {
+            Control::Alone => return Some(plan.clone()),
+            Control::NoFaults => with_faults(plan, Vec::new()),
+            Control::ThreeNodes if plan.layout().size() == 1 => resized(plan, 3, freedom)?,
+            Control::KilledProcess if had(&POWER_LOSSES) => Plan {
+                keeps_unsynced: true,
+                ..plan.clone()
+            },
+            Control::Ext4 if had(&POWER_LOSSES) && freedom.has_disk_model => Plan {
+                disk_model: DiskModel::Ext4,
+                ..plan.clone()
+            },
+            Control::NoCrash if had(&CRASHES) && is_by_roles(plan) => {
+                let paused = plan.schedule.iter().map(portable::without_crash);
+                with_faults(plan, paused.collect::<Option<_>>()?)
+            }
+            _ => return None,
+        };
+        (changed != *plan).then_some(changed)
+    }
+
+    /// Describes the change: `without faults`.
+    pub fn condition(self) -> &'static str {
+        match self {
+            Control::KilledProcess => "with a killed process in place of a power loss",
+            Control::NoFaults => "without faults",
+            Control::ThreeNodes => "with three nodes",
+            Control::NoCrash => "with a pause in place of a crash",
+            Control::Ext4 => "under ext4's disk model",
+            Control::Alone => "alone on the machine",
+        }
+    }
+
+    /// Returns what it means if the control passes, and what it means if it fails.
+    fn meanings(self) -> [&'static str; 2] {
+        match self {
+            Control::KilledProcess => ["Needs a power loss", "Does not depend on the disk model"],
+            Control::NoFaults => ["Needs a fault", "Needs no fault"],
+            Control::ThreeNodes => ["Needs one node", "Also hits a cluster"],
+            Control::NoCrash => ["Needs a crash", "Needs no crash"],
+            Control::Ext4 => [
+                "Needs a file system weaker than ext4",
+                "ext4 does not prevent it",
+            ],
+            Control::Alone => ["Needs a busy machine", "Needs no busy machine"],
+        }
+    }
+}
+
+/// The result of a control.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Claim {
+    /// The control.
+    pub control: Control,
+    /// Its failures among the runs that had a verdict.
+    pub rate: Rate,
+    /// Failures of the unchanged plan.
+    pub baseline: Rate,
+}
+
+impl Claim {
+    /// Returns true if the counts show that the failure needs what the control took away.
+    pub fn shows_need(&self) -> bool {
+        self.rate.failed == 0 && self.baseline.chance_of(self.rate.tries) < CHANCE
+    }
+
+    /// Adds the need that the control has shown, if a known entry can express it.
+    pub fn narrow(&self, needs: &mut Needs) {
+        match self.control {
+            _ if !self.shows_need() => {}
+            Control::ThreeNodes => needs.nodes = Some(1),
+            Control::KilledProcess => needs.faults = POWER_LOSSES.map(String::from).into(),
+            Control::NoCrash if needs.faults.is_empty() => {
+                needs.faults = CRASHES.map(String::from).into();
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the claim with its counts: `Needs a fault: failed in 0 of 8 tries without faults.`
+    pub fn sentence(&self) -> String {
+        let [needed, not_needed] = self.control.meanings();
+        let meaning = if self.rate.failed > 0 {
+            not_needed
+        } else if self.shows_need() {
+            needed
+        } else {
+            "Too few verdicts to decide"
+        };
+
+        format!(
+            "{meaning}: failed in {} {}.",
+            self.rate,
+            self.control.condition()
+        )
+    }
+}

@@ -1,0 +1,387 @@
+//! The examination of a finding: confirm it, shrink it, and run controls.
+//!
+//! This is a state machine without I/O. It names the experiments that it wants, and moves on with their results. So it
+//! can stop after any run, and resume in another night.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::findings::control::{Claim, Control};
+use crate::findings::experiment::{
+    self, Answer, CONVINCING, Case, Experiment, MOST_TRIES, Question,
+};
+use crate::findings::rate::Rate;
+use crate::findings::reduction::{self, Reduction};
+use crate::store::plan::Plan;
+use crate::store::record::{Freedom, Reproducer};
+
+/// Most original plans that take turns until one fails again. A failed run gives up to two.
+const MOST_ORIGINALS: usize = 6;
+/// Time for which a plan goes on after the moment of its failure.
+const AFTER_FAILURE: Duration = Duration::from_secs(1);
+/// Seconds of runs after which the controls no longer wait for the end of the shrinking.
+const CONTROLS_AFTER_S: f64 = 500.0;
+/// A plan that fails this often is convenient to debug with.
+const CONVENIENT: f64 = 0.5;
+
+/// The plan of a run that showed the finding.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Original {
+    case: Case,
+    freedom: Freedom,
+}
+
+/// The state of an examination.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Examination {
+    /// Plans that may reproduce the finding. Only the best one stays once it is confirmed.
+    originals: Vec<Original>,
+    /// The confirmed plan, and then ever smaller ones. Empty until it is confirmed.
+    cases: Vec<Case>,
+    /// The latest rate that was measured, and not just found sufficient.
+    measured: Rate,
+    /// True if that is the rate of the smallest plan.
+    is_measured: bool,
+    /// True if the single fault of a small plan was tripled, whatever came of it.
+    has_tripled: bool,
+    /// Reductions that gave the plans in `cases` since the last measurement.
+    accepted: Vec<Reduction>,
+    rejected: Vec<Reduction>,
+    /// Results of the controls. `None` until they begin.
+    claims: Option<Vec<Claim>>,
+    /// Experiments that need more runs.
+    open: Vec<Experiment>,
+    experiments: u32,
+    spent_s: f64,
+}
+
+impl Examination {
+    /// Takes a failed run as one more original, unless the finding is confirmed.
+    pub fn offer(&mut self, reproducer: &Reproducer) {
+        // An earlier release may have left only a command. Recorded faults are better.
+        let lacks_faults = |plan: &Plan| !plan.specs.is_empty();
+        let is_given_up = self.open.is_empty() && self.cases.is_empty() && self.experiments > 0;
+        if is_given_up || self.smallest().is_some_and(|case| lacks_faults(&case.plan)) {
+            self.restart();
+        }
+        if !self.cases.is_empty() || self.originals.len() >= MOST_ORIGINALS {
+            return;
+        }
+
+        let mut plans = vec![reproducer.plan.clone()];
+        if !lacks_faults(&reproducer.plan) {
+            let by_roles = reduction::with_faults(&reproducer.plan, reproducer.by_roles.clone());
+            let end = reproducer
+                .failed_by
+                .map_or(by_roles.time, |moment| moment + AFTER_FAILURE);
+            plans.insert(0, reduction::until(&by_roles, end));
+            plans.dedup();
+        }
+
+        self.originals
+            .extend(plans.into_iter().map(|plan| Original {
+                case: plan.into(),
+                freedom: reproducer.freedom.clone(),
+            }));
+        if !lacks_faults(&reproducer.plan) {
+            self.advance();
+        }
+    }
+
+    /// Forgets all plans and results.
+    pub fn restart(&mut self) {
+        *self = Examination {
+            experiments: self.experiments,
+            ..Examination::default()
+        };
+    }
+
+    /// Returns the experiments that need more runs. There are none at the end.
+    pub fn experiments(&self) -> &[Experiment] {
+        &self.open
+    }
+
+    /// Returns the results of the controls.
+    pub fn claims(&self) -> &[Claim] {
+        self.claims.as_deref().unwrap_or_default()
+    }
+
+    /// Returns true if the controls have ended, so that only details are left.
+    pub fn has_controls(&self) -> bool {
+        let is_control =
+            |experiment: &Experiment| matches!(experiment.question, Question::Control(_));
+        self.claims.is_some() && !self.open.iter().any(is_control)
+    }
+
+    /// Returns the original that failed most often. Until one has, that is the exact replay of the latest run.
+    pub fn original(&self) -> Option<&Case> {
+        Some(&self.originals[self.best_original()?].case)
+    }
+
+    /// Returns the smallest plan that is known to fail, or else the original.
+    pub fn smallest(&self) -> Option<&Case> {
+        self.cases.last().or(self.original())
+    }
+
+    /// Returns what experiments may change in that plan.
+    pub fn freedom(&self) -> Option<&Freedom> {
+        Some(&self.originals[self.best_original()?].freedom)
+    }
+
+    /// Returns the rate of the smallest plan. If nothing has failed again, it has the tries of all originals.
+    pub fn reproduced(&self) -> Rate {
+        match self.smallest() {
+            Some(case) if case.rate.failed > 0 => case.rate,
+            _ => Rate {
+                failed: 0,
+                tries: self.tries_of_originals(),
+            },
+        }
+    }
+
+    /// Returns the directories of the runs that are, or may become, the example of the smallest plan.
+    pub fn runs(&self) -> impl Iterator<Item = &str> {
+        let originals = self.originals.iter().map(|original| &original.case);
+        let open = self.open.iter().map(|experiment| &experiment.case);
+
+        originals
+            .chain(open)
+            .chain(&self.cases)
+            .filter_map(|case| case.run.as_deref())
+    }
+
+    /// Counts a repeat of the smallest plan that failed after `passes` valid ones.
+    pub fn count_repeats(&mut self, passes: u32, failure: Answer<'_>) {
+        let original = self
+            .best_original()
+            .map(|best| &mut self.originals[best].case);
+
+        if let Some(case) = self.cases.last_mut().or(original) {
+            case.rate.tries += passes;
+            case.count(failure);
+        }
+    }
+
+    /// Counts a run of the experiment with this number, unless that has its answer already.
+    pub fn count(&mut self, number: u32, answer: Answer<'_>, took_s: f64) {
+        self.spent_s += took_s;
+        let Some(position) = self.open.iter().position(|open| open.number == number) else {
+            return;
+        };
+
+        let experiment = &mut self.open[position];
+        experiment.count(answer);
+        if let Question::Confirm(original) = experiment.question
+            && let Some(original) = self.originals.get_mut(original)
+        {
+            original.case.count(answer);
+        }
+
+        if experiment.wanted() == 0 {
+            let experiment = self.open.remove(position);
+            self.conclude(experiment);
+            self.advance();
+        }
+    }
+
+    fn best_original(&self) -> Option<usize> {
+        let share = |position: &usize| self.originals[*position].case.rate.share();
+        (0..self.originals.len()).max_by(|left, right| share(left).total_cmp(&share(right)))
+    }
+
+    fn tries_of_originals(&self) -> u32 {
+        self.originals
+            .iter()
+            .map(|original| original.case.rate.tries)
+            .sum()
+    }
+
+    /// Takes the answer of an experiment.
+    fn conclude(&mut self, experiment: Experiment) {
+        let Experiment {
+            question,
+            case,
+            baseline,
+            ..
+        } = experiment;
+
+        match question {
+            Question::Confirm(_) => self.confirm(),
+            Question::Reduce(reduction) if case.rate.failed >= CONVINCING => {
+                if reduction.selects_faults() {
+                    self.rejected.retain(|rejected| {
+                        !matches!(rejected, Reduction::DropFaults(_) | Reduction::IdleTime)
+                    });
+                }
+                if case.plan.schedule.is_empty() {
+                    // The controls were about faults that the failure does not need.
+                    self.claims
+                        .iter_mut()
+                        .for_each(|claims| claims.retain(|claim| claim.rate.failed > 0));
+                }
+                self.accepted.push(reduction);
+                self.cases.push(case);
+                self.is_measured = false;
+            }
+            Question::Reduce(reduction) => self.rejected.push(reduction),
+            Question::Measure => self.verify(case),
+            Question::Triple if case.rate.share() > baseline.share() => self.settle_on(case),
+            Question::Triple => {}
+            Question::Control(control) => {
+                let claim = Claim {
+                    control,
+                    rate: case.rate,
+                    baseline,
+                };
+                if control == Control::NoFaults && claim.shows_need() {
+                    self.rejected.push(Reduction::NoFaults);
+                }
+
+                let claims = self.claims.get_or_insert_default();
+                claims.push(claim);
+                claims.sort_by_key(|claim| claim.control);
+            }
+        }
+    }
+
+    /// Chooses the original to shrink, if one has failed often enough.
+    fn confirm(&mut self) {
+        let needed = if self.tries_of_originals() >= MOST_TRIES {
+            1
+        } else {
+            CONVINCING
+        };
+        let Some(best) = self
+            .best_original()
+            .map(|best| self.originals[best].clone())
+        else {
+            return;
+        };
+
+        if best.case.rate.failed >= needed {
+            self.settle_on(best.case.clone());
+            self.is_measured = experiment::is_measured(best.case.rate);
+            self.originals = vec![best];
+        }
+    }
+
+    /// Keeps a measured plan, or takes back the last reduction if that has made the failure too rare.
+    fn verify(&mut self, mut case: Case) {
+        let before = self.measured.share();
+        let least = if self.can_triple(&case.plan) {
+            before / 4.0
+        } else if before >= CONVENIENT {
+            CONVENIENT
+        } else {
+            before / 2.0
+        };
+
+        if self.accepted.is_empty() || case.rate.share() >= least {
+            // The confirmation ran the same plan, and its failures stay true.
+            if let Some(confirmed) = self.cases.pop().filter(|_| case.rate.failed == 0) {
+                let tries = confirmed.rate.tries + case.rate.tries;
+                case = Case {
+                    rate: Rate {
+                        tries,
+                        ..confirmed.rate
+                    },
+                    ..confirmed
+                };
+            }
+            return self.settle_on(case);
+        }
+
+        self.cases.pop();
+        self.rejected.extend(self.accepted.pop());
+        self.is_measured = self.accepted.is_empty() && experiment::is_measured(self.measured);
+    }
+
+    /// Makes a measured plan the one from which further reductions start.
+    fn settle_on(&mut self, case: Case) {
+        self.measured = case.rate;
+        self.is_measured = true;
+        self.cases = vec![case];
+        self.accepted.clear();
+    }
+
+    fn can_triple(&self, plan: &Plan) -> bool {
+        !self.has_tripled && plan.schedule.len() == 1
+    }
+
+    /// Opens the next experiments, unless some still need runs.
+    fn advance(&mut self) {
+        if !self.open.is_empty() {
+            return;
+        }
+        let Some((smallest, freedom)) = self.cases.last().cloned().zip(self.freedom().cloned())
+        else {
+            return self.ask_to_confirm();
+        };
+
+        // The controls say more than the last reductions, so a short budget goes to them first.
+        let reduction = self
+            .next_reduction(&smallest.plan, &freedom)
+            .filter(|(reduction, _)| {
+                self.claims.is_some() || !reduction.is_detail() && self.spent_s < CONTROLS_AFTER_S
+            });
+        let is_rare = self.is_measured && self.measured.share() <= CONVENIENT;
+        let tripled = reduction::tripled(&smallest.plan).filter(|_| is_rare && !self.has_tripled);
+
+        if let Some(plan) = tripled {
+            self.has_tripled = true;
+            self.ask(Question::Triple, plan.into(), self.measured);
+        } else if let Some((reduction, plan)) = reduction {
+            self.ask(Question::Reduce(reduction), plan.into(), self.measured);
+        } else if !self.is_measured {
+            self.ask(Question::Measure, smallest.plan.into(), self.measured);
+        } else if self.claims.is_none()
+            && let Some(failure) = &smallest.failure
+        {
+            self.claims = Some(Vec::new());
+            for control in Control::ALL {
+                if let Some(plan) = control.plan(&smallest.plan, &failure.circumstances, &freedom) {
+                    self.ask(Question::Control(control), plan.into(), self.measured);
+                }
+            }
+        }
+    }
+
+    /// Gives the next round to an original that has failed once, or else to the one with the fewest tries.
+    fn ask_to_confirm(&mut self) {
+        if self.tries_of_originals() >= MOST_TRIES {
+            return;
+        }
+
+        let cases = self.originals.iter().map(|original| &original.case);
+        let next = cases
+            .enumerate()
+            .min_by_key(|(_, case)| (case.rate.failed == 0, case.rate.tries));
+        if let Some((position, case)) = next {
+            let rate = case.rate;
+            self.ask(Question::Confirm(position), case.clone(), rate);
+        }
+    }
+
+    fn next_reduction(&self, plan: &Plan, freedom: &Freedom) -> Option<(Reduction, Plan)> {
+        Reduction::all(plan, freedom)
+            .into_iter()
+            .filter(|reduction| !self.rejected.contains(reduction))
+            .filter(|reduction| !(self.has_tripled && reduction.selects_faults()))
+            .find_map(|reduction| {
+                let smaller = reduction.apply(plan, freedom)?;
+                Some((reduction, smaller))
+            })
+    }
+
+    fn ask(&mut self, question: Question, case: Case, baseline: Rate) {
+        self.experiments += 1;
+        self.open.push(Experiment {
+            number: self.experiments,
+            question,
+            case,
+            baseline,
+            inconclusive: 0,
+        });
+    }
+}

@@ -1,0 +1,154 @@
+//! An experiment runs one plan until it answers one question.
+
+use serde::{Deserialize, Serialize};
+
+use crate::findings::control::Control;
+use crate::findings::rate::Rate;
+use crate::findings::reduction::Reduction;
+use crate::store::failures::RunFailure;
+use crate::store::plan::Plan;
+
+/// Rates are measured in rounds of this many runs. A failing run may end sooner than a valid one, so a part of a
+/// round would be biased.
+pub const ROUND: u32 = 5;
+/// Most runs that measure a rate. They miss a failure of one in ten with a chance of 4 %.
+pub const MOST_TRIES: u32 = 30;
+/// Number of failures that are no longer taken for luck.
+pub const CONVINCING: u32 = 2;
+/// A reduction gets as many runs as would give this many failures at the rate so far.
+const EXPECTED_FAILURES: f64 = 3.4;
+/// Fewest and most valid runs of a control.
+const CONTROL_TRIES: [u32; 2] = [4, 20];
+/// A control aims below the chance that a claim needs, because a finding has several controls.
+const CONTROL_CHANCE: f64 = 0.01;
+/// Number of runs without a verdict after which an experiment or a night's repeats give up.
+pub const MOST_INCONCLUSIVE: u32 = 8;
+
+/// A plan, and how often it has shown a finding.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Case {
+    /// The plan, with its faults as a schedule.
+    pub plan: Plan,
+    /// Its failures. The run that first showed the finding does not count.
+    pub rate: Rate,
+    /// The latest of them.
+    pub failure: Option<RunFailure>,
+    /// Directory of that run.
+    pub run: Option<String>,
+}
+
+impl From<Plan> for Case {
+    fn from(plan: Plan) -> Case {
+        Case {
+            plan,
+            rate: Rate::default(),
+            failure: None,
+            run: None,
+        }
+    }
+}
+
+/// What one run says about a finding.
+#[derive(Clone, Copy, Debug)]
+pub enum Answer<'a> {
+    /// It had this failure, in this directory.
+    Failed(&'a RunFailure, Option<&'a str>),
+    /// It had all its evidence, and did not have the failure.
+    Passed,
+    /// It lacked evidence, or had another failure that may hide this one.
+    Inconclusive,
+}
+
+impl Case {
+    /// Counts a run.
+    pub fn count(&mut self, answer: Answer<'_>) {
+        self.rate.count(matches!(answer, Answer::Failed(..)));
+
+        if let Answer::Failed(failure, run) = answer {
+            self.failure = Some(failure.clone().abridged());
+            self.run = run.map(String::from);
+        }
+    }
+}
+
+/// The question of an experiment.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Question {
+    /// Does the original at this position fail again?
+    Confirm(usize),
+    /// Does the smaller plan still fail?
+    Reduce(Reduction),
+    /// How often does the smallest plan fail? Among many reductions, some were accepted by luck.
+    Measure,
+    /// Does it fail more often with its fault three times?
+    Triple,
+    /// Does it fail under this control?
+    Control(Control),
+}
+
+/// Runs of one plan.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Experiment {
+    /// Number within its finding. Records name it, so that a late result goes to no later experiment.
+    pub number: u32,
+    /// Its question.
+    pub question: Question,
+    /// Its plan and its results.
+    pub case: Case,
+    /// The rate to compare with.
+    pub baseline: Rate,
+    /// Number of a control's runs that had no verdict.
+    pub inconclusive: u32,
+}
+
+impl Experiment {
+    /// Counts a run.
+    pub fn count(&mut self, answer: Answer<'_>) {
+        // A control claims that a failure is absent, and only a run with evidence can show that.
+        match (&self.question, answer) {
+            (Question::Control(_), Answer::Inconclusive) => self.inconclusive += 1,
+            _ => self.case.count(answer),
+        }
+    }
+
+    /// Returns how many more runs are worth doing at the same time. It is 0 once the question is answered.
+    pub fn wanted(&self) -> u32 {
+        let Rate { failed, tries } = self.case.rate;
+        let share = self.baseline.share().max(1.0 / f64::from(MOST_TRIES));
+        let tries_for = |failures: f64| (failures / share).round() as u32;
+
+        match self.question {
+            Question::Confirm(_) => (self.baseline.tries + ROUND).saturating_sub(tries),
+            Question::Measure | Question::Triple if is_measured(self.case.rate) => 0,
+            Question::Measure | Question::Triple => ROUND - tries % ROUND,
+            Question::Reduce(_) => {
+                let missing = CONVINCING.saturating_sub(failed);
+                let left = tries_for(EXPECTED_FAILURES).saturating_sub(tries);
+                if left < missing {
+                    0
+                } else {
+                    left.min(tries_for(missing.into()))
+                }
+            }
+            Question::Control(_) if failed > 0 || self.inconclusive >= MOST_INCONCLUSIVE => 0,
+            Question::Control(_) => {
+                let [fewest, most] = CONTROL_TRIES;
+                let enough =
+                    (fewest..most).find(|passes| self.baseline.chance_of(*passes) < CONTROL_CHANCE);
+
+                // One failure answers the question, so further runs wait until some have passed.
+                let left = enough.unwrap_or(most).saturating_sub(tries);
+                left.min(tries_for(1.0) + tries)
+            }
+        }
+    }
+}
+
+/// Returns true if a rate rests on enough whole rounds.
+pub fn is_measured(rate: Rate) -> bool {
+    let is_enough = rate.failed >= ROUND
+        || rate.tries >= MOST_TRIES
+        || rate.tries >= 2 * ROUND && rate.failed > CONVINCING;
+    is_enough && rate.tries.is_multiple_of(ROUND)
+}

@@ -1,0 +1,333 @@
+//! A finding: failures of one symptom and the same needs, across runs and nights.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::findings::control::Control;
+use crate::findings::examination::Examination;
+use crate::findings::experiment::{Answer, MOST_INCONCLUSIVE};
+use crate::store::failures::{Entry, Known, Needs, RunFailure, Symptom};
+use crate::store::record::{Purpose, Record};
+use crate::util::word::word_enum;
+
+/// Number of earlier nights that a finding remembers.
+const NIGHTS: usize = 13;
+/// Most repeats of a gone finding in a night.
+const REGRESSION_TRIES: u32 = 5;
+
+word_enum! {
+    /// The state of a finding, the most urgent first.
+    pub enum State {
+        /// It was first seen tonight.
+        New = "new",
+        /// It was gone, and was seen tonight.
+        Back = "back",
+        /// It was seen in an earlier night, and is not shown to be gone.
+        Open = "open",
+        /// So many repeats were valid that chance does not explain them.
+        Gone = "gone",
+    }
+}
+
+/// When a finding was seen, and in which build.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Sighting {
+    /// End of the run, as in RFC 3339. Earlier releases did not record it.
+    pub utc: Option<String>,
+    /// The user's labels, such as the commit.
+    pub labels: BTreeMap<String, String>,
+    /// Versions of the database.
+    pub versions: Vec<String>,
+}
+
+/// What one night saw of a finding. Experiments on it do not count.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counts {
+    /// Number of runs that had it.
+    pub seen: u32,
+    /// Number of valid repeats.
+    pub passed: u32,
+    /// Number of repeats without a verdict on it.
+    pub inconclusive: u32,
+}
+
+/// A failure in one of tonight's runs.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Occurrence {
+    /// The failure.
+    pub failure: RunFailure,
+    /// Position of the run among the night's records.
+    pub record: usize,
+}
+
+/// Failures of one symptom and the same needs.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Finding {
+    /// Stable name, such as `lost-write-3f2a`.
+    pub id: String,
+    /// The database, as the campaign names it.
+    pub system: String,
+    /// The latest failure.
+    pub failure: RunFailure,
+    /// The first sighting.
+    pub first: Sighting,
+    /// The last sighting.
+    pub last: Sighting,
+    /// State at the start of the night. `None` if it is new.
+    pub before: Option<State>,
+    /// Counts of the last nights since it was first seen, the oldest first.
+    pub nights: Vec<Counts>,
+    /// Counts of tonight.
+    pub tonight: Counts,
+    /// Number of valid repeats since the last sighting.
+    pub passes: u32,
+    /// Number of runs of its system since the last night that saw it.
+    pub runs_since: u64,
+    /// Other symptoms of runs that had it. They evidently do not hide it.
+    pub companions: BTreeSet<Symptom>,
+    /// Why its plan cannot run tonight. `None` if it can.
+    pub misfit: Option<String>,
+    /// Its plans and controls.
+    pub examination: Examination,
+    /// Tonight's failures. The records have them too, so the journal need not.
+    #[serde(skip)]
+    pub occurrences: Vec<Occurrence>,
+}
+
+impl Sighting {
+    fn of(failure: &RunFailure, record: &Record) -> Sighting {
+        Sighting {
+            utc: record.ended_utc.clone(),
+            labels: record.labels.clone(),
+            versions: failure.circumstances.versions.clone(),
+        }
+    }
+}
+
+impl Finding {
+    /// Returns a new finding. Call [`Finding::add`] for the failure itself.
+    pub(super) fn new(id: String, failure: &RunFailure, record: &Record) -> Finding {
+        Finding {
+            id,
+            system: record.system.clone(),
+            failure: failure.clone(),
+            first: Sighting::of(failure, record),
+            last: Sighting::of(failure, record),
+            before: None,
+            nights: Vec::new(),
+            tonight: Counts::default(),
+            passes: 0,
+            runs_since: 0,
+            companions: BTreeSet::new(),
+            misfit: None,
+            examination: Examination::default(),
+            occurrences: Vec::new(),
+        }
+    }
+
+    /// Returns the symptom.
+    pub fn symptom(&self) -> &Symptom {
+        &self.failure.symptom
+    }
+
+    /// Returns the failure that shows it best: that of the smallest run, or else the latest.
+    pub fn example(&self) -> &RunFailure {
+        let smallest = self.examination.smallest();
+        smallest
+            .and_then(|case| case.failure.as_ref())
+            .unwrap_or(&self.failure)
+    }
+
+    /// Returns true if a run had it tonight.
+    pub fn is_seen(&self) -> bool {
+        self.tonight.seen > 0
+    }
+
+    /// Returns the state.
+    pub fn state(&self) -> State {
+        match self.before {
+            None => State::New,
+            Some(State::Gone) if self.is_seen() => State::Back,
+            Some(State::Gone) => State::Gone,
+            Some(_) if !self.is_seen() && self.passes_missing() == Some(0) => State::Gone,
+            Some(_) => State::Open,
+        }
+    }
+
+    /// Returns how many more valid repeats it needs to be gone. `None` if it never reproduced.
+    pub fn passes_missing(&self) -> Option<u32> {
+        let needed = self.examination.reproduced().passes_needed()?;
+        Some(needed.saturating_sub(self.passes))
+    }
+
+    /// Returns how many more repeats it wants tonight.
+    pub fn repeats_wanted(&self) -> u32 {
+        let Counts {
+            passed,
+            inconclusive,
+            ..
+        } = self.tonight;
+        let can_run = self.misfit.is_none() && self.examination.smallest().is_some();
+        if !can_run || self.is_seen() || inconclusive >= MOST_INCONCLUSIVE + passed {
+            return 0;
+        }
+
+        match self.examination.reproduced().passes_needed() {
+            Some(needed) if self.before == Some(State::Gone) => {
+                needed.min(REGRESSION_TRIES).saturating_sub(passed)
+            }
+            Some(needed) => needed.saturating_sub(self.passes),
+            None => 1u32.saturating_sub(passed + inconclusive),
+        }
+    }
+
+    /// Returns the needs that the controls have shown.
+    pub fn needs(&self) -> Needs {
+        let mut needs = Needs::default();
+        for claim in self.examination.claims() {
+            claim.narrow(&mut needs);
+        }
+        needs
+    }
+
+    /// Returns true if a failure has this symptom, and its run had all that the finding needs.
+    pub fn explains(&self, failure: &RunFailure) -> bool {
+        let mut claims = self.examination.claims().iter();
+        let needs_fault =
+            claims.any(|claim| claim.control == Control::NoFaults && claim.shows_need());
+        let lacks_fault = needs_fault && failure.circumstances.faults.is_empty();
+
+        failure.symptom == *self.symptom()
+            && !lacks_fault
+            && self.needs().are_met_by(&failure.circumstances)
+    }
+
+    /// Returns tonight's failures, or else the latest one.
+    pub fn failures(&self) -> impl Iterator<Item = &RunFailure> {
+        let tonight = self
+            .occurrences
+            .iter()
+            .map(|occurrence| &occurrence.failure);
+        tonight.chain(self.occurrences.is_empty().then_some(&self.failure))
+    }
+
+    /// Returns an entry that makes it known. `None` unless all of these failures are excused.
+    pub fn entry<'a>(&self, known: &'a Known) -> Option<&'a Entry> {
+        self.failures()
+            .try_fold(None, |_, failure| known.entry(failure).map(Some))?
+    }
+
+    /// Returns what a run says about this finding.
+    pub fn answer<'a>(&self, record: &'a Record) -> Answer<'a> {
+        let failures = || record.failures.iter();
+        if let Some(failure) = failures().find(|failure| failure.symptom == *self.symptom()) {
+            return Answer::Failed(failure, record.run.as_deref());
+        }
+
+        let may_be_hidden = failures().any(|failure| !self.companions.contains(&failure.symptom));
+        if record.has_evidence() && !may_be_hidden {
+            Answer::Passed
+        } else {
+            Answer::Inconclusive
+        }
+    }
+
+    /// Counts a repeat. A failure is also an occurrence, which the caller adds.
+    pub(super) fn count_repeat(&mut self, record: &Record) {
+        match self.answer(record) {
+            Answer::Passed => {
+                self.tonight.passed += 1;
+                self.passes += u32::from(!self.is_seen());
+            }
+            Answer::Inconclusive => self.tonight.inconclusive += 1,
+            failure => {
+                // Valid repeats of a fixed build say nothing about the rate of a broken one.
+                let was_fixed = self.before == Some(State::Gone);
+                let passes = if was_fixed {
+                    self.passes.min(self.tonight.passed)
+                } else {
+                    self.passes
+                };
+
+                self.examination.count_repeats(passes, failure);
+                self.passes = 0;
+            }
+        }
+    }
+
+    /// Adds a failure of this record.
+    pub(super) fn add(&mut self, occurrence: Occurrence, record: &Record) {
+        if let Some(reproducer) = &record.reproducer {
+            let is_own_repeat = record.purpose == Purpose::Repeat(self.id.clone());
+            if !is_own_repeat && self.has_stale_plan() {
+                self.examination.restart();
+                self.misfit = None;
+            }
+            if !is_own_repeat || self.examination.experiments().is_empty() {
+                self.examination.offer(reproducer);
+            }
+        }
+
+        let symptoms = record.failures.iter().map(|failure| &failure.symptom);
+        self.companions.extend(
+            symptoms
+                .filter(|symptom| **symptom != occurrence.failure.symptom)
+                .cloned(),
+        );
+
+        self.last = Sighting::of(&occurrence.failure, record);
+        self.failure = occurrence.failure.clone().abridged();
+        self.passes = 0;
+        self.runs_since = 0;
+        self.occurrences.push(occurrence);
+        self.tonight.seen = self.records().len() as u32;
+    }
+
+    /// Removes and returns tonight's failures that lack what the controls have shown to be needed.
+    pub(super) fn take_unexplained(&mut self) -> Vec<Occurrence> {
+        let (own, others): (Vec<_>, Vec<_>) = self
+            .occurrences
+            .iter()
+            .cloned()
+            .partition(|occurrence| self.explains(&occurrence.failure));
+
+        // Without any failure of its own, the finding would be examined again under a new ID.
+        let Some(latest) = own.last() else {
+            return Vec::new();
+        };
+        self.failure = latest.failure.clone().abridged();
+        self.occurrences = own;
+        self.tonight.seen = self.records().len() as u32;
+        others
+    }
+
+    /// Returns the positions of tonight's runs that had it.
+    pub fn records(&self) -> BTreeSet<usize> {
+        self.occurrences
+            .iter()
+            .map(|occurrence| occurrence.record)
+            .collect()
+    }
+
+    /// Returns true if its plan had its repeats tonight, or cannot run, and has not shown it.
+    fn has_stale_plan(&self) -> bool {
+        self.before.is_some() && !self.is_seen() && self.repeats_wanted() == 0
+    }
+
+    /// Forgets its valid repeats, because another build is tested.
+    pub fn reopen(&mut self) {
+        self.before = Some(State::Open);
+        self.passes = 0;
+    }
+
+    /// Makes tonight the last night.
+    pub(super) fn begin_night(&mut self) {
+        self.before = Some(self.state());
+        self.nights.push(std::mem::take(&mut self.tonight));
+        self.nights
+            .drain(..self.nights.len().saturating_sub(NIGHTS));
+        self.occurrences.clear();
+        self.misfit = None;
+    }
+}

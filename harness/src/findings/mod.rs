@@ -1,0 +1,27 @@
+//! Findings: what many runs have shown, and which runs should follow them up.
+//!
+//! All of this is a pure function of the journal's records. So resuming, merging and testing need no cluster.
+
+mod agenda;
+mod control;
+mod examination;
+mod experiment;
+mod finding;
+mod night;
+mod rate;
+mod reduction;
+#[cfg(test)]
+pub mod scripted;
+mod summary;
+#[cfg(test)]
+mod tests;
+pub mod words;
+
+pub use agenda::{Agenda, FollowUp};
+pub use control::{Claim, Control};
+pub use experiment::{Answer, Case, Question};
+pub use finding::{Counts, Finding, Sighting, State};
+pub use night::{Memory, Night};
+pub use rate::Rate;
+pub use reduction::{is_by_roles, with_faults};
+pub use summary::{Summary, Tolerance};

@@ -1,0 +1,274 @@
+//! One night: its records, and the findings that follow from them and from earlier nights.
+
+use std::cmp::Reverse;
+
+use serde::{Deserialize, Serialize};
+
+use crate::findings::finding::{Finding, Occurrence, State};
+use crate::store;
+use crate::store::failures::{RunFailure, Symptom};
+use crate::store::record::{Purpose, Record, Reproducer};
+
+/// Most findings that a night takes over. Gone ones are forgotten first, and then those that were seen longest ago.
+const MOST_FINDINGS: usize = 200;
+/// Most runs that wait for a retry.
+const MOST_RETRIES: usize = 5;
+
+/// All that a night leaves for the next one.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Memory {
+    /// The findings.
+    pub findings: Vec<Finding>,
+    /// Runs that lacked time, the oldest first.
+    pub retries: Vec<Reproducer>,
+}
+
+/// The runs of one command, and their findings.
+#[derive(Clone, Debug, Default)]
+pub struct Night {
+    /// The runs, in the order of their ends.
+    pub records: Vec<Record>,
+    /// Findings of this night and of earlier ones.
+    pub findings: Vec<Finding>,
+    /// Runs of earlier nights that still wait for their retry.
+    pub retries: Vec<Reproducer>,
+}
+
+impl Night {
+    /// Begins the night after the one that left this memory. It tests these systems.
+    pub fn after(memory: Memory, systems: &[String]) -> Night {
+        let Memory {
+            mut findings,
+            mut retries,
+        } = memory;
+
+        findings.sort_by_key(|finding| (finding.state() == State::Gone, finding.runs_since));
+        findings.truncate(MOST_FINDINGS);
+
+        for finding in &mut findings {
+            finding.begin_night();
+            follow_move(&mut finding.system, systems);
+        }
+        for retry in &mut retries {
+            follow_move(&mut retry.plan.system, systems);
+        }
+        Night {
+            records: Vec::new(),
+            findings,
+            retries,
+        }
+    }
+
+    /// Adds records of a journal, in the order of their ends.
+    #[must_use]
+    pub fn with(mut self, records: impl IntoIterator<Item = Record>) -> Night {
+        let mut records = Vec::from_iter(records);
+        records.sort_by(|left, right| left.worked_s.total_cmp(&right.worked_s));
+
+        for record in records {
+            self.add(record);
+        }
+        self
+    }
+
+    /// Returns what the next night needs.
+    pub fn memory(&self) -> Memory {
+        // The oldest journals do not name failures, so their failed runs are repeated in the same way.
+        let needs_retry = |record: &&Record| match record.purpose {
+            Purpose::Repeat(_) | Purpose::Experiment { .. } => false,
+            _ => record.lacked_time || record.failures.is_empty(),
+        };
+        let tonight = self.records.iter().filter(needs_retry);
+
+        let mut retries = self.retries.clone();
+        retries.extend(tonight.filter_map(|record| record.reproducer.as_deref().cloned()));
+        retries.drain(..retries.len().saturating_sub(MOST_RETRIES));
+
+        Memory {
+            findings: self.findings.clone(),
+            retries,
+        }
+    }
+
+    /// Returns the finding with this ID.
+    pub fn finding(&self, id: &str) -> Option<&Finding> {
+        self.findings.iter().find(|finding| finding.id == id)
+    }
+
+    /// Adds the result of a run.
+    pub fn add(&mut self, mut record: Record) {
+        let position = self.records.len();
+        let mut unfiled = Vec::new();
+        let mut repeated = None;
+
+        match record.purpose.clone() {
+            Purpose::Search | Purpose::Survey => {}
+            Purpose::Retry(seed) => self.retries.retain(|retry| retry.plan.seed != seed),
+            Purpose::Repeat(id) => {
+                repeated = self.findings.iter().position(|finding| finding.id == id);
+                if let Some(repeated) = repeated {
+                    self.findings[repeated].count_repeat(&record);
+                }
+            }
+            Purpose::Experiment {
+                finding: id,
+                number,
+            } => {
+                if let Some(finding) = self.findings.iter_mut().find(|finding| finding.id == id) {
+                    if !record.lacked_time {
+                        let answer = finding.answer(&record);
+                        finding.examination.count(number, answer, record.took_s);
+                    }
+                    unfiled = finding.take_unexplained();
+
+                    // An experiment provokes these failures. They would only inflate the night's counts.
+                    record.failures.retain(|failure| {
+                        failure.symptom != *finding.symptom()
+                            && !finding.companions.contains(&failure.symptom)
+                    });
+                }
+            }
+        }
+
+        for finding in &mut self.findings {
+            let is_missed =
+                finding.system == record.system && record.has_worked() && !finding.is_seen();
+            finding.runs_since += u64::from(is_missed);
+        }
+
+        let failures = record.failures.iter().cloned();
+        unfiled.extend(failures.map(|failure| Occurrence {
+            failure,
+            record: position,
+        }));
+        self.records.push(record);
+
+        for occurrence in unfiled {
+            let repeated =
+                repeated.filter(|at| *self.findings[*at].symptom() == occurrence.failure.symptom);
+            let owner =
+                repeated.unwrap_or_else(|| self.owner_of(&occurrence.failure, occurrence.record));
+            let record = &self.records[occurrence.record];
+            self.findings[owner].add(occurrence, record);
+        }
+    }
+
+    /// Adds the same night of another shard.
+    pub fn join(&mut self, other: Night) {
+        let offset = self.records.len();
+        self.records.extend(other.records);
+        for retry in other.retries {
+            if !self.retries.contains(&retry) {
+                self.retries.push(retry);
+            }
+        }
+
+        for mut theirs in other.findings {
+            for occurrence in &mut theirs.occurrences {
+                occurrence.record += offset;
+            }
+
+            // Two shards may have given one ID to different bugs of one symptom.
+            let twins = self.findings.iter_mut().filter(|ours| {
+                ours.system == theirs.system
+                    && ours.explains(&theirs.failure)
+                    && theirs.explains(&ours.failure)
+            });
+            match twins.max_by_key(|ours| ours.id == theirs.id) {
+                Some(ours) => join_findings(ours, theirs),
+                None => {
+                    if self.finding(&theirs.id).is_some() {
+                        theirs.id = self.free_id(&theirs.system, theirs.symptom());
+                    }
+                    self.findings.push(theirs);
+                }
+            }
+        }
+    }
+
+    /// Returns the position of the finding that explains a failure of a record. Creates it if there is none.
+    fn owner_of(&mut self, failure: &RunFailure, record: usize) -> usize {
+        let record = &self.records[record];
+        let candidates = self.findings.iter().enumerate();
+        let candidates = candidates
+            .filter(|(_, finding)| finding.system == record.system && finding.explains(failure));
+
+        // A gone finding is back only if no open one explains the failure.
+        let owner = candidates
+            .min_by_key(|(_, finding)| (finding.state() == State::Gone, &finding.first.utc));
+        if let Some((position, _)) = owner {
+            return position;
+        }
+
+        let id = self.free_id(&record.system, &failure.symptom);
+        self.findings.push(Finding::new(id, failure, record));
+        self.findings.len() - 1
+    }
+
+    /// Returns an unused ID. The first one for a symptom is the same on every machine.
+    fn free_id(&self, system: &str, symptom: &Symptom) -> String {
+        let identity = serde_json::json!([store::short_name(system), symptom]);
+        let mut hash = crc32c::crc32c(identity.to_string().as_bytes()) as u16;
+
+        loop {
+            let id = format!("{}-{hash:04x}", symptom.slug());
+            if self.finding(&id).is_none() {
+                return id;
+            }
+            hash = hash.wrapping_add(1);
+        }
+    }
+}
+
+/// Renames a system whose file has another path on this machine.
+fn follow_move(system: &mut String, systems: &[String]) {
+    let name = store::short_name(system);
+    let namesakes = Vec::from_iter(
+        systems
+            .iter()
+            .filter(|other| store::short_name(other) == name),
+    );
+
+    if let [moved] = namesakes[..] {
+        system.clone_from(moved);
+    }
+}
+
+/// Joins what two shards know of one finding.
+fn join_findings(ours: &mut Finding, mut theirs: Finding) {
+    // Valid repeats count only since the latest sighting, and only for the plan that they ran.
+    let rank = |finding: &Finding| {
+        let unseen_since = Some(finding.last.utc.clone()).filter(|_| !finding.is_seen());
+        let faults = finding
+            .examination
+            .smallest()
+            .map(|case| Reverse(case.plan.schedule.len()));
+        let progress = (
+            finding.examination.claims().len(),
+            finding.passes_missing().is_some(),
+            faults,
+        );
+        (finding.is_seen(), unseen_since, finding.passes, progress)
+    };
+    if rank(&theirs) > rank(ours) {
+        std::mem::swap(ours, &mut theirs);
+    }
+
+    if ours.before.is_none() && theirs.before.is_some() {
+        ours.id = theirs.id;
+        ours.before = theirs.before;
+        ours.nights = theirs.nights;
+    }
+    if theirs.first.utc < ours.first.utc {
+        ours.first = theirs.first;
+    }
+    if theirs.last.utc > ours.last.utc {
+        ours.last = theirs.last;
+    }
+
+    ours.tonight.seen += theirs.tonight.seen;
+    ours.tonight.passed += theirs.tonight.passed;
+    ours.tonight.inconclusive += theirs.tonight.inconclusive;
+    ours.companions.extend(theirs.companions);
+    ours.occurrences.extend(theirs.occurrences);
+}

@@ -1,0 +1,177 @@
+//! Scripted results in place of clusters, for tests.
+
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+
+use crate::findings::{Agenda, Memory, Night, with_faults};
+use crate::report::fixture;
+use crate::store::failures::{Class, Known, RunFailure};
+use crate::store::plan::{FaultSpec, Plan, ScheduledFault};
+use crate::store::record::{Freedom, Purpose, Record, Reproducer};
+
+/// Name of the scripted system.
+pub const SYSTEM: &str = "db";
+/// Number of scripted runs at a time.
+const JOBS: usize = 4;
+
+/// Returns a valid run.
+pub fn valid() -> Record {
+    Record {
+        system: SYSTEM.into(),
+        figures: Some(Default::default()),
+        ended_utc: Some("2026-01-01T00:00:00Z".into()),
+        ..Record::default()
+    }
+}
+
+/// Returns a run with one failure.
+pub fn failed(class: Class, key: &str) -> Record {
+    Record {
+        exit_code: class.exit_code(),
+        failures: vec![RunFailure::example(class, key)],
+        ..valid()
+    }
+}
+
+/// A database that may lose a write when its only node loses power with `--cache=on`.
+pub struct Database {
+    /// Chance of the loss at each power loss.
+    pub chance: f64,
+    /// Records of all its runs.
+    pub journal: Vec<Record>,
+    rng: StdRng,
+}
+
+impl Database {
+    /// Returns a database with the bug.
+    pub fn broken(chance: f64, seed: u64) -> Database {
+        Database {
+            chance,
+            journal: Vec::new(),
+            rng: StdRng::seed_from_u64(seed),
+        }
+    }
+
+    /// Returns a run that met the bug among many needless faults and flags.
+    pub fn sighting(&self) -> Record {
+        static BASE: std::sync::LazyLock<Plan> = std::sync::LazyLock::new(|| fixture::valid().plan);
+        let faults = (0..8).map(|number| ScheduledFault {
+            at: Duration::from_secs(2 * number + 1),
+            lasts: Duration::from_secs(1),
+            spec: FaultSpec::parse(if number == 2 {
+                "power-loss:leader"
+            } else {
+                "pause:leader"
+            })
+            .unwrap(),
+            drawn: None,
+        });
+
+        loss(&Plan {
+            system: SYSTEM.into(),
+            nodes: 1,
+            time: Duration::from_secs(20),
+            node_flags: vec!["--cache=on".into(), "--batch=1".into()],
+            ..with_faults(&BASE, faults.collect())
+        })
+    }
+
+    /// Does a night in which the search meets the bug once.
+    pub fn first_night(&mut self) -> Night {
+        let mut night = Night::default();
+        self.add(&mut night, self.sighting());
+        self.follow_up(&mut night, usize::MAX);
+        night
+    }
+
+    /// Does the night after another one, with nothing but its stored memory and `runs` follow-ups.
+    pub fn next_night(&mut self, last: &Night, runs: usize) -> Night {
+        let memory: Memory = serde_json::from_value(serde_json::json!(last.memory())).unwrap();
+        let mut night = Night::after(memory, &[]);
+        self.follow_up(&mut night, runs);
+        night
+    }
+
+    /// Does what the agenda asks for, at most `runs` times. The runs end in random order.
+    pub fn follow_up(&mut self, night: &mut Night, runs: usize) {
+        let mut running: Vec<Purpose> = Vec::new();
+        let mut plans = Vec::new();
+
+        for _ in 0..runs {
+            while running.len() < JOBS {
+                let agenda = Agenda {
+                    night,
+                    running: &running,
+                };
+                let all = [
+                    agenda.first(),
+                    agenda.repeats(),
+                    agenda.experiments(&Known::default(), 3),
+                ];
+                let Some(next) = all.into_iter().flatten().next() else {
+                    break;
+                };
+                running.push(next.purpose);
+                plans.push(next.plan);
+            }
+            if running.is_empty() {
+                return;
+            }
+
+            let ended = self.rng.random_range(0..running.len());
+            let record = Record {
+                purpose: running.remove(ended),
+                ..self.run(&plans.remove(ended))
+            };
+            self.add(night, record);
+        }
+    }
+
+    fn add(&mut self, night: &mut Night, mut record: Record) {
+        record.worked_s = self.journal.len() as f64;
+        self.journal.push(record.clone());
+        night.add(record);
+    }
+
+    fn run(&mut self, plan: &Plan) -> Record {
+        let is_exposed = plan.nodes == 1
+            && !plan.keeps_unsynced
+            && plan.node_flags.contains(&"--cache=on".into());
+        let mut losses = plan
+            .schedule
+            .iter()
+            .filter(|fault| fault.spec.row().ends_nodes);
+        let record = if is_exposed && losses.any(|_| self.rng.random_bool(self.chance)) {
+            loss(plan)
+        } else {
+            valid()
+        };
+
+        Record {
+            took_s: plan.time.as_secs_f64(),
+            ..record
+        }
+    }
+}
+
+fn loss(plan: &Plan) -> Record {
+    let mut record = failed(Class::LostWrite, "");
+    let circumstances = &mut record.failures[0].circumstances;
+    circumstances.faults = plan.nemesis.iter().cloned().collect();
+    circumstances.nodes = Some(plan.nodes.into());
+
+    record.reproducer = Some(Box::new(Reproducer {
+        plan: plan.clone(),
+        by_roles: plan.schedule.clone(),
+        failed_by: None,
+        freedom: Freedom {
+            sizes: Some(1..=5),
+            drawn: plan.node_flags.clone(),
+            drivers: Vec::new(),
+            has_disk_model: true,
+        },
+    }));
+    record
+}

@@ -1,0 +1,198 @@
+//! What a night means for the job: the runs that count, the findings in their order, and the exit code.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use crate::findings::finding::{Finding, State};
+use crate::findings::night::Night;
+use crate::store::failures::{Entry, Known};
+use crate::store::obligations::NotTested;
+use crate::store::record::{Purpose, Record, Standing};
+use crate::util::counts::counted;
+use crate::util::exit;
+
+/// How many runs may prove nothing in a job that passes. No tolerance covers a missing check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tolerance {
+    /// None.
+    None,
+    /// At most half of them.
+    Half,
+    /// All. Only a single run with `--unknown-is ok` has this.
+    All,
+}
+
+/// A night, seen with the user's known failures.
+pub struct Summary<'a> {
+    /// The night.
+    pub night: &'a Night,
+    /// Failures that do not fail the job.
+    pub known: &'a Known,
+    /// The runs that count for the job.
+    pub runs: Vec<&'a Record>,
+    /// The findings. Those that fail the job come first, and among them the gravest.
+    pub findings: Vec<&'a Finding>,
+}
+
+impl<'a> Summary<'a> {
+    /// Summarizes a night.
+    pub fn of(night: &'a Night, known: &'a Known) -> Summary<'a> {
+        let counts = |record: &&Record| match record.purpose {
+            Purpose::Search | Purpose::Retry(_) => true,
+            Purpose::Survey => {
+                record.exit_code != exit::UNKNOWN || record.standing(known) == Standing::Unchecked
+            }
+            // The finding reports a repeat without a verdict.
+            Purpose::Repeat(_) => record.has_evidence() || !record.failures.is_empty(),
+            Purpose::Experiment { .. } => {
+                !record.failures.is_empty() && !known.excuses(&record.failures)
+            }
+        };
+
+        let mut findings = Vec::from_iter(&night.findings);
+        findings.sort_by_cached_key(|finding| {
+            let state = finding.state();
+            let calm = (
+                state == State::Gone,
+                finding.entry(known).is_some(),
+                !finding.is_seen(),
+                state == State::Open,
+            );
+            (
+                calm,
+                finding.symptom().class,
+                Reverse(finding.tonight.seen),
+                finding.id.clone(),
+            )
+        });
+
+        Summary {
+            night,
+            known,
+            runs: night.records.iter().filter(counts).collect(),
+            findings,
+        }
+    }
+
+    /// Returns true if a finding fails the job: it was seen tonight, and is not known.
+    pub fn fails(&self, finding: &Finding) -> bool {
+        finding.is_seen() && finding.entry(self.known).is_none()
+    }
+
+    /// Returns the exit code. It is 1 if any run was invalid, whatever else happened.
+    pub fn exit_code(&self, tolerance: Tolerance) -> u8 {
+        let standings = Vec::from_iter(self.runs.iter().map(|run| run.standing(self.known)));
+        if standings.is_empty() {
+            return exit::UNKNOWN;
+        }
+        if standings.contains(&Standing::Failed(exit::INVALID)) {
+            return exit::INVALID;
+        }
+
+        let is_tolerated = match tolerance {
+            Tolerance::None => false,
+            Tolerance::Half => !self.proves_too_little(),
+            Tolerance::All => true,
+        };
+        let deciding = standings
+            .into_iter()
+            .filter(|standing| !(is_tolerated && *standing == Standing::Unproven));
+        exit::worst(deciding.map(Standing::exit_code))
+    }
+
+    /// Returns true if most runs of one of the systems proved nothing.
+    pub fn proves_too_little(&self) -> bool {
+        let systems = BTreeSet::from_iter(self.runs.iter().map(|run| &run.system));
+
+        systems.into_iter().any(|system| {
+            // Valid repeats of one small plan must not make up for a search that proved nothing.
+            let is_valid_repeat =
+                |run: &Record| matches!(run.purpose, Purpose::Repeat(_)) && run.failures.is_empty();
+            let runs = self
+                .runs
+                .iter()
+                .filter(|run| run.system == *system && !is_valid_repeat(run));
+            let unproven = runs
+                .clone()
+                .filter(|run| run.standing(self.known) == Standing::Unproven);
+            2 * unproven.count() > runs.count()
+        })
+    }
+
+    /// Returns the known failures that no run had.
+    pub fn unused_entries(&self) -> Vec<&'a Entry> {
+        self.known
+            .unused(self.night.records.iter().flat_map(|run| &run.failures))
+    }
+
+    /// Returns what the night did not test. A command counts only if no run called it.
+    pub fn not_tested(&self) -> Vec<String> {
+        let called = BTreeSet::from_iter(
+            self.night
+                .records
+                .iter()
+                .flat_map(|run| &run.commands_run)
+                .map(String::as_str),
+        );
+
+        let all = self.runs.iter().flat_map(|run| &run.not_tested);
+        let gaps = all.filter(|gap| gap.command().is_none_or(|name| !called.contains(name)));
+        NotTested::lines(BTreeSet::from_iter(gaps))
+    }
+
+    /// Returns the first run that gives the job this exit code. `None` for a job that passes.
+    pub fn deciding_run(&self, code: u8) -> Option<&'a Record> {
+        let deciding = self
+            .runs
+            .iter()
+            .filter(|run| code != exit::VALID && run.standing(self.known).exit_code() == code);
+        deciding
+            .min_by_key(|run| run.standing(self.known) == Standing::Unproven)
+            .copied()
+    }
+
+    /// Returns `known`, or else the finding's state.
+    pub fn label(&self, finding: &Finding) -> String {
+        match finding.state() {
+            state if state == State::Gone || finding.entry(self.known).is_none() => {
+                state.to_string()
+            }
+            _ => "known".into(),
+        }
+    }
+
+    /// Returns `40 runs and 25 experiments`.
+    pub fn extent(&self) -> String {
+        let runs = counted(self.runs.len(), "run");
+        let experiments = self
+            .night
+            .records
+            .iter()
+            .filter(|record| matches!(record.purpose, Purpose::Experiment { .. }));
+
+        match experiments.count() {
+            0 => runs,
+            count => format!("{runs} and {}", counted(count, "experiment")),
+        }
+    }
+
+    /// Returns `3 findings in 40 runs: 1 new, 2 known`. `None` without findings.
+    pub fn headline(&self) -> Option<String> {
+        let mut counts: Vec<(String, usize)> = Vec::new();
+        for label in self.findings.iter().map(|finding| self.label(finding)) {
+            match counts.iter_mut().find(|(counted, _)| *counted == label) {
+                Some((_, count)) => *count += 1,
+                None => counts.push((label, 1)),
+            }
+        }
+
+        let findings = counted(self.findings.len(), "finding");
+        let runs = counted(self.runs.len(), "run");
+        let counts = Vec::from_iter(
+            counts
+                .iter()
+                .map(|(label, count)| format!("{count} {label}")),
+        );
+        (!counts.is_empty()).then(|| format!("{findings} in {runs}: {}", counts.join(", ")))
+    }
+}

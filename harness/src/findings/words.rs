@@ -1,0 +1,181 @@
+//! Findings in words. The page, the terminal, JUnit and GitHub's summary share these sentences.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use crate::findings::control::Claim;
+use crate::findings::finding::{Finding, Sighting, State};
+use crate::findings::summary::Summary;
+use crate::store::failures::entry_for;
+use crate::store::plan::{Plan, ScheduledFault};
+use crate::util::counts::counted;
+use crate::util::program::{self, quoted_path};
+
+/// Name of the directory that has a directory for each finding.
+pub const DIRECTORY: &str = "findings";
+/// Most faults of a plan that a sentence lists.
+const MOST_LISTED: usize = 3;
+
+/// Describes the size of a plan: `1 fault, 3 nodes, 4 s`.
+pub fn size(plan: &Plan) -> String {
+    let faults = counted(plan.schedule.len().max(plan.specs.len()), "fault");
+    format!(
+        "{faults}, {}, {:.0} s",
+        counted(plan.nodes, "node"),
+        plan.time.as_secs_f64().ceil()
+    )
+}
+
+/// Describes a fault of a schedule.
+pub fn fault(fault: &ScheduledFault) -> String {
+    match &fault.drawn {
+        Some(drawn) => drawn.description.clone(),
+        None => fault.spec.to_string(),
+    }
+}
+
+/// Prints `2026-03-01, version 3.4.16, commit=1a2b`.
+impl fmt::Display for Sighting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let day = self.utc.as_deref().and_then(|utc| utc.split('T').next());
+        f.write_str(day.unwrap_or("an earlier night"))?;
+
+        if !self.versions.is_empty() {
+            write!(f, ", version {}", self.versions.join(" to "))?;
+        }
+        self.labels
+            .iter()
+            .try_for_each(|(name, value)| write!(f, ", {name}={value}"))
+    }
+}
+
+impl Finding {
+    /// Returns its directory, relative to the campaign's.
+    pub fn directory(&self) -> PathBuf {
+        // The ID may come from a file, and must not lead elsewhere.
+        Path::new(DIRECTORY).join(self.id.replace(['/', '.'], "-"))
+    }
+
+    /// Returns the command that repeats it. `out` is the campaign's directory.
+    pub fn command(&self, out: &Path) -> String {
+        format!(
+            "{} --replay {}",
+            program::name(),
+            quoted_path(&out.join(self.directory()))
+        )
+    }
+
+    /// Says what the repeats have shown. `None` if it was seen tonight.
+    pub fn absence(&self) -> Option<String> {
+        if self.is_seen() {
+            return None;
+        }
+
+        let passes = counted(self.passes, "valid repeat");
+        let mut sentence = match (&self.misfit, self.passes_missing()) {
+            (Some(misfit), _) => {
+                format!("Not repeated, because its plan no longer fits: {misfit}.")
+            }
+            _ if self.state() == State::Gone => {
+                format!("Gone after {passes}; chance explains that in under 5 %.")
+            }
+            (None, Some(missing)) => {
+                format!("Not seen in {passes}; it is gone after {missing} more.")
+            }
+            (None, None) => format!(
+                "It never reproduced, and was not seen for {}.",
+                counted(self.runs_since, "run")
+            ),
+        };
+        if self.tonight.inconclusive > 0 {
+            sentence += &format!(
+                " {} had no verdict on it.",
+                counted(self.tonight.inconclusive, "repeat")
+            );
+        }
+        Some(sentence)
+    }
+
+    /// Describes the smallest run and its rate. `None` if nothing was repeated.
+    pub fn reproduction(&self) -> Option<String> {
+        let plan = &self.examination.smallest()?.plan;
+        let rate = Some(self.examination.reproduced()).filter(|rate| rate.tries > 0)?;
+        if rate.failed == 0 {
+            return Some(format!(
+                "It did not come again in {}.",
+                counted(rate.tries, "repeat")
+            ));
+        }
+
+        let mut sentence = format!("Smallest run: {}; fails in {rate}.", size(plan));
+        if (1..=MOST_LISTED).contains(&plan.schedule.len()) {
+            let mut faults = Vec::from_iter(plan.schedule.iter().map(fault));
+            faults.dedup();
+            sentence += &format!(" Faults: {}", faults.join("; "));
+        }
+        Some(sentence)
+    }
+
+    /// Says when it was first and last seen. `None` if it is new.
+    pub fn sightings(&self) -> Option<String> {
+        self.before
+            .map(|_| format!("First seen: {}. Last seen: {}.", self.first, self.last))
+    }
+}
+
+impl Summary<'_> {
+    /// Returns `new, in 5 runs: an acknowledged write is lost`.
+    pub fn heading(&self, finding: &Finding) -> String {
+        let runs = match finding.tonight.seen {
+            0 => "not seen".into(),
+            seen => format!("in {}", counted(seen, "run")),
+        };
+        let has_other_systems = self.runs.iter().any(|run| run.system != finding.system);
+        let system = if has_other_systems {
+            format!(" of {}", finding.system)
+        } else {
+            String::new()
+        };
+
+        format!(
+            "{}, {runs}{system}: {}",
+            self.label(finding),
+            finding.symptom().title()
+        )
+    }
+
+    /// Returns the few lines below a finding's heading.
+    pub fn details(&self, finding: &Finding) -> Vec<String> {
+        let mut lines = Vec::from_iter(finding.absence());
+
+        if let Some(entry) = finding.entry(self.known) {
+            lines.push(format!("Reason: {}", entry.reason));
+        } else if finding.is_seen() {
+            lines.extend(finding.examination.claims().iter().map(Claim::sentence));
+            lines.extend(finding.reproduction());
+        }
+
+        lines.extend(finding.sightings());
+        lines
+    }
+
+    /// Returns the entry that would make a finding known. `None` unless it fails the job.
+    pub fn offered_entry(&self, finding: &Finding) -> Option<String> {
+        let mut unexcused = finding
+            .failures()
+            .filter(|failure| finding.is_seen() && self.known.entry(failure).is_none());
+        let mut failure = unexcused.next()?.clone();
+
+        // The entry must cover all of tonight's runs, whatever their faults.
+        let faults = &mut failure.circumstances.faults;
+        faults.extend(unexcused.flat_map(|other| other.circumstances.faults.clone()));
+        if finding
+            .failures()
+            .chain([finding.example()])
+            .any(|other| other.circumstances.faults.is_empty())
+        {
+            faults.clear();
+        }
+        Some(entry_for(&failure, &finding.needs()))
+    }
+}

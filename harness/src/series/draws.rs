@@ -1,0 +1,144 @@
+//! Runs with fresh seeds for one set of options. Swarms, campaigns and recall all draw their runs here.
+
+use std::time::Duration;
+
+use crate::nemesis::swarm::Swarm;
+use crate::run::options::{RunOptions, SharedSetups};
+use crate::scheduler::Outcome;
+use crate::series::{Job, Slot};
+use crate::store::record::{Purpose, Record};
+use crate::util::exit;
+
+/// Time that a run needs beyond its plan, until one has measured it.
+const AROUND: Duration = Duration::from_secs(5);
+/// Number of runs in a row without a working client after which no more begin.
+const MOST_DEAD: u32 = 3;
+
+/// Options without a seed, and what their runs have shown of the database.
+pub struct Draws {
+    /// Options of all runs. If they have a swarm, each seed draws its own plan.
+    pub options: RunOptions,
+    /// Number of swarms that share the machine, with this one.
+    pub sharers: usize,
+    /// Shortest time that a run needed beyond its plan. The first runs may need more, to build programs.
+    around: Option<Duration>,
+    /// Number of the latest runs in which no client worked.
+    dead: u32,
+    _setups: Option<SharedSetups>,
+}
+
+/// Returns true if a database with these draws did not start in its latest runs.
+pub fn are_dead<'a>(all: impl Iterator<Item = &'a Draws> + Clone) -> bool {
+    let has_ever_worked = all.clone().any(|draws| draws.around.is_some());
+    let failed_starts: u32 = all.clone().map(|draws| draws.dead).sum();
+
+    failed_starts >= MOST_DEAD && (!has_ever_worked || all.clone().all(|draws| draws.dead > 0))
+}
+
+impl Draws {
+    /// Begins without knowledge of the database.
+    pub fn new(mut options: RunOptions) -> Draws {
+        Draws {
+            _setups: options.share_setups(),
+            options,
+            sharers: 1,
+            around: None,
+            dead: 0,
+        }
+    }
+
+    /// Returns the swarm, if it measures the database and fits its episodes to it.
+    pub fn fitted_swarm(&self) -> Option<&Swarm> {
+        self.options.swarm.as_ref().filter(|swarm| swarm.measures())
+    }
+
+    /// Returns true if the next run must measure the database, alone.
+    pub fn needs_survey(&self) -> bool {
+        self.fitted_swarm().is_some_and(Swarm::needs_survey)
+    }
+
+    /// Returns true if the database did not start in its latest runs.
+    pub fn is_dead(&self) -> bool {
+        self.dead >= MOST_DEAD
+    }
+
+    /// Returns true if the machine carries one more episode. Other runs go one at a time.
+    pub fn has_room(&self, slot: &Slot) -> bool {
+        slot.running.is_empty()
+            || self.options.swarm.as_ref().is_some_and(|swarm| {
+                let is_users_choice = swarm.given.contains("jobs");
+                let running = slot.running.len() * if is_users_choice { 1 } else { self.sharers };
+
+                (is_users_choice || !slot.is_crowded)
+                    && swarm.has_room(running, slot.since_last_start, slot.idle_cpus)
+            })
+    }
+
+    /// Returns true if a plan of this length is likely to end within `left`.
+    pub fn fits(&self, time: Duration, left: Duration) -> bool {
+        time + self.around.unwrap_or(AROUND) <= left
+    }
+
+    /// Returns the shortest plan that can give a verdict.
+    pub fn shortest(&self) -> Duration {
+        let time = self.options.plan.time;
+        self.fitted_swarm()
+            .map_or(time, |swarm| swarm.profile.least().min(time))
+    }
+
+    /// Returns the longest plan that is likely to end within `left`. `None` if that is too short for a verdict.
+    pub fn longest(&self, left: Duration) -> Option<Duration> {
+        let time = self.options.plan.time;
+
+        match self.fitted_swarm() {
+            Some(swarm) if swarm.given.contains("time") => Some(swarm.fit(left)?.min(time)),
+            Some(swarm) => swarm.fit(left),
+            None => self.fits(time, left).then_some(time),
+        }
+    }
+
+    /// Returns the run of a seed, whose plan lasts at most `longest`.
+    pub fn job(&self, name: String, position: usize, seed: u64, longest: Duration) -> Job {
+        let mut options = self.options.clone();
+        options.plan.time = longest;
+
+        Job {
+            name,
+            position,
+            purpose: if self.needs_survey() {
+                Purpose::Survey
+            } else {
+                Purpose::Search
+            },
+            is_alone: self.needs_survey(),
+            options: options.seeded(seed),
+        }
+    }
+
+    /// Learns from a drawn run. Returns `None` if it only showed that the database does not start as a single node.
+    pub fn learn(&mut self, job: &Job, mut record: Record, outcome: &Outcome) -> Option<Record> {
+        let was_stopped = outcome.interrupted || outcome.cut_short.is_some();
+        if was_stopped {
+            return Some(record);
+        }
+        if self.options.learn(&outcome.folder, outcome.usage) {
+            return None;
+        }
+
+        if record.has_worked() {
+            let around = outcome.took.saturating_sub(job.options.plan.time);
+            self.around = Some(self.around.map_or(around, |least| least.min(around)));
+            self.dead = 0;
+            return Some(record);
+        }
+
+        // A system file that has passed the survey works, so a busy machine is the likely cause of a failed start.
+        self.dead += 1;
+        let has_passed_survey = self.fitted_swarm().is_some() && !self.needs_survey();
+        if record.exit_code == exit::UNAVAILABLE && has_passed_survey && !self.is_dead() {
+            record.exit_code = exit::UNKNOWN;
+            record.unmet.clear();
+        }
+        Some(record)
+    }
+}

@@ -1,0 +1,186 @@
+//! A swarm as a source of runs. `--nemesis swarm` and each try of `recall` are this.
+
+use std::time::Duration;
+
+use crate::databases;
+use crate::nemesis::swarm::{self, Swarm};
+use crate::run::options::RunOptions;
+use crate::scheduler::Outcome;
+use crate::series::{Budget, Draws, Job, Slot, Source};
+use crate::store::record::{Purpose, Record};
+use crate::util::exit::Failure;
+
+/// Takes the episodes of a swarm, and may end it.
+pub trait Observer {
+    /// Is called before an episode begins.
+    fn begins(&mut self, job: &mut Job);
+
+    /// Takes the result of an episode.
+    ///
+    /// # Errors
+    /// The swarm cannot go on.
+    fn ended(&mut self, job: &Job, record: Record, outcome: &Outcome) -> Result<(), Failure>;
+
+    /// Takes a line about the swarm's own decisions.
+    fn note(&self, _line: &str) {}
+
+    /// Returns true if the swarm has found what it was started for.
+    fn is_satisfied(&self) -> bool;
+}
+
+/// Episodes until the time is over.
+pub struct Episodes<O> {
+    /// The options, and what the episodes have measured.
+    pub draws: Draws,
+    /// Receiver of the results.
+    pub observer: O,
+    /// Number and length of the episodes, if they are known beforehand.
+    pub split: Option<(u32, Duration)>,
+    /// Number of episodes that have begun and not ended.
+    pub running: u32,
+    /// The time limit.
+    pub budget: Budget,
+    /// True if no plan may pass the planned end, because the time is being measured.
+    pub is_punctual: bool,
+    begun: u32,
+    /// True once a client has worked.
+    has_worked: bool,
+    is_dead: bool,
+}
+
+impl<O: Observer> Episodes<O> {
+    /// Plans episodes for this long. Options without a swarm give the same plan with ever new seeds.
+    ///
+    /// # Errors
+    /// The system file cannot be read.
+    pub fn new(options: RunOptions, time: Duration, observer: O) -> Result<Episodes<O>, Failure> {
+        // A stuck cluster and a last command must get their whole time, or their failures would count as unknown.
+        let plan = &options.plan;
+        let mut grace = 2 * slack(&options)
+            + databases::named(&plan.system)?
+                .capabilities()
+                .recovers_within;
+        grace += plan.time_for_last_commands();
+
+        Ok(Episodes {
+            split: options.swarm.as_ref().and_then(|swarm| swarm.split(time)),
+            budget: Budget::soft(time, grace),
+            draws: Draws::new(options),
+            observer,
+            running: 0,
+            is_punctual: false,
+            begun: 0,
+            has_worked: false,
+            is_dead: false,
+        })
+    }
+
+    /// Returns the longest plan for the next episode. `None` if the time is over.
+    fn longest(&self, worked: Duration) -> Option<Duration> {
+        let options = &self.draws.options;
+        let left = self.budget.left(worked);
+        let slack = if self.is_punctual {
+            Duration::ZERO
+        } else {
+            slack(options)
+        };
+
+        // Episodes of a fixed number have a fixed length, and their starts and checks come on top.
+        if let Some((count, length)) = self.split {
+            let is_in_time =
+                worked.as_secs() == 0 || worked + length <= self.budget.planned + slack;
+            return (self.begun < count && is_in_time).then_some(options.plan.time);
+        }
+
+        // One run with a verdict begins in any case.
+        let is_owed = self.begun <= u32::from(!self.is_punctual);
+        self.draws
+            .longest(left)
+            .or(is_owed.then(|| options.plan.time.min(left + slack)))
+    }
+
+    /// Leaves the other episodes at least half of the time, however long the survey took.
+    fn end_survey(&mut self, swarm: &Swarm, worked: Duration) {
+        let Budget {
+            planned, interrupt, ..
+        } = self.budget;
+
+        if worked > planned / 2 && !self.is_punctual {
+            self.budget = Budget::soft(worked + planned / 2, interrupt - planned);
+            self.observer.note(&format!(
+                "the first episode took more than half of --time, so the swarm is now planned for {} s",
+                self.budget.planned.as_secs()
+            ));
+        }
+        self.observer.note(&swarm.measurements());
+    }
+}
+
+/// Returns the time by which the plan of an episode may pass the planned end.
+fn slack(options: &RunOptions) -> Duration {
+    Duration::from_secs(15) + options.plan.limits.failover().mul_f64(1.5)
+}
+
+impl<O: Observer> Source for Episodes<O> {
+    type Entry = ();
+
+    fn next(&mut self, slot: &Slot) -> Option<Job> {
+        if self.is_dead || !self.draws.has_room(slot) {
+            return None;
+        }
+
+        let longest = self.longest(slot.worked)?;
+        let seed = swarm::seed(self.draws.options.plan.seed, self.begun);
+        self.begun += 1;
+        self.running += 1;
+
+        let mut job = self
+            .draws
+            .job(format!("episode {}", self.begun), 0, seed, longest);
+        self.observer.begins(&mut job);
+        Some(job)
+    }
+
+    fn ended(
+        &mut self,
+        job: &Job,
+        record: Record,
+        outcome: &Outcome,
+    ) -> Result<Option<()>, Failure> {
+        self.running -= 1;
+        let Some(record) = self.draws.learn(job, record, outcome) else {
+            self.observer.note(&format!(
+                "{}: a single node did not start, so no more are drawn (cluster.min_nodes says that beforehand)",
+                job.name
+            ));
+            return Ok(Some(()));
+        };
+
+        // A user waits for the answer, so a database that has never worked gets no second chance.
+        self.has_worked |= record.has_worked();
+        self.is_dead = !self.has_worked || self.draws.is_dead();
+
+        let worked = Duration::from_secs_f64(record.worked_s);
+        self.observer.ended(job, record, outcome)?;
+
+        if job.purpose == Purpose::Survey
+            && let Some(swarm) = self
+                .draws
+                .fitted_swarm()
+                .filter(|swarm| !swarm.needs_survey())
+                .cloned()
+        {
+            self.end_survey(&swarm, worked);
+        }
+        Ok(Some(()))
+    }
+
+    fn budget(&self) -> Option<Budget> {
+        // The survey may have to build programs or to prepare images.
+        (!self.draws.needs_survey()).then_some(self.budget)
+    }
+
+    fn is_satisfied(&self) -> bool {
+        self.observer.is_satisfied()
+    }
+}

@@ -1,0 +1,330 @@
+//! The one loop for many runs: a source of plans, a rule to stop, and a journal.
+//!
+//! The loop keeps the time, watches the machine, turns each ended run into a [`Record`], and writes the journal. A
+//! [`Source`] only says what to run next, and what to keep of a result.
+
+mod budget;
+mod draws;
+mod episodes;
+mod follow_up;
+pub mod record;
+mod reproducer;
+mod retention;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::os::cpu::{Pressure, Sample};
+use crate::run::options::RunOptions;
+use crate::scheduler::{Deadline, Outcome, Scheduler, Series};
+use crate::store::journal::Journal;
+use crate::store::record::{Purpose, Record};
+use crate::util::exit::{self, Failure};
+
+pub use budget::Budget;
+pub use draws::{Draws, are_dead};
+pub use episodes::{Episodes, Observer};
+pub use follow_up::{job_of, misfit};
+pub use reproducer::{freedom, reproducer};
+pub use retention::Retention;
+
+/// Number of seconds after a crowded one in which the machine still counts as crowded.
+const CROWD_LINGERS_S: u32 = 2;
+
+/// A run that a source asks for.
+#[derive(Clone, Debug)]
+pub struct Job {
+    /// Its name in the journal.
+    pub name: String,
+    /// A number for the source's own use, such as the position of a combination.
+    pub position: usize,
+    /// Why it is done.
+    pub purpose: Purpose,
+    /// True if no other run may go on beside it.
+    pub is_alone: bool,
+    /// Its plan and options.
+    pub options: RunOptions,
+}
+
+impl Job {
+    /// Returns a run that searches for failures.
+    pub fn search(name: String, position: usize, options: RunOptions) -> Job {
+        Job {
+            name,
+            position,
+            purpose: Purpose::Search,
+            is_alone: false,
+            options,
+        }
+    }
+}
+
+/// The moment at which a run could begin.
+#[derive(Clone, Debug, Default)]
+pub struct Slot {
+    /// Time for which the series has worked, also in earlier processes.
+    pub worked: Duration,
+    /// Purposes of the runs that go on.
+    pub running: Vec<Purpose>,
+    /// Time since the last of them began.
+    pub since_last_start: Duration,
+    /// CPUs that were idle in the last seconds.
+    pub idle_cpus: f64,
+    /// True if threads wait so much that another run would only slow the others.
+    pub is_crowded: bool,
+}
+
+impl Slot {
+    /// Returns true if a CPU has been mostly idle, also since the last start.
+    pub fn has_lull(&self) -> bool {
+        self.idle_cpus > 0.7 && self.since_last_start > Duration::from_secs(1)
+    }
+}
+
+/// A source of plans, with its rule to stop.
+pub trait Source {
+    /// What the journal keeps of a run.
+    type Entry: Serialize + DeserializeOwned;
+
+    /// Returns the next run, or `None` if none can begin now. The series ends if none goes on either.
+    fn next(&mut self, slot: &Slot) -> Option<Job>;
+
+    /// Takes the result of a run. Returns its entry for the journal, or `None` if a resumed series should do it again.
+    ///
+    /// # Errors
+    /// The series cannot go on. All its runs are killed.
+    fn ended(
+        &mut self,
+        job: &Job,
+        record: Record,
+        outcome: &Outcome,
+    ) -> Result<Option<Self::Entry>, Failure>;
+
+    /// Is called once the journal has the entry. Only then may the source delete or publish files.
+    ///
+    /// # Errors
+    /// As for [`Source::ended`].
+    fn recorded(&mut self) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Returns the time limit, if there is one.
+    fn budget(&self) -> Option<Budget> {
+        None
+    }
+
+    /// Returns true if nobody needs the runs that go on. They are then killed and deleted.
+    fn is_satisfied(&self) -> bool {
+        false
+    }
+}
+
+/// Why a series has stopped before its source was done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Break {
+    /// The user interrupted it.
+    Interrupted,
+    /// A run could not write its results.
+    DiskFull,
+}
+
+impl Break {
+    /// Returns the reason as a clause.
+    pub fn reason(self) -> &'static str {
+        match self {
+            Break::Interrupted => "interrupted",
+            Break::DiskFull => "the disk is full",
+        }
+    }
+}
+
+/// Returns false if a resumed series should do the run again. A failure that was seen stays, whatever ended its run.
+pub fn is_final(record: &Record, outcome: &Outcome) -> bool {
+    !record.failures.is_empty() || !outcome.interrupted && outcome.code != exit::CANNOT_WRITE
+}
+
+/// Does all runs of a source. `worked` is the time that the series has used so far.
+///
+/// # Errors
+/// The source or the journal fails, or a run cannot start.
+pub fn run<S: Source>(
+    source: &mut S,
+    journal: Option<&mut Journal<S::Entry>>,
+    scheduler: &mut Scheduler,
+    worked: Duration,
+) -> Result<Option<Break>, Failure> {
+    let now = Instant::now();
+    let mut series = Loop {
+        source,
+        journal,
+        worked_before: worked,
+        began: now,
+        last_start: now,
+        shared_until: now,
+        running: BTreeMap::new(),
+        sample: Sample::now(),
+        idle_cpus: 0.0,
+        crowded_for_s: 0,
+        broken: None,
+    };
+
+    scheduler.run(&mut series)?;
+    Ok(series
+        .broken
+        .or(scheduler.was_interrupted().then_some(Break::Interrupted)))
+}
+
+struct Running {
+    job: Job,
+    /// Its share of the time so far.
+    share: Duration,
+    /// Seconds in which the machine was starved.
+    starved_s: u32,
+}
+
+struct Loop<'a, S: Source> {
+    source: &'a mut S,
+    journal: Option<&'a mut Journal<S::Entry>>,
+    worked_before: Duration,
+    began: Instant,
+    last_start: Instant,
+    /// Moment up to which the time is divided among the runs.
+    shared_until: Instant,
+    running: BTreeMap<u64, Running>,
+    sample: Sample,
+    idle_cpus: f64,
+    crowded_for_s: u32,
+    broken: Option<Break>,
+}
+
+impl<S: Source> Loop<'_, S> {
+    fn worked(&self) -> Duration {
+        self.worked_before + self.began.elapsed()
+    }
+
+    /// Divides the time since the last start or end among the runs that go on.
+    fn share_time(&mut self) {
+        let elapsed = std::mem::replace(&mut self.shared_until, Instant::now()).elapsed();
+        let runs = self.running.len() as u32;
+
+        for running in self.running.values_mut() {
+            running.share += elapsed / runs;
+        }
+    }
+}
+
+impl<S: Source> Series for Loop<'_, S> {
+    fn next(&mut self, number: u64) -> Option<RunOptions> {
+        let jobs = || self.running.values().map(|running| &running.job);
+        if self.broken.is_some() || self.source.is_satisfied() || jobs().any(|job| job.is_alone) {
+            return None;
+        }
+
+        let slot = Slot {
+            worked: self.worked(),
+            running: jobs().map(|job| job.purpose.clone()).collect(),
+            since_last_start: self.last_start.elapsed(),
+            idle_cpus: self.idle_cpus,
+            is_crowded: self.crowded_for_s > 0,
+        };
+        let job = self.source.next(&slot)?;
+        let options = job.options.clone();
+
+        self.share_time();
+        self.last_start = Instant::now();
+        self.running.insert(
+            number,
+            Running {
+                job,
+                share: Duration::ZERO,
+                starved_s: 0,
+            },
+        );
+        Some(options)
+    }
+
+    fn begins(
+        &mut self,
+        number: u64,
+        directory: &Path,
+        options: &mut RunOptions,
+    ) -> Result<(), Failure> {
+        let Some(Running { job, .. }) = self.running.get_mut(&number) else {
+            return Ok(());
+        };
+        if !matches!(job.purpose, Purpose::Search | Purpose::Survey) {
+            options.plan.command = follow_up::command(options, directory);
+            job.options.plan.command.clone_from(&options.plan.command);
+        }
+
+        match &mut self.journal {
+            Some(journal) => journal.begin(&job.name, directory),
+            None => Ok(()),
+        }
+    }
+
+    fn ended(&mut self, number: u64, mut outcome: Outcome) -> Result<(), Failure> {
+        self.share_time();
+        let Some(Running {
+            job,
+            share,
+            starved_s,
+        }) = self.running.remove(&number)
+        else {
+            return Ok(());
+        };
+
+        outcome.interrupted |= record::had_own_signal(&outcome);
+        if outcome.interrupted {
+            self.broken = Some(Break::Interrupted);
+        } else if outcome.code == exit::CANNOT_WRITE {
+            self.broken = Some(Break::DiskFull);
+        }
+
+        let record = Record {
+            worked_s: self.worked().as_secs_f64(),
+            share_s: share.as_secs_f64(),
+            ..record::of_job(&job, &outcome, starved_s)
+        };
+        let entry = self.source.ended(&job, record, &outcome)?;
+
+        if let (Some(journal), Some(entry)) = (&mut self.journal, entry) {
+            journal.end(&job.name, entry)?;
+        }
+        self.source.recorded()
+    }
+
+    fn tick(&mut self) -> Option<Deadline> {
+        let earlier = std::mem::replace(&mut self.sample, Sample::now());
+        self.crowded_for_s = self.crowded_for_s.saturating_sub(1);
+
+        if let Some(load) = self.sample.since(&earlier) {
+            // A peak counts at once, and a lull only after some seconds.
+            self.idle_cpus = load
+                .idle_cpus
+                .min(0.7 * self.idle_cpus + 0.3 * load.idle_cpus);
+
+            if load.pressure >= Pressure::Crowded {
+                self.crowded_for_s = CROWD_LINGERS_S;
+            }
+            for running in self.running.values_mut() {
+                running.starved_s += u32::from(load.pressure == Pressure::Starved);
+            }
+        }
+
+        let budget = self.source.budget()?;
+        let moment = |worked: Duration| self.began + worked.saturating_sub(self.worked_before);
+        Some(Deadline {
+            interrupt: moment(budget.interrupt),
+            kill: moment(budget.kill),
+        })
+    }
+
+    fn is_satisfied(&self) -> bool {
+        self.source.is_satisfied()
+    }
+}

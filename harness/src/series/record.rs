@@ -1,0 +1,244 @@
+//! Reads an ended run into its [`Record`].
+
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use crate::checks;
+use crate::report;
+use crate::run::options::RunOptions;
+use crate::scheduler::Outcome;
+use crate::series::{Job, reproducer};
+use crate::store::assertions::Assertions;
+use crate::store::failures::RunFailure;
+use crate::store::obligations::{Shortfall, Subject};
+use crate::store::plan::Plan;
+use crate::store::record::{Purpose, Record};
+use crate::store::verdict::VerdictFile;
+use crate::store::{self, repeats};
+use crate::util::exit;
+
+/// Time after the recovery from which last commands that a limit interrupts count as hung.
+const HUNG_AFTER: Duration = Duration::from_secs(30);
+/// A run that got this many CPUs was not starved, however long others waited. Its database may be spinning.
+const FED: f64 = 0.75;
+/// Largest history of a killed run that the loop checks itself. It takes a few seconds.
+const SMALL_HISTORY_BYTES: u64 = 20 << 20;
+
+/// Reads the run in `directory`, which had this plan and exit code. Missing files leave gaps in the record.
+pub fn read(directory: &Path, plan: &Plan, exit_code: u8) -> Record {
+    let record = Record {
+        system: plan.system.clone(),
+        workload: plan.workload.clone(),
+        drawn_workload: plan.workload.clone(),
+        faults: if plan.nemesis.is_empty() {
+            "none".into()
+        } else {
+            plan.nemesis.join(",")
+        },
+        seed: plan.seed,
+        exit_code,
+        sentence: "the run was not checked".into(),
+        run: repeats::name(directory).filter(|_| store::has_begun(directory)),
+        command: plan.command.clone(),
+        labels: plan.labels.clone(),
+        ended_utc: Some(humantime::format_rfc3339_seconds(SystemTime::now()).to_string()),
+        ..Record::default()
+    };
+    let Some(verdict) = verdict(directory) else {
+        return record;
+    };
+
+    let worst = verdict.verdicts.first();
+    Record {
+        sentence: worst
+            .map(|worst| checks::plain(&worst.summary).into())
+            .unwrap_or_default(),
+        took_s: verdict
+            .figures
+            .as_ref()
+            .map_or(0.0, |figures| figures.seconds),
+        failures: RunFailure::all_of(directory, plan, &verdict),
+        assertions: verdict
+            .verdicts
+            .iter()
+            .find_map(Assertions::of)
+            .unwrap_or_default()
+            .assertions,
+        unmet: verdict.unmet(),
+        commands_run: verdict.commands_run(),
+        not_tested: verdict.not_tested,
+        figures: verdict.figures,
+        ..record
+    }
+}
+
+/// Reads the verdict of a run. `None` if it has none.
+pub fn verdict(directory: &Path) -> Option<VerdictFile> {
+    store::read_json(&directory.join(store::VERDICT)).ok()
+}
+
+/// Returns true if the user's signal reached the run, and perhaps not the series.
+pub(super) fn had_own_signal(outcome: &Outcome) -> bool {
+    outcome.cut_short.is_none()
+        && verdict(&outcome.folder).is_some_and(|verdict| verdict.interrupted)
+}
+
+/// Reads a run of the loop. For `starved_s` of its seconds the machine was starved.
+pub(super) fn of_job(job: &Job, outcome: &Outcome, starved_s: u32) -> Record {
+    let plan = &job.options.plan;
+    let exit_code = check_if_killed(outcome).unwrap_or(outcome.code);
+    let mut record = Record {
+        purpose: job.purpose.clone(),
+        took_s: outcome.took.as_secs_f64(),
+        ..read(&outcome.folder, plan, exit_code)
+    };
+    if !outcome.folder.join(store::VERDICT).is_file() {
+        record.sentence = format!("the run {}", outcome.exit);
+    }
+
+    if let Some(limit) = &outcome.cut_short {
+        let recovery = store::load::ending(&outcome.folder)
+            .ok()
+            .flatten()
+            .and_then(|ending| {
+                Some(Duration::from_nanos(
+                    ending.main_phase_ended_ns + ending.recovered_after_ns?,
+                ))
+            });
+        let has_hung = recovery.is_some_and(|recovered| outcome.took > recovered + HUNG_AFTER);
+        cut_short(&mut record, limit, has_hung);
+    }
+
+    let cpus = outcome.usage.cpu_time.div_duration_f64(outcome.took);
+    if f64::from(starved_s) > record.took_s / 2.0 && cpus < FED {
+        excuse_deadlines(&mut record, starved_s);
+    }
+
+    if !record.failures.is_empty() || record.lacked_time && record.purpose != Purpose::Survey {
+        record.reproducer = reproducer(&outcome.folder, plan).ok().map(Box::new);
+    }
+
+    without_secrets(record, &job.options)
+}
+
+/// Masks the values of the user's variables, because a record goes into a CI system's cache and onto its pages.
+pub fn without_secrets(mut record: Record, options: &RunOptions) -> Record {
+    let secrets = options.variables.secrets();
+    secrets.mask_in(&mut record.sentence);
+    secrets.mask_in(&mut record.failures);
+    secrets.mask_in(&mut record.assertions);
+    secrets.mask_in(&mut record.unmet);
+    record
+}
+
+/// Returns the exit code of a run that a limit has killed, so that a failure in its files is not lost.
+fn check_if_killed(outcome: &Outcome) -> Option<u8> {
+    let directory = &outcome.folder;
+    if outcome.cut_short.is_none() || outcome.exit.code().is_some() {
+        return None;
+    }
+    if let Some(verdict) = verdict(directory) {
+        return Some(verdict.exit_code);
+    }
+    if directory.join(store::HISTORY).metadata().ok()?.len() > SMALL_HISTORY_BYTES {
+        return None;
+    }
+
+    let run = report::Run::new(
+        checks::judge_folder(directory, checks::USUAL_BUDGET).ok()?,
+        directory,
+    );
+    // The verdict counts even without its report.
+    let _ = report::draw(&run, directory);
+    Some(run.exit_code)
+}
+
+/// Notes that a limit ended the run. Its failures stay, but it is not valid: the rest could have shown something.
+fn cut_short(record: &mut Record, limit: &str, has_hung: bool) {
+    record.lacked_time = true;
+
+    if !has_hung {
+        let was_killed = record
+            .unmet
+            .iter()
+            .any(|unmet| unmet.subject == Subject::Records);
+        record
+            .unmet
+            .retain(|unmet| !was_killed && unmet.shortfall != Shortfall::Interrupted);
+    }
+    if record.failures.is_empty() {
+        let gap = record.unmet.iter().find(|unmet| !unmet.is_forgivable());
+        record.exit_code = exit::UNKNOWN;
+        record.sentence = format!("cut short: {limit}");
+        record.sentence.extend(gap.map(|gap| format!("; {gap}")));
+    }
+}
+
+/// Takes back the missed deadlines of a starved run. Every other failure counts on any machine.
+fn excuse_deadlines(record: &mut Record, starved_s: u32) {
+    let is_deadline = |failure: &RunFailure| failure.symptom.class.is_deadline();
+    if !record.failures.iter().any(is_deadline) {
+        return;
+    }
+
+    record.failures.retain(|failure| !is_deadline(failure));
+    record.unmet.retain(|unmet| !unmet.follows_from_failure());
+    record.lacked_time = true;
+
+    if record.failures.is_empty() {
+        record.exit_code = exit::UNKNOWN;
+        record.sentence = format!(
+            "the machine was starved for {starved_s} s, which explains this: {}",
+            record.sentence
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::findings::scripted;
+    use crate::store::failures::{Class, Known};
+    use crate::store::record::Standing;
+
+    fn standing(record: &Record) -> Standing {
+        record.standing(&Known::default())
+    }
+
+    #[test]
+    fn a_run_that_is_cut_short_keeps_its_crash_and_is_never_valid() {
+        let mut crashed = scripted::failed(Class::Crash, "boom");
+        cut_short(&mut crashed, "the time was over", false);
+        assert_eq!(standing(&crashed), Standing::Failed(exit::NODE_FAILED));
+
+        let mut valid = scripted::valid();
+        cut_short(&mut valid, "the time was over", false);
+        assert_eq!(standing(&valid), Standing::Unproven);
+    }
+
+    #[test]
+    fn the_budget_does_not_excuse_a_last_command_that_hung() {
+        for (has_hung, expected) in [(false, Standing::Unproven), (true, Standing::Unchecked)] {
+            let killed =
+                Subject::Command("finally_scan".into()).unmet(Shortfall::Interrupted, "killed");
+            let mut record = Record {
+                unmet: Vec::from_iter(killed.unmet()),
+                ..scripted::valid()
+            };
+
+            cut_short(&mut record, "the time was over", has_hung);
+            assert_eq!(standing(&record), expected);
+        }
+    }
+
+    #[test]
+    fn starvation_explains_an_outage_but_no_lost_write() {
+        let mut outage = scripted::failed(Class::Outage, "");
+        excuse_deadlines(&mut outage, 30);
+        assert_eq!(standing(&outage), Standing::Unproven);
+
+        let mut loss = scripted::failed(Class::LostWrite, "");
+        excuse_deadlines(&mut loss, 30);
+        assert_eq!(standing(&loss), Standing::Failed(exit::INVALID));
+    }
+}

@@ -1,0 +1,165 @@
+//! Takes from a stored run all that its repeat needs.
+
+use std::path::Path;
+use std::time::Duration;
+
+use checker::{Valid, Verdict, Violation};
+
+use crate::databases;
+use crate::findings::with_faults;
+use crate::metrics::leaders::{Leaders, Role};
+use crate::nemesis::{portable, schedule};
+use crate::network::addresses::{self, NodeId};
+use crate::store::injection::Injection;
+use crate::store::plan::{Plan, ScheduledFault};
+use crate::store::record::{Freedom, Reproducer};
+use crate::store::verdict::VerdictFile;
+use crate::store::{self, load};
+use crate::util::exit::Failure;
+
+/// Reads the run in `directory`, which had this plan.
+///
+/// # Errors
+/// Exit code 66 if its files are missing, and 65 if they are damaged.
+pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Failure> {
+    let mut injections = load::injections(directory)?;
+    injections.retain(Injection::was_drawn);
+
+    let faults = if injections.is_empty() {
+        Vec::new()
+    } else {
+        schedule::replay(directory)?
+    };
+    let mut exact = with_faults(plan, faults);
+    exact.command.clear();
+    exact.repeats = None;
+
+    // A run that stopped early has no later faults, so its planned time would only use up the budget.
+    let faults_began_ns = injections
+        .first()
+        .map_or(0, |first| first.planned_ns[0].saturating_sub(first.at_ns));
+    let since_faults = |time_ns: u64| Duration::from_nanos(time_ns.saturating_sub(faults_began_ns));
+    if let Some(ending) = load::ending(directory)? {
+        let ran = Duration::from_secs(since_faults(ending.main_phase_ended_ns).as_secs() + 2);
+        exact.time = plan.time.min(ran);
+    }
+
+    let verdict: Option<VerdictFile> = store::read_json(&directory.join(store::VERDICT)).ok();
+    Ok(Reproducer {
+        plan: exact,
+        by_roles: by_roles(directory, plan, &injections),
+        failed_by: verdict
+            .and_then(|verdict| failed_by_ns(&verdict))
+            .map(since_faults),
+        freedom: freedom(plan),
+    })
+}
+
+/// Returns what experiments may change in a plan. That is nothing if its system file cannot be read.
+pub fn freedom(plan: &Plan) -> Freedom {
+    let Ok(system) = databases::testing(&plan.system, &plan.tested) else {
+        return Freedom::default();
+    };
+    let complete = system
+        .with_roles(plan.binary.as_deref(), &[])
+        .ok()
+        .flatten();
+    let can = complete.as_deref().unwrap_or(&*system).capabilities();
+
+    let varied = can.varied.flags.iter().chain(&can.varied.settings);
+    let drawable = Vec::from_iter(
+        varied.flat_map(|(name, values)| values.iter().map(move |value| format!("{name}={value}"))),
+    );
+    let settings = plan
+        .settings
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"));
+    let chosen = plan.node_flags.iter().cloned().chain(settings);
+
+    let mut drivers = Vec::new();
+    if let Some(load) = &plan.commands {
+        let templates = can
+            .templates
+            .iter()
+            .filter(|template| load.template.iter().all(|name| *name == template.name));
+        let commands = templates.flat_map(|template| template.allowed(load));
+        drivers.extend(
+            commands
+                .filter(|command| command.prefix.drives())
+                .map(|command| command.name.clone()),
+        );
+        drivers.sort();
+        drivers.dedup();
+    }
+
+    // Commands may count on the nodes that the file names.
+    let is_fixed =
+        !plan.layout().is_resizable() || plan.commands.is_some() && can.usual_nodes.is_some();
+    Freedom {
+        sizes: (!is_fixed).then_some(can.min_nodes..=can.max_nodes),
+        drawn: chosen
+            .filter(|choice| can.white_box.is_some() || drawable.contains(choice))
+            .collect(),
+        drivers,
+        has_disk_model: !can.loses_power,
+    }
+}
+
+/// Returns the faults of a run as a schedule of roles.
+fn by_roles(directory: &Path, plan: &Plan, injections: &[Injection]) -> Vec<ScheduledFault> {
+    // A schedule of the user's has its roles already.
+    let is_users =
+        plan.schedule_name.is_none() && plan.schedule.iter().all(|fault| fault.drawn.is_none());
+    if is_users && !plan.schedule.is_empty() {
+        return plan.schedule.clone();
+    }
+
+    let leaders = Leaders::seen(&load::observations(directory).unwrap_or_default(), u64::MAX);
+    let leader_at = |time_ns: u64, group: &[NodeId]| {
+        let earlier = leaders
+            .reigns
+            .iter()
+            .filter(|reign| reign.from_ns <= time_ns && reign.role == Role::Leader);
+        earlier
+            .filter_map(|reign| addresses::node(&reign.node))
+            .rfind(|node| group.contains(node))
+    };
+
+    // A fault without an effect adds nothing, and would keep a repeat from being valid.
+    let layout = plan.layout();
+    let mut faults: Vec<ScheduledFault> = injections
+        .iter()
+        .filter(|injection| {
+            injection.effect.is_some() || injection.error.is_some() || injection.healed_ns.is_none()
+        })
+        .map(|injection| {
+            portable::entry(injection, &layout, |group| {
+                leader_at(injection.planned_ns[0], group)
+            })
+        })
+        .collect();
+    faults.sort_by_key(|fault| fault.at);
+    faults
+}
+
+/// Returns the time by which each failed check had a violation. `None` if no operation shows one of them.
+fn failed_by_ns(file: &VerdictFile) -> Option<u64> {
+    let shown_ns = |violation: &Violation| {
+        violation
+            .operations
+            .iter()
+            .filter_map(|operation| operation.end_ns)
+            .max()
+    };
+    let first_ns = |verdict: &Verdict| verdict.violations.iter().filter_map(shown_ns).min();
+
+    let failed = file
+        .verdicts
+        .iter()
+        .filter(|verdict| verdict.valid == Valid::No);
+    failed
+        .map(first_ns)
+        .collect::<Option<Vec<u64>>>()?
+        .into_iter()
+        .max()
+}

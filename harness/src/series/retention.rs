@@ -1,0 +1,288 @@
+//! Keeps a campaign's directory within its disk limit.
+//!
+//! Only runs with a marker file are ever thinned out. Runs of earlier releases and of `--keep all` have none.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::findings::{Night, words};
+use crate::store::record::Purpose;
+use crate::store::{self, cannot_write, keep};
+use crate::util::exit::Failure;
+use crate::util::files;
+
+/// File that lets a campaign thin out its run.
+const MARKER: &str = ".prunable";
+/// Number of runs of each finding that stay whole in a night, beside the smallest one.
+const EXAMPLES: usize = 3;
+
+/// How much a run is needed, the least first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Worth {
+    EarlierNight,
+    Valid,
+    /// A further run of a finding that has its examples.
+    Duplicate,
+    Unknown,
+    Example,
+    FirstExample,
+}
+
+/// How much is left of a run, the most first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Extent {
+    Whole,
+    /// The verdict, the plan with its faults, and the report.
+    Report,
+    /// The same without the report.
+    Verdict,
+    Nothing,
+}
+
+struct Stored {
+    extent: Extent,
+    bytes: u64,
+}
+
+/// The runs in a directory that may be thinned out.
+pub struct Retention {
+    out: PathBuf,
+    /// Half of it is for ended runs, and half for those that go on.
+    limit_bytes: u64,
+    /// Runs by their names, which begin with the time.
+    runs: BTreeMap<String, Stored>,
+    largest_bytes: u64,
+}
+
+impl Retention {
+    /// Begins without runs.
+    pub fn new(out: &Path, limit_mb: u64) -> Retention {
+        Retention {
+            out: out.into(),
+            limit_bytes: limit_mb * 1_000_000,
+            runs: BTreeMap::new(),
+            largest_bytes: 0,
+        }
+    }
+
+    /// Begins with the runs that earlier nights have marked.
+    pub fn open(out: &Path, limit_mb: u64) -> Retention {
+        let entries = fs::read_dir(out).into_iter().flatten().flatten();
+        let marked = entries
+            .filter(|entry| !entry.path().is_symlink() && entry.path().join(MARKER).is_file());
+        let runs = marked.map(|entry| {
+            let stored = Stored {
+                extent: Extent::Whole,
+                bytes: disk_use(&entry.path()),
+            };
+            (entry.file_name().to_string_lossy().into_owned(), stored)
+        });
+
+        Retention {
+            runs: runs.collect(),
+            ..Retention::new(out, limit_mb)
+        }
+    }
+
+    /// Returns true if one more run fits beside `running` ones, should all be as large as the largest so far.
+    pub fn has_room(&self, running: usize) -> bool {
+        running == 0 || (running as u64 + 1) * self.largest_bytes <= self.limit_bytes / 2
+    }
+
+    /// Takes charge of an ended run.
+    ///
+    /// # Errors
+    /// Exit code 73 if its marker cannot be written.
+    pub fn add(&mut self, name: &str) -> Result<(), Failure> {
+        let directory = self.out.join(name);
+        fs::write(directory.join(MARKER), "").map_err(|error| cannot_write(&directory, &error))?;
+
+        let bytes = disk_use(&directory);
+        self.largest_bytes = self.largest_bytes.max(bytes);
+        self.runs.insert(
+            name.into(),
+            Stored {
+                extent: Extent::Whole,
+                bytes,
+            },
+        );
+        Ok(())
+    }
+
+    /// Thins out what nobody needs, and then the least needed runs until the rest fits.
+    ///
+    /// # Errors
+    /// Exit code 73 if a file cannot be deleted.
+    pub fn enforce(&mut self, night: &Night) -> Result<(), Failure> {
+        let worths = worths(night);
+        for (name, worth) in &worths {
+            match worth {
+                None => self.thin(name, Extent::Nothing)?,
+                Some(Worth::Duplicate) => self.thin(name, Extent::Report)?,
+                Some(_) => {}
+            }
+        }
+
+        let room =
+            (self.limit_bytes / 2).saturating_sub(disk_use(&self.out.join(words::DIRECTORY)));
+        while self.runs.values().map(|run| run.bytes).sum::<u64>() > room {
+            let candidates = self.runs.iter().map(|(name, run)| {
+                let worth = worths
+                    .get(name.as_str())
+                    .copied()
+                    .flatten()
+                    .unwrap_or(Worth::EarlierNight);
+                let less = match run.extent {
+                    Extent::Whole => Extent::Report,
+                    Extent::Report => Extent::Verdict,
+                    _ => Extent::Nothing,
+                };
+                // Tonight's verdicts are small, so they go last.
+                (
+                    less == Extent::Nothing && worth > Worth::EarlierNight,
+                    worth,
+                    less,
+                    name,
+                )
+            });
+
+            let Some((.., less, name)) = candidates.min() else {
+                break;
+            };
+            self.thin(&name.clone(), less)?;
+        }
+        Ok(())
+    }
+
+    fn thin(&mut self, name: &str, extent: Extent) -> Result<(), Failure> {
+        if self.runs.get(name).is_none_or(|run| run.extent >= extent) {
+            return Ok(());
+        }
+
+        let directory = self.out.join(name);
+        if extent == Extent::Nothing || !directory.is_dir() {
+            self.runs.remove(name);
+            return files::remove(&directory).map_err(|error| cannot_write(&directory, &error));
+        }
+
+        let mut kept = vec![
+            MARKER,
+            store::VERDICT,
+            store::PLAN,
+            store::INJECTIONS,
+            store::SLO,
+        ];
+        kept.extend((extent == Extent::Report).then_some(store::REPORT));
+        keep::only(&directory, &kept)?;
+
+        self.runs.insert(
+            name.into(),
+            Stored {
+                extent,
+                bytes: disk_use(&directory),
+            },
+        );
+        Ok(())
+    }
+}
+
+/// Returns the worth of each run of a night. An experiment that has given its answer has none.
+fn worths(night: &Night) -> BTreeMap<&str, Option<Worth>> {
+    let mut worths = BTreeMap::new();
+    for record in &night.records {
+        let worth = match record.purpose {
+            _ if !record.failures.is_empty() => Some(Worth::Duplicate),
+            Purpose::Experiment { .. } => None,
+            _ if record.has_evidence() => Some(Worth::Valid),
+            _ => Some(Worth::Unknown),
+        };
+        worths.extend(record.run.as_deref().map(|name| (name, worth)));
+    }
+
+    let mut firsts = BTreeSet::new();
+    for finding in &night.findings {
+        let records = finding.records().into_iter().take(EXAMPLES);
+        let examples =
+            Vec::from_iter(records.filter_map(|position| night.records[position].run.as_deref()));
+        firsts.extend(examples.first().copied());
+
+        let needed = examples.into_iter().chain(finding.examination.runs());
+        worths.extend(needed.map(|name| (name, Some(Worth::Example))));
+    }
+    worths.extend(
+        firsts
+            .into_iter()
+            .map(|name| (name, Some(Worth::FirstExample))),
+    );
+    worths
+}
+
+/// Returns the bytes that a tree takes on the disk. It follows no links.
+fn disk_use(path: &Path) -> u64 {
+    let Ok(metadata) = path.symlink_metadata() else {
+        return 0;
+    };
+
+    let entries = metadata.is_dir().then(|| fs::read_dir(path).ok()).flatten();
+    let below: u64 = entries
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| disk_use(&entry.path()))
+        .sum();
+    metadata.blocks() * 512 + below
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::findings::scripted;
+    use crate::store::failures::Class;
+    use crate::store::record::Record;
+
+    #[test]
+    fn the_limit_spares_first_examples_plans_and_unmarked_runs() {
+        let out = tempfile::tempdir().unwrap();
+        let store = |name: &str| {
+            let directory = out.path().join(name);
+            fs::create_dir(&directory).unwrap();
+            fs::write(directory.join(store::PLAN), "{}").unwrap();
+            fs::write(
+                directory.join("data"),
+                Vec::from_iter((0..180_000).map(|_| rand::random::<u8>())),
+            )
+            .unwrap();
+        };
+        store("released");
+
+        let mut retention = Retention::open(out.path(), 1);
+        let mut night = Night::default();
+        let runs = [
+            ("1", "frequent"),
+            ("2", "frequent"),
+            ("3", "frequent"),
+            ("4", "frequent"),
+            ("5", "rare"),
+        ];
+        for (name, panic) in runs {
+            store(name);
+            night.add(Record {
+                run: Some(name.into()),
+                ..scripted::failed(Class::Crash, panic)
+            });
+            retention.add(name).unwrap();
+            retention.enforce(&night).unwrap();
+        }
+
+        let has = |name: &str, file: &str| out.path().join(name).join(file).exists();
+        assert_eq!(
+            runs.map(|(name, _)| has(name, "data")),
+            [true, false, false, false, true]
+        );
+        assert!(runs.iter().all(|(name, _)| has(name, store::PLAN)));
+        assert!(has("released", "data"));
+        assert!(retention.has_room(1) && !retention.has_room(2));
+    }
+}

@@ -1,0 +1,208 @@
+//! The result of one run among many. A campaign's journal has one record for each run.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::store::assertions::Assertion;
+use crate::store::failures::{Known, RunFailure};
+use crate::store::obligations::{NotTested, Unmet};
+use crate::store::plan::{Plan, ScheduledFault};
+use crate::store::verdict::Figures;
+use crate::util::exit;
+
+/// Result of one run.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Record {
+    /// Database under test.
+    pub system: String,
+    /// Name of the workload, or `any` if a campaign lets the swarm draw it.
+    pub workload: String,
+    /// Value of `--nemesis`.
+    pub faults: String,
+    /// Seed of the run.
+    pub seed: u64,
+    /// Exit code of the run.
+    pub exit_code: u8,
+    /// Summary of the worst check. If the run was not checked, the reason.
+    pub sentence: String,
+    /// Name of the run's directory. `None` if the run never began.
+    pub run: Option<String>,
+    /// Command that repeats the run.
+    pub command: String,
+    /// Number that runs have in common if their figures can be compared: they had the same settings,
+    /// on a machine of the same size.
+    pub setting: u32,
+    /// Length of the run in seconds, with its preparation and its checks.
+    pub took_s: f64,
+    /// Time in seconds for which the campaign had been working at the end of the run.
+    pub worked_s: f64,
+    /// Figures of the run. `None` if no client worked.
+    pub figures: Option<Figures>,
+    /// Its failures. The oldest journals have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failures: Vec<RunFailure>,
+    /// Its assertions. A campaign keeps those that it was the first run to declare or to reach.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<Assertion>,
+
+    /// End of the run, as in RFC 3339. Records of earlier releases lack this field and all below.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_utc: Option<String>,
+    /// Why the run was done.
+    #[serde(default)]
+    pub purpose: Purpose,
+    /// The workload that really ran.
+    #[serde(default)]
+    pub drawn_workload: String,
+    /// The user's labels.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// Seconds of the budget that the run used. Concurrent runs share each second equally.
+    #[serde(default)]
+    pub share_s: f64,
+    /// Evidence that the run lacks, whatever its failures.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmet: Vec<Unmet>,
+    /// Parts of the system that the run did not test.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_tested: Vec<NotTested>,
+    /// Names of the user's commands that ran.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub commands_run: Vec<String>,
+    /// True if a limit or a starved machine took time that the run needed. The next night repeats it first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacked_time: bool,
+    /// All that a repeat needs. Only runs that failed or lacked time have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reproducer: Option<Box<Reproducer>>,
+}
+
+/// Why a run is done.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Purpose {
+    /// It searches for failures.
+    #[default]
+    Search,
+    /// It measures the database for a swarm, and may be too short for a verdict.
+    Survey,
+    /// It repeats the run with this seed, which lacked time in an earlier night.
+    Retry(u64),
+    /// It tests whether the finding with this ID is still there.
+    Repeat(String),
+    /// It confirms or shrinks a finding, or is a control.
+    Experiment {
+        /// ID of the finding.
+        finding: String,
+        /// Number of the experiment within the finding.
+        number: u32,
+    },
+}
+
+/// A run's plan and the faults that it injected. It needs none of the run's files.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Reproducer {
+    /// The plan. Its schedule has the same faults on the same nodes at the same times.
+    pub plan: Plan,
+    /// The same faults, aimed at roles such as `leader`, because each run elects its own leader.
+    pub by_roles: Vec<ScheduledFault>,
+    /// Time at which the history had shown every failure, counted from the start of the faults.
+    pub failed_by: Option<Duration>,
+    /// Parts of the plan that an experiment may change.
+    pub freedom: Freedom,
+}
+
+/// Parts of a plan that an experiment may change, beside its faults and its load.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Freedom {
+    /// Cluster sizes that the system allows. `None` if the size is fixed.
+    pub sizes: Option<RangeInclusive<u16>>,
+    /// Flags of the nodes, and settings as `NAME=VALUE`, that the swarm can draw.
+    pub drawn: Vec<String>,
+    /// Names of the user's drivers that ran.
+    pub drivers: Vec<String>,
+    /// True if the harness's disks simulate the power losses, so that `--disk-model` applies.
+    pub has_disk_model: bool,
+}
+
+/// What a run means for the job, once the known failures are excused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// It has all its evidence, and no failure but known ones.
+    Valid,
+    /// Too little happened by chance. Other runs can make up for that.
+    Unproven,
+    /// It lacks evidence that no other run can replace, such as a last check that hung.
+    Unchecked,
+    /// The database or the harness failed, with this exit code.
+    Failed(u8),
+}
+
+impl Standing {
+    /// Returns the exit code of a job with only this run.
+    pub fn exit_code(self) -> u8 {
+        match self {
+            Standing::Valid => exit::VALID,
+            Standing::Unproven | Standing::Unchecked => exit::UNKNOWN,
+            Standing::Failed(code) => code,
+        }
+    }
+}
+
+impl Record {
+    /// Returns what the run tested, without its seed: `node register kill,pause`.
+    pub fn combination(&self) -> String {
+        format!("{} {} {}", self.system, self.workload, self.faults)
+    }
+
+    /// Returns the result in words: `valid after 9 s`.
+    pub fn result(&self) -> String {
+        let word = exit::word(self.exit_code);
+        let took_s = self.took_s.round();
+        let has_only_measured =
+            self.purpose == Purpose::Survey && self.unmet.iter().all(Unmet::is_forgivable);
+
+        match self.exit_code {
+            exit::VALID => format!("{word} after {took_s} s"),
+            exit::UNKNOWN if has_only_measured => format!("measured the database in {took_s} s"),
+            _ => format!("{word} after {took_s} s: {}", self.sentence),
+        }
+    }
+
+    /// Returns true if the database failed: it broke a promise, did not recover, or lost a node.
+    pub fn has_failed(&self) -> bool {
+        exit::blames_database(self.exit_code)
+    }
+
+    /// Returns true if the cluster started and the load ran.
+    pub fn has_worked(&self) -> bool {
+        self.figures.is_some()
+    }
+
+    /// Returns true if the run had its time and has all its evidence, whatever its failures.
+    pub fn has_evidence(&self) -> bool {
+        let is_decided = self.exit_code == exit::VALID || !self.failures.is_empty();
+        is_decided && self.unmet.is_empty() && !self.lacked_time
+    }
+
+    /// Returns what the run means for the job.
+    pub fn standing(&self, known: &Known) -> Standing {
+        let is_excused = self.has_failed() && known.excuses(&self.failures);
+        if !is_excused && ![exit::VALID, exit::UNKNOWN].contains(&self.exit_code) {
+            return Standing::Failed(self.exit_code);
+        }
+
+        // To accept a failure is to accept what it has made impossible.
+        let is_whole = !self.lacked_time && self.unmet.iter().all(Unmet::follows_from_failure);
+        if self.exit_code != exit::UNKNOWN && is_whole {
+            Standing::Valid
+        } else if self.unmet.iter().all(Unmet::is_forgivable) {
+            Standing::Unproven
+        } else {
+            Standing::Unchecked
+        }
+    }
+}
