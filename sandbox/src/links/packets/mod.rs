@@ -71,6 +71,31 @@ pub fn clients() -> Ipv4Addr {
     host(CLIENTS)
 }
 
+/// Returns the address of the harness, which containers have as their gateway.
+pub fn gateway() -> Ipv4Addr {
+    host(HARNESS)
+}
+
+/// Gives a node's network the default route and the multicast that a container expects. The route leads nowhere: the
+/// switch refuses all packets for the outside.
+///
+/// # Errors
+/// The kernel refuses.
+pub fn add_gateway(namespace: &OwnedFd) -> io::Result<()> {
+    within(namespace, || veth::add_gateway(gateway()))
+}
+
+/// Returns the hardware address for an IP address, in Docker's form. The harness and its clients share a device.
+fn hardware(address: Ipv4Addr) -> [u8; 6] {
+    let first = if address == clients() {
+        gateway()
+    } else {
+        address
+    };
+    let [a, b, c, d] = first.octets();
+    [0x02, 0x42, a, b, c, d]
+}
+
 fn host(number: u8) -> Ipv4Addr {
     let [a, b, c] = NETWORK;
     Ipv4Addr::new(a, b, c, number)
@@ -277,15 +302,38 @@ impl Carrier {
         let Some(ends) = packet::ends(&frame[OFFLOAD..]) else {
             return;
         };
-        let (from, to) = (end(ends.from, &self.nodes), end(ends.to, &self.nodes));
-        let (Some(from), Some(to)) = (from, to) else {
+        // The sender's address must belong to this wire.
+        let last = self.wires.len() - 1;
+        let Some(from) = end(ends.from, &self.nodes).filter(|from| from.wire(last) == wire) else {
             return;
         };
-        let last = self.wires.len() - 1;
-        // The sender's address must belong to this wire.
-        if from.wire(last) != wire {
-            return;
+
+        if let Some(to) = end(ends.to, &self.nodes) {
+            self.forward(from, to, frame);
+        } else if ends.to.is_multicast() {
+            self.multicast(from, &frame);
+        } else if ends.to & veth::MASK != ends.from & veth::MASK
+            && !ends.to.is_broadcast()
+            && let Some(answer) = packet::refusal(&frame[OFFLOAD..])
+        {
+            // Without an answer, a connection to the outside would hang.
+            veth::send(&self.wires[wire], &answer);
         }
+    }
+
+    /// Sends a datagram to all other nodes. The kernel's own reports of groups must not count as traffic.
+    fn multicast(&mut self, from: End, frame: &[u8]) {
+        for (node, address) in (1..).zip(self.nodes.clone()) {
+            if address != from.address() && packet::is_udp(&frame[OFFLOAD..]) {
+                self.forward(from, End::Node(node, address), frame.to_vec());
+            }
+        }
+    }
+
+    /// Passes a frame on, by the rule of its link.
+    fn forward(&mut self, from: End, to: End, frame: Vec<u8>) {
+        let last = self.wires.len() - 1;
+        let wire = from.wire(last);
         let bytes = (frame.len() - OFFLOAD) as u64;
         let mut parcel = Parcel {
             link: None,

@@ -8,7 +8,11 @@ pub(super) const OFFLOAD: usize = 10;
 /// Length of the Ethernet header in bytes.
 pub(super) const ETHERNET: usize = 14;
 const IPV4: [u8; 2] = [0x08, 0x00];
+const ICMP: u8 = 1;
 const TCP: u8 = 6;
+const UDP: u8 = 17;
+/// Type and code of "network prohibited". Unlike "network unreachable", Linux reports it to UDP sockets.
+const PROHIBITED: [u8; 2] = [3, 9];
 const FIN: u8 = 1;
 const SYN: u8 = 2;
 const RST: u8 = 4;
@@ -89,14 +93,7 @@ impl<'a> Segment<'a> {
         };
         let mut out = vec![0; OFFLOAD];
         out.extend([to_mac, from_mac, &IPV4].concat());
-        let mut ip = [0; 20];
-        ip[0] = 0x45;
-        ip[3] = 40;
-        (ip[8], ip[9]) = (64, TCP);
-        ip[12..16].copy_from_slice(&from);
-        ip[16..20].copy_from_slice(&to);
-        let sum = checksum(&[&ip]);
-        ip[10..12].copy_from_slice(&sum);
+        let ip = ip_header(TCP, from, to, 20);
         let mut tcp = [0; 20];
         tcp[..2].copy_from_slice(from_port);
         tcp[2..4].copy_from_slice(to_port);
@@ -132,6 +129,45 @@ pub(super) fn reset(frame: &[u8]) -> Option<(Vec<u8>, Ports, bool)> {
 pub(super) fn reset_receiver(frame: &[u8]) -> Option<Vec<u8>> {
     let segment = Segment::read(frame).filter(|segment| segment.payload > 0)?;
     Some(segment.bare(false, segment.number(4), segment.number(8), RST | ACK))
+}
+
+/// Builds the frame that tells the sender of a segment or a datagram that nobody receives it. It begins with the header
+/// for the kernel.
+pub(super) fn refusal(frame: &[u8]) -> Option<Vec<u8>> {
+    if !is_udp(frame) {
+        return reset(frame).map(|(answer, ..)| answer);
+    }
+
+    // The message quotes the headers of IP and UDP (RFC 792).
+    let quoted = part::<28>(frame, ETHERNET)?;
+    let icmp = [
+        &PROHIBITED[..],
+        &checksum(&[&PROHIBITED, &quoted]),
+        &[0; 4],
+        &quoted,
+    ]
+    .concat();
+    let Ends { from, to } = ends(frame)?;
+    let ip = ip_header(ICMP, to.octets(), from.octets(), icmp.len() as u8);
+    Some([&[0; OFFLOAD], &frame[6..12], &frame[..6], &IPV4, &ip, &icmp].concat())
+}
+
+pub(super) fn is_udp(frame: &[u8]) -> bool {
+    frame.get(ETHERNET + 9) == Some(&UDP)
+}
+
+fn ip_header(protocol: u8, from: [u8; 4], to: [u8; 4], payload_bytes: u8) -> [u8; 20] {
+    let mut ip = [0; 20];
+    ip[0] = 0x45;
+    ip[3] = 20 + payload_bytes;
+    ip[8] = 64;
+    ip[9] = protocol;
+    ip[12..16].copy_from_slice(&from);
+    ip[16..20].copy_from_slice(&to);
+
+    let sum = checksum(&[&ip]);
+    ip[10..12].copy_from_slice(&sum);
+    ip
 }
 
 /// Returns true for a TCP segment without payload.

@@ -1,7 +1,7 @@
 //! Tests of packet links with real sockets, in network namespaces of their own.
 
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use crate::links::packets::{Netlink, address, veth};
@@ -61,6 +61,49 @@ fn packets_pass_and_count_and_a_cut_acts_at_once() {
     };
     let all = || exchange(&Links::of_packets(&[1, 2].map(super::address))?);
     super::within(&own, all).unwrap();
+}
+
+fn use_gateway(links: &Links) -> io::Result<()> {
+    let patience = Duration::from_secs(20);
+    let [sender, receiver] = [1, 2].map(|node| {
+        super::add_gateway(&links.namespace(node).unwrap()).unwrap();
+        let socket = links
+            .within(node, || UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT)))
+            .unwrap();
+        socket.set_read_timeout(Some(patience)).unwrap();
+        socket
+    });
+
+    let group = Ipv4Addr::new(239, 1, 1, 1);
+    receiver.join_multicast_v4(&group, &Ipv4Addr::UNSPECIFIED)?;
+    sender.send_to(b"hello", (group, PORT))?;
+    assert_eq!(receiver.recv(&mut [0; 9])?, 5);
+
+    // These packets end at the switch.
+    let nobody = (Ipv4Addr::new(10, 77, 9, 9), PORT).into();
+    let refused = links.within(1, || TcpStream::connect_timeout(&nobody, patience));
+    assert_eq!(refused.unwrap_err().kind(), ErrorKind::ConnectionRefused);
+
+    sender.connect(nobody)?;
+    assert_eq!(sender.local_addr()?.ip(), address(1));
+    sender.send(b"hello")?;
+    assert_eq!(
+        sender.recv(&mut [0]).unwrap_err().kind(),
+        ErrorKind::NetworkUnreachable
+    );
+    Ok(())
+}
+
+#[test]
+fn a_gateway_gives_multicast_and_a_route_that_refuses() {
+    let Ok(own) = veth::namespace() else {
+        crate::util::left_out("this user may create no network");
+        return;
+    };
+    super::within(&own, || {
+        use_gateway(&Links::of_packets(&[1, 2].map(address))?)
+    })
+    .unwrap();
 }
 
 #[test]

@@ -24,9 +24,7 @@ const VETH_INFO_PEER: u16 = 1;
 const IFLA_INFO_KIND: u16 = 1;
 const IFLA_INFO_DATA: u16 = 2;
 const PACKET_VNET_HDR: libc::c_int = 15;
-/// Hardware address of every node. So each of them knows that of all others without asking.
-const HARDWARE: [u8; 6] = [2, 0, 0, 0, 0, 1];
-const MASK: Ipv4Addr = Ipv4Addr::new(255, 255, 255, 0);
+pub(super) const MASK: Ipv4Addr = Ipv4Addr::new(255, 255, 255, 0);
 
 /// Creates a network namespace in which only the loopback device is up.
 pub(super) fn namespace() -> io::Result<OwnedFd> {
@@ -55,7 +53,7 @@ pub(super) fn lay(
     all: &[Ipv4Addr],
 ) -> io::Result<Wire> {
     let ours = format!("w{number}");
-    make_pair(kernel, &ours, namespace)?;
+    make_pair(kernel, &ours, namespace, addresses[0])?;
     let furnish = || {
         if let Some(namespace) = namespace {
             enter(namespace)?;
@@ -71,11 +69,16 @@ pub(super) fn lay(
             }
         }
         flags(DEVICE, libc::IFF_UP | libc::IFF_NOARP)?;
-        // With a default route, a connection to the outside would hang instead of failing at once.
+        // The switch carries no ARP, so each node knows all hardware addresses from the start.
+        let own = Netlink::open()?;
+        let device = index(DEVICE)?;
+        for other in all.iter().filter(|other| !addresses.contains(other)) {
+            add_neighbour(&own, device, *other)?;
+        }
         let mut far = all
             .iter()
             .filter(|other| **other & MASK != addresses[0] & MASK);
-        far.try_for_each(|address| add_route(*address))
+        far.try_for_each(|address| add_route(Route::To(*address)))
     };
     elsewhere(furnish)?;
     flags(&ours, libc::IFF_UP | libc::IFF_NOARP)?;
@@ -84,18 +87,47 @@ pub(super) fn lay(
     Ok(Wire { socket, device })
 }
 
-/// Lets the calling thread's network reach an address through its wire.
-fn add_route(to: Ipv4Addr) -> io::Result<()> {
-    // A `struct rtmsg` for a destination of 32 bits.
-    let mut body = vec![libc::AF_INET as u8, 32, 0, 0];
+/// Gives the calling thread's network a default route and multicast.
+pub(super) fn add_gateway(gateway: Ipv4Addr) -> io::Result<()> {
+    flags(DEVICE, libc::IFF_UP | libc::IFF_NOARP | libc::IFF_MULTICAST)?;
+    add_route(Route::DefaultVia(gateway))
+}
+
+fn add_neighbour(kernel: &Netlink, device: i32, address: Ipv4Addr) -> io::Result<()> {
+    // A `struct ndmsg`.
+    let mut body = vec![libc::AF_INET as u8, 0, 0, 0];
+    body.extend(device.to_ne_bytes());
+    body.extend(libc::NUD_PERMANENT.to_ne_bytes());
+    body.extend([0; 2]);
+
+    attribute(&mut body, libc::NDA_DST, &address.octets());
+    attribute(&mut body, libc::NDA_LLADDR, &super::hardware(address));
+    kernel.create(libc::RTM_NEWNEIGH, &body)
+}
+
+#[derive(Clone, Copy)]
+enum Route {
+    To(Ipv4Addr),
+    DefaultVia(Ipv4Addr),
+}
+
+/// Adds a route through the wire of the calling thread's network.
+fn add_route(route: Route) -> io::Result<()> {
+    let (bits, scope, kind, address) = match route {
+        Route::To(address) => (32, libc::RT_SCOPE_LINK, libc::RTA_DST, address),
+        Route::DefaultVia(address) => (0, libc::RT_SCOPE_UNIVERSE, libc::RTA_GATEWAY, address),
+    };
+
+    // A `struct rtmsg`.
+    let mut body = vec![libc::AF_INET as u8, bits, 0, 0];
     body.extend([
         libc::RT_TABLE_MAIN,
         libc::RTPROT_STATIC,
-        libc::RT_SCOPE_LINK,
+        scope,
         libc::RTN_UNICAST,
     ]);
     body.extend([0; 4]);
-    attribute(&mut body, libc::RTA_DST, &to.octets());
+    attribute(&mut body, kind, &address.octets());
     attribute(&mut body, libc::RTA_OIF, &index(DEVICE)?.to_ne_bytes());
     Netlink::open()?.create(libc::RTM_NEWROUTE, &body)
 }
@@ -153,10 +185,15 @@ pub(super) fn send(wire: &Wire, frame: &[u8]) {
     unsafe { libc::write(wire.socket.as_raw_fd(), frame.as_ptr().cast(), frame.len()) };
 }
 
-fn make_pair(kernel: &Netlink, ours: &str, namespace: Option<&OwnedFd>) -> io::Result<()> {
+fn make_pair(
+    kernel: &Netlink,
+    ours: &str,
+    namespace: Option<&OwnedFd>,
+    address: Ipv4Addr,
+) -> io::Result<()> {
     let mut peer = vec![0; size_of::<libc::ifinfomsg>()];
     attribute(&mut peer, libc::IFLA_IFNAME, &text(DEVICE));
-    attribute(&mut peer, libc::IFLA_ADDRESS, &HARDWARE);
+    attribute(&mut peer, libc::IFLA_ADDRESS, &super::hardware(address));
     if let Some(namespace) = namespace {
         let fd = namespace.as_raw_fd().to_ne_bytes();
         attribute(&mut peer, libc::IFLA_NET_NS_FD, &fd);
