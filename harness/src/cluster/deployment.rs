@@ -17,6 +17,7 @@ use workloads::{Op, Reply};
 use crate::cluster::actions::Operator;
 use crate::cluster::log_search::Patterns;
 use crate::cluster::programs::Program;
+use crate::cluster::storage::Storage;
 use crate::cluster::suite::Suite;
 use crate::cluster::white_box::WhiteBox;
 use crate::cluster::{Cluster, recovery};
@@ -58,6 +59,10 @@ pub trait Deployment: Send + Sync {
     /// Returns when a node starts, and what its end means.
     fn lifecycle(&self, _node: NodeId) -> Lifecycle {
         Lifecycle::default()
+    }
+    /// Returns the places that a node can write, if it is a container.
+    fn storage(&self, _node: NodeId) -> Option<Storage> {
+        None
     }
     /// Returns the host name of a node. `None` is that of the machine.
     fn host_name(&self, _node: NodeId) -> Option<String> {

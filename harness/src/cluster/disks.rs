@@ -10,8 +10,11 @@ use sandbox::isolation;
 use sandbox::shim::Shim;
 
 use crate::cluster::DiskControl;
+use crate::cluster::deployment::Deployment;
+use crate::cluster::storage::Storage;
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::store;
+use crate::store::not_tested::NotTested;
 use crate::store::observation::Observation;
 use crate::util::exit::{self, Failure};
 use crate::util::sync::lock;
@@ -20,6 +23,15 @@ use crate::util::sync::lock;
 #[derive(Default)]
 pub struct Disks {
     of: BTreeMap<NodeId, Disk>,
+    /// Disk of the volumes that several containers mount. Faults reach it through those of the nodes.
+    shared: Option<Disk>,
+    model: DiskModel,
+    /// Places that each container can write.
+    storage: BTreeMap<NodeId, Storage>,
+    /// Data that a fault did not reach.
+    not_tested: Mutex<BTreeSet<NotTested>>,
+    /// Faults that reached none of a node's data, each with the reason.
+    in_vain: Mutex<BTreeMap<u64, String>>,
     /// Seed of the choices what a power loss takes.
     seed: u64,
     /// True if a power loss takes no writes.
@@ -59,9 +71,40 @@ impl Disks {
         }
         Ok(Disks {
             of,
+            model,
             seed,
             ..Disks::default()
         })
+    }
+
+    /// Extends the disks to the volumes of containers, which must exist by now.
+    ///
+    /// # Errors
+    /// Exit code 69 if no further disk can be mounted.
+    pub(super) fn with_containers(
+        mut self,
+        addresses: &RunAddresses,
+        deployment: &dyn Deployment,
+    ) -> Result<Disks, Failure> {
+        for (node, disk) in &self.of {
+            if let Some(storage) = deployment.storage(*node) {
+                disk.watch_volumes();
+                self.storage.insert(*node, storage);
+            }
+        }
+
+        let directory = addresses.shared_volumes();
+        if !self.storage.is_empty() && directory.is_dir() {
+            let users: Vec<&Disk> = self.of.values().collect();
+            let shared = Disk::mount_shared(&directory, self.model, &users).map_err(|error| {
+                Failure::new(
+                    exit::UNAVAILABLE,
+                    format!("the disk of the shared volumes: {error}"),
+                )
+            })?;
+            self.shared = Some(shared);
+        }
+        Ok(self)
     }
 
     /// Returns the handle for the syncs of a node that the harness catches as system calls. `None` without disks.
@@ -157,6 +200,21 @@ impl<'a> DiskControl<'a> {
         }
     }
 
+    /// Makes durable what the nodes have written while they were set up, as if that were long ago. The model `posix` tests
+    /// the setup too, so it spares only what containers have outside their volumes.
+    pub fn set_up_done(self) {
+        let disks = &self.0.disks;
+        for (node, disk) in &disks.of {
+            if disks.model != DiskModel::Posix {
+                disk.settle();
+            } else if let Some(storage) = disks.storage.get(node)
+                && storage.root_at_risk != Some(true)
+            {
+                disk.settle_where(|path| storage.is_outside_volumes(path));
+            }
+        }
+    }
+
     /// Changes files of a node, which has been killed, with a function that gets their folder. Other faults may act
     /// on the same disk. They cannot refuse these changes, delay them or take them back.
     pub fn edit_files<T>(self, node: NodeId, change: impl FnOnce(&Path) -> T) -> T {
@@ -166,10 +224,17 @@ impl<'a> DiskControl<'a> {
         }
     }
 
-    /// Does the same for a function that also deletes or creates files.
-    pub fn replace_files<T>(self, node: NodeId, change: impl FnOnce(&Path) -> T) -> T {
+    /// Does the same for a function that deletes them. The node also loses the files that it has created in shared volumes.
+    ///
+    /// # Errors
+    /// A file cannot be deleted.
+    pub fn replace_files(
+        self,
+        node: NodeId,
+        change: impl FnOnce(&Path) -> std::io::Result<()>,
+    ) -> std::io::Result<()> {
         match self.0.disks.of.get(&node) {
-            Some(disk) => disk.start_over(change),
+            Some(disk) => disk.clear_shared().and_then(|()| disk.start_over(change)),
             None => change(&self.0.addresses.node_folder(node)),
         }
     }
@@ -191,6 +256,7 @@ impl<'a> DiskControl<'a> {
                 .map(drop)
                 .map_err(|error| error.to_string());
         }
+        let spared = self.spare_housekeeping(owner, node).unwrap_or_default();
 
         let draw = self.0.disks.seed ^ self.0.disks.losses.fetch_add(1, Relaxed);
         let drawn = [Loss::All, Loss::Some, Loss::Torn][(draw % 3) as usize];
@@ -198,7 +264,7 @@ impl<'a> DiskControl<'a> {
             .lose_power(loss.unwrap_or(drawn), draw)
             .map_err(|error| format!("the power loss of {node}: {error}"))?;
         self.0
-            .happened(node, "lost power", Some(format!("lost {lost}")));
+            .happened(node, "lost power", Some(format!("lost {lost}{spared}")));
         self.0.observe(&Observation::PowerLoss {
             time_ns: self.0.now_ns(),
             node: node.to_string(),
@@ -212,6 +278,68 @@ impl<'a> DiskControl<'a> {
             .or_default()
             .add(lost);
         Ok(())
+    }
+
+    /// Prepares the power loss of a container, and records the data that it will miss. Returns a clause about the unsynced
+    /// files that it spares.
+    fn spare_housekeeping(self, owner: u64, node: NodeId) -> Option<String> {
+        let storage = self.0.disks.storage.get(&node)?;
+        let written = self.of(node).written();
+
+        let mut concurrent = written.concurrent.iter();
+        let missed = concurrent.find_map(|path| {
+            self.out_of_reach(node, path, "another container writes the same files")
+        });
+        if let Some(reason) = missed.filter(|_| !storage.has_own_data(&written)) {
+            lock(&self.0.disks.in_vain).insert(owner, reason);
+        }
+
+        let spared = self.of(node).settle_where(storage.spared(&written));
+        let (first, others) = spared.split_first()?;
+        let more = if others.is_empty() {
+            String::new()
+        } else {
+            format!(" and {} more", others.len())
+        };
+        Some(format!(
+            "; spared {}{more} (root_at_risk)",
+            first.to_string_lossy().escape_debug()
+        ))
+    }
+
+    /// Records that a fault cannot reach a shared file, and returns a sentence about it. `None` if the file is no data.
+    fn out_of_reach(self, node: NodeId, path: &Path, cause: &str) -> Option<String> {
+        let mount = self.0.disks.storage.get(&node)?.mount_of(path)?;
+        let service = self.0.addresses.layout().service_of(node).name.clone();
+        let path = mount.target.display().to_string();
+        let reason = format!(
+            "{cause} in this shared volume: give the service its own at {}",
+            mount.place
+        );
+
+        let sentence = format!("it cannot reach {path} of {service}, because {reason}");
+        lock(&self.0.disks.not_tested).insert(NotTested::Data {
+            service,
+            path,
+            reason,
+        });
+        Some(sentence)
+    }
+
+    /// Explains why a node cannot get a new disk. `None` if it can.
+    pub fn irreplaceable(self, node: NodeId) -> Option<String> {
+        let path = self.of(node).irreplaceable()?;
+        self.out_of_reach(node, &path, "a wipe cannot restore the files that were put")
+    }
+
+    /// Explains why the power losses of `owner` have reached none of a node's data. `None` if they have reached some.
+    pub fn was_in_vain(self, owner: u64) -> Option<String> {
+        lock(&self.0.disks.in_vain).remove(&owner)
+    }
+
+    /// Returns the data that faults did not reach.
+    pub fn not_tested(self) -> Vec<NotTested> {
+        lock(&self.0.disks.not_tested).iter().cloned().collect()
     }
 
     /// Describes which files the power losses of `owner` have changed: `; n1 lost 2 pages of wal`.

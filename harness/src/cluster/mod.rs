@@ -24,6 +24,7 @@ pub mod recovery;
 pub mod sdk;
 pub mod serving;
 mod silence;
+pub mod storage;
 pub mod suite;
 pub mod transfers;
 pub mod white_box;
@@ -216,6 +217,7 @@ impl Cluster {
         disks: Disks,
         observations: Arc<Lines>,
     ) -> Result<Cluster, Failure> {
+        let disks = disks.with_containers(&addresses, deployment.as_ref())?;
         let links = links::start(&addresses, deployment.as_ref())?;
         deployment.put_clients_into(links.namespace(CLIENTS.0));
         let library =

@@ -207,6 +207,11 @@ impl RunAddresses {
         self.folder.join("nodes").join(node.to_string())
     }
 
+    /// Returns the directory of the volumes that belong to no single node.
+    pub fn shared_volumes(&self) -> PathBuf {
+        self.folder.join("nodes").join(sandbox::container::VOLUMES)
+    }
+
     /// Returns the path of the file with the node's output.
     pub fn log(&self, node: NodeId) -> PathBuf {
         self.folder.join("nodes").join(format!("{node}.log"))

@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use images::Name;
+use sandbox::container::{InMemory, VOLUMES};
 use serde_json::json;
 
 use crate::databases::Database;
 use crate::databases::file::images::{check_sandbox, get};
+use crate::network::addresses::NodeId;
 use crate::run::options::RunOptions;
 use crate::store;
 use crate::util::exit::Failure;
@@ -31,6 +33,22 @@ pub(super) fn fetch(options: &RunOptions, database: &dyn Database) -> Result<(),
         check_sandbox(options.sandbox)?;
     }
     names.iter().try_for_each(|name| get(name).map(drop))
+}
+
+/// Keeps the files of containers in memory until the result is dropped, if the run's directory cannot hold them.
+pub(super) fn place_layers(
+    options: &RunOptions,
+    database: &dyn Database,
+    directory: &Path,
+) -> Result<Option<InMemory>, Failure> {
+    if names(options, database)?.is_empty() {
+        return Ok(None);
+    }
+
+    let parent = directory.join("nodes");
+    let nodes = (1..=options.plan.nodes).map(|number| NodeId(number).to_string());
+    InMemory::if_on_overlay(&parent, nodes.chain([VOLUMES.into()]).collect())
+        .map_err(|error| store::cannot_write(&parent, &error))
 }
 
 /// Writes the digests into the run's directory, and returns them as facts for the report.

@@ -187,6 +187,7 @@ fn run_in_sandbox(
         let _here = runtime.enter();
         live_page::start(again, progress.clone())?;
     }
+    let layers = images::place_layers(options, database, folder)?;
     let code = runtime.block_on(async {
         let stop = Stop::default();
         tokio::spawn(stop::on_interrupt(
@@ -286,6 +287,7 @@ fn run_in_sandbox(
         }
         failure.map_or(Ok(()), Err)
     });
+    drop(layers);
     if isolation::ids::is_borrowed_root() {
         sandbox::container::tidy(folder);
     }

@@ -7,9 +7,12 @@
 //! The root is an overlay. Its lower layer is the image, which all nodes share. Its writable layer is in the node's data
 //! directory, so every fault of a disk acts on it.
 
+mod in_memory;
 mod root;
 mod runtime;
+pub mod sysctl;
 mod system;
+mod ulimit;
 mod user;
 
 use std::collections::BTreeMap;
@@ -20,9 +23,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::disk::overlay::VOLUMES;
+pub use crate::disk::overlay::{UPPER, VOLUMES, is_bytecode};
+pub use in_memory::InMemory;
 pub use root::{problem, tidy};
 pub use runtime::act_if_runtime;
+pub use ulimit::Ulimit;
 pub use user::User;
 
 /// Name of the runtime in `ps`.
@@ -50,6 +55,14 @@ pub struct Container {
     pub host_name: String,
     /// `USER` or `USER:GROUP`, by name or number. Empty for root.
     pub user: String,
+    /// Further groups of that user, by name or number.
+    pub groups: Vec<String>,
+    /// Limits of its programs' resources.
+    pub ulimits: Vec<Ulimit>,
+    /// Kernel settings, which are set at its start.
+    pub sysctls: BTreeMap<String, String>,
+    /// True if a read of the first process's standard input waits for ever.
+    pub stdin_open: bool,
     /// Variables of its programs. Unlike those of the command, they do not act on the runtime, as `LD_PRELOAD` would.
     pub environment: BTreeMap<String, String>,
     /// Working directory, which is created if it is missing.

@@ -13,7 +13,7 @@ use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::{fchdir, pivot_root};
 
 use super::{Container, Mount, system};
-use crate::disk::overlay::{SOURCE, UPPER, WORK};
+use crate::disk::overlay::{UPPER, WORK, root_source};
 use crate::isolation::ids;
 use crate::util::files::remove;
 
@@ -110,7 +110,7 @@ fn overlay(image: &Path, data: &Path, root: &Path) -> io::Result<()> {
         // Otherwise each kill would wait until the machine's whole disk is synced. That disk never loses power.
         options += ",volatile";
     }
-    mount(Some(SOURCE), root, Some("overlay"), MsFlags::MS_NODEV, Some(&*options)).map_err(|error| {
+    mount(Some(&*root_source(data)), root, Some("overlay"), MsFlags::MS_NODEV, Some(&*options)).map_err(|error| {
         io::Error::other(format!(
             "no overlay can be mounted ({error}): it needs Linux 5.11, and --out on a file system such as ext4, XFS or tmpfs"
         ))
@@ -154,7 +154,7 @@ fn furnish() -> io::Result<()> {
     // Ignore errors: some kernels lack these, and few programs need them. Docker has them all.
     let _ = fresh("cgroup2", "/sys/fs/cgroup", fixed, "");
     let _ = fresh("mqueue", "/dev/mqueue", plain, "");
-    let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
+    let _ = File::create_new("/.dockerenv");
     let _ = fs::create_dir_all("/etc").and_then(|()| symlink("/proc/mounts", "/etc/mtab"));
     // Entry scripts try to tune the kernel, which is that of the user's machine.
     let controls = ["/proc/sys", "/proc/sysrq-trigger", "/proc/irq"].map(Path::new);

@@ -15,16 +15,17 @@ use std::{env, thread};
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::prctl;
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{SaFlags, SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd, siginfo};
 use nix::sys::stat::{Mode, fchmod, umask};
 use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use nix::unistd::{Pid, dup2_stderr, dup2_stdout, setsid};
+use nix::unistd::{Pid, dup2_stderr, dup2_stdin, dup2_stdout, setsid};
 
-use super::{Container, Entry, NO_CONTAINER, RUNTIME, User, VARIABLE, root, system};
+use super::{
+    Container, Entry, NO_CONTAINER, RUNTIME, User, VARIABLE, root, sysctl, system, ulimit,
+};
 
 /// Time between two looks at a container that starts or stops.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
@@ -87,7 +88,13 @@ fn run() -> io::Result<Infallible> {
     // With the log file as its output, a program would empty the log by `echo >/dev/stdout`.
     let (output, input) = io::pipe()?;
     fchmod(&input, Mode::from_bits_truncate(0o666))?;
+    // The runtime keeps the other end open, and never writes to it.
+    let (endless, _writer) = io::pipe()?;
     let Some(child) = system::fork()? else {
+        if container.stdin_open && entry == Entry::Start {
+            fchmod(&endless, Mode::from_bits_truncate(0o666))?;
+            dup2_stdin(&endless)?;
+        }
         dup2_stdout(&input)?;
         dup2_stderr(&input)?;
         return inside(&container, way);
@@ -175,9 +182,6 @@ fn handles(process: Pid, signal: i32) -> bool {
 fn inside(container: &Container, way: Way) -> io::Result<Infallible> {
     setsid()?;
     umask(Mode::from_bits_truncate(0o022));
-    // Images count on Docker's limit, which is far above that of a login.
-    let files = getrlimit(Resource::RLIMIT_NOFILE)?.1.min(1 << 20);
-    setrlimit(Resource::RLIMIT_NOFILE, files, files)?;
     let has_init = container.init && matches!(way, Way::Start(_));
     match way {
         Way::Start(mut file) => {
@@ -186,6 +190,7 @@ fn inside(container: &Container, way: Way) -> io::Result<Infallible> {
                 libc::CLONE_NEWNS | libc::CLONE_NEWUTS | libc::CLONE_NEWIPC | libc::CLONE_NEWCGROUP,
             )?;
             system::set_host_name(&container.host_name)?;
+            sysctl::apply(&container.sysctls)?;
             root::enter(container)?;
             file.write_all(outside.as_os_str().as_encoded_bytes())?;
         }
@@ -196,7 +201,9 @@ fn inside(container: &Container, way: Way) -> io::Result<Infallible> {
         }
     }
     env::set_current_dir(Path::new("/").join(&container.working_directory))?;
-    let user = User::find(&container.user, |path| Some(path.into())).map_err(io::Error::other)?;
+    let user = User::find(&container.user, &container.groups, |path| Some(path.into()))
+        .map_err(io::Error::other)?;
+    ulimit::apply(&container.ulimits)?;
     (user.assume())
         .map_err(|error| io::Error::other(format!("cannot become user {}: {error}", user.uid)))?;
     // A change of user would clear this.

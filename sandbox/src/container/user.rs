@@ -18,11 +18,15 @@ pub struct User {
 }
 
 impl User {
-    /// Looks up `USER` or `USER:GROUP`. `file` finds a file of the container. Numbers need no entry.
+    /// Looks up `USER` or `USER:GROUP`, and the `added` groups. `file` finds a file of the container. Numbers need no entry.
     ///
     /// # Errors
     /// The container does not know a name.
-    pub fn find(text: &str, file: impl Fn(&str) -> Option<PathBuf>) -> Result<User, String> {
+    pub fn find(
+        text: &str,
+        added: &[String],
+        file: impl Fn(&str) -> Option<PathBuf>,
+    ) -> Result<User, String> {
         let [users, groups] = [("/etc/passwd", 6), ("/etc/group", 4)].map(|(path, fields)| {
             let text = file(path)
                 .and_then(|path| fs::read(path).ok())
@@ -53,10 +57,15 @@ impl User {
             .iter()
             .filter(is_member)
             .flat_map(|row| row[2].parse());
+        let mut all: Vec<u32> = further.chain([gid]).collect();
+        for name in added {
+            let row = groups.iter().find(|row| row[0] == *name);
+            all.push(number("group", row.map_or(name, |row| &row[2]))?);
+        }
         Ok(User {
             uid: number("user", own.map_or(user, |own| &own[2]))?,
             gid,
-            groups: further.chain([gid]).collect(),
+            groups: all,
             home: own.map_or("/", |own| &own[5]).into(),
         })
     }

@@ -1,6 +1,6 @@
 //! What the disk does for each call: it passes it on to the files below, and remembers what is not synced.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -9,7 +9,7 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::DirEntryExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
 use fuser::{FileAttr, FileType, Owner};
@@ -18,11 +18,14 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
 use super::attributes::hand_over;
+use super::authors::Author;
 use super::lost::Lost;
 use super::model::{DiskModel, Loss};
 use super::names::Names;
+use super::overlay::{self, UPPER, WORK};
 use super::replaced::{Copies, beside};
 use super::rules::Rules;
+use super::shared::Share;
 use super::steps::{DiskCall, Learned};
 use super::trap::{Passage, Trap};
 use super::tree::{Id, Name, Tree};
@@ -42,8 +45,10 @@ pub(super) struct Open {
     pub(super) file: File,
     /// Thread that has opened it.
     pub(super) opener: u32,
+    pub(super) author: Author,
+    pub(super) is_writable: bool,
     /// True if the program may change it through a memory map.
-    is_mappable: bool,
+    pub(super) is_mappable: bool,
     unsynced: Arc<Mutex<Unsynced>>,
     /// Bytes that each thread has written with `O_DSYNC`, and that the kernel is about to sync.
     to_sync: Mutex<HashMap<u32, Range<u64>>>,
@@ -52,11 +57,6 @@ pub(super) struct Open {
 }
 
 impl Open {
-    /// Writes all of `data`.
-    pub(super) fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        lock(&self.unsynced).write(&self.file, offset, data, Instant::now())
-    }
-
     /// Limits the next sync of a thread to these bytes. A long write arrives in pieces, in ascending order.
     pub(super) fn will_sync(&self, thread: u32, bytes: Range<u64>) {
         lock(&self.to_sync)
@@ -103,6 +103,16 @@ pub(super) struct Files {
     pub(super) learned: Mutex<Option<Learned>>,
     /// Traps by their owners, each with the number that it has for this disk.
     pub(super) traps: Mutex<BTreeMap<u64, (u16, Arc<Trap>)>>,
+    /// True if the node is a container.
+    pub(super) has_container: AtomicBool,
+    /// Source of the root of this node's container.
+    container: String,
+    /// Volumes in which that container has opened a file for writing.
+    pub(super) written: Mutex<BTreeSet<PathBuf>>,
+    /// That container's part of the shared disk, if there is one.
+    pub(super) share: OnceLock<Share>,
+    /// For a shared disk: the own disk of each container.
+    pub(super) users: Vec<Arc<Files>>,
 }
 
 impl Files {
@@ -123,6 +133,11 @@ impl Files {
             syncs_alone: AtomicBool::new(false),
             learned: Mutex::default(),
             traps: Mutex::default(),
+            has_container: AtomicBool::new(false),
+            container: overlay::root_source(folder),
+            written: Mutex::default(),
+            share: OnceLock::new(),
+            users: Vec::new(),
         })
     }
 
@@ -132,7 +147,7 @@ impl Files {
             true => self.names().sync_folder(opened.id),
             false => self.names().sync_file(opened.id, bytes, only_data)?,
         }
-        if !self.syncs_alone.load(Relaxed) {
+        if !self.faults_of(opened.author).syncs_alone.load(Relaxed) {
             return match only_data {
                 true => opened.file.sync_data(),
                 false => opened.file.sync_all(),
@@ -144,13 +159,78 @@ impl Files {
 
     /// Locks the names of all files.
     pub(super) fn names(&self) -> MutexGuard<'_, Names> {
-        lock(&self.names)
+        self.names_as(None)
+    }
+
+    /// Locks them for changes by a container.
+    pub(super) fn names_as(&self, author: Author) -> MutexGuard<'_, Names> {
+        let mut names = lock(&self.names);
+        names.author = author;
+        names
+    }
+
+    pub(super) fn is_shared(&self) -> bool {
+        !self.users.is_empty()
+    }
+
+    /// Returns the container of a thread, if this is a shared disk.
+    pub(super) fn author(&self, thread: u32) -> Author {
+        let container = self
+            .is_shared()
+            .then(|| overlay::root_source_of(thread))??;
+        self.users
+            .iter()
+            .position(|user| user.container == container)
+    }
+
+    /// Returns the disks with files of this node, each with the node's identity there.
+    pub(super) fn with_shared(self: &Arc<Files>) -> Vec<(Arc<Files>, Author)> {
+        let shared = self
+            .share
+            .get()
+            .and_then(|share| Some((share.disk()?, share.author)));
+        [(self.clone(), None)].into_iter().chain(shared).collect()
+    }
+
+    /// Returns the disk whose rules and traps act on a container's calls.
+    pub(super) fn faults_of(&self, author: Author) -> &Files {
+        author.map_or(self, |position| &self.users[position])
+    }
+
+    /// Writes all of `data`.
+    pub(super) fn write(&self, opened: &Open, offset: u64, data: &[u8]) -> io::Result<()> {
+        // On a shared disk the lock keeps the power loss of another container out.
+        let mut names = self.is_shared().then(|| self.names_as(opened.author));
+        if let Some(names) = &mut names {
+            names.will_write(opened.id)?;
+        }
+        lock(&opened.unsynced).write(&opened.file, offset, data, Instant::now())
+    }
+
+    /// Records the volume of a file that a thread opens for writing, if the thread belongs to this node's container.
+    fn record_volume(&self, path: &Path, thread: u32) {
+        let volume = overlay::top_directory(path);
+        let is_new = !path.starts_with(UPPER)
+            && !path.starts_with(WORK)
+            && !lock(&self.written).contains(&volume);
+        if is_new
+            && !overlay::is_bytecode(path)
+            && overlay::root_source_of(thread).is_some_and(|source| source == self.container)
+        {
+            lock(&self.written).insert(volume);
+        }
     }
 
     /// Learns of a step, and asks the traps what happens to it. `None` if it may go on, and else the owner of
     /// the trap that acts.
-    pub(super) fn step(&self, call: DiskCall, subject: &Subject<'_>) -> Option<(u64, Passage)> {
-        let mut learned = lock(&self.learned);
+    pub(super) fn step(
+        &self,
+        author: Author,
+        call: DiskCall,
+        subject: &Subject<'_>,
+    ) -> Option<(u64, Passage)> {
+        let faults = self.faults_of(author);
+        let mut learned = lock(&faults.learned);
         let learned = learned.as_mut()?;
         let names = self.names();
         let (path, from) = match subject {
@@ -162,12 +242,12 @@ impl Files {
         if from
             .iter()
             .chain([&path])
-            .any(|path| path.starts_with(super::overlay::WORK))
+            .any(|path| path.starts_with(WORK))
         {
             return None;
         }
         let step = learned.step(call, path, from.as_deref());
-        let traps = lock(&self.traps);
+        let traps = lock(&faults.traps);
         let mut passages =
             (traps.iter()).map(|(owner, (disk, trap))| (*owner, trap.pass(*disk, &step)));
         passages.find(|(_, passage)| *passage != Passage::Free)
@@ -182,9 +262,10 @@ impl Files {
     /// Finds or makes a file with a function, and returns its attributes for the kernel, which then refers to it.
     pub(super) fn entry(
         &self,
+        author: Author,
         find: impl FnOnce(&mut Names) -> io::Result<FileAttr>,
     ) -> io::Result<FileAttr> {
-        let mut names = self.names();
+        let mut names = self.names_as(author);
         let found = find(&mut names)?;
         names.tree.looked_up(found.ino.0);
         Ok(found)
@@ -193,12 +274,13 @@ impl Files {
     /// Makes something new with a function that gets its path, and gives it to `owner`.
     pub(super) fn make(
         &self,
+        author: Author,
         name: Name,
         owner: Owner,
         mode: u32,
         make: impl FnOnce(&Path) -> io::Result<()>,
     ) -> io::Result<FileAttr> {
-        self.entry(|names| {
+        self.entry(author, |names| {
             let folder = names.tree.path(name.folder)?;
             let id = names.make(name, make)?;
             hand_over(&names.tree.path(id)?, &folder, owner, mode)?;
@@ -209,6 +291,7 @@ impl Files {
     /// Makes a file without a name, as `O_TMPFILE` does.
     pub(super) fn make_nameless(
         &self,
+        author: Author,
         folder: Id,
         owner: Owner,
         mode: u32,
@@ -217,8 +300,10 @@ impl Files {
             // The kernel then gives its copy a name, by which this disk recognises it.
             return Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP));
         }
-        self.entry(|Names { tree, .. }| {
-            let id = tree.create_nameless()?;
+        self.entry(author, |names| {
+            let id = names.tree.create_nameless()?;
+            names.created(id)?;
+            let tree = &names.tree;
             hand_over(&tree.path(id)?, &tree.path(folder)?, owner, mode)?;
             tree.attributes(id)
         })
@@ -226,16 +311,25 @@ impl Files {
 
     /// Opens a file or folder for a thread that gave these flags. Returns its handle.
     pub(super) fn open(&self, id: Id, flags: i32, opener: u32) -> io::Result<u64> {
+        let author = self.author(opener);
         let names = self.names();
         let opened = Open {
             id,
             file: open_below(&names.tree.path(id)?)?,
             opener,
+            author,
+            is_writable: flags & libc::O_ACCMODE != libc::O_RDONLY,
             is_mappable: flags & libc::O_ACCMODE == libc::O_RDWR,
             unsynced: names.tree.unsynced(id)?.clone(),
             to_sync: Mutex::default(),
             entries: Mutex::default(),
         };
+        if opened.is_writable
+            && self.has_container.load(Relaxed)
+            && let Some(path) = names.tree.shown_paths(id).first()
+        {
+            self.record_volume(path, opener);
+        }
         let handle = self.next.fetch_add(1, Relaxed);
         lock(&self.open).insert(handle, Arc::new(opened));
         Ok(handle)
@@ -248,10 +342,22 @@ impl Files {
     }
 
     /// Returns the files that a program may have changed through a memory map.
-    pub(super) fn mappable(&self) -> Vec<Id> {
+    pub(super) fn mappable(&self, author: Author) -> Vec<Id> {
         let open = lock(&self.open);
-        let mappable = open.values().filter(|opened| opened.is_mappable);
+        let mappable = open
+            .values()
+            .filter(|opened| opened.is_mappable && opened.author == author);
         mappable.map(|opened| opened.id).collect()
+    }
+
+    /// Returns all open files and folders.
+    pub(super) fn handles(&self) -> Vec<Arc<Open>> {
+        lock(&self.open).values().cloned().collect()
+    }
+
+    /// Closes those of a dead node. The kernel may still pass on its calls, which must not reach the files.
+    pub(super) fn close_all(&self, author: Author) {
+        lock(&self.open).retain(|_, opened| opened.author != author);
     }
 
     /// Closes a file or folder.
@@ -260,8 +366,8 @@ impl Files {
     }
 
     /// Cuts or extends a file.
-    pub(super) fn resize(&self, id: Id, length: u64) -> io::Result<()> {
-        let mut names = self.names();
+    pub(super) fn resize(&self, author: Author, id: Id, length: u64) -> io::Result<()> {
+        let mut names = self.names_as(author);
         let file = open_below(&names.tree.path(id)?)?;
         let unsynced = names.tree.unsynced(id)?.clone();
         names.resize(id, || {
@@ -273,7 +379,7 @@ impl Files {
     /// Reserves, zeroes or frees a range, as `fallocate(2)` does.
     pub(super) fn allocate(&self, opened: &Open, mode: i32, range: Range<u64>) -> io::Result<()> {
         let flags = FallocateFlags::from_bits_retain(mode);
-        self.names().resize(opened.id, || {
+        self.names_as(opened.author).resize(opened.id, || {
             lock(&opened.unsynced).allocate(&opened.file, flags, range, Instant::now())
         })
     }
@@ -312,9 +418,9 @@ impl Files {
     }
 
     /// Returns the paths of all files with unsynced data, and that of the data folder.
-    pub(super) fn unsynced_paths(&self) -> Vec<PathBuf> {
+    pub(super) fn unsynced_paths(&self, author: Author) -> Vec<PathBuf> {
         let tree = &self.names().tree;
-        let files = tree.files().into_iter();
+        let files = tree.files(author).into_iter();
         let changed = files.filter(|(_, unsynced)| !lock(unsynced).is_empty());
         let paths = changed.flat_map(|(id, _)| tree.shown_paths(id));
         paths.chain([PathBuf::new()]).collect()
@@ -323,11 +429,12 @@ impl Files {
     /// Syncs all files and names, except those for whose paths `is_left_out` is true. It calls `instead` for these.
     pub(super) fn sync_all(
         &self,
+        author: Author,
         is_left_out: impl Fn(&[PathBuf]) -> bool,
         instead: impl Fn(&mut Unsynced),
     ) {
         let mut names = self.names();
-        for (id, unsynced) in names.tree.files() {
+        for (id, unsynced) in names.tree.files(author) {
             let mut unsynced = lock(unsynced);
             match !unsynced.is_empty() && is_left_out(&names.tree.shown_paths(id)) {
                 true => instead(&mut unsynced),
@@ -342,10 +449,7 @@ impl Files {
     /// Makes everything durable, and then changes the content of the files below with a function.
     pub(super) fn edit<T>(&self, change: impl FnOnce(&Path) -> T) -> T {
         let mut names = self.names();
-        names.sync_names();
-        for (_, unsynced) in names.tree.files() {
-            *lock(unsynced) = Unsynced::default();
-        }
+        names.settle();
         change(&self.root)
     }
 
@@ -358,8 +462,7 @@ impl Files {
 
     /// Takes what is not synced. The node must have ended.
     pub(super) fn lose_power(&self, loss: Loss, seed: u64) -> io::Result<Lost> {
-        // The kernel may still pass on calls of the dead node. They must not reach the files.
-        lock(&self.open).clear();
+        self.close_all(None);
         (self.names()).lose_power(loss, &mut StdRng::seed_from_u64(seed))
     }
 }

@@ -18,6 +18,7 @@ use nix::sys::stat::{Mode, SFlag, mknod};
 use rustix::fs::SeekFrom;
 
 use super::attributes::{self, Attributes};
+use super::authors::Author;
 use super::caller::Caller;
 use super::files::{Files, Open, Subject};
 use super::overlay::{UPPER, VOLUMES};
@@ -50,9 +51,9 @@ macro_rules! or_reply {
 
 /// Leaves the function if a trap fails this step or holds it.
 macro_rules! step {
-    ($kernel:expr, $thread:expr, $call:ident, $subject:expr, $reply:ident) => {
-        if let Some(trapped) = $kernel.0.step(DiskCall::$call, &$subject) {
-            return $kernel.refuse(trapped, $thread, move || $reply.error(Errno::EIO));
+    ($kernel:expr, $thread:expr, $author:expr, $call:ident, $subject:expr, $reply:ident) => {
+        if let Some(trapped) = $kernel.0.step($author, DiskCall::$call, &$subject) {
+            return $kernel.refuse(trapped, $thread, $author, move || $reply.error(Errno::EIO));
         }
     };
 }
@@ -65,18 +66,20 @@ impl Kernel {
     /// Returns how long the kernel may keep the attributes of a directory, and the names in it.
     fn kept(&self, directory: INodeNo) -> Duration {
         match self.0.names().tree.names_above(directory.0).last() {
+            _ if self.0.is_shared() => KEPT,
             Some(top) if top.name == UPPER || top.name == VOLUMES => KEPT_IN_LAYER,
             _ => KEPT,
         }
     }
 
     /// Decides what happens to a call.
-    fn fate(&self, call: Call, id: Id) -> Fate {
-        if !self.0.rules.any() {
+    fn fate(&self, author: Author, call: Call, id: Id) -> Fate {
+        let rules = &self.0.faults_of(author).rules;
+        if !rules.any() {
             return Fate::default();
         }
         let paths = self.0.names().tree.shown_paths(id);
-        self.0.rules.decide(call, &paths)
+        rules.decide(call, &paths)
     }
 
     /// Fails a call for a trap. A held one fails only when its process is killed, so the program never sees that.
@@ -84,6 +87,7 @@ impl Kernel {
         &self,
         (owner, passage): (u64, Passage),
         thread: u32,
+        author: Author,
         fail: impl FnOnce() + Send + 'static,
     ) {
         if passage != Passage::Held {
@@ -95,7 +99,7 @@ impl Kernel {
                 stalled: true,
                 ..Fate::default()
             };
-            let is_armed = || lock(&files.traps).contains_key(&owner);
+            let is_armed = || lock(&files.faults_of(author).traps).contains_key(&owner);
             // An error means that the caller was killed.
             let _ = Caller::new(thread).waits_for_sync(fate, is_armed);
             fail();
@@ -112,16 +116,17 @@ impl Kernel {
         done: impl FnOnce(io::Result<()>) + Send + 'static,
     ) {
         let files = self.0.clone();
-        if let Some(trapped) = files.step(DiskCall::Sync, &Subject::File(opened.id)) {
+        if let Some(trapped) = files.step(opened.author, DiskCall::Sync, &Subject::File(opened.id))
+        {
             if trapped.1 == Passage::Fails {
                 opened.fail(bytes);
             }
             let thread = if thread == 0 { opened.opener } else { thread };
-            return self.refuse(trapped, thread, move || {
+            return self.refuse(trapped, thread, opened.author, move || {
                 done(Err(io::Error::from_raw_os_error(libc::EIO)))
             });
         }
-        let fate = self.fate(Call::Sync, opened.id);
+        let fate = self.fate(opened.author, Call::Sync, opened.id);
         let sync = move || {
             if fate.holds_up() {
                 let paths = files.names().tree.shown_paths(opened.id);
@@ -130,7 +135,8 @@ impl Kernel {
                     0 => Caller::process_of(opened.opener),
                     thread => Caller::new(thread),
                 };
-                caller.waits_for_sync(fate, || files.rules.stalls(&paths))?;
+                caller
+                    .waits_for_sync(fate, || files.faults_of(opened.author).rules.stalls(&paths))?;
             }
             fate.result().inspect_err(|_| opened.fail(bytes.clone()))?;
             match fate.lies {
@@ -226,7 +232,9 @@ impl Filesystem for Kernel {
     }
 
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let found = self.0.entry(|names| names.tree.find(&named(parent, name)));
+        let found = self
+            .0
+            .entry(None, |names| names.tree.find(&named(parent, name)));
         let found = or_reply!(found, reply);
         reply.entry_with_ttls(&KEPT, &self.kept(parent), &found, Generation(0));
     }
@@ -283,15 +291,23 @@ impl Filesystem for Kernel {
         reply: ReplyAttr,
     ) {
         if let Some(length) = length {
-            step!(self, request.pid(), Truncate, Subject::File(id.0), reply);
+            let author = self.0.author(request.pid());
+            step!(
+                self,
+                request.pid(),
+                author,
+                Truncate,
+                Subject::File(id.0),
+                reply
+            );
             let before = or_reply!(self.0.names().tree.attributes(id.0), reply).size;
             let call = if length > before {
                 Call::Write
             } else {
                 Call::Free
             };
-            or_reply!(self.fate(call, id.0).result(), reply);
-            or_reply!(self.0.resize(id.0, length), reply);
+            or_reply!(self.fate(author, call, id.0).result(), reply);
+            or_reply!(self.0.resize(author, id.0, length), reply);
         }
         if drops_privileges {
             or_reply!(self.0.at(id.0, attributes::drop_privileges), reply);
@@ -341,7 +357,7 @@ impl Filesystem for Kernel {
 
     fn mknod(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -350,9 +366,13 @@ impl Filesystem for Kernel {
         owner: Owner,
         reply: ReplyEntry,
     ) {
+        let author = self.0.author(request.pid());
         let kind = SFlag::from_bits_truncate(mode);
         let make = |path: &Path| Ok(mknod(path, kind, Mode::S_IRUSR, device.into())?);
-        entry(self.0.make(named(parent, name), owner, mode, make), reply);
+        entry(
+            self.0.make(author, named(parent, name), owner, mode, make),
+            reply,
+        );
     }
 
     fn mkdir(
@@ -365,28 +385,37 @@ impl Filesystem for Kernel {
         owner: Owner,
         reply: ReplyEntry,
     ) {
+        let author = self.0.author(request.pid());
         step!(
             self,
             request.pid(),
+            author,
             Create,
             Subject::Name(&named(parent, name)),
             reply
         );
         let make = |path: &Path| fs::create_dir(path);
-        entry(self.0.make(named(parent, name), owner, mode, make), reply);
+        entry(
+            self.0.make(author, named(parent, name), owner, mode, make),
+            reply,
+        );
     }
 
     fn symlink(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         target: &Path,
         owner: Owner,
         reply: ReplyEntry,
     ) {
+        let author = self.0.author(request.pid());
         let make = |path: &Path| std::os::unix::fs::symlink(target, path);
-        entry(self.0.make(named(parent, name), owner, 0, make), reply);
+        entry(
+            self.0.make(author, named(parent, name), owner, 0, make),
+            reply,
+        );
     }
 
     fn link(
@@ -397,14 +426,16 @@ impl Filesystem for Kernel {
         name: &OsStr,
         reply: ReplyEntry,
     ) {
+        let author = self.0.author(request.pid());
         step!(
             self,
             request.pid(),
+            author,
             Create,
             Subject::Name(&named(parent, name)),
             reply
         );
-        let linked = self.0.entry(|names| {
+        let linked = self.0.entry(author, |names| {
             names.link(id.0, named(parent, name))?;
             names.tree.attributes(id.0)
         });
@@ -413,8 +444,16 @@ impl Filesystem for Kernel {
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = named(parent, name);
-        step!(self, request.pid(), Delete, Subject::Name(&name), reply);
-        empty(self.0.names().remove(name), reply);
+        let author = self.0.author(request.pid());
+        step!(
+            self,
+            request.pid(),
+            author,
+            Delete,
+            Subject::Name(&name),
+            reply
+        );
+        empty(self.0.names_as(author).remove(name), reply);
     }
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -433,20 +472,22 @@ impl Filesystem for Kernel {
         reply: ReplyEmpty,
     ) {
         let (from, to) = (named(parent, name), named(new_parent, new_name));
+        let author = self.0.author(request.pid());
         step!(
             self,
             request.pid(),
+            author,
             Rename,
             Subject::Renamed(&from, &to),
             reply
         );
         let done = if flags == RenameFlags::RENAME_EXCHANGE {
-            self.0.names().exchange(from, to)
+            self.0.names_as(author).exchange(from, to)
         } else if flags.contains(RenameFlags::RENAME_WHITEOUT) {
-            self.0.names().rename_and_hide(from, to)
+            self.0.names_as(author).rename_and_hide(from, to)
         } else if RenameFlags::RENAME_NOREPLACE.contains(flags) {
             // The kernel has checked that the new name is free, and still locks its folder.
-            self.0.names().rename(from, to)
+            self.0.names_as(author).rename(from, to)
         } else {
             Err(io::Error::from_raw_os_error(libc::EINVAL))
         };
@@ -470,15 +511,17 @@ impl Filesystem for Kernel {
         owner: Owner,
         reply: ReplyCreate,
     ) {
+        let author = self.0.author(request.pid());
         step!(
             self,
             request.pid(),
+            author,
             Create,
             Subject::Name(&named(parent, name)),
             reply
         );
         let make = |path: &Path| File::create_new(path).map(drop);
-        let made = self.0.make(named(parent, name), owner, mode, make);
+        let made = self.0.make(author, named(parent, name), owner, mode, make);
         self.created(request, made, flags, reply);
     }
 
@@ -493,7 +536,9 @@ impl Filesystem for Kernel {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let made = self.0.make_nameless(parent.0, owner, mode);
+        let made = self
+            .0
+            .make_nameless(self.0.author(request.pid()), parent.0, owner, mode);
         self.created(request, made, flags, reply);
     }
 
@@ -509,7 +554,7 @@ impl Filesystem for Kernel {
         reply: ReplyData,
     ) {
         let opened = or_reply!(self.0.opened(handle.0), reply);
-        let fate = self.fate(Call::Read, id.0);
+        let fate = self.fate(opened.author, Call::Read, id.0);
         after(fate, move || {
             or_reply!(fate.result(), reply);
             let data = or_reply!(unsynced::read(&opened.file, offset, length as usize), reply);
@@ -533,11 +578,20 @@ impl Filesystem for Kernel {
             or_reply!(self.0.at(id.0, attributes::drop_privileges), reply);
         }
         let fate = match flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
-            true => self.fate(Call::WriteBack, id.0),
+            // On a shared disk no rule acts here, because the kernel would report the error to any container.
+            true => self.fate(None, Call::WriteBack, id.0),
             false => {
                 // A write-back is no step. The end of a process waits for it, so no trap may hold it.
-                step!(self, request.pid(), Write, Subject::File(id.0), reply);
-                self.fate(Call::Write, id.0)
+                let author = or_reply!(self.0.opened(handle.0), reply).author;
+                step!(
+                    self,
+                    request.pid(),
+                    author,
+                    Write,
+                    Subject::File(id.0),
+                    reply
+                );
+                self.fate(author, Call::Write, id.0)
             }
         };
         let (kernel, thread) = (self.clone(), request.pid());
@@ -545,7 +599,7 @@ impl Filesystem for Kernel {
             // A power loss closes the file, and an asynchronous write may outlive its process.
             let opened = or_reply!(kernel.0.opened(handle.0), reply);
             let data = &data[..or_reply!(fate.written(offset, data.len()), reply)];
-            or_reply!(opened.write(offset, data), reply);
+            or_reply!(kernel.0.write(&opened, offset, data), reply);
             let (length, bytes) = (data.len() as u32, offset..offset + data.len() as u64);
             let has = |flag| mode & flag == flag;
             if has(libc::O_DSYNC | libc::O_DIRECT) {
@@ -578,12 +632,20 @@ impl Filesystem for Kernel {
         reply: ReplyEmpty,
     ) {
         let opened = or_reply!(self.0.opened(handle.0), reply);
-        step!(self, request.pid(), Truncate, Subject::File(id.0), reply);
+        let author = self.0.author(request.pid());
+        step!(
+            self,
+            request.pid(),
+            author,
+            Truncate,
+            Subject::File(id.0),
+            reply
+        );
         let call = match mode & libc::FALLOC_FL_PUNCH_HOLE {
             0 => Call::Write,
             _ => Call::Free,
         };
-        or_reply!(self.fate(call, id.0).result(), reply);
+        or_reply!(self.fate(author, call, id.0).result(), reply);
         empty(
             self.0.allocate(&opened, mode, offset..offset + length),
             reply,
@@ -612,9 +674,14 @@ impl Filesystem for Kernel {
         reply.offset(found as i64);
     }
 
-    fn flush(&self, _: &Request, id: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
+    fn flush(&self, _: &Request, id: INodeNo, handle: FileHandle, _: LockOwner, reply: ReplyEmpty) {
         // `release` would be too late: `close(2)` does not wait for it.
-        self.0.names().closed(id.0);
+        let author = self
+            .0
+            .opened(handle.0)
+            .ok()
+            .and_then(|opened| opened.author);
+        self.0.names_as(author).closed(id.0);
         reply.ok();
     }
 
@@ -693,9 +760,10 @@ impl Filesystem for Kernel {
         self.fsync(request, id, handle, false, reply);
     }
 
-    fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
+    fn statfs(&self, request: &Request, _: INodeNo, reply: ReplyStatfs) {
         let space = or_reply!(self.0.space(), reply);
-        let free = |blocks| if self.0.rules.is_full() { 0 } else { blocks };
+        let rules = &self.0.faults_of(self.0.author(request.pid())).rules;
+        let free = |blocks| if rules.is_full() { 0 } else { blocks };
         reply.statfs(
             space.blocks(),
             free(space.blocks_free()),

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
+use super::authors::Author;
 use super::lost::Change;
 use super::model::{DiskModel, Loss, WRITTEN_BACK};
 use super::tree::{Id, Name};
@@ -73,6 +74,7 @@ pub(super) struct Entry {
     /// Time of the last sync before it. Any sync may have ended a transaction.
     pub(super) last_sync: Instant,
     pub(super) step: Step,
+    pub(super) author: Author,
     /// ext4 only: the file reaches the disk before this step does, as it was at this time.
     pub(super) flushed: Option<(Id, Instant)>,
     /// Further names whose earlier changes must reach the disk first.
@@ -143,9 +145,46 @@ impl Journal {
     pub(super) fn of_folder(&mut self, folder: Id) -> Vec<Entry> {
         match self.model {
             DiskModel::Posix => {
-                self.with_earlier(|step| step.names().any(|name| name.folder == folder))
+                self.with_earlier(|entry| entry.step.names().any(|name| name.folder == folder))
             }
             DiskModel::Journaled | DiskModel::Ext4 => self.all(),
+        }
+    }
+
+    /// Returns all entries up to the last one of `author` that cannot be undone alone: it concerns a name, file or folder
+    /// that another container has changed too. `foreign` has the files of the others, and the folders above them.
+    pub(super) fn entangled(&mut self, author: Author, mut foreign: HashSet<Id>) -> Vec<Entry> {
+        let mut names = HashSet::new();
+        let mut removed = HashSet::new();
+        for Entry { step, .. } in self.entries.iter().filter(|entry| entry.author != author) {
+            foreign.extend(step.files().chain(step.names().map(|name| name.folder)));
+            names.extend(step.names());
+            removed.extend(step.removed());
+        }
+
+        let is_entangled = |step: &Step| {
+            step.files().any(|file| foreign.contains(&file))
+                || step
+                    .names()
+                    .any(|name| names.contains(name) || removed.contains(&name.folder))
+        };
+        let last = self
+            .entries
+            .iter()
+            .rposition(|entry| entry.author == author && is_entangled(&entry.step));
+        self.oldest(last.map_or(0, |position| position + 1))
+    }
+
+    /// Moves the entries of `author` to a journal of their own.
+    pub(super) fn split_off(&mut self, author: Author) -> Journal {
+        let (entries, others) = self
+            .entries
+            .drain(..)
+            .partition(|entry| entry.author == author);
+        self.entries = others;
+        Journal {
+            model: self.model,
+            entries,
         }
     }
 
@@ -160,12 +199,12 @@ impl Journal {
 
     /// Returns the chosen entries, and the earlier ones without which they make no sense: those of the same names,
     /// and those that emptied a removed folder.
-    fn with_earlier(&mut self, mut is_chosen: impl FnMut(&Step) -> bool) -> Vec<Entry> {
+    pub(super) fn with_earlier(&mut self, mut is_chosen: impl FnMut(&Entry) -> bool) -> Vec<Entry> {
         let (mut names, mut folders) = (HashSet::new(), HashSet::new());
         let mut taken = Vec::new();
         for entry in std::mem::take(&mut self.entries).into_iter().rev() {
             let is_needed = |name: &Name| names.contains(name) || folders.contains(&name.folder);
-            if is_chosen(&entry.step) || entry.step.names().any(is_needed) {
+            if is_chosen(&entry) || entry.step.names().any(is_needed) {
                 names.extend(entry.step.names().chain(&entry.after).cloned());
                 folders.extend(entry.step.removed());
                 taken.push(entry);
@@ -196,6 +235,7 @@ mod tests {
                     at: at(seconds),
                     last_sync: began,
                     step: Step::Resized(2),
+                    author: None,
                     flushed: None,
                     after: Vec::new(),
                     record: None,

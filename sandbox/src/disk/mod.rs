@@ -7,6 +7,7 @@
 //! have made durable, and [`Disk::lose_power`] restores that. A [`DiskModel`] has the rules.
 
 mod attributes;
+mod authors;
 mod caller;
 mod files;
 mod filesystem;
@@ -17,6 +18,7 @@ mod names;
 pub(crate) mod overlay;
 mod replaced;
 mod rules;
+mod shared;
 mod steps;
 mod syncs;
 #[cfg(test)]
@@ -38,10 +40,12 @@ use crate::util::sync::lock;
 use crate::util::temporary;
 use files::Files;
 use filesystem::Kernel;
+use shared::Share;
 
 pub use lost::{Change, Lost, LostChange};
 pub use model::{DiskModel, Loss};
 pub use rules::{Call, Rule, Trouble};
+pub use shared::Written;
 pub use steps::{DiskCall, Step, StepKind};
 pub use syncs::Syncs;
 pub use trap::{Means, Sprung, Trap};
@@ -64,10 +68,34 @@ impl Disk {
     /// This machine does not allow FUSE file systems.
     pub fn mount(folder: &Path, model: DiskModel) -> io::Result<Disk> {
         let folder = folder.canonicalize()?;
-        let files = Arc::new(Files::below(&folder, model)?);
+        Disk::serve(Files::below(&folder, model)?, folder, overlay::SOURCE)
+    }
+
+    /// Covers the directory of the volumes that several containers mount. `users` are their own disks. From now on, all
+    /// that happens to such a disk also happens to the files that its container writes here.
+    ///
+    /// # Errors
+    /// As for [`Disk::mount`].
+    pub fn mount_shared(directory: &Path, model: DiskModel, users: &[&Disk]) -> io::Result<Disk> {
+        let directory = directory.canonicalize()?;
+        let mut files = Files::below(&directory, model)?;
+        files.users = users.iter().map(|user| user.files.clone()).collect();
+        files.names().tree.shown_as = overlay::VOLUMES.into();
+
+        let disk = Disk::serve(files, directory, overlay::SHARED_SOURCE)?;
+        for (position, user) in users.iter().enumerate() {
+            user.files
+                .share
+                .get_or_init(|| Share::new(&disk.files, disk.kernel.clone(), position));
+        }
+        Ok(disk)
+    }
+
+    fn serve(files: Files, folder: PathBuf, source: &str) -> io::Result<Disk> {
+        let files = Arc::new(files);
         let mut config = Config::default();
         config.mount_options = vec![
-            MountOption::FSName(overlay::SOURCE.into()),
+            MountOption::FSName(source.into()),
             MountOption::DefaultPermissions,
             MountOption::NoAtime,
         ];
@@ -100,13 +128,64 @@ impl Disk {
 
     /// Makes everything that was written so far durable, as if it had been synced long ago.
     pub fn settle(&self) {
-        self.files.edit(|_| ());
+        for (disk, author) in self.files.with_shared() {
+            disk.names_as(author).settle();
+        }
+    }
+
+    /// Does the same for the chosen paths alone. Returns the files that had unsynced content.
+    pub fn settle_where(&self, is_chosen: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
+        let disks = self.files.with_shared();
+        disks
+            .iter()
+            .flat_map(|(disk, author)| disk.names_as(*author).settle_where(&is_chosen))
+            .collect()
+    }
+
+    /// Records from now on which volumes the node's container writes.
+    pub fn watch_volumes(&self) {
+        self.files.has_container.store(true, Relaxed);
+    }
+
+    /// Returns what the node's container has written outside its root.
+    pub fn written(&self) -> Written {
+        let mut written = self
+            .files
+            .share
+            .get()
+            .map(Share::written)
+            .unwrap_or_default();
+        written
+            .own
+            .extend(lock(&self.files.written).iter().cloned());
+        written
+    }
+
+    /// Returns a shared file that [`Disk::replace`] cannot restore, because the node has changed it without creating it.
+    pub fn irreplaceable(&self) -> Option<PathBuf> {
+        self.files.share.get()?.overwritten()
+    }
+
+    /// Removes the files that the node has created on the shared disk. It must have ended.
+    ///
+    /// # Errors
+    /// A file cannot be moved.
+    pub fn clear_shared(&self) -> io::Result<()> {
+        self.files
+            .share
+            .get()
+            .map_or(Ok(()), |share| share.set_aside(false))
     }
 
     /// Changes the content of files with a function, which gets their folder. The node must have ended. The changes
     /// are durable at once, and no rule acts on them.
     pub fn edit<T>(&self, change: impl FnOnce(&Path) -> T) -> T {
-        self.files.edit(change)
+        let Some(share) = self.files.share.get() else {
+            return self.files.edit(change);
+        };
+        self.settle();
+        self.files
+            .edit(|root| share.linked_into(root, || change(root)))
     }
 
     /// Forgets all files, and changes them with a function that gets their folder. The node must have ended.
@@ -120,7 +199,11 @@ impl Disk {
     /// # Errors
     /// A file below cannot be changed.
     pub fn lose_power(&self, loss: Loss, seed: u64) -> io::Result<Lost> {
-        self.files.lose_power(loss, seed)
+        let mut lost = self.files.lose_power(loss, seed)?;
+        if let Some(share) = self.files.share.get() {
+            lost.add(share.lose_power(loss, seed)?);
+        }
+        Ok(lost)
     }
 
     /// Keeps a copy of the folder's files for [`Disk::replace`]. Call it before the node starts for the first time.
@@ -136,6 +219,7 @@ impl Disk {
     /// # Errors
     /// A file cannot be moved or copied.
     pub fn replace(&self) -> io::Result<()> {
+        self.clear_shared()?;
         self.files
             .start_over(|root| self.files.copies.replace(root))
     }
@@ -145,6 +229,11 @@ impl Disk {
     /// # Errors
     /// A file cannot be deleted or moved.
     pub fn take_back(&self) -> io::Result<()> {
+        if let Some(share) = self.files.share.get()
+            && self.files.copies.has_old()
+        {
+            share.set_aside(true)?;
+        }
         self.files
             .start_over(|root| self.files.copies.take_back(root))
     }

@@ -6,18 +6,19 @@ use std::collections::{HashMap, HashSet};
 use std::fs::{self, OpenOptions};
 use std::io;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use fuser::FileType;
 use nix::sys::stat::{Mode, SFlag, mknod};
 use rand::rngs::StdRng;
 
+use super::authors::Author;
 use super::journal::{EXT4_COMMITS, Entry, Journal, Step};
 use super::lost::{Change, Lost, LostChange, text};
 use super::model::{DiskModel, Loss};
 use super::tree::{Id, Name, Tree};
-use super::unsynced::{Crash, Flush};
+use super::unsynced::{Crash, Flush, Unsynced, WHOLE};
 use crate::util::sync::lock;
 
 /// Longest step of the clock for the times of files. A second write within one step changes no metadata.
@@ -27,6 +28,8 @@ const TICK: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(super) struct Names {
     pub(super) tree: Tree,
+    /// Container on whose behalf the lock is held.
+    pub(super) author: Author,
     model: DiskModel,
     journal: Journal,
     /// Files whose creation is not durable yet, with its time.
@@ -42,6 +45,7 @@ impl Names {
     pub(super) fn new(tree: Tree, model: DiskModel) -> Names {
         Names {
             tree,
+            author: None,
             model,
             journal: Journal::new(model),
             new: HashMap::new(),
@@ -59,9 +63,31 @@ impl Names {
     ) -> io::Result<Id> {
         make(&self.tree.path_of(&name)?)?;
         let id = self.tree.find(&name)?.ino.0;
+        self.created(id)?;
         self.log(Step::Added(id, name));
         self.new.insert(id, Instant::now());
         Ok(id)
+    }
+
+    /// Records the author of a new file.
+    pub(super) fn created(&mut self, file: Id) -> io::Result<()> {
+        self.tree.authors_mut(file)?.creator = self.author;
+        self.will_write(file)
+    }
+
+    /// Records the author of the next change of a file. The changes of another one become durable, because the author's
+    /// power loss must not take them.
+    pub(super) fn will_write(&mut self, file: Id) -> io::Result<()> {
+        let unsynced = self.tree.unsynced(file)?.clone();
+        let mut unsynced = lock(&unsynced);
+        if self
+            .tree
+            .authors_mut(file)?
+            .record(self.author, !unsynced.is_empty())
+        {
+            unsynced.sync(WHOLE);
+        }
+        Ok(())
     }
 
     /// Gives a file another name.
@@ -140,6 +166,7 @@ impl Names {
     ) -> io::Result<()> {
         // A commit that was due before the call must not include it.
         self.age();
+        self.will_write(file)?;
         let length = call()?;
         if length.is_some() && self.model != DiskModel::Posix {
             self.log(Step::Resized(file));
@@ -195,6 +222,7 @@ impl Names {
             at: Instant::now(),
             last_sync: self.last_sync,
             step,
+            author: self.author,
             flushed: None,
             after,
             record,
@@ -302,12 +330,78 @@ impl Names {
         self.commit(entries);
     }
 
+    /// Makes all names durable, and the content of the author's files.
+    pub(super) fn settle(&mut self) {
+        self.sync_names();
+        for (_, unsynced) in self.tree.files(self.author) {
+            *lock(unsynced) = Unsynced::default();
+        }
+        for file in self.tree.written_by(self.author) {
+            if let Ok(authors) = self.tree.authors_mut(file) {
+                authors.concurrent.clear();
+            }
+        }
+    }
+
+    /// Makes the author's changes at the chosen paths durable. Returns the files that had unsynced content.
+    pub(super) fn settle_where(&mut self, is_chosen: &dyn Fn(&Path) -> bool) -> Vec<PathBuf> {
+        let entries = self.journal.with_earlier(|entry| {
+            let paths = match &entry.step {
+                Step::Resized(file) => self.tree.shown_paths(*file),
+                step => step
+                    .names()
+                    .filter_map(|name| self.tree.shown(name))
+                    .collect(),
+            };
+            entry.author == self.author && paths.iter().any(|path| is_chosen(path))
+        });
+        self.commit(entries);
+
+        let mut settled = Vec::new();
+        for (file, unsynced) in self.tree.files(self.author) {
+            let mut unsynced = lock(unsynced);
+            if !unsynced.is_empty()
+                && let Some(path) = self
+                    .tree
+                    .shown_paths(file)
+                    .into_iter()
+                    .find(|path| is_chosen(path))
+            {
+                *unsynced = Unsynced::default();
+                settled.push(path);
+            }
+        }
+        settled
+    }
+
     /// Takes what is not durable, and forgets all files.
     pub(super) fn lose_power(&mut self, loss: Loss, rng: &mut StdRng) -> io::Result<Lost> {
+        let lost = self.lose_own_changes(loss, rng)?;
+        self.clear();
+        Ok(lost)
+    }
+
+    /// Returns the files that other containers have written last, and the folders above them.
+    fn foreign_files(&self) -> HashSet<Id> {
+        let mut foreign = HashSet::new();
+        for (file, authors) in self.tree.all_authors() {
+            if authors.last.is_some() && authors.last != self.author {
+                foreign.insert(file);
+                foreign.extend(self.tree.names_above(file).map(|name| name.folder));
+            }
+        }
+        foreign
+    }
+
+    /// Takes the author's changes that are not durable. Those of other containers stay unsynced.
+    pub(super) fn lose_own_changes(&mut self, loss: Loss, rng: &mut StdRng) -> io::Result<Lost> {
         self.age();
-        let survivors = self.journal.survivors(loss, rng);
-        self.commit(survivors);
-        let entries = self.journal.all();
+        let entangled = self.journal.entangled(self.author, self.foreign_files());
+        self.commit(entangled);
+
+        let mut journal = self.journal.split_off(self.author);
+        self.commit(journal.survivors(loss, rng));
+        let entries = journal.all();
         for entry in entries.iter().rev() {
             self.take_back(&entry.step)?;
         }
@@ -323,7 +417,7 @@ impl Names {
             })
             .collect();
         let mut changes = Vec::new();
-        for (id, unsynced) in self.tree.files() {
+        for (id, unsynced) in self.tree.files(self.author) {
             let mut unsynced = lock(unsynced);
             let path = (!unsynced.is_empty()).then(|| self.tree.shown_paths(id).into_iter().min());
             if let Some(path) = path.flatten() {
@@ -345,11 +439,17 @@ impl Names {
                 );
             }
         }
-        for Entry { at, record, .. } in entries {
+        for Entry {
+            at, record, step, ..
+        } in entries
+        {
             let possible = [at > self.committed, at > ext4_committed];
             changes.extend(record.map(|(path, lost)| self.record(path, lost, possible)));
+            for file in step.files() {
+                self.new.remove(&file);
+                self.tree.unpin(file);
+            }
         }
-        self.clear();
         Ok(Lost::new(changes))
     }
 

@@ -36,9 +36,14 @@ impl Copies {
         copy_all(&self.first, root)
     }
 
+    /// Returns true if files were moved aside.
+    pub(super) fn has_old(&self) -> bool {
+        self.old.is_dir()
+    }
+
     /// Brings the files back that were moved aside. Does nothing if there are none.
     pub(super) fn take_back(&self, root: &Path) -> io::Result<()> {
-        if !self.old.is_dir() {
+        if !self.has_old() {
             return Ok(());
         }
         for entry in fs::read_dir(root)? {

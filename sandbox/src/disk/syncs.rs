@@ -72,13 +72,23 @@ impl Syncs {
     /// A fault fails the call, or the caller was killed while it waited.
     pub(crate) fn sync_all(&self, thread: u32) -> io::Result<()> {
         // Pages that were changed through a memory map are still in the kernel. It writes them before it drops them.
-        for id in self.files.mappable() {
+        for id in self.files.mappable(None) {
             // An error means that the kernel no longer has the file.
             let _ = self.kernel.inval_inode(INodeNo(id), 0, 0);
         }
+        if let Some(share) = self.files.share.get()
+            && let Some(disk) = share.disk()
+        {
+            share.invalidate(&disk.mappable(share.author));
+        }
+
+        let disks = self.files.with_shared();
         let rules = &self.files.rules;
         let paths = if rules.any() {
-            self.files.unsynced_paths()
+            disks
+                .iter()
+                .flat_map(|(disk, author)| disk.unsynced_paths(*author))
+                .collect()
         } else {
             Vec::new()
         };
@@ -86,11 +96,13 @@ impl Syncs {
         Caller::new(thread).waits_for_sync(fate, || rules.stalls(&paths))?;
         let fails = fate.error.is_some();
         let is_spoiled = |paths: &[PathBuf]| (fails || fate.lies) && rules.spoils_syncs(paths);
-        self.files.sync_all(is_spoiled, |unsynced| {
-            if fails {
-                unsynced.fail(WHOLE);
-            }
-        });
+        for (disk, author) in disks {
+            disk.sync_all(author, is_spoiled, |unsynced| {
+                if fails {
+                    unsynced.fail(WHOLE);
+                }
+            });
+        }
         fate.result()
     }
 }

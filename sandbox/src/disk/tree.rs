@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex};
 use fuser::{FileAttr, INodeNo};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
+use super::authors::{Author, Authors};
 use super::unsynced::Unsynced;
 
 /// Number of a file or folder. No second file ever gets it.
@@ -43,6 +44,7 @@ struct Node {
     lookups: u64,
     /// Unsynced changes that refer to it.
     pins: usize,
+    authors: Authors,
     unsynced: Arc<Mutex<Unsynced>>,
 }
 
@@ -53,6 +55,8 @@ pub(super) struct Tree {
     root: PathBuf,
     /// Folder of kept files, on the same file system. It is made when it is needed.
     kept: PathBuf,
+    /// Beginning of the paths that rules and records use.
+    pub(super) shown_as: PathBuf,
     nodes: HashMap<Id, Node>,
     by_inode: HashMap<u64, Id>,
     next: Id,
@@ -72,6 +76,7 @@ impl Tree {
         Tree {
             root,
             kept,
+            shown_as: PathBuf::new(),
             nodes: HashMap::from([(ROOT, folder)]),
             by_inode: HashMap::new(),
             next: ROOT + 1,
@@ -107,7 +112,7 @@ impl Tree {
     /// Returns the path of a name in the data folder. `None` if its folder was removed.
     pub(super) fn shown(&self, name: &Name) -> Option<PathBuf> {
         let path = self.path_of(name).ok()?;
-        Some(path.strip_prefix(&self.root).ok()?.into())
+        Some(self.shown_as.join(path.strip_prefix(&self.root).ok()?))
     }
 
     /// Returns the paths of a file in the data folder. A removed file has none.
@@ -130,13 +135,51 @@ impl Tree {
         Ok(&self.node(id)?.unsynced)
     }
 
-    /// Returns all files, in the order in which the disk saw them first.
-    pub(super) fn files(&self) -> Vec<(Id, &Mutex<Unsynced>)> {
-        let mut files: Vec<_> = (self.nodes.iter())
+    /// Returns the files whose changes belong to `author`, in the order in which the disk saw them first.
+    pub(super) fn files(&self, author: Author) -> Vec<(Id, &Mutex<Unsynced>)> {
+        let mut files: Vec<_> = self
+            .nodes
+            .iter()
+            .filter(|(_, node)| node.authors.last == author)
             .map(|(id, node)| (*id, &*node.unsynced))
             .collect();
         files.sort_unstable_by_key(|(id, _)| *id);
         files
+    }
+
+    pub(super) fn is_folder(&self, id: Id) -> bool {
+        self.node(id).is_ok_and(|node| node.is_folder)
+    }
+
+    pub(super) fn authors(&self, id: Id) -> Option<&Authors> {
+        Some(&self.nodes.get(&id)?.authors)
+    }
+
+    pub(super) fn authors_mut(&mut self, id: Id) -> io::Result<&mut Authors> {
+        Ok(&mut self.node_mut(id)?.authors)
+    }
+
+    pub(super) fn all_authors(&self) -> impl Iterator<Item = (Id, &Authors)> {
+        self.nodes.iter().map(|(id, node)| (*id, &node.authors))
+    }
+
+    /// Returns the files that a container has written last, without folders.
+    pub(super) fn written_by(&self, author: Author) -> Vec<Id> {
+        let files = self.files(author).into_iter().map(|(id, _)| id);
+        files.filter(|id| !self.is_folder(*id)).collect()
+    }
+
+    /// Returns the names of all that a container has created, the innermost first.
+    pub(super) fn created_by(&self, author: Author) -> Vec<(Id, Name)> {
+        let created = self
+            .nodes
+            .iter()
+            .filter(|(_, node)| node.authors.creator == author);
+        let mut names: Vec<_> = created
+            .flat_map(|(id, node)| node.names.iter().map(|name| (*id, name.clone())))
+            .collect();
+        names.sort_by_cached_key(|(_, name)| std::cmp::Reverse(self.shown(name)));
+        names
     }
 
     /// Returns the attributes of a file as programs see them.

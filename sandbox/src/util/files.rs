@@ -4,7 +4,10 @@ use std::os::unix::fs::{MetadataExt as _, lchown, symlink};
 use std::path::Path;
 use std::{fs, io};
 
-use rustix::fs::{CWD, FileType, Mode, XattrFlags, lgetxattr, lsetxattr, mknodat};
+use rustix::fs::{
+    AtFlags, CWD, FileType, Mode, Timespec, Timestamps, XattrFlags, lgetxattr, lsetxattr, mknodat,
+    utimensat,
+};
 
 /// Copies all in a folder, with owners and modes, to a folder that may be new.
 ///
@@ -18,7 +21,7 @@ pub fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
     })
 }
 
-/// Copies a file of any type, with its owner and mode. `wanted` decides on each file and directory.
+/// Copies a file of any type, with its owner, mode and times. `wanted` decides on each file and directory.
 ///
 /// # Errors
 /// A file cannot be read or written, or `wanted` fails.
@@ -39,7 +42,11 @@ pub fn copy(
         // With these, a directory of a container hides that of its image.
         for name in ["trusted.overlay.opaque", "user.overlay.opaque"] {
             if lgetxattr(old, name, &mut [0u8]).is_ok() {
-                lsetxattr(new, name, b"y", XattrFlags::empty())?;
+                match lsetxattr(new, name, b"y", XattrFlags::empty()) {
+                    // Such a file system cannot hold a container's layer, so the copy is only for people.
+                    Err(rustix::io::Errno::OPNOTSUPP) => {}
+                    set => set?,
+                }
             }
         }
     } else if found.is_symlink() {
@@ -55,6 +62,17 @@ pub fn copy(
             found.rdev(),
         )?;
     }
+    let times = Timestamps {
+        last_access: Timespec {
+            tv_sec: found.atime(),
+            tv_nsec: found.atime_nsec(),
+        },
+        last_modification: Timespec {
+            tv_sec: found.mtime(),
+            tv_nsec: found.mtime_nsec(),
+        },
+    };
+    utimensat(CWD, new, &times, AtFlags::SYMLINK_NOFOLLOW)?;
     give(new, found.uid(), found.gid())?;
     match found.is_symlink() {
         true => Ok(()),

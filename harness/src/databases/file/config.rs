@@ -244,6 +244,8 @@ pub struct Node {
     /// Volumes and bind mounts, as `[SOURCE:]TARGET[:OPTIONS]`.
     #[serde(default)]
     pub volumes: Vec<String>,
+    /// Whether a power loss reaches the files outside them. By default it does unless the container has data in one.
+    pub root_at_risk: Option<bool>,
 }
 
 impl Default for Node {

@@ -15,6 +15,7 @@ use super::commands::Commands;
 use super::image_fields::signal;
 use super::volumes::{Placed, create_directory};
 use crate::cluster::sdk;
+use crate::cluster::storage::{Storage, WritableMount};
 use crate::network::addresses::NodeId;
 use crate::store;
 use crate::util::exit::{self, Failure};
@@ -71,10 +72,49 @@ impl Commands {
                 .unwrap_or(&image.config.working_dir)
                 .into(),
             init: service.init,
+            groups: Vec::new(),
+            ulimits: Vec::new(),
+            sysctls: BTreeMap::new(),
+            stdin_open: false,
             stop_signal: signal(stop.unwrap_or(&image.config.stop_signal)).unwrap_or(libc::SIGTERM),
             stop_within: service
                 .stop_within
                 .map_or(STOP_WITHIN, |time| time.0.min(STOP_WITHIN)),
+        })
+    }
+
+    /// Returns the places that the container of a node can write.
+    pub fn storage(&self, node: NodeId) -> Option<Storage> {
+        let service = self.described(node);
+        let disks = [
+            self.addresses.node_folder(node),
+            self.addresses.folder().join("nodes"),
+        ];
+
+        let mut mounts = Vec::new();
+        for mount in self.container(node)?.mounts {
+            if let Mount::Bind {
+                source,
+                target,
+                read_only: false,
+            } = mount
+                && let Some(on_disk) = disks.iter().find_map(|disk| source.strip_prefix(disk).ok())
+            {
+                let entry = format!(":{}", target.display());
+                mounts.push(WritableMount {
+                    on_disk: on_disk.into(),
+                    is_file: source.is_file(),
+                    place: self
+                        .config
+                        .places
+                        .of(&service.field("volumes"), Some(&entry)),
+                    target,
+                });
+            }
+        }
+        Some(Storage {
+            mounts,
+            root_at_risk: service.root_at_risk,
         })
     }
 
@@ -154,9 +194,7 @@ impl Commands {
     /// # Errors
     /// Exit code 73 if their files cannot be copied.
     pub(super) fn create_volumes(&self, wanted: impl Fn(&Placed) -> bool) -> Result<(), Failure> {
-        let run = self.addresses.folder().canonicalize().unwrap_or_default();
-        let results =
-            |path: &Path| path == run || run.starts_with(path) && !self.folder.starts_with(path);
+        let results = self.is_results();
         for volume in self.volumes.iter().filter(|one| wanted(one)) {
             let made = self
                 .image(volume.node)
@@ -200,7 +238,9 @@ impl Commands {
                     .clone(),
             )
         };
-        let user = User::find(&container.user, |path| bound(path).or(image.path(path)));
+        let user = User::find(&container.user, &container.groups, |path| {
+            bound(path).or(image.path(path))
+        });
         let user = user.map_err(|problem| self.refuse(node, "user", &problem))?;
         (self.write_files(node, container, &user))
             .map_err(|error| store::cannot_write(&container.data, &error))

@@ -34,6 +34,7 @@ pub fn check(node: &Node, known: &[String]) -> Result<(), Mistake> {
         ("node.read_only", node.read_only),
         ("node.stop_signal", node.stop_signal.is_some()),
         ("node.stop_within", node.stop_within.is_some()),
+        ("node.root_at_risk", node.root_at_risk.is_some()),
         ("node.tmpfs", !node.tmpfs.is_empty()),
         ("node.volumes", !node.volumes.is_empty()),
     ];

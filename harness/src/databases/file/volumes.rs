@@ -1,7 +1,8 @@
 //! Volumes and bind mounts of containers: where their files are, and with which they begin.
 //!
 //! A bind mount that a container may write is a copy, so no run changes the user's files. A directory that only one
-//! server uses lies on that node's disk. Others lie on no disk, because no single node's power loss could take them.
+//! server uses lies on that node's disk. Others lie on the shared disk, where each container's faults reach the files
+//! that it writes.
 
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
@@ -18,6 +19,10 @@ use crate::network::addresses::NodeId;
 
 /// Largest bind mount that is copied, in bytes.
 const LARGEST_COPY: u64 = 1 << 30;
+
+/// Most files and bytes of a read-only bind mount that is copied, so that it shows a writable one in it.
+const SMALL_FILES: u64 = 2000;
+const SMALL_BYTES: u64 = 64 << 20;
 
 /// Entry of `volumes`.
 #[derive(Clone, Debug)]
@@ -148,15 +153,28 @@ impl Commands {
             let lacking = declared.filter(|one| own.iter().all(|other| other.target != one.target));
             all.extend(lacking.chain(own.clone()).map(|volume| (node, volume)));
         }
+        let copied = copied_sources(&all, &self.is_results());
         Ok(all
             .iter()
-            .map(|(node, volume)| self.place(*node, volume, &all))
+            .map(|(node, volume)| self.place(*node, volume, &all, &copied))
             .collect())
     }
 
-    fn place(&self, node: NodeId, volume: &Volume, all: &[(NodeId, Volume)]) -> Placed {
+    /// Returns a test for the directory of the results, which no copy includes.
+    pub(super) fn is_results(&self) -> impl Fn(&Path) -> bool {
+        let run = self.addresses.folder().canonicalize().unwrap_or_default();
+        move |path| path == run || run.starts_with(path) && !self.folder.starts_with(path)
+    }
+
+    fn place(
+        &self,
+        node: NodeId,
+        volume: &Volume,
+        all: &[(NodeId, Volume)],
+        copied: &[&Path],
+    ) -> Placed {
         let on_disk = |node| self.addresses.node_folder(node).join(VOLUMES);
-        let shared = self.addresses.folder().join("nodes/volumes");
+        let shared = self.addresses.shared_volumes();
         let home = |uses: &dyn Fn(&Source) -> bool| {
             let users = all
                 .iter()
@@ -173,7 +191,7 @@ impl Commands {
                 on_disk(node).join(volume.target.to_string_lossy().replace('/', "_"))
             }
             Source::Named(name) => home(&|other| *other == volume.source).join(name),
-            Source::Machine(source) => match copied_with(source, all) {
+            Source::Machine(source) => match copied_with(source, copied) {
                 None => source.clone(),
                 Some(top) => {
                     let directory = match top.is_file() {
@@ -202,15 +220,65 @@ impl Commands {
     }
 }
 
-/// Returns the outermost source that has `source` in it and needs a copy. Docker would create a missing one.
-fn copied_with<'a>(source: &Path, all: &'a [(NodeId, Volume)]) -> Option<&'a Path> {
-    let tops = all.iter().filter_map(|(_, one)| match &one.source {
-        Source::Machine(top) if !top.exists() => Some(top.as_path()),
-        Source::Machine(top) if !one.read_only && !is_of_kernel(top) => Some(top),
-        _ => None,
+/// Returns the sources that need a copy. Docker would create a missing one.
+fn copied_sources<'a>(
+    all: &'a [(NodeId, Volume)],
+    is_results: &dyn Fn(&Path) -> bool,
+) -> Vec<&'a Path> {
+    let mut written = Vec::new();
+    let mut read = Vec::new();
+    for (_, volume) in all {
+        match &volume.source {
+            Source::Machine(path) if is_of_kernel(path) => {}
+            Source::Machine(path) if volume.read_only && path.exists() => read.push(path.as_path()),
+            Source::Machine(path) => written.push(path.as_path()),
+            Source::Anonymous | Source::Named(_) => {}
+        }
+    }
+
+    // Tests that mount ./data must see what a server writes to ./data/db1.
+    read.retain(|outer| {
+        written.iter().any(|inner| inner.starts_with(outer)) && is_small(outer, is_results)
     });
-    tops.filter(|top| source.starts_with(top) && !is_of_kernel(source))
-        .min()
+    [written, read].concat()
+}
+
+/// Returns true for a directory that can be read, and is cheap to copy.
+fn is_small(directory: &Path, is_results: &dyn Fn(&Path) -> bool) -> bool {
+    let mut pending = vec![directory.to_owned()];
+    let mut files = 0;
+    let mut bytes = 0;
+
+    while let Some(directory) = pending.pop() {
+        let Ok(entries) = directory.read_dir() else {
+            return false;
+        };
+        for entry in entries.flatten().filter(|entry| !is_results(&entry.path())) {
+            let Ok(file) = entry.metadata() else {
+                return false;
+            };
+            files += 1;
+            bytes += file.len();
+            let is_unreadable = file.is_file() && fs::File::open(entry.path()).is_err();
+            if is_unreadable
+                || files > SMALL_FILES
+                || bytes > SMALL_BYTES
+                || is_of_kernel(&entry.path())
+            {
+                return false;
+            }
+            pending.extend(file.is_dir().then(|| entry.path()));
+        }
+    }
+    true
+}
+
+/// Returns the outermost of these sources that has `source` in it.
+fn copied_with<'a>(source: &Path, copied: &[&'a Path]) -> Option<&'a Path> {
+    let outer = copied
+        .iter()
+        .filter(|top| source.starts_with(top) && !is_of_kernel(source));
+    outer.min().copied()
 }
 
 /// Such files cannot be copied, so a container may only read them.

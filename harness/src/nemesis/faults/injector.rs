@@ -235,7 +235,12 @@ async fn play<S: Injector>(
     let heal = cluster.now_ns();
     let in_full = |effect: String| effect + &lock(&fault.notes) + &cluster.disks().losses(fault.id);
     match injector.heal(cluster, fault, before).await {
-        Ok(effect) => record.effect = effect.map(in_full),
+        Ok(effect) => match cluster.disks().was_in_vain(fault.id) {
+            Some(reason) => {
+                fault.failed(reason);
+            }
+            None => record.effect = effect.map(in_full),
+        },
         Err(error) => record.error = Some(error),
     }
     record.healed_ns = Some([heal, cluster.now_ns()]);

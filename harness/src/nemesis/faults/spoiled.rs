@@ -62,6 +62,10 @@ pub(super) trait Spoil: Parameters {
 
     /// Draws the parameters, and describes the fault on these nodes.
     fn draw(settings: &Settings, whom: &str, rng: &mut StdRng) -> (Self, String);
+    /// Explains why the files of a node cannot be spoiled. `None` if they can.
+    fn obstacle(_: &Cluster, _: NodeId) -> Option<String> {
+        None
+    }
     /// Spoils the files of a node that is down. Returns the bits that it has flipped.
     fn spoil(&self, cluster: &Cluster, node: NodeId) -> io::Result<Vec<Flipped>>;
     /// Mends the files, and describes what the node did with them.
@@ -147,6 +151,10 @@ impl<S: Spoil> Injector for Spoiled<S> {
 
     async fn inject(&self, cluster: &Cluster, fault: &Active) -> Result<(), String> {
         for &node in &fault.targets {
+            if let Some(reason) = S::obstacle(cluster, node) {
+                fault.failed(reason);
+                continue;
+            }
             lock(&self.victims).push(Victim::of(&self.how, cluster, fault.id, node)?);
         }
         Ok(())
@@ -262,6 +270,10 @@ impl Spoil for Wipe {
 
     fn draw(_: &Settings, whom: &str, _: &mut StdRng) -> (Self, String) {
         (Wipe {}, format!("{whom} got a new disk"))
+    }
+
+    fn obstacle(cluster: &Cluster, node: NodeId) -> Option<String> {
+        cluster.disks().irreplaceable(node)
     }
 
     fn spoil(&self, cluster: &Cluster, node: NodeId) -> io::Result<Vec<Flipped>> {

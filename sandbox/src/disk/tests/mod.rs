@@ -5,6 +5,7 @@ mod direct;
 mod like_below;
 mod like_real;
 mod power;
+mod shared;
 mod survivors;
 mod syncs;
 

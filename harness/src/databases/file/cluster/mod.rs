@@ -29,6 +29,7 @@ use crate::cluster::deployment::{
     BoxFuture, Client, Deployment, Error, Lifecycle, Members, Reports, Witness,
 };
 use crate::cluster::log_search::Patterns;
+use crate::cluster::storage::Storage;
 use crate::cluster::suite::Suite;
 use crate::databases::file::child::Start;
 use crate::databases::file::cluster::status::Roles;
@@ -44,6 +45,7 @@ use crate::databases::http::http_from;
 use crate::databases::messages;
 use crate::network::addresses::NodeId;
 use crate::store::client_load::ClientLoad;
+use crate::store::not_tested::NotTested;
 use crate::store::observation::NodeStatus;
 use crate::store::plan::TimeLimits;
 use crate::util::exit::{self, Failure};
@@ -435,6 +437,16 @@ impl Deployment for Cluster {
                 || service.may_complete == Some(true) && !self.is_asked(node),
             restart: service.restart,
         }
+    }
+
+    fn storage(&self, node: NodeId) -> Option<Storage> {
+        self.commands.storage(node)
+    }
+
+    fn not_tested(&self) -> Vec<NotTested> {
+        self.hosts()
+            .map(|hosts| hosts.disks().not_tested())
+            .unwrap_or_default()
     }
 
     fn host_name(&self, node: NodeId) -> Option<String> {
