@@ -200,18 +200,24 @@ impl<'a> DiskControl<'a> {
         }
     }
 
-    /// Makes durable what the nodes have written while they were set up, as if that were long ago. The model `posix` tests
-    /// the setup too, so it spares only what containers have outside their volumes.
-    pub fn set_up_done(self) {
-        let disks = &self.0.disks;
-        for (node, disk) in &disks.of {
-            if disks.model != DiskModel::Posix {
-                disk.settle();
-            } else if let Some(storage) = disks.storage.get(node)
-                && storage.root_at_risk != Some(true)
-            {
-                disk.settle_where(|path| storage.is_outside_volumes(path));
-            }
+    /// Makes durable what a node has written while it was set up, as if that were long ago. The model `posix` tests the
+    /// setup too, so it spares only what a container has outside its volumes.
+    pub fn set_up_done(self, node: NodeId) {
+        if self.0.disks.model != DiskModel::Posix {
+            self.settle(node);
+        } else if let Some(storage) = self.0.disks.storage.get(&node)
+            && storage.root_at_risk != Some(true)
+        {
+            self.of(node)
+                .settle_where(|path| storage.is_outside_volumes(path));
+        }
+    }
+
+    /// Does that again for all containers. The setup record may come while their entry scripts still create the database,
+    /// and then only the first command waits for them.
+    pub fn first_command_done(self) {
+        for node in self.0.disks.storage.keys() {
+            self.set_up_done(*node);
         }
     }
 

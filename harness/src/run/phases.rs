@@ -219,13 +219,10 @@ impl<'a> Phases<'a> {
         }
         let stopped = self.stop.sender.subscribe();
         let within = plan.limits.start();
-        let settle = || {
-            for node in cluster.nodes() {
-                cluster.disks().settle(node);
-            }
-        };
         // A power loss must not take the files with which the nodes begin.
-        settle();
+        for node in cluster.nodes() {
+            cluster.disks().settle(node);
+        }
         if let Err(failure) =
             start::start(cluster, supervisor, stopped, self.progress, within).await
         {
@@ -234,9 +231,8 @@ impl<'a> Phases<'a> {
         }
         let took = cluster.began().elapsed().as_secs_f64();
         cluster.behaviour().note(|seen| seen.start_s += took);
-        // The other models stand for a cluster that was set up long ago.
-        if plan.disk_model != sandbox::disk::DiskModel::Posix {
-            settle();
+        for node in cluster.nodes() {
+            cluster.disks().set_up_done(node);
         }
         let leader = cluster.members().leader();
         let unknown = match cluster.deployment().reports() {

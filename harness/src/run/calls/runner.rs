@@ -161,6 +161,7 @@ impl<'a> Runner<'a> {
         if !self.unmet.is_empty() {
             self.stop.sender.send_replace(true);
         }
+        self.cluster.disks().first_command_done();
         finished.send_replace(Finished::First);
 
         if self.is_stopped() {
