@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::hash::Map;
-use crate::history::{History, Operation, Outcome};
+use crate::coverage;
+use crate::history::{History, Outcome};
 use crate::verdict::{Valid, Verdict};
 
 /// Amount of work in a run.
@@ -43,18 +43,6 @@ impl Default for Minimum {
     }
 }
 
-/// Verbs by which clients look into an object.
-const READS: [&str; 8] = [
-    "read",
-    "get",
-    "contains",
-    "dequeue",
-    "poll",
-    "pop",
-    "delete-min",
-    "extract-min",
-];
-
 impl Minimum {
     /// Explains why a history proves too little for a valid verdict. `None` if it has enough. O(operations).
     pub fn lacking_in(&self, history: &History) -> Option<String> {
@@ -62,61 +50,9 @@ impl Minimum {
             faults_that_acted: 0,
             ..*self
         };
-        let unread = || (self.ok_operations > 0).then(|| unread(history))?;
+        let unread = || (self.ok_operations > 0).then(|| coverage::gap_in(history))?;
         WorkDone::of(history).lacks(&minimum).or_else(unread)
     }
-}
-
-/// Events by which the reads of an object can have checked its writes.
-#[derive(Default)]
-struct Coverage {
-    first_write: Option<usize>,
-    last_answer: Option<usize>,
-    has_failed_read: bool,
-    /// True for sets and counters. Their tests often read each key only once, at the end.
-    accumulates: bool,
-}
-
-impl Coverage {
-    fn add(&mut self, history: &History, one: &Operation) {
-        let (verb, is_ok) = (history.verb(one).as_str(), one.outcome == Outcome::Ok);
-        let is_read = READS.contains(&verb);
-        let found = |end| history.columns().current(end).is_some();
-        if is_read && is_ok || verb == "cas" && (is_ok || one.complete().is_some_and(found)) {
-            self.last_answer = self.last_answer.max(one.complete());
-        }
-        self.has_failed_read |= is_read && !is_ok;
-        if is_ok && !is_read && self.first_write.is_none() {
-            self.first_write = Some(one.invoke());
-            self.accumulates = ["add", "inc", "increment", "dec", "decrement"].contains(&verb);
-        }
-    }
-
-    fn is_blind(&self) -> bool {
-        self.has_failed_read && self.last_answer < self.first_write
-    }
-}
-
-/// Describes an object that clients wrote, and tried to read in vain.
-fn unread(history: &History) -> Option<String> {
-    let all = history.operations();
-    (all.iter())
-        .find(|one| one.outcome != Outcome::Ok && READS.contains(&history.verb(one).as_str()))?;
-    let (mut whole, mut keys) = (Coverage::default(), Map::<_, Coverage>::default());
-    for one in all {
-        whole.add(history, one);
-        keys.entry(history.key(one)).or_default().add(history, one);
-    }
-    let blind = keys
-        .iter()
-        .filter(|(_, key)| key.accumulates && key.is_blind());
-    let place = match whole.is_blind() {
-        true => String::new(),
-        false => format!(" of key {}", blind.filter_map(|(key, _)| *key).min()?),
-    };
-    Some(format!(
-        "no read{place} succeeded after the first write, so every write may be lost"
-    ))
 }
 
 impl WorkDone {

@@ -32,6 +32,7 @@
 //! | `linearizable::general::search`, `linearizable::general::certifies` | check a model of your own; verify an order independently |
 
 pub mod availability;
+mod coverage;
 pub mod enough;
 pub mod explain;
 mod hash;

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::coverage::Coverage;
 use crate::enough::{Minimum, WorkDone};
 use crate::history::{History, Outcome};
 use crate::isolation::cycles::Order;
@@ -84,6 +85,26 @@ fn unknown(reason: &str, details: Value) -> Verdict {
 
 fn names(models: impl Iterator<Item = Model>) -> Vec<String> {
     models.map(|model| model.name().into()).collect()
+}
+
+/// Counts each transaction as a read, a write or both.
+fn coverage(history: &Transactions) -> Coverage {
+    let mut coverage = Coverage::default();
+    for (number, transaction) in history.all.iter().enumerate() {
+        let steps = &history.ops[history.places(number)];
+        let reads = steps.iter().filter(|step| step.is_read()).count();
+        let is_ok = transaction.outcome == Outcome::Ok;
+
+        if reads > 0 && is_ok {
+            coverage.answered(transaction.ended as usize);
+        } else if reads > 0 {
+            coverage.failed();
+        }
+        if reads < steps.len() && is_ok {
+            coverage.written(transaction.began as usize);
+        }
+    }
+    coverage
 }
 
 impl Isolation {
@@ -183,6 +204,11 @@ impl Isolation {
                 "no transaction read what another one wrote, so nothing follows about their order",
                 json,
             );
+        }
+        if self.minimum.ok_operations > 0
+            && let Some(reason) = coverage(history).gap("")
+        {
+            return unknown(&reason, json);
         }
         if !history.is_timed && model.weakest_cycle().1 == Order::RealTime {
             let weaker = Model::all()

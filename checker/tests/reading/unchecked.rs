@@ -64,6 +64,59 @@ fn writes_that_no_read_has_checked_are_unknown_in_every_model() {
 }
 
 #[test]
+fn one_early_read_does_not_stand_in_for_the_last_one() {
+    for (write, read, first, accumulates) in [
+        ("write/N/ok/N", "read/nil", "1", false),
+        ("put/\"N\"/ok/nil", "get/nil", "\"1\"", false),
+        ("enqueue/N/ok/N", "dequeue/nil", "1", false),
+        ("push/N/ok/N", "pop/nil", "1", false),
+        ("insert/N/ok/N", "delete-min/nil", "1", false),
+        (
+            "transfer/{:from 0 :to 1 :amount N}/ok/nil",
+            "read/nil",
+            "[99 1]",
+            false,
+        ),
+        (
+            "txn/[[:append 1 N]]/ok/[[:append 1 N]]",
+            "txn/[[:r 1 nil]]",
+            "[[:r 1 [1]]]",
+            false,
+        ),
+        ("add/N/ok/N", "read/nil", "[1]", true),
+        ("add/N/ok/N", "read/nil", "1", true),
+        ("append/N/ok/N", "read/nil", "[1]", true),
+    ] {
+        let history = |writes: u32, end: &str| {
+            let mut operations =
+                Vec::from_iter((1..=writes).map(|value| write.replace('N', &value.to_string())));
+            operations.insert(1, format!("{read}/ok/{first}"));
+            operations.join("; ") + end
+        };
+        let failed = format!("; {read}/fail/nil");
+        let strict = if accumulates { 2 } else { 0 };
+
+        assert_eq!(code(&[], &history(12, &failed)), 2, "{write}");
+        assert_eq!(
+            code(&["--minimum", "0"], &history(12, &failed)),
+            0,
+            "{write}"
+        );
+        assert_eq!(code(&[], &history(1, &failed)), 0, "{write}");
+        assert_eq!(code(&[], &history(2, &failed)), strict, "{write}");
+        assert_eq!(code(&[], &history(12, "")), strict, "{write}");
+    }
+}
+
+#[test]
+fn a_read_that_went_to_the_nemesis_has_failed() {
+    let history =
+        "{:process 0 :type :invoke :f :add :value 1}\n{:process 0 :type :ok :f :add :value 1}
+{:process :nemesis :type :info :f :read :value nil}\n";
+    assert_eq!(judged(&[], "h.edn", history.as_bytes()).0, 2);
+}
+
+#[test]
 fn a_bank_without_money_is_unknown() {
     for (reply, wanted) in [("{}", 2), ("nil", 2), ("[]", 2), ("[0 0]", 2), ("[0 5]", 0)] {
         let bank = format!("transfer/{{:from 0 :to 1 :amount 5}}/ok/nil; read/nil/ok/{reply}");
