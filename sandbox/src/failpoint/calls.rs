@@ -3,6 +3,8 @@
 use nix::sys::ptrace;
 use nix::unistd::Pid;
 
+use crate::trace::tracee::Registers;
+
 /// Calls whose first argument is a descriptor.
 const ON_FILES: [(libc::c_long, &str); 16] = [
     (libc::SYS_read, "read"),
@@ -65,9 +67,8 @@ pub(super) fn name(thread: Pid) -> Option<String> {
             )
         })
     })?;
-    // The kernel puts this error there before it carries a call out.
     let side = match registers.rax as i64 {
-        result if result == -i64::from(libc::ENOSYS) => "",
+        _ if is_unfinished(&registers) => "",
         0.. => "the end of ",
         _ => return None,
     };
@@ -75,6 +76,33 @@ pub(super) fn name(thread: Pid) -> Option<String> {
         "{side}{call} in {}",
         without_numbers(&crate::trace::name_of(thread))
     ))
+}
+
+/// Returns true if a thread stands in a call that has no result yet. The kernel puts this error there beforehand.
+pub(super) fn is_unfinished(call: &Registers) -> bool {
+    call.orig_rax as i64 >= 0 && call.rax as i64 == -i64::from(libc::ENOSYS)
+}
+
+pub(super) fn has_mapped_code(call: &Registers) -> bool {
+    call.orig_rax == libc::SYS_mmap as u64
+        && call.rdx as i32 & libc::PROT_EXEC != 0
+        && call.rax as i64 > 0
+}
+
+/// Names the call at which a thread stands, if it has asked for memory in vain.
+pub(super) fn refused_memory(thread: Pid) -> Option<String> {
+    let call = ptrace::getregs(thread).ok()?;
+    let has_failed = call.rax as i64 == -i64::from(libc::ENOMEM);
+    let name = match call.orig_rax as libc::c_long {
+        libc::SYS_mmap if has_failed => "mmap",
+        libc::SYS_mprotect if has_failed => "mprotect",
+        // Without this flag it also fails if a neighbour is in the way.
+        libc::SYS_mremap if has_failed && call.r10 as i32 & libc::MREMAP_MAYMOVE != 0 => "mremap",
+        // It reports a failure by returning the old end of the heap.
+        libc::SYS_brk if call.rax < call.rdi => "brk",
+        _ => return None,
+    };
+    Some(format!("{name} in {}", crate::trace::name_of(thread)))
 }
 
 /// Keeps the words of a name that are the same in each run.

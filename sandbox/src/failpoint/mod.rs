@@ -12,7 +12,11 @@ mod breakpoints;
 #[cfg(target_arch = "x86_64")]
 mod calls;
 mod go;
+#[cfg(target_arch = "x86_64")]
+mod process;
 mod runtimes;
+#[cfg(target_arch = "x86_64")]
+mod signals;
 #[cfg(all(test, target_arch = "x86_64"))]
 mod tests;
 #[cfg(target_arch = "x86_64")]
@@ -43,6 +47,8 @@ pub enum Scope {
     Libraries,
     /// The functions of both whose names match.
     Named(ByName),
+    /// No function, but the end of each system call to which the kernel refuses memory.
+    RefusedMemory,
 }
 
 /// The failpoints of one host. They take turns.

@@ -280,3 +280,99 @@ count(\"first\")'",
     let name = host.stops("the end of write of second", ["second", "first"]);
     assert!(name.starts_with("the end of write of second in "), "{name}");
 }
+
+/// Starts a program in C, which has the function `count`.
+fn compiled(launcher: &str, source: &str) -> Host {
+    let headers = ["fcntl", "pthread", "signal", "stdlib", "unistd"]
+        .map(|name| format!("-include {name}.h"))
+        .join(" ");
+    Host::start(&format!(
+        r#"cc {headers} -pthread -o server -x c - <<'END' && ulimit -c 0 && exec {launcher} ./server
+void count(char *name) {{ int file = open(name, O_WRONLY | O_APPEND | O_CREAT, 0600); write(file, ".", 1); close(file); usleep(1000); }}
+{source}
+END"#
+    ))
+}
+
+#[test]
+fn a_program_keeps_its_action_and_mask_for_sigtrap() {
+    for action in ["on_trap", "SIG_IGN"] {
+        let source = r#"
+            void on_trap(int signal) {}
+            void flush_page(void) { count("first"); }
+            void *worker(void *none) {
+                sigset_t mask; sigfillset(&mask); pthread_sigmask(SIG_BLOCK, &mask, 0);
+                while (sigismember(&mask, SIGTRAP)) { flush_page(); pthread_sigmask(SIG_BLOCK, 0, &mask); }
+                abort();
+            }
+            int main(void) {
+                pthread_t thread; signal(SIGTRAP, ACTION); pthread_create(&thread, 0, worker, 0);
+                for (;; count("second")) if (unlink("raise") == 0) raise(SIGTRAP);
+            }"#;
+        let host = compiled("", &source.replace("ACTION", action));
+        let survives_trap = || {
+            fs::write(host.directory.path().join("raise"), "").unwrap();
+            host.counts_on("second");
+        };
+
+        for _ in 0..3 {
+            let (failpoint, _) = host.hold("flush_page");
+            survives_trap();
+            host.until(|| failpoint.end());
+            survives_trap();
+            host.counts_on("first");
+        }
+    }
+}
+
+#[test]
+fn process_1_can_crash_while_a_thread_is_held() {
+    let probe = Command::new("unshare").args(["-Urpf", "true"]).output();
+    if !probe.is_ok_and(|output| output.status.success()) {
+        return left_out("unshare cannot create namespaces");
+    }
+
+    for crash in ["*(volatile int *)0 = 1", "abort()", r#"__asm__("int3")"#] {
+        let source = r#"
+            void flush_page(void) { count("first"); }
+            void *worker(void *none) { for (;;) flush_page(); }
+            int main(void) {
+                pthread_t thread; pthread_create(&thread, 0, worker, 0);
+                for (;; usleep(1000)) if (unlink("crash") == 0) CRASH;
+            }"#;
+        let host = compiled("unshare -Urpf", &source.replace("CRASH", crash));
+        let _held = host.hold("flush_page");
+        fs::write(host.directory.path().join("crash"), "").unwrap();
+
+        let began = Instant::now();
+        while host.tree.exit().unwrap().is_none() {
+            assert!(began.elapsed().as_secs() < 30, "{crash}");
+            sleep(MOMENT);
+        }
+    }
+}
+
+#[test]
+fn memory_that_is_refused_to_a_short_child_is_reported() {
+    let host = compiled(
+        "",
+        r#"int main(void) { signal(SIGCHLD, SIG_IGN); for (;; count("first")) if (!fork()) _exit(!malloc(8 << 20)); }"#,
+    );
+    let refused = Arc::new(AtomicBool::new(false));
+    let noted = refused.clone();
+    let note = move |_: &str| {
+        noted.store(true, Relaxed);
+        false
+    };
+    let watch = host
+        .failpoints
+        .arm(Scope::RefusedMemory, Arc::new(note))
+        .unwrap();
+    watch.follow(&host.tree);
+    host.until(|| watch.is_set().unwrap());
+    host.counts_on("first");
+    assert!(!refused.load(Relaxed));
+
+    host.tree.limit(crate::process::Limit::Memory, 0).unwrap();
+    host.until(|| refused.load(Relaxed));
+}

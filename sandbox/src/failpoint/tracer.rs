@@ -16,33 +16,24 @@ use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 
-use super::breakpoints::{Breakpoints, CodeId, Place, Points};
+use super::breakpoints::{Breakpoints, Place, Points};
+use super::process::{FIRST_SEARCH, Process};
+use super::signals::{self, OnTrap};
 use super::{ByName, Order, Progress, REMEDY, Scope, calls};
 use crate::process::descendants;
 use crate::process::state::{has_signal, threads};
-use crate::trace::{self, Memory, Resume, Stop, Turn, Turns};
+use crate::trace::{self, Resume, Stop, Turn, Turns};
 
 /// Pause while there is no thread to wait for.
 const IDLE: Duration = Duration::from_millis(1);
-/// Time after which a new process is searched for new libraries. It doubles each time.
-const FIRST_SEARCH: Duration = Duration::from_millis(10);
 /// Each page with a breakpoint is copied. So of the processes with the same title, such as a server's workers, only
 /// [`ALIKE`] get more breakpoints than this.
 const MANY: usize = 500;
 const ALIKE: usize = 2;
 /// Time without a stop after which a tracer leaves threads that have ended, but whose process lives on.
 const LAST_STOP: Duration = Duration::from_millis(500);
-
-struct Process {
-    memory: Memory,
-    /// Code that has got its breakpoints, here or in the parent.
-    code: BTreeSet<CodeId>,
-    /// False if it gets only single breakpoints. `None` while that is open.
-    gets_many: Option<bool>,
-    stops_at_calls: bool,
-    began: Instant,
-    next_search: Instant,
-}
+/// Time for which a program's own SIGTRAP waits, if the breakpoint of another thread has just reset its handler.
+const RESTORED_WITHIN: Duration = Duration::from_millis(50);
 
 struct Tracer<'a> {
     breakpoints: Breakpoints,
@@ -55,12 +46,14 @@ struct Tracer<'a> {
     /// The other threads, with their processes.
     threads: BTreeMap<Pid, Pid>,
     processes: BTreeMap<Pid, Process>,
-    /// Number of processes with each title.
+    /// Number of living processes with each title that have many breakpoints.
     titles: BTreeMap<String, usize>,
     /// Places of the functions that were reported. A system call has none.
     reported: BTreeMap<String, BTreeSet<Place>>,
     /// Places that wait for their second breakpoint.
     again: Vec<Place>,
+    /// Threads that stand before their own SIGTRAP, and since when.
+    postponed: BTreeMap<Pid, Instant>,
     held: Option<Pid>,
     is_over: bool,
 }
@@ -84,6 +77,7 @@ pub(super) fn run(
         titles: BTreeMap::new(),
         reported: BTreeMap::new(),
         again: Vec::new(),
+        postponed: BTreeMap::new(),
         held: None,
         is_over: false,
     };
@@ -112,6 +106,12 @@ fn processes_below(keeper: u32) -> impl Iterator<Item = Pid> {
     descendants::of(keeper)
         .into_iter()
         .map(|one| Pid::from_raw(one.pid as i32))
+}
+
+fn interrupt_all(threads: &BTreeMap<Pid, Pid>, process: Pid) {
+    for (thread, _) in threads.iter().filter(|(_, of)| **of == process) {
+        let _ = ptrace::interrupt(*thread);
+    }
 }
 
 fn has_ended(thread: Pid) -> bool {
@@ -144,6 +144,7 @@ impl Tracer<'_> {
         if self.seize()? {
             self.set_breakpoints();
         }
+        self.deliver_postponed();
         match turn.next() {
             Ok((thread, stop)) => self.stopped(thread, stop),
             Err(Errno::EINTR) => self.seized.retain(|thread| !has_ended(*thread)),
@@ -206,23 +207,35 @@ impl Tracer<'_> {
                 Points::SystemCalls if process.stops_at_calls => continue,
                 Points::SystemCalls => {
                     process.stops_at_calls = true;
+                    process.watched = None;
                     self.progress.has_functions.store(true, Relaxed);
-                    for (thread, _) in self.threads.iter().filter(|(_, of)| *of == id) {
-                        let _ = ptrace::interrupt(*thread);
-                    }
+                    interrupt_all(&self.threads, *id);
                     continue;
                 }
             };
+            if code.is_empty() {
+                process.watched = None;
+                continue;
+            }
             let count = self.breakpoints.count(&code);
             self.progress.has_functions.fetch_or(count > 0, Relaxed);
+
+            process.on_trap.refresh(*id);
+            if process.on_trap == OnTrap::Unread {
+                process.next_search = now + FIRST_SEARCH;
+                interrupt_all(&self.threads, *id);
+                continue;
+            }
+
             let is_among_first = || {
                 let line = trace::proc_file(*id, "cmdline");
-                let alike = self
-                    .titles
-                    .entry(line.split([' ', '\0']).take(2).collect())
-                    .or_default();
-                *alike += 1;
-                *alike <= ALIKE
+                let title: String = line.split([' ', '\0']).take(2).collect();
+                let alike = self.titles.entry(title.clone()).or_default();
+                if *alike < ALIKE {
+                    *alike += 1;
+                    process.title = Some(title);
+                }
+                process.title.is_some()
             };
             if count <= MANY || *process.gets_many.get_or_insert_with(is_among_first) {
                 for code in code.into_iter().filter(|code| process.code.insert(*code)) {
@@ -233,7 +246,8 @@ impl Tracer<'_> {
         for place in self.again.drain(..) {
             self.processes
                 .values()
-                .for_each(|one| self.breakpoints.switch(&one.memory, place, true));
+                .filter(|process| process.on_trap != OnTrap::Unread)
+                .for_each(|process| self.breakpoints.switch(&process.memory, place, true));
         }
         self.progress.is_set.store(true, Relaxed);
     }
@@ -246,22 +260,10 @@ impl Tracer<'_> {
         let id = trace::relative(thread, "Tgid:").unwrap_or(thread);
         self.threads.insert(thread, id);
         if !self.processes.contains_key(&id) {
-            let (memory, now) = (Memory::of(thread.as_raw()).ok()?, Instant::now());
             let parent = trace::relative(thread, "PPid:")
                 .filter(|_| is_forked)
                 .and_then(|parent| self.processes.get(&parent));
-            let process = Process {
-                memory,
-                code: parent.map(|parent| parent.code.clone()).unwrap_or_default(),
-                gets_many: None,
-                stops_at_calls: false,
-                began: now,
-                next_search: if parent.is_some() {
-                    now + FIRST_SEARCH
-                } else {
-                    now
-                },
-            };
+            let process = Process::new(thread, id, parent).ok()?;
             if self.is_over {
                 self.breakpoints.remove_all(&process.memory);
             }
@@ -270,69 +272,162 @@ impl Tracer<'_> {
         Some(id)
     }
 
-    fn stopped(&mut self, thread: Pid, mut stop: Stop) {
+    /// Returns the process of a registered thread.
+    fn process(&mut self, thread: Pid) -> Option<&mut Process> {
+        self.processes.get_mut(self.threads.get(&thread)?)
+    }
+
+    fn forget(&mut self, thread: Pid) {
+        self.threads.remove(&thread);
+        self.postponed.remove(&thread);
+        self.held.take_if(|held| *held == thread);
+        if let Some(title) = self
+            .processes
+            .remove(&thread)
+            .and_then(|process| process.title)
+        {
+            self.titles.entry(title).and_modify(|alike| *alike -= 1);
+        }
+    }
+
+    fn stopped(&mut self, thread: Pid, stop: Stop) {
         let mut is_forked = !self.seized.remove(&thread);
-        if let Stop::Executed(former) = stop {
-            self.threads.remove(&former);
-            is_forked = false;
-        }
-        if matches!(stop, Stop::Ended | Stop::Executed(_)) {
-            self.threads.remove(&thread);
-            self.processes.remove(&thread);
-            self.held.take_if(|held| *held == thread);
-        }
-        if stop == Stop::Ended {
-            return;
-        }
-        let process = self.process_of(thread, is_forked);
-        let is_held = match stop {
-            Stop::Signal(libc::SIGTRAP) => {
-                self.step_back(thread, process)
-                    .is_some_and(|(place, name)| {
-                        // The program must not get this signal.
-                        stop = Stop::Call;
-                        self.reached(name, Some(place))
-                    })
+        match stop {
+            Stop::Ended => return self.forget(thread),
+            Stop::Executed(former) => {
+                self.threads.remove(&former);
+                self.forget(thread);
+                is_forked = false;
             }
-            Stop::Call => calls::name(thread).is_some_and(|name| self.reached(name, None)),
-            // A short program would be over before the next step.
-            Stop::Executed(_)
-                if !self.is_over && self.keepers.values().all(|is_whole| *is_whole) =>
-            {
-                self.set_breakpoints();
-                false
-            }
-            _ => false,
+            _ => {}
+        }
+
+        let is_over = self.is_over;
+        let Some(process) = self
+            .process_of(thread, is_forked)
+            .and_then(|id| self.processes.get_mut(&id))
+        else {
+            return self.resume(thread, stop);
         };
-        if is_held {
-            self.held = Some(thread);
-            return;
+        let mut has_new_code = false;
+        match stop {
+            Stop::Signal(libc::SIGTRAP) => {
+                return match self.step_back(thread) {
+                    Some((place, name)) => self.hold_or_resume(thread, name, Some(place)),
+                    None => self.own_trap(thread),
+                };
+            }
+            Stop::Call if process.stops_at_calls => {
+                let name = match self.breakpoints.scope {
+                    Scope::RefusedMemory => calls::refused_memory(thread),
+                    _ => calls::name(thread),
+                };
+                if let Some(name) = name {
+                    return self.hold_or_resume(thread, name, None);
+                }
+            }
+            Stop::Call => has_new_code = process.observe(thread),
+            Stop::Executed(_) => {
+                process.watch(thread);
+                has_new_code = true;
+            }
+            Stop::Interrupted if process.on_trap == OnTrap::Unread && !is_over => {
+                let _ = process.on_trap.read(thread, &process.memory);
+            }
+            _ => {}
         }
-        let stops_at_calls = process
-            .and_then(|id| self.processes.get(&id))
-            .is_some_and(|one| one.stops_at_calls);
+
+        // A short program would be over before the next step.
+        if has_new_code && !is_over && self.keepers.values().all(|is_whole| *is_whole) {
+            self.set_breakpoints();
+        }
+        self.resume(thread, stop);
+    }
+
+    fn hold_or_resume(&mut self, thread: Pid, name: String, place: Option<Place>) {
+        if self.reached(name, place) {
+            self.held = Some(thread);
+        } else {
+            // The program must not get the signal of a breakpoint.
+            self.resume(thread, Stop::Call);
+        }
+    }
+
+    fn resume(&mut self, thread: Pid, stop: Stop) {
+        let is_searching = self.held.is_none();
+        let stops_at_calls = self.process(thread).is_some_and(|process| {
+            process.stops_at_calls && is_searching || process.watches(thread)
+        });
         let how = match stop {
+            Stop::Signal(signal) if signals::is_crash_of_init(thread, signal) => {
+                self.threads.remove(&thread);
+                return signals::crash_again(thread, signal);
+            }
             _ if self.is_over => return self.let_go(thread, stop),
             Stop::Paused => Resume::AfterPause,
-            _ if stops_at_calls && self.held.is_none() => Resume::ToCall,
+            _ if stops_at_calls => Resume::ToCall,
             _ => Resume::Freely,
         };
         let _ = trace::resume(thread, stop, how);
     }
 
+    /// Treats a SIGTRAP that is no breakpoint as the program has asked.
+    fn own_trap(&mut self, thread: Pid) {
+        let on_trap = self
+            .process(thread)
+            .map_or(OnTrap::Default, |process| process.on_trap);
+        if on_trap.ignores() && !signals::is_from_instruction(thread) {
+            return self.resume(thread, Stop::Call);
+        }
+        if on_trap.is_reset(thread)
+            && self
+                .postponed
+                .entry(thread)
+                .or_insert_with(Instant::now)
+                .elapsed()
+                < RESTORED_WITHIN
+        {
+            return;
+        }
+
+        self.postponed.remove(&thread);
+        if let Some(process) = self
+            .process(thread)
+            .filter(|process| !process.stops_at_calls)
+        {
+            process.on_trap.deliver();
+            // The handler of a crash resets the action itself, and that must last.
+            process.watch(thread);
+        }
+        self.resume(thread, Stop::Signal(libc::SIGTRAP));
+    }
+
+    fn deliver_postponed(&mut self) {
+        for thread in self.postponed.clone().into_keys() {
+            self.own_trap(thread);
+        }
+    }
+
     /// Removes the breakpoint that a thread has hit, and puts the thread before it. `None` if the trap is the program's own.
-    fn step_back(&self, thread: Pid, process: Option<Pid>) -> Option<(Place, String)> {
+    fn step_back(&self, thread: Pid) -> Option<(Place, String)> {
         ptrace::getsiginfo(thread)
             .ok()
             .filter(|signal| signal.si_code == libc::SI_KERNEL)?;
-        let (memory, mut registers) = (
-            &self.processes.get(&process?)?.memory,
-            ptrace::getregs(thread).ok()?,
-        );
+        let Process {
+            memory, on_trap, ..
+        } = self.processes.get(self.threads.get(&thread)?)?;
+
+        let mut registers = ptrace::getregs(thread).ok()?;
         registers.rip -= 1;
         let (place, name) = self.breakpoints.find(memory, registers.rip)?;
         self.breakpoints.switch(memory, place, false);
         ptrace::setregs(thread, registers).ok()?;
+
+        signals::block_trap_again(thread);
+        // Ignoring the signal again would discard the pending breakpoints of other threads, so that waits for the end.
+        if !on_trap.ignores() {
+            on_trap.restore(thread, memory);
+        }
         Some((place, name.into()))
     }
 
@@ -367,6 +462,7 @@ impl Tracer<'_> {
         }
         let mut last_stop = Instant::now();
         loop {
+            self.deliver_postponed();
             match turn.next() {
                 Ok((thread, stop)) => {
                     self.stopped(thread, stop);
@@ -384,18 +480,43 @@ impl Tracer<'_> {
         }
     }
 
+    /// Lets a process ignore SIGTRAP as before, if this is its last traced thread.
+    fn ignore_traps_again(&self, thread: Pid) {
+        if let Some(id) = self.threads.get(&thread)
+            && let Some(process) = self.processes.get(id)
+            && process.on_trap.ignores()
+            && self.threads.values().filter(|of| *of == id).count() == 1
+        {
+            process.on_trap.restore(thread, &process.memory);
+        }
+    }
+
     /// Detaches from a thread, or sends it to a stop at which that is safe.
     fn let_go(&mut self, thread: Pid, stop: Stop) {
         // An interrupt overtakes the signal of a breakpoint that the thread has just hit.
         let status = trace::proc_file(thread, "status");
         let has_trap = has_signal(&status, "SigPnd:", Signal::SIGTRAP)
             && !has_signal(&status, "SigBlk:", Signal::SIGTRAP);
-        let how = if has_trap {
+        if !has_trap && !matches!(stop, Stop::Signal(_)) {
+            self.ignore_traps_again(thread);
+        }
+
+        // The action can be set again only outside a system call.
+        let is_in_call = || ptrace::getregs(thread).is_ok_and(|call| calls::is_unfinished(&call));
+        let is_too_early = self
+            .process(thread)
+            .is_some_and(|process| process.on_trap.ignores())
+            && matches!(stop, Stop::Call | Stop::Cloned)
+            && is_in_call()
+            && ptrace::interrupt(thread).is_ok();
+
+        let stays = has_trap || is_too_early;
+        let how = if stays {
             Resume::Freely
         } else {
             Resume::Untraced
         };
-        if trace::resume(thread, stop, how).is_ok() && !has_trap {
+        if trace::resume(thread, stop, how).is_ok() && !stays {
             self.threads.remove(&thread);
         }
     }

@@ -37,8 +37,8 @@ pub use crate::process::spawner::Surroundings;
 pub use crate::process::tree::ProcessTree;
 
 /// Maximum time to wait for the end after SIGKILL. The signal acts at once, except during an
-/// uninterruptible wait, such as for a disk that hangs.
-const KILLED_WITHIN: Duration = Duration::from_secs(10);
+/// uninterruptible wait, such as for a disk that hangs, or on a starved machine.
+const KILLED_WITHIN: Duration = Duration::from_secs(30);
 
 /// A process that the harness started. Any thread can call its methods, also after the process has
 /// ended. Dropping it kills the process.
@@ -130,7 +130,7 @@ impl Process {
     /// some milliseconds.
     ///
     /// # Errors
-    /// The process hangs in the kernel for more than 10 s.
+    /// The process hangs in the kernel for more than 30 s.
     pub fn kill(&self) -> io::Result<Exit> {
         self.ask_to_end(Signal::SIGKILL)?;
         let late = || late(self.pid, "is still not dead", KILLED_WITHIN);

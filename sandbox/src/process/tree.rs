@@ -164,15 +164,16 @@ impl ProcessTree {
     /// This takes some milliseconds.
     ///
     /// # Errors
-    /// A process hangs in the kernel for more than 10 s.
+    /// A process hangs in the kernel for more than 30 s.
     pub fn kill(&self) -> io::Result<Exit> {
         let began = Instant::now();
         loop {
             if let Some(exit) = self.exit()? {
                 return Ok(exit);
             }
-            let left = self.kill_round()?;
-            if let Some(pid) = left.filter(|_| began.elapsed() > KILLED_WITHIN) {
+            // The time counts before the search, because this thread may itself be starved after it.
+            let is_late = began.elapsed() > KILLED_WITHIN;
+            if let Some(pid) = self.kill_round()?.filter(|_| is_late) {
                 return Err(super::late(pid, "is still not dead", KILLED_WITHIN));
             }
         }
@@ -209,7 +210,7 @@ impl ProcessTree {
     /// Kills the processes of a part with SIGKILL, and waits for their end.
     ///
     /// # Errors
-    /// A process hangs in the kernel for more than 10 s.
+    /// A process hangs in the kernel for more than 30 s.
     pub fn kill_part(&self, part: &Part) -> io::Result<()> {
         let began = Instant::now();
         // A process that stands can start no other. The second search finds those that it has just started.

@@ -7,6 +7,8 @@
 #![cfg_attr(not(target_arch = "x86_64"), allow(dead_code, unused_imports))]
 
 mod memory;
+#[cfg(target_arch = "x86_64")]
+pub(crate) mod tracee;
 mod turns;
 
 use std::cell::RefCell;
@@ -92,6 +94,34 @@ pub(crate) fn resume(thread: Pid, from: Stop, how: Resume) -> Result<(), Errno> 
     };
     // SAFETY: these requests take a signal's number, and touch no memory of the harness.
     Errno::result(unsafe { libc::ptrace(request, thread.as_raw(), 0usize, signal) }).map(drop)
+}
+
+/// Returns the signals that a stopped thread blocks.
+pub(crate) fn signal_mask(thread: Pid) -> Result<u64, Errno> {
+    let mut mask = 0_u64;
+    // SAFETY: the kernel writes eight bytes to `mask`, which outlives the call.
+    Errno::result(unsafe {
+        libc::ptrace(
+            libc::PTRACE_GETSIGMASK,
+            thread.as_raw(),
+            8usize,
+            &raw mut mask,
+        )
+    })?;
+    Ok(mask)
+}
+
+pub(crate) fn set_signal_mask(thread: Pid, mask: u64) -> Result<(), Errno> {
+    // SAFETY: the kernel reads eight bytes from `mask`, which outlives the call.
+    Errno::result(unsafe {
+        libc::ptrace(
+            libc::PTRACE_SETSIGMASK,
+            thread.as_raw(),
+            8usize,
+            &raw const mask,
+        )
+    })
+    .map(drop)
 }
 
 /// Returns a file of a thread in /proc. It is empty if the thread is gone.

@@ -6,12 +6,12 @@
 
 use std::io;
 
-use super::tracee::{Registers, Tracee};
 use super::{name, stub, vdso};
 use crate::clock::Clock;
 use crate::clock::page::{self, Kind};
 use crate::seccomp::{Call, Condition, MARK, Pattern};
 use crate::trace::Memory;
+use crate::trace::tracee::{Registers, Tracee};
 
 const EXECS: [libc::c_long; 2] = [libc::SYS_execve, libc::SYS_execveat];
 /// Neither kind of `exec` has a sixth argument. With this one the call asks the harness for the clock's page, which

@@ -2,7 +2,6 @@
 
 mod inject;
 mod stub;
-mod tracee;
 mod vdso;
 mod waits;
 

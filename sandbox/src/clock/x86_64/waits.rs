@@ -6,11 +6,11 @@
 use std::io;
 
 use super::stub;
-use super::tracee::{Registers, Tracee};
 use crate::clock::Clock;
 use crate::clock::page::{self, Kind};
 use crate::seccomp::{Call, Condition, MARK, Pattern};
 use crate::trace::Memory;
+use crate::trace::tracee::{Registers, Tracee};
 use crate::util::sync::lock;
 
 const SECOND: i64 = 1_000_000_000;

@@ -4,8 +4,9 @@
 //! process's stop when the harness lets go.
 
 use std::io;
+use std::mem::ManuallyDrop;
 
-pub(super) use libc::user_regs_struct as Registers;
+pub(crate) use libc::user_regs_struct as Registers;
 use nix::errno::Errno;
 use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
@@ -18,7 +19,7 @@ const ERESTARTSYS: i32 = 512;
 const ERESTARTNOINTR: i32 = 513;
 
 /// A traced thread. Dropping it lets the thread run on.
-pub(super) struct Tracee {
+pub(crate) struct Tracee {
     thread: Pid,
     /// Its process, if an `exec` may give the thread that ID.
     process: Option<Pid>,
@@ -39,7 +40,7 @@ impl Tracee {
     ///
     /// # Errors
     /// The thread cannot be traced. The kernel then carries the call out.
-    pub(super) fn catch(call: Call) -> io::Result<Option<(Tracee, Registers)>> {
+    pub(crate) fn catch(call: Call) -> io::Result<Option<(Tracee, Registers)>> {
         let thread = Pid::from_raw(call.thread);
         let place = (call.number as u64, call.returns_to);
         let is_borrowed = match ptrace::seize(thread, Options::PTRACE_O_TRACESYSGOOD) {
@@ -73,22 +74,55 @@ impl Tracee {
         )
     }
 
+    /// Makes one [`Tracee::call`] with a thread that the caller traces and has stopped, but not inside a system call. The
+    /// thread then stands as before. A signal that it was about to get is dropped.
+    pub(crate) fn detour(
+        thread: Pid,
+        instruction: u64,
+        number: libc::c_long,
+        arguments: [u64; 6],
+    ) -> io::Result<u64> {
+        let registers = ptrace::getregs(thread)?;
+        let mask = trace::signal_mask(thread)?;
+        trace::set_signal_mask(thread, u64::MAX)?;
+
+        // The caller resumes the thread.
+        let mut tracee = ManuallyDrop::new(Tracee {
+            thread,
+            process: None,
+            stop: Stop::Interrupted,
+            is_borrowed: true,
+            executed: None,
+        });
+        let result = tracee.call(instruction, number, arguments);
+        if tracee.stop == Stop::Ended || tracee.executed.is_some() {
+            drop(ManuallyDrop::into_inner(tracee));
+            return Err(Errno::ESRCH.into());
+        }
+
+        tracee.set_registers(registers)?;
+        trace::set_signal_mask(thread, mask)?;
+        // Only after such a stop does the kernel repeat an interrupted call, or show a pause that the thread has passed.
+        ptrace::interrupt(thread)?;
+        result
+    }
+
     /// Returns the thread's ID. After an `exec` it is that of the process.
-    pub(super) fn id(&self) -> i32 {
+    pub(crate) fn id(&self) -> i32 {
         self.thread.as_raw()
     }
 
-    pub(super) fn registers(&self) -> io::Result<Registers> {
+    pub(crate) fn registers(&self) -> io::Result<Registers> {
         Ok(ptrace::getregs(self.thread)?)
     }
 
-    pub(super) fn set_registers(&self, registers: Registers) -> io::Result<()> {
+    pub(crate) fn set_registers(&self, registers: Registers) -> io::Result<()> {
         Ok(ptrace::setregs(self.thread, registers)?)
     }
 
     /// Lets a caught thread repeat its call with these registers, and stops it at the call's end. Returns its
     /// registers there, or `None` if a signal came before the call.
-    pub(super) fn repeat(&mut self, with: Registers) -> io::Result<Option<Registers>> {
+    pub(crate) fn repeat(&mut self, with: Registers) -> io::Result<Option<Registers>> {
         self.process = trace::relative(self.thread, "Tgid:");
         loop {
             match self.resume()? {
@@ -104,7 +138,7 @@ impl Tracee {
 
     /// Makes the thread call the kernel with the instruction `syscall` at this address. It must stand at the end of
     /// a call and have no signal handlers, as after an `exec`. The caller restores its registers.
-    pub(super) fn call(
+    pub(crate) fn call(
         &mut self,
         instruction: u64,
         number: libc::c_long,

@@ -1,0 +1,106 @@
+//! What a tracer knows of one process.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::{Duration, Instant};
+
+use nix::sys::ptrace;
+use nix::unistd::Pid;
+
+use super::breakpoints::CodeId;
+use super::calls;
+use super::signals::OnTrap;
+use crate::trace::{self, Memory};
+
+/// Time after which a new process is searched for new libraries. It doubles each time.
+pub(super) const FIRST_SEARCH: Duration = Duration::from_millis(10);
+/// Number of stops at system calls for which a thread is watched. A program loads its libraries and sets its signal
+/// handlers in its first calls.
+const WATCHED_STOPS: u32 = 1000;
+/// Age in seconds up to which a process may still be starting.
+const YOUNG_S: f64 = 1.0;
+
+pub(super) struct Process {
+    pub(super) memory: Memory,
+    /// Code that has got its breakpoints, here or in the parent.
+    pub(super) code: BTreeSet<CodeId>,
+    /// False if it gets only single breakpoints. `None` while that is open.
+    pub(super) gets_many: Option<bool>,
+    /// The title under which it gets many.
+    pub(super) title: Option<String>,
+    /// True if system calls stand in for its functions.
+    pub(super) stops_at_calls: bool,
+    pub(super) on_trap: OnTrap,
+    /// A thread whose system calls are watched, and the number of stops that are left.
+    pub(super) watched: Option<(Pid, u32)>,
+    pub(super) began: Instant,
+    pub(super) next_search: Instant,
+}
+
+impl Process {
+    /// Describes the process of a thread. It has a `parent` if it is a fork of a traced one.
+    pub(super) fn new(thread: Pid, id: Pid, parent: Option<&Process>) -> io::Result<Process> {
+        let now = Instant::now();
+        let mut process = Process {
+            memory: Memory::of(thread.as_raw())?,
+            code: BTreeSet::new(),
+            gets_many: None,
+            title: None,
+            stops_at_calls: false,
+            on_trap: OnTrap::Default,
+            watched: None,
+            began: now,
+            next_search: now,
+        };
+
+        if let Some(parent) = parent {
+            process.code.clone_from(&parent.code);
+            process.on_trap = parent.on_trap;
+            process.stops_at_calls = parent.stops_at_calls;
+            process.next_search += FIRST_SEARCH;
+        } else {
+            process.on_trap.refresh(thread);
+            if age_s(id).is_some_and(|age| age < YOUNG_S) {
+                process.watch(id);
+            }
+        }
+        Ok(process)
+    }
+
+    /// Begins to watch the system calls of a thread.
+    pub(super) fn watch(&mut self, thread: Pid) {
+        self.watched = Some((thread, WATCHED_STOPS));
+    }
+
+    pub(super) fn watches(&self, thread: Pid) -> bool {
+        self.watched
+            .is_some_and(|(watched, left)| watched == thread && left > 0)
+    }
+
+    /// Looks at the system call at which a thread stands. Returns true if that has mapped new code.
+    pub(super) fn observe(&mut self, thread: Pid) -> bool {
+        let Ok(call) = ptrace::getregs(thread) else {
+            return false;
+        };
+        if let Some((_, left)) = &mut self.watched {
+            *left = left.saturating_sub(1);
+        }
+        self.on_trap.observe(&call, &self.memory);
+
+        let has_new_code = calls::has_mapped_code(&call);
+        if has_new_code {
+            self.next_search = Instant::now();
+        }
+        has_new_code
+    }
+}
+
+fn age_s(process: Pid) -> Option<f64> {
+    // This is `starttime` of proc_pid_stat(5). On x86-64 a second has 100 ticks.
+    let stat = trace::proc_file(process, "stat");
+    let ticks: f64 = stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()?;
+
+    let uptime = std::fs::read_to_string("/proc/uptime").ok()?;
+    let now: f64 = uptime.split(' ').next()?.parse().ok()?;
+    Some(now - ticks / 100.0)
+}

@@ -1,0 +1,188 @@
+//! Undoes what tracing does to a program's own signals. Both effects come from `force_sig_info_to_task` in kernel/signal.c:
+//!
+//! - If a thread that blocks or ignores SIGTRAP hits a breakpoint, the kernel unblocks the signal and resets its action.
+//! - A fault, such as a wrong address, cannot end a traced process 1.
+
+use std::io;
+
+use nix::sys::ptrace;
+use nix::sys::signal::Signal;
+use nix::unistd::Pid;
+
+use crate::process::state::has_signal;
+use crate::trace::tracee::{Registers, Tracee};
+use crate::trace::{self, Memory};
+
+/// The instruction `syscall`.
+const SYSCALL: [u8; 2] = [0x0f, 0x05];
+/// Distance below the stack pointer at which an action fits, beyond the red zone.
+const SCRATCH: u64 = 128 + 32;
+
+/// The kernel's `struct sigaction`: handler, flags, restorer and mask.
+type Action = [u64; 4];
+
+/// What a program wants done with its own SIGTRAP.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OnTrap {
+    Default,
+    /// Something else. The process must get no breakpoint until that is read.
+    Unread,
+    Own {
+        action: Action,
+        /// Address of an instruction `syscall`, with which the action can be set again.
+        instruction: u64,
+    },
+}
+
+fn has_own_action(thread: Pid) -> bool {
+    let status = trace::proc_file(thread, "status");
+    has_signal(&status, "SigCgt:", Signal::SIGTRAP)
+        || has_signal(&status, "SigIgn:", Signal::SIGTRAP)
+}
+
+impl OnTrap {
+    /// Notices that a process has an action of its own.
+    pub(super) fn refresh(&mut self, process: Pid) {
+        if *self == OnTrap::Default && has_own_action(process) {
+            *self = OnTrap::Unread;
+        }
+    }
+
+    /// Reads the action through an interrupted thread, if that stands in a system call. Elsewhere it could be in a
+    /// restartable sequence, which a detour would break.
+    pub(super) fn read(&mut self, thread: Pid, memory: &Memory) -> io::Result<()> {
+        let registers = ptrace::getregs(thread)?;
+        let instruction = registers.rip.wrapping_sub(SYSCALL.len() as u64);
+        if registers.orig_rax as i64 >= 0 {
+            *self = OnTrap::of(sigaction(thread, memory, instruction, None)?, instruction);
+        }
+        Ok(())
+    }
+
+    /// Takes the action from a system call that is about to set it.
+    pub(super) fn observe(&mut self, call: &Registers, memory: &Memory) {
+        if call.orig_rax == libc::SYS_rt_sigaction as u64
+            && call.rdi as i32 == libc::SIGTRAP
+            && super::calls::is_unfinished(call)
+            && let Ok(action) = memory.words(call.rsi)
+        {
+            *self = OnTrap::of(action, call.rip - SYSCALL.len() as u64);
+        }
+    }
+
+    /// Notes that the program gets a SIGTRAP of its own, which uses some handlers up.
+    pub(super) fn deliver(&mut self) {
+        if matches!(self, OnTrap::Own { action: [_, flags, ..], .. } if *flags as i32 & libc::SA_RESETHAND != 0)
+        {
+            *self = OnTrap::Default;
+        }
+    }
+
+    fn of(action: Action, instruction: u64) -> OnTrap {
+        if action[0] == libc::SIG_DFL as u64 {
+            OnTrap::Default
+        } else {
+            OnTrap::Own {
+                action,
+                instruction,
+            }
+        }
+    }
+
+    pub(super) fn ignores(self) -> bool {
+        matches!(self, OnTrap::Own { action: [handler, ..], .. } if handler == libc::SIG_IGN as u64)
+    }
+
+    /// Returns true if the kernel no longer has the program's action.
+    pub(super) fn is_reset(self, thread: Pid) -> bool {
+        matches!(self, OnTrap::Own { .. }) && !has_own_action(thread)
+    }
+
+    /// Sets the action again through a stopped thread, if it was reset.
+    pub(super) fn restore(self, thread: Pid, memory: &Memory) {
+        if let OnTrap::Own {
+            action,
+            instruction,
+        } = self
+            && self.is_reset(thread)
+        {
+            let _ = sigaction(thread, memory, instruction, Some(action));
+        }
+    }
+}
+
+/// Makes a stopped thread call `rt_sigaction` for SIGTRAP. Returns the action that it had.
+fn sigaction(
+    thread: Pid,
+    memory: &Memory,
+    instruction: u64,
+    new: Option<Action>,
+) -> io::Result<Action> {
+    let registers = ptrace::getregs(thread)?;
+    if super::calls::is_unfinished(&registers)
+        || memory.read(instruction, SYSCALL.len())? != SYSCALL
+    {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+
+    let scratch = registers.rsp.wrapping_sub(SCRATCH);
+    let saved: Action = memory.words(scratch)?;
+    memory.write_words(scratch, &new.unwrap_or(saved))?;
+
+    let arguments = [
+        libc::SIGTRAP as u64,
+        new.map_or(0, |_| scratch),
+        scratch,
+        8,
+        0,
+        0,
+    ];
+    let old = Tracee::detour(thread, instruction, libc::SYS_rt_sigaction, arguments)
+        .and_then(|_| memory.words(scratch));
+    memory.write_words(scratch, &saved)?;
+    old
+}
+
+/// Blocks SIGTRAP again after a breakpoint, if the thread blocks all other signals. The mask before is not on record.
+pub(super) fn block_trap_again(thread: Pid) {
+    const STANDARD: u64 = (1 << 31) - 1;
+    let bit = |signal: i32| 1_u64 << (signal - 1);
+
+    if let Ok(mask) = trace::signal_mask(thread)
+        && !mask & STANDARD == bit(libc::SIGTRAP) | bit(libc::SIGKILL) | bit(libc::SIGSTOP)
+    {
+        let _ = trace::set_signal_mask(thread, mask | bit(libc::SIGTRAP));
+    }
+}
+
+/// Returns true if the thread's own instruction has caused the signal that it is about to get.
+pub(super) fn is_from_instruction(thread: Pid) -> bool {
+    ptrace::getsiginfo(thread).is_ok_and(|signal| signal.si_code > 0)
+}
+
+/// Returns true if only the tracer keeps this signal from ending a process 1.
+pub(super) fn is_crash_of_init(thread: Pid, signal: i32) -> bool {
+    use Signal::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGTRAP};
+    let Ok(signal @ (SIGSEGV | SIGBUS | SIGILL | SIGFPE | SIGTRAP)) = Signal::try_from(signal)
+    else {
+        return false;
+    };
+
+    let status = trace::proc_file(thread, "status");
+    let is_init = status
+        .lines()
+        .any(|line| line.starts_with("NStgid:") && line.ends_with("\t1"));
+    is_init && !has_signal(&status, "SigCgt:", signal) && is_from_instruction(thread)
+}
+
+/// Lets a thread repeat the instruction of its crash without a tracer.
+pub(super) fn crash_again(thread: Pid, signal: i32) {
+    // Only `int3` is reported after it has run.
+    if signal == libc::SIGTRAP
+        && let Ok(mut registers) = ptrace::getregs(thread)
+    {
+        registers.rip -= 1;
+        let _ = ptrace::setregs(thread, registers);
+    }
+    let _ = ptrace::detach(thread, None);
+}
