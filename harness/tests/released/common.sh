@@ -10,6 +10,27 @@ is() { # WHAT EXPECTED FOUND
 }
 cd "$work" || exit 70
 verdicts() { jq -r '"all \(.valid) \(.exit_code)", (.verdicts[] | "\(.checker) \(.valid)")' "$1/verdict.json" | sort; }
+ordeal() { "$bin/harness" "$@"; }
+says() { # PATTERN ARGUMENTS
+  local pattern=$1 said
+  shift
+  said=$(ordeal "$@" 2>&1)
+  is "$*" "$pattern" "$(grep -qE -- "$pattern" <<< "$said" && echo "$pattern" || echo "$said")"
+}
+
+# The arguments are read before a program is missed, so this needs no database. Outside the checkout, the harness builds no client.
+mkdir alone && cp "$bin/harness" alone
+accepts() { bin=$work/alone says "/none-such does not exist" "$@" --binary /none-such; }
+
+# These system files are read. So are the release's known failures, and the files that ship under their names today.
+check_files() {
+  local file
+  for file; do bin=$work/alone says "no fault named 'none-such'" --system "$file" --nemesis none-such; done
+  for file in known/*.toml; do
+    accepts --known "$file"
+    accepts --known "$here/../../../../$file"
+  done
+}
 
 # Each check that a stored run had keeps its name and its verdict.
 check_run() {

@@ -40,3 +40,4 @@ macro_rules! release {
 release!(of_955184fc, "955184fc");
 release!(of_eacfe93f, "eacfe93f");
 release!(of_588d74c1, "588d74c1");
+release!(of_70b6890b, "70b6890b");

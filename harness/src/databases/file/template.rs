@@ -61,7 +61,22 @@ pub fn placeholders(text: &str) -> impl Iterator<Item = &str> {
 
 /// Returns the first placeholder of a text that is not among the known ones.
 pub fn unknown<'a>(text: &'a str, known: &[impl AsRef<str>]) -> Option<&'a str> {
-    placeholders(text).find(|name| !known.iter().any(|known| known.as_ref() == *name))
+    let known = || known.iter().map(AsRef::as_ref);
+    let services = || known().filter_map(service_in);
+
+    // Properties such as `${service.name}` are common in configuration files, and older than services.
+    let is_property = |name: &str| {
+        let is_marked = braces(text)
+            .all(|found| found.name != name || found.follows_dollar || found.is_doubled);
+        service_in(name).is_some_and(|word| services().all(|service| service != word))
+            && (is_marked || services().all(|service| service == "node"))
+    };
+    placeholders(text).find(|name| !known().any(|known| known == *name) && !is_property(name))
+}
+
+/// Returns `etcd` for `service.etcd.client`.
+fn service_in(name: &str) -> Option<&str> {
+    name.strip_prefix("service.")?.split('.').next()
 }
 
 /// Replaces each placeholder by its value. A name without a value is text.
@@ -70,7 +85,9 @@ pub fn fill(text: &str, value: impl Fn(&str) -> Option<String>) -> String {
     for one in braces(text) {
         let new = match one.name.strip_prefix('=') {
             Some(name) => Some(format!("{{{name}}}")),
-            None => value(one.name).or_else(|| one.is_doubled.then(|| one.name.into())),
+            None => value(one.name).or_else(|| {
+                (one.is_doubled && service_in(one.name).is_none()).then(|| one.name.into())
+            }),
         };
         if let Some(new) = new {
             filled.extend([&text[done..one.at.start], &new]);
@@ -116,6 +133,18 @@ mod tests {
             assert_eq!(fill(&literal(written), value), written);
         }
         assert_eq!(unknown("${port.x} {print}", &["id"]), Some("port.x"));
+    }
+
+    #[test]
+    fn a_property_that_names_no_service_is_text() {
+        let marked = "${service.name} {{service.name}} ${service.instance.id}";
+        assert_eq!(unknown(marked, &["service.db.client"]), None);
+        assert_eq!(fill(marked, |_| None), marked);
+        assert_eq!(unknown("{service.name}", &["service.node.client"]), None);
+
+        for mistake in ["{service.bd.client}", "${service.db.cleint}"] {
+            assert!(unknown(mistake, &["service.db.client"]).is_some());
+        }
     }
 
     #[test]

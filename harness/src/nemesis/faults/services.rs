@@ -88,7 +88,7 @@ impl Settings {
         let (relative, fixed): (Vec<Role>, Vec<Role>) = (self.roles().into_iter())
             .partition(|role| matches!(role, Role::Leader | Role::Follower(_)));
         fixed.iter().try_for_each(|role| whole.check(role))?;
-        let named = whole.cast(&fixed);
+        let named = self.cast(&fixed, whole);
         let may_hit = |node: NodeId| self.may_hit(node, named.contains(&node), whole);
         let are_targets = matches!(self.values.get(TARGETS.name), Some(Value::Roles(_)));
         // The other end of a link may belong to any service that is not exempt.
@@ -136,6 +136,35 @@ impl Settings {
             relative.iter().try_for_each(|role| view.check(role))?;
             (self.fault.admits)(self, view)
         })
+    }
+
+    /// Returns the nodes in these roles. If only one service has the fault's program or action, `n2` of the first service
+    /// stands for the second node of that one. So faults keep their meaning when a file's programs become services.
+    pub(super) fn cast(&self, roles: &[Role], view: &View) -> Vec<NodeId> {
+        let layout = &view.layout;
+        let owners = layout.nodes_where(|service| match self.spec.text(PROGRAM.name) {
+            Some(program) => service.programs.iter().any(|own| own == program),
+            None => view
+                .actions
+                .get(self.name())
+                .is_some_and(|action| action.runs_on(service)),
+        });
+        let is_one_service = (0..owners.len()).all(|at| layout.position(owners[at]) == at);
+
+        let meant = |role: &Role| {
+            if let Role::Node(node) = *role
+                && is_one_service
+                && let Some(owner) = usize::from(node.0)
+                    .checked_sub(1)
+                    .and_then(|at| owners.get(at))
+                && layout.position(node) == layout.position(*owner)
+            {
+                Role::Node(*owner)
+            } else {
+                role.clone()
+            }
+        };
+        view.cast(&Vec::from_iter(roles.iter().map(meant)))
     }
 
     /// Checks that a node may be a target. `is_named` is true if the settings name the node itself.
@@ -291,6 +320,7 @@ pub(in crate::nemesis) mod tests {
             ("kill:store.3+n8", &[6, 8]),
             ("kill:service=driver", &[8]),
             ("kill:program=proxy", &[7]),
+            ("kill:n1:program=proxy", &[7]),
             ("kill:f1", &[2]),
             ("kill:f1:service=store", &[5]),
             ("partition:service=router", &[7]),
@@ -337,6 +367,7 @@ pub(in crate::nemesis) mod tests {
             ("partition:cut=db|objects", "exempt"),
             ("hold:links=boss>f1", "boss"),
             ("kill:n1:service=store", "belongs to db"),
+            ("kill:n2:program=proxy", "no program proxy"),
             ("kill:store.4", "store.3"),
             ("kill:n10", "n1 to n9"),
             ("hold:links=leader>f3", "the followers are f1 to f2"),

@@ -69,7 +69,7 @@ pub(super) fn victims(
     let shape = match settings.values.get(TARGETS.name) {
         Some(Value::Shape(shape)) => *shape,
         Some(Value::Roles(roles)) => {
-            let named = view.cast(roles);
+            let named = settings.cast(roles, view);
             if !named.is_empty() {
                 return ("named", sorted(named));
             }

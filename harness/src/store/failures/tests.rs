@@ -366,6 +366,27 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
             assert!(!known.excuses(&miss), "{miss:#?}");
         }
     }
+    let nats = Run {
+        system: "nats:safe-stream",
+        ..RUN
+    };
+    let lost = [failed(
+        "native-queue",
+        "",
+        &[("lost message", 7)],
+        json!({}),
+    )];
+    assert!(
+        !known.excuses(
+            &Run {
+                version: "2.11.0",
+                ..nats
+            }
+            .with(&lost)
+        )
+    );
+    proved.extend(nats.with(&lost));
+
     let unproved = known.unused(proved.iter());
     assert!(unproved.is_empty(), "add a row for {unproved:#?}");
 }

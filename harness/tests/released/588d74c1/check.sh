@@ -3,24 +3,15 @@
 tar -xJf "$here/files.tar.xz"
 tar -xJf "$here/stored.tar.xz"
 mkdir -p target/debug && ln -s "$bin/node" target/debug/node
-ordeal() { "$bin/harness" "$@"; }
-says() { # PATTERN ARGUMENTS
-  local pattern=$1 said
-  shift
-  said=$(ordeal "$@" 2>&1)
-  is "$*" "$pattern" "$(grep -qE -- "$pattern" <<< "$said" && echo "$pattern" || echo "$said")"
-}
 
 for run in run swarm/2*/; do check_run "${run%/}"; done
 says '^(VALID|UNKNOWN)' --replay run --out new --quiet
 
-# Each file is read before the mistake in the command is found, so these need no database.
-# Outside the checkout, the harness builds no client for them.
-mkdir alone && cp "$bin/harness" alone
-for file in systems/*.toml examples/{node,node-http,raft-server}.toml; do
-  bin=$PWD/alone says "no fault named 'none-such'" --system "$file" --nemesis none-such
-done
-for file in known/*.toml; do says "/none-such does not exist" --known "$file" --binary /none-such; done
+check_files systems/*.toml examples/{node,node-http,raft-server}.toml
+for fault in kill:n1:program=tikv resign-pd:n1; do accepts --system tidb --nemesis $fault; done
+# shellcheck disable=SC2016
+sed 's/^\[node\]$/&\nfiles.properties = "${service.name} {service.name}"/' examples/node-http.toml > examples/properties.toml
+accepts --system examples/properties.toml
 says "/none-such does not exist" --schedule examples/crashed-leader.toml --binary /none-such
 for file in examples/postgres-anomalies/*.toml; do says "cannot write" campaign "$file" --out /dev/null/x; done
 for run in swarm/2*/; do
