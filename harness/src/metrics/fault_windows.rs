@@ -172,6 +172,7 @@ mod tests {
             effect: None,
             error: None,
             guessed: None,
+            has_provoked: false,
             acts_as: Default::default(),
             failure: None,
         }

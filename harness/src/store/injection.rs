@@ -44,6 +44,9 @@ pub struct Injection {
     /// Failure of an operator action, with its output. It says nothing about the database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
+    /// True if it has hurt nodes to prepare its effect, as a failpoint does with a restart. That is no effect of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_provoked: bool,
     /// Simpler faults of which it consists, such as the `pause` and the `kill` of a failpoint.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub acts_as: BTreeSet<String>,
@@ -56,6 +59,11 @@ pub const LEFT_OUT: &str = "left-out";
 pub const BY_OPERATOR: &str = "by-operator";
 
 impl Injection {
+    /// Returns true if it did anything to the cluster, and so may be the cause of a failure.
+    pub fn has_acted(&self) -> bool {
+        self.effect.is_some() || self.has_provoked
+    }
+
     /// Returns its own name, and those of the faults of which it consists.
     pub fn names(&self) -> impl Iterator<Item = &String> {
         [&self.fault].into_iter().chain(&self.acts_as)

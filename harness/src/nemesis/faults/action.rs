@@ -144,14 +144,16 @@ pub(super) async fn run_once(
     cluster: &Cluster,
     name: &str,
     nodes: &[NodeId],
+    seed: u32,
 ) -> Result<(), String> {
+    let mut rng = StdRng::seed_from_u64(seed.into());
     let act = Act {
-        draw: rand::random(),
+        draw: rng.random(),
         ends: false,
     };
     let fault = Active {
         name: name.into(),
-        targets: Vec::from_iter(other(nodes, &[], rand::random())),
+        targets: Vec::from_iter(other(nodes, &[], rng.random())),
         ..Active::default()
     };
     act.inject(cluster, &fault).await.map(drop)

@@ -57,6 +57,9 @@ struct CrashPoint {
     after: Option<DiskCall>,
     skip: u32,
     linger_ms: u32,
+    /// Seed of the choice among the steps that come.
+    #[serde(default)]
+    seed: u32,
 }
 
 impl CrashPoint {
@@ -96,6 +99,7 @@ impl Injector for CrashPoint {
             after: settings.word("after"),
             skip: settings.number("skip").unwrap_or(0),
             linger_ms: rng.random_range(0..=LINGERS_MS),
+            seed: rng.random(),
         };
         if !point.is_named() {
             let phase = weighted(&[(Phase::Running, 3), (Phase::Recovery, 1)], rng);
@@ -138,6 +142,7 @@ impl Injector for CrashPoint {
         let (phase, nodes) = (self.phase.word(), &fault.targets);
         for &node in nodes.iter().filter(|_| self.phase == Phase::Recovery) {
             process_faults::end(cluster, fault, node, How::PowerLoss, None).await?;
+            fault.provoked();
         }
         for &node in nodes.iter().filter(|_| self.means == Means::Error) {
             cluster.processes().may_end(fault.id, node);
@@ -146,10 +151,13 @@ impl Injector for CrashPoint {
         let time = match self.phase {
             Phase::Running => fault.lasts,
             // A trap waits longer for steps that it has often hit, and the first ones are over by then. So some do not wait.
-            Phase::Recovery if rand::random_bool(1.0 / 3.0) => Duration::ZERO,
+            Phase::Recovery if self.seed.is_multiple_of(3) => Duration::ZERO,
             Phase::Recovery => cluster.behaviour().restart_time(),
         };
-        let (point, is_rare) = (self.clone(), traps::rare_steps(cluster, phase, time));
+        let (point, is_rare) = (
+            self.clone(),
+            traps::rare_steps(cluster, phase, time, self.seed),
+        );
         let wants = move |step: &Step| match point.is_named() {
             true => point.matches(step),
             false => is_rare(step),
@@ -197,11 +205,6 @@ impl Injector for CrashPoint {
             process_faults::wait_for_successor(cluster, fault, NodeId(sprung.disk)).await;
         }
         process_faults::revive(cluster, fault)?;
-        Ok(match sprung {
-            Some(sprung) => Some(format!("reached its point on {}", NodeId(sprung.disk))),
-            // A run must not pass for a named point that it never reached.
-            None if self.is_named() || self.phase == Phase::Running => None,
-            None => Some("only the first power loss happened".into()),
-        })
+        Ok(sprung.map(|sprung| format!("reached its point on {}", NodeId(sprung.disk))))
     }
 }

@@ -1,6 +1,7 @@
 //! The steps of a fault: it is drawn, injected and healed.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
@@ -106,6 +107,8 @@ pub struct Active {
     pub failure: OnceLock<String>,
     /// Number of times that it has acted.
     pub times: AtomicU64,
+    /// True if it has hurt nodes to prepare its own effect.
+    pub has_provoked: AtomicBool,
     /// Clauses that follow its effect.
     pub notes: Mutex<String>,
 }
@@ -123,6 +126,10 @@ impl Active {
 
     pub(super) fn count(&self, more: u64) {
         self.times.fetch_add(more, Relaxed);
+    }
+
+    pub(super) fn provoked(&self) {
+        self.has_provoked.store(true, Relaxed);
     }
 
     pub(super) fn counted(&self) -> u64 {
@@ -243,5 +250,6 @@ async fn play<S: Injector>(
         },
         Err(error) => record.error = Some(error),
     }
+    record.has_provoked = fault.has_provoked.load(Relaxed);
     record.healed_ns = Some([heal, cluster.now_ns()]);
 }

@@ -4,7 +4,10 @@
 //! never end.
 
 use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Instant;
 
+use sandbox::failpoint::{Failpoint, Failpoints, Scope};
 use sandbox::process::Limit;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
@@ -12,6 +15,7 @@ use tokio::task::JoinSet;
 
 use super::prelude::*;
 use crate::util::counts::counted;
+use crate::util::sync::lock;
 
 /// The fault `memory`.
 pub const MEMORY: Fault = Fault {
@@ -24,6 +28,7 @@ pub const MEMORY: Fault = Fault {
         TARGETS,
         Setting::new("headroom", Kind::Bytes, "0-64k").about("what they may still get"),
     ],
+    without_effect: Some("no process ran out of memory"),
     ends_nodes: true,
     ..Fault::of::<Memory>()
 };
@@ -31,10 +36,61 @@ pub const MEMORY: Fault = Fault {
 /// Number of clients for each node. Each sends a request of [`BYTES`] bytes without its last byte.
 const CLIENTS: usize = 24;
 const BYTES: usize = 512 << 10;
+/// Longest wait for a tracer. A failpoint may have the turn on that node.
+const TRACED_WITHIN: Duration = Duration::from_millis(500);
+const LOOK: Duration = Duration::from_millis(3);
 
 #[derive(Serialize, Deserialize)]
 struct Memory {
     headroom_bytes: u64,
+    #[serde(skip)]
+    refusals: Refusals,
+}
+
+/// Watches for a call to which the kernel refuses memory. A large request, or one of a short child, leaves no other trace.
+#[derive(Default)]
+struct Refusals {
+    first: Arc<OnceLock<String>>,
+    tracers: Mutex<Vec<Failpoint>>,
+}
+
+impl Refusals {
+    async fn watch(&self, cluster: &Cluster, nodes: &[NodeId]) {
+        let processes = cluster.processes();
+        for &node in nodes.iter().filter(|_| Failpoints::problem().is_none()) {
+            let first = self.first.clone();
+            let note = move |call: &str| {
+                first.get_or_init(|| format!("memory ran out on {node}, first at {call}"));
+                false
+            };
+            if let Ok(tracer) = processes
+                .failpoints(node)
+                .arm(Scope::RefusedMemory, Arc::new(note))
+                && processes.trace(node, &tracer)
+            {
+                lock(&self.tracers).push(tracer);
+            }
+        }
+
+        let began = Instant::now();
+        while !self.sees_all() && began.elapsed() < TRACED_WITHIN {
+            tokio::time::sleep(LOOK).await;
+        }
+    }
+
+    fn sees_all(&self) -> bool {
+        lock(&self.tracers)
+            .iter()
+            .all(|tracer| tracer.is_set() == Ok(true))
+    }
+
+    /// Tracing slows a node down, so it ends as soon as it has its answer.
+    async fn end_at_first(&self) {
+        while self.first.get().is_none() {
+            tokio::time::sleep(LOOK).await;
+        }
+        lock(&self.tracers).clear();
+    }
 }
 
 impl Injector for Memory {
@@ -58,11 +114,14 @@ impl Injector for Memory {
             targets,
             parameters: Self {
                 headroom_bytes: headroom,
+                refusals: Refusals::default(),
             },
         }
     }
 
     async fn inject(&self, cluster: &Cluster, fault: &Active) -> Result<Tallies, String> {
+        self.refusals.watch(cluster, &fault.targets).await;
+
         let tallies = process_faults::before(cluster, fault);
         for &node in &fault.targets {
             cluster.processes().may_end(fault.id, node);
@@ -82,7 +141,7 @@ impl Injector for Memory {
         }
         // Keep the connections open until the heal, which measures the effect. Connections to a
         // node that has ended fail, which is no error.
-        let _open = clients.join_all().await;
+        let _open = tokio::join!(clients.join_all(), self.refusals.end_at_first());
         std::future::pending().await
     }
 
@@ -92,9 +151,21 @@ impl Injector for Memory {
             full += u64::from(cluster.processes().has_run_out(node, Limit::Memory));
             cluster.processes().unlimit(node, Limit::Memory)?;
         }
+        let was_watched = Failpoints::problem().is_none() && self.refusals.sees_all();
+        lock(&self.refusals.tracers).clear();
+
         tokio::time::sleep(process_faults::LAST_WORDS).await;
         let ended = process_faults::heal(cluster, fault, &tallies).await?;
-        Ok(ended.or((full > 0).then(|| format!("{} reached the limit", counted(full, "node")))))
+
+        let reached = (full > 0).then(|| format!("{} reached the limit", counted(full, "node")));
+        Ok(
+            match (self.refusals.first.get().cloned().or(reached), ended) {
+                (Some(ran_out), Some(ended)) => Some(format!("{ended}; {ran_out}")),
+                (Some(ran_out), None) => Some(ran_out),
+                // Another fault may have ended the node.
+                (None, ended) => ended.filter(|_| !was_watched),
+            },
+        )
     }
 }
 

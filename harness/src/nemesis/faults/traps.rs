@@ -6,6 +6,7 @@ use std::time::Instant;
 use sandbox::disk::{Means, Sprung, Step, Trap};
 
 use super::prelude::*;
+use crate::cluster::sdk::mixed;
 
 /// Number of crashes at a kind of step after which a trap ignores it for half of its time. So frequent steps, at which
 /// nodes soon have crashed often, leave most of the time to the rare ones.
@@ -16,12 +17,18 @@ pub(super) fn draw_skip(rng: &mut StdRng) -> u32 {
     rng.random_range(0..12_u32).saturating_sub(4)
 }
 
+/// Draws a number from 0 to 1 for the thing with this name. Threads ask in any order, so they cannot share a generator.
+pub(super) fn lot(seed: u32, name: &str) -> f64 {
+    mixed(seed.into(), name) as f64 / u64::MAX as f64
+}
+
 /// Returns a choice of steps for a trap that waits for at most `time`. `phase` says what the nodes do meanwhile,
 /// such as `recovery`. The same step counts as another one in each phase.
 pub(super) fn rare_steps(
     cluster: &Cluster,
     phase: &'static str,
     time: Duration,
+    seed: u32,
 ) -> impl Fn(&Step) -> bool + use<> {
     let (behaviour, began) = (cluster.behaviour().clone(), Instant::now());
     move |step| {
@@ -30,7 +37,8 @@ pub(super) fn rare_steps(
         // So each kind has the same chance in a given time, however frequent it is. And a trap can get past the first
         // steps of a rare sequence, which is over too soon for the time to matter.
         let chance = 1.0 / (f64::from(step.times) * (1.0 + crashes.min(OFTEN)));
-        began.elapsed() >= time.mul_f64(0.9) || (is_due && rand::random_bool(chance))
+        began.elapsed() >= time.mul_f64(0.9)
+            || (is_due && lot(seed, &format!("{} {}", step.kind, step.times)) < chance)
     }
 }
 

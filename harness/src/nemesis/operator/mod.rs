@@ -134,6 +134,7 @@ impl Work {
             effect: None,
             error: None,
             guessed: None,
+            has_provoked: false,
             acts_as: Default::default(),
             failure: None,
         };

@@ -48,7 +48,8 @@ impl Work {
             due += interval;
             let mut wait = due.saturating_duration_since(Instant::now());
             let id = nemesis.next_id.fetch_add(1, Relaxed);
-            let node = loop {
+            // A step takes a node down, so it keeps out of calms as a fault does.
+            let (node, _permission) = loop {
                 if !sleep(wait, until, &mut stop).await {
                     return;
                 }
@@ -56,8 +57,10 @@ impl Work {
                 left.sort_by_key(|node| {
                     (cluster.members().leader_among(&[*node]).is_some(), *node)
                 });
-                if !nemesis.budget.take(id, &left[..1], 1).is_empty() {
-                    break left.remove(0);
+                if let Some(permission) = cluster.calm().permit()
+                    && !nemesis.budget.take(id, &left[..1], 1).is_empty()
+                {
+                    break (left.remove(0), permission);
                 }
                 wait = LOOK;
             };

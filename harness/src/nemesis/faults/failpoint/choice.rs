@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use crate::cluster::behaviour::Behaviour;
 use crate::nemesis::faults::prelude::*;
+use crate::nemesis::faults::traps::lot;
 use crate::store::seen::Function;
 use crate::util::sync::lock;
 
@@ -108,19 +109,20 @@ impl Choice {
     }
 
     /// Draws one more of the functions that threads have passed. It needs a new breakpoint.
-    pub(super) fn draw_passed(&self, rng: &mut StdRng) -> Option<(NodeId, String)> {
+    pub(super) fn draw_passed(&self, seed: u32) -> Option<(NodeId, String)> {
         let state = &mut *lock(&self.state);
         // Otherwise a parser or a generated codec would get most holds, because it has the most functions.
         let mut sizes = BTreeMap::<&str, f64>::new();
         for (_, name, _) in &state.passed {
             *sizes.entry(module(name)).or_default() += 1.0;
         }
-        let positions = Vec::from_iter(0..state.passed.len());
-        let at = *positions
-            .choose_weighted(rng, |at| {
-                state.passed[*at].2 / sizes[module(&state.passed[*at].1)]
-            })
-            .ok()?;
+
+        // The first of these exponential times is a weighted draw. It does not depend on the order in which threads came.
+        let times = state.passed.iter().map(|(node, name, weight)| {
+            -lot(seed, &format!("{node} {name}")).ln() * sizes[module(name)] / weight
+        });
+        let (at, _) = times.enumerate().min_by(|a, b| a.1.total_cmp(&b.1))?;
+
         let (node, function, _) = state.passed.swap_remove(at);
         match &mut state.wanted {
             Wanted::Again(all) => _ = all.insert((node, function.clone())),
@@ -193,4 +195,22 @@ fn an_event_gets_holds_all_along_its_way_and_most_at_a_rare_function() {
     assert!(all.values().all(|function| function.holds >= 5), "{all:?}");
     let share = |name: &str| f64::from(all[name].holds) / f64::from(all[name].reached["restart"]);
     assert!(share("f10") > 2.0 * share("f9"), "{all:?}");
+}
+
+#[test]
+fn the_seed_chooses_the_function_in_whatever_order_threads_came() {
+    let chosen = |seed, order| {
+        let mut names = Vec::from_iter((0..30).map(|number| format!("f{number}")));
+        names.shuffle(&mut StdRng::seed_from_u64(order));
+
+        let choice = Choice::new(Arc::default());
+        choice.want(Wanted::Nothing, "load");
+        for name in names {
+            choice.reached(NodeId(1), &name);
+        }
+        choice.draw_passed(seed)
+    };
+
+    assert!((0..30).all(|seed| chosen(seed, 1) == chosen(seed, 2)));
+    assert!(BTreeSet::from_iter((0..30).map(|seed| chosen(seed, 1))).len() > 10);
 }

@@ -91,6 +91,9 @@ struct Point {
     phase: Phase,
     action: Option<String>,
     in_libraries: bool,
+    /// Seed of the choices that wait for the running program.
+    #[serde(default)]
+    seed: u32,
     /// Nodes among which the leader is.
     group: Vec<Named>,
     /// Nodes from which a cut parts another one.
@@ -206,6 +209,7 @@ impl Point {
                 .filter(|_| phase == Phase::Action)
                 .map(String::from),
             in_libraries: rng.random_bool(IN_LIBRARIES),
+            seed: rng.random(),
             group: Named::all(&view.nodes),
             hosts: Named::all(&view.hosts()),
         }

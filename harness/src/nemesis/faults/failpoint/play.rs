@@ -118,7 +118,7 @@ impl Play {
     /// Lets threads reach functions until one is held. Returns only if it gives up.
     async fn search(&self, cluster: &Cluster, fault: &Active) -> Result<(), String> {
         let (point, choice, load) = (&self.point, &self.choice, Phase::Load.word());
-        let rng = &mut StdRng::seed_from_u64(rand::random());
+        let rng = &mut StdRng::seed_from_u64(point.seed.into());
         // The node of the failpoint before may still start. What it has lost shows only when clients come back.
         until(|| {
             fault
@@ -162,7 +162,7 @@ impl Play {
         }
         // The event is over without a hold, so the functions of the load are left.
         while choice.hit().is_none() {
-            match choice.draw_passed(rng) {
+            match choice.draw_passed(point.seed) {
                 Some((node, function)) => lock(&self.armed)[&node].again(&function),
                 None if is_named => {}
                 None if point.phase == Phase::Restart => return Ok(()),
@@ -175,7 +175,9 @@ impl Play {
 
     /// Causes the event of the phase, and waits for its end.
     async fn provoke(&self, cluster: &Cluster, fault: &Active) -> Result<(), String> {
-        fault.count(1);
+        if self.point.event().is_some() {
+            fault.provoked();
+        }
         match self.point.phase {
             Phase::Load => {}
             Phase::Background => sleep(fault.lasts / 4).await,
@@ -211,6 +213,7 @@ impl Play {
                     cluster,
                     self.point.action.as_deref().unwrap_or_default(),
                     &fault.targets,
+                    self.point.seed,
                 )
                 .await?;
                 sleep(LEARNS_FOR).await;
@@ -311,13 +314,7 @@ impl Play {
                 fault.failed(format!("no function outside the runtime matches {}; a run without function= lists names in seen.json", pattern.as_str()));
                 None
             }
-            // A run must not pass for a named function that it never reached.
-            (None, Some(_)) => None,
-            (None, None) => self
-                .point
-                .event()
-                .filter(|_| fault.counted() > 0)
-                .map(|event| format!("only {event} was provoked")),
+            (None, _) => None,
         })
     }
 }

@@ -131,7 +131,7 @@ async fn crash_while_catching_up(stage: &mut Stage<'_>, laggard: NodeId) -> Resu
             tokio::time::sleep(cluster.behaviour().restart_time()).await;
             stage.wait(0.5..1.0).await;
         }
-        let wants = traps::rare_steps(cluster, PHASE, stage.time(1.5..4.0));
+        let wants = traps::rare_steps(cluster, PHASE, stage.time(1.5..4.0), stage.rng.random());
         let means = if stage.chance(0.5) {
             Means::Before
         } else {
