@@ -22,6 +22,7 @@ mod series;
 mod services;
 mod shipped;
 mod suite;
+mod switches;
 mod system_files;
 mod systems;
 mod tidy;

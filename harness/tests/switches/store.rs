@@ -1,0 +1,272 @@
+//! A small key-value store with switches for flaws, and the commands that test it. `mod.rs` compiles it to one static program.
+//!
+//! The program's file name chooses its role. Variables set it up:
+//!
+//! | variable | meaning |
+//! |---|---|
+//! | `STORE` | address of the server |
+//! | `DATA` | its own directory |
+//! | `KEYS` | directory with a file for each key, if not `DATA`. Replicas share one. |
+//! | `NODE` | its name; `n1` claims to lead |
+//! | `SWITCHES` | its flaws, separated by commas |
+
+use std::fs::{self, File};
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream, ToSocketAddrs as _};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+use std::{env, process, thread};
+
+/// Number of writes after which a flaw shows, if no restart comes first.
+const HEALTHY_WRITES: u32 = 15;
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// File in which the drivers note their keys.
+const ACKNOWLEDGED: &str = "acknowledged";
+
+fn main() -> io::Result<()> {
+    let program = env::args().next().unwrap_or_default();
+    match program.rsplit('/').next().unwrap_or_default() {
+        "ready" => ask("GET /status", "").map(drop),
+        "announce" => report(r#""antithesis_setup": {"status": "complete"}"#).map(|()| hang()),
+        "parallel_driver_write" => drive(),
+        "finally_verify" => verify(),
+        _ => serve(),
+    }
+}
+
+fn variable(name: &str) -> String {
+    env::var(name).unwrap_or_default()
+}
+
+fn is_on(switch: &str) -> bool {
+    variable("SWITCHES").split(',').any(|word| word == switch)
+}
+
+fn hang() -> ! {
+    loop {
+        thread::park();
+    }
+}
+
+fn append(path: &str, line: &str) -> io::Result<()> {
+    let mut file = File::options().create(true).append(true).open(path)?;
+    file.write_all(format!("{line}\n").as_bytes())
+}
+
+fn report(record: &str) -> io::Result<()> {
+    append(
+        &(variable("ANTITHESIS_OUTPUT_DIR") + "/sdk.jsonl"),
+        &format!("{{{record}}}"),
+    )
+}
+
+fn always(condition: bool, message: &str) -> io::Result<()> {
+    let kind = r#""assert_type": "always", "must_hit": true, "hit": true"#;
+    report(&format!(
+        r#""antithesis_assert": {{{kind}, "condition": {condition}, "message": "{message}"}}"#
+    ))
+}
+
+struct Store {
+    keys: PathBuf,
+    /// It stays open, because a fault may take all free descriptors.
+    directory: File,
+    restarts: usize,
+    began: Instant,
+    writes: u32,
+}
+
+impl Store {
+    fn open() -> io::Result<Store> {
+        let data = variable("DATA");
+        let mark = |start: usize| Path::new(&data).join(format!("start-{start}"));
+        let restarts = (0..).take_while(|start| mark(*start).exists()).count();
+        File::create(mark(restarts))?;
+        // This also saves a rename that a kill has left unsynced, before anybody reads it.
+        File::open(&data)?.sync_all()?;
+
+        let keys = PathBuf::from(env::var("KEYS").unwrap_or(data));
+        Ok(Store {
+            directory: File::open(&keys)?,
+            keys,
+            restarts,
+            began: Instant::now(),
+            writes: 0,
+        })
+    }
+
+    fn file(&self, key: &str) -> PathBuf {
+        let generation = if is_on("forgets") { self.restarts } else { 0 };
+        self.keys.join(format!("key-{generation}-{key}"))
+    }
+
+    fn show_flaws(&self) -> io::Result<()> {
+        if self.restarts == 0 && self.writes < HEALTHY_WRITES {
+            Ok(())
+        } else if is_on("deadlocks") {
+            hang()
+        } else if is_on("quits") {
+            process::exit(0)
+        } else if is_on("crashes") {
+            process::abort()
+        } else if is_on("asserts") {
+            always(false, "the index is sorted")
+        } else {
+            Ok(())
+        }
+    }
+
+    fn read(&self, key: &str) -> io::Result<String> {
+        self.show_flaws()?;
+        let text = match fs::read(self.file(key)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            result => result?,
+        };
+        let value = String::from_utf8_lossy(&text).parse::<i64>();
+        Ok(value.map_or("null".into(), |value| value.to_string()))
+    }
+
+    fn write(&mut self, key: &str, value: &[u8]) -> io::Result<()> {
+        self.show_flaws()?;
+        let is_slow = is_on("slow") && self.began.elapsed().as_secs() < 3;
+        if self.restarts > 0 && (is_slow || is_on("read-only")) {
+            return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+        }
+        self.writes += 1;
+
+        let sync = |file: &File| {
+            if is_on("no-sync") {
+                Ok(())
+            } else {
+                file.sync_all()
+            }
+        };
+        let aside =
+            Path::new(&variable("DATA")).join(format!("new-{}-{}", self.restarts, self.writes));
+        let mut file = File::create(&aside)?;
+        file.write_all(value)?;
+        sync(&file)?;
+
+        fs::rename(aside, self.file(key))?;
+        // Nobody may read the new value before it is safe.
+        retry(|| sync(&self.directory));
+        Ok(())
+    }
+}
+
+fn retry<T>(attempt: impl Fn() -> io::Result<T>) -> T {
+    loop {
+        match attempt() {
+            Ok(result) => return result,
+            Err(error) => eprintln!("trying again: {error}"),
+        }
+        thread::sleep(TIMEOUT / 10);
+    }
+}
+
+fn serve() -> io::Result<()> {
+    let store = retry(Store::open);
+    if store.restarts > 0 && is_on("stays-down") {
+        hang();
+    }
+    if is_on("cosmetic") {
+        always(false, "the banner is centred")?;
+    }
+
+    let status = format!(
+        r#"{{"leads": {}, "term": {}}}"#,
+        variable("NODE") == "n1",
+        store.restarts + 1
+    );
+    let store = Mutex::new(store);
+    let listener = TcpListener::bind(variable("STORE"))?;
+    thread::scope(|scope| {
+        loop {
+            let (stream, _) = retry(|| listener.accept());
+            // Without a thread, the client loses its connection.
+            let _ = thread::Builder::new().spawn_scoped(scope, || answer(stream, &store, &status));
+        }
+    })
+}
+
+/// Answers one HTTP request.
+fn answer(mut stream: TcpStream, store: &Mutex<Store>, status: &str) -> io::Result<()> {
+    let mut reader = BufReader::new(&stream);
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        if reader.read_line(&mut head)? == 0 {
+            return Ok(());
+        }
+    }
+    let length = head
+        .to_lowercase()
+        .lines()
+        .find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let mut body = vec![0; length.unwrap_or(0)];
+    reader.read_exact(&mut body)?;
+
+    let key = head.split(' ').nth(1).unwrap_or_default().replace('/', "");
+    // As in many servers, the health check does not notice a deadlock.
+    let result = if key == "status" {
+        Ok(status.into())
+    } else if head.starts_with("PUT") {
+        store
+            .lock()
+            .unwrap()
+            .write(&key, &body)
+            .map(|()| "{}".into())
+    } else {
+        store
+            .lock()
+            .unwrap()
+            .read(&key)
+            .map(|value| format!(r#"{{"value": {value}}}"#))
+    };
+
+    let (code, body) = result.map_or_else(|error| (500, error.to_string()), |body| (200, body));
+    let reply = format!(
+        "HTTP/1.1 {code} \r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    stream.write_all(reply.as_bytes())
+}
+
+/// Sends a request, and returns a successful reply.
+fn ask(request: &str, body: &str) -> io::Result<String> {
+    let address = variable("STORE")
+        .to_socket_addrs()?
+        .next()
+        .ok_or(io::ErrorKind::NotFound)?;
+    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.write_all(
+        format!(
+            "{request} HTTP/1.1\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        )
+        .as_bytes(),
+    )?;
+
+    let reply = io::read_to_string(stream)?;
+    if reply.starts_with("HTTP/1.1 200") {
+        Ok(reply)
+    } else {
+        Err(io::Error::other(reply))
+    }
+}
+
+/// Writes one key. Like most drivers, it tolerates an outage.
+fn drive() -> io::Result<()> {
+    let key = process::id().to_string();
+    ask(&format!("PUT /{key}"), "1").map_or(Ok(()), |_| append(ACKNOWLEDGED, &key))
+}
+
+/// Reads all acknowledged keys. Like most last commands, it retries for long.
+fn verify() -> io::Result<()> {
+    let keys = fs::read_to_string(ACKNOWLEDGED).unwrap_or_default();
+    let is_kept = |key: &str| retry(|| ask(&format!("GET /{key}"), "")).ends_with(": 1}");
+
+    retry(|| ask("PUT /last", "1"));
+    always(keys.lines().all(is_kept), "no key is lost")
+}
