@@ -52,22 +52,44 @@ fn open_in_inbox(name: &CStr, flags: c_int) -> c_int {
     }
 }
 
-/// Appends a record with one system call, so a kill after the return cannot lose it.
-#[unsafe(no_mangle)]
-unsafe extern "C" fn fuzz_json_data(text: *const u8, length: usize) {
-    // It stays open, because a fault may take all free descriptors.
+/// Opens both files when the library is loaded, because a fault may later take all free descriptors.
+#[used]
+#[unsafe(link_section = ".init_array")]
+static AT_LOAD: extern "C" fn() = {
+    extern "C" fn open_files() {
+        shared();
+        records();
+    }
+    open_files
+};
+
+/// Returns the descriptor of the records, or -1.
+fn records() -> c_int {
     static RECORDS: AtomicI32 = AtomicI32::new(-1);
-    // SAFETY: the caller passes `length` readable bytes.
+    let mut file = RECORDS.load(Relaxed);
+    // SAFETY: these calls take only numbers.
     unsafe {
-        let mut file = RECORDS.load(Relaxed);
         // A daemon closes all descriptors, and may have reused this number for its data.
         if fcntl(file, F_GETSIG) != MARK {
             file = open_in_inbox(c"records", O_RDWR | O_APPEND);
             fcntl(file, F_SETSIG, MARK);
             RECORDS.store(file, Relaxed);
         }
-        let pieces = [Piece(&0x1e, 1), Piece(text, length), Piece(&b'\n', 1)];
-        writev(file, pieces.as_ptr(), 3);
+    }
+    file
+}
+
+/// Appends a record with one system call, so a kill after the return cannot lose it.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn fuzz_json_data(text: *const u8, length: usize) {
+    let pieces = [Piece(&0x1e, 1), Piece(text, length), Piece(&b'\n', 1)];
+    // SAFETY: the caller passes `length` readable bytes.
+    let written = unsafe { writev(records(), pieces.as_ptr(), 3) };
+
+    if written != length as isize + 2
+        && let Some(shared) = shared()
+    {
+        shared.lost_records.fetch_add(1, Relaxed);
     }
 }
 
@@ -77,17 +99,25 @@ unsafe extern "C" fn fuzz_json_data_unfilterable(text: *const u8, length: usize)
     unsafe { fuzz_json_data(text, length) }
 }
 
-/// Returns the state of the generator. All processes of an inbox share it, or forks and restarts would repeat "unique" keys.
-fn shared_state() -> Option<&'static AtomicU64> {
-    static STATE: AtomicPtr<AtomicU64> = AtomicPtr::new(null_mut());
-    // SAFETY: the file has eight bytes, and stays mapped for ever.
+/// Memory that all processes of an inbox share with the harness.
+#[repr(C)]
+struct Shared {
+    /// State of the generator. With one for each process, forks and restarts would repeat "unique" keys.
+    random: AtomicU64,
+    /// Counting here needs neither space on the disk nor a descriptor.
+    lost_records: AtomicU64,
+}
+
+fn shared() -> Option<&'static Shared> {
+    static STATE: AtomicPtr<Shared> = AtomicPtr::new(null_mut());
+    // SAFETY: the file has that size, and stays mapped for ever.
     unsafe {
         if STATE.load(Relaxed).is_null() {
-            let file = open_in_inbox(c"random", O_RDWR);
-            let page = mmap(0, 8, PROT_READ_WRITE, MAP_SHARED, file, 0);
+            let file = open_in_inbox(c"shared", O_RDWR);
+            let page = mmap(0, size_of::<Shared>(), PROT_READ_WRITE, MAP_SHARED, file, 0);
             close(file);
             if page != -1 {
-                STATE.store(page as *mut AtomicU64, Relaxed);
+                STATE.store(page as *mut Shared, Relaxed);
             }
         }
         STATE.load(Relaxed).as_ref()
@@ -99,8 +129,8 @@ fn shared_state() -> Option<&'static AtomicU64> {
 extern "C" fn fuzz_get_random() -> u64 {
     const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
     static PRIVATE: AtomicU64 = AtomicU64::new(0);
-    let mut bits = match shared_state() {
-        Some(state) => state.fetch_add(STEP, Relaxed),
+    let mut bits = match shared() {
+        Some(shared) => shared.random.fetch_add(STEP, Relaxed),
         None => PRIVATE.fetch_add(STEP, Relaxed) ^ getpid() as u64,
     };
     bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -10,10 +10,7 @@ use crate::util::counts::counted;
 
 /// Returns `None` if there was no record. `gap` describes what is missing of their file.
 pub fn check(found: &Assertions, faults: &[Injection], gap: Option<&str>) -> Option<Verdict> {
-    let Assertions {
-        assertions,
-        malformed,
-    } = found;
+    let assertions = &found.assertions;
     let violations: Vec<Violation> = assertions
         .iter()
         .filter_map(|one| violation(one, faults))
@@ -26,11 +23,7 @@ pub fn check(found: &Assertions, faults: &[Injection], gap: Option<&str>) -> Opt
             assertions[0]
         ));
     }
-    clauses.extend(
-        (malformed.quoted.first())
-            .map(|first| format!("{}: {first}", counted(malformed.count, "malformed record"))),
-    );
-    clauses.extend(gap.map(String::from));
+    clauses.extend(lost(found, gap));
     let valid = match (violations.is_empty(), clauses.is_empty()) {
         (false, _) => Valid::No,
         (true, false) => Valid::Unknown,
@@ -57,6 +50,23 @@ pub fn check(found: &Assertions, faults: &[Injection], gap: Option<&str>) -> Opt
         details: json!(found),
         ..verdict(valid, clauses.join("; "))
     })
+}
+
+/// Describes the records that are malformed or missing. Each of them could be a failure.
+pub(super) fn lost(found: &Assertions, gap: Option<&str>) -> Option<String> {
+    let count = counted(found.malformed.count, "malformed record");
+    let malformed = found
+        .malformed
+        .quoted
+        .first()
+        .map(|first| format!("{count}: {first}"));
+
+    let clauses = Vec::from_iter(
+        [malformed.as_deref(), found.lost.as_deref(), gap]
+            .into_iter()
+            .flatten(),
+    );
+    (!clauses.is_empty()).then(|| clauses.join("; "))
 }
 
 fn violation(assertion: &Assertion, faults: &[Injection]) -> Option<Violation> {

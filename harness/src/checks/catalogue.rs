@@ -107,8 +107,8 @@ checks! {
     FILES = "files", Safety, [ENDING], |on| run_end::files(on.run.ending.as_ref()?);
     /// Checks that clients got the service that `--slo` demands.
     SERVICE_LEVEL = "service-level", Liveness, [SLO, HISTORY, INJECTIONS, ENDING], slo::check;
-    /// Checks that the harness itself had enough file descriptors.
-    HARNESS = "harness", Inconclusive, [], |on| machine::shortage(&on.run.observations);
+    /// Checks that the harness itself had enough file descriptors and disk space, and that its kills acted.
+    HARNESS = "harness", Inconclusive, [], |on| machine::trouble(on.run).or(machine::shortage(&on.run.observations));
     /// Checks that the run was not interrupted, if the user chose `--interrupted-is unknown`.
     INTERRUPTED = "interrupted", Inconclusive, [], |on| run_end::interrupted(on.run);
 }

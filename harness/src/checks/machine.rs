@@ -1,5 +1,5 @@
-//! Considers problems of the machine that runs the harness. If the harness was not scheduled or
-//! could not open files, the database only seems to be down.
+//! Considers problems of the machine that runs the harness. If the harness was not scheduled,
+//! could not open files or had a full disk, the database only seems to fail.
 
 use std::time::Duration;
 
@@ -7,10 +7,14 @@ use checker::{Valid, Verdict};
 
 use crate::checks::catalogue::{self, Severity};
 use crate::checks::verdict;
+use crate::store::assertions::Assertions;
+use crate::store::load::StoredRun;
 use crate::store::observation::Observation;
 
 /// Total length of stalls from which a verdict mentions them. Shorter stalls explain nothing.
 const WORTH_NAMING: Duration = Duration::from_millis(500);
+/// A busy harness may notice a full disk this much later than a program does.
+const NOTICED_WITHIN_NS: u64 = 1_000_000_000;
 
 /// Corrects verdicts that would blame the database for problems of the harness. If the harness ran
 /// out of file descriptors, failed liveness checks become unknown.
@@ -36,6 +40,54 @@ pub(super) fn name_stalls(verdicts: &mut [Verdict], observations: &[Observation]
                 let said = verdict.summary.trim_end_matches('.');
                 verdict.summary = format!("{said}; {stalls}");
             }
+        }
+    }
+}
+
+/// Describes a full results disk or a kill that failed. `None` if neither happened.
+pub(super) fn trouble(run: &StoredRun) -> Option<Verdict> {
+    let machine = &run.ending.as_ref()?.machine;
+    let summary = match machine.disk_full_ns {
+        Some(time_ns) => format!(
+            "the results disk was full at {:.1} s: free some space, or choose another --out",
+            time_ns as f64 / 1e9
+        ),
+        None => format!(
+            "the machine is overloaded or its disk hangs: {}",
+            machine.failed_kill.as_ref()?
+        ),
+    };
+    Some(verdict(Valid::Unknown, summary))
+}
+
+/// Makes the failures unknown that such trouble explains. It explains no wrong reply to a client.
+pub(super) fn excuse(verdicts: &mut [Verdict], run: &StoredRun) {
+    let (Some(ending), Some(trouble)) = (&run.ending, trouble(run)) else {
+        return;
+    };
+    let full_ns = ending.machine.disk_full_ns;
+
+    for verdict in verdicts
+        .iter_mut()
+        .filter(|verdict| verdict.valid == Valid::No)
+    {
+        let asserted_ns = Assertions::of(verdict)
+            .and_then(|found| Some(found.assertions.first()?.failure.as_ref()?.time_ns));
+        let came_before = asserted_ns
+            .zip(full_ns)
+            .is_some_and(|(asserted, full)| asserted + NOTICED_WITHIN_NS < full);
+        let is_own_check = ending.checks.contains_key(&verdict.checker);
+
+        let is_explained = match catalogue::named(&verdict.checker).severity {
+            Severity::Liveness => true,
+            Severity::NodeFailure => full_ns.is_some(),
+            Severity::Safety => is_own_check || catalogue::is_users_own(verdict) && !came_before,
+            Severity::Inconclusive => false,
+        };
+        if is_explained {
+            verdict.valid = Valid::Unknown;
+            verdict.violations.clear();
+            verdict.summary += &format!("; but {}", trouble.summary);
         }
     }
 }

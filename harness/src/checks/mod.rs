@@ -116,6 +116,7 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Failure> {
         Ok((gaps, checked))
     })?;
     let mut verdicts = checked.verdicts;
+    machine::excuse(&mut verdicts, &recorded);
     machine::account_for(&mut verdicts, &recorded.observations);
     let (mut figures, _) = summary::measured(
         &recorded.history,

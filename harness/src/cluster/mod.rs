@@ -146,6 +146,8 @@ struct Member {
 
     /// True if there is no new end of the process to report: the harness ended it, or its end is on record.
     down_on_purpose: bool,
+    /// Error of a kill that the node has outlived.
+    failed_kill: Option<String>,
     /// True if it has done its job and ended. Nothing starts it again.
     has_completed: bool,
     /// Time of an end that was no crash, and after which its restart policy starts it again.

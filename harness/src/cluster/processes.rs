@@ -200,9 +200,17 @@ impl ProcessControl<'_> {
         let Some(process) = member.running() else {
             return Ok(false);
         };
-        let exit = process
-            .kill()
-            .map_err(|error| format!("cannot kill {node}: {error}"))?;
+        let exit = match process.kill() {
+            Ok(exit) => exit,
+            Err(error) => {
+                // The signal still acts, and that late end must not count as a crash.
+                member.went_down();
+                return Err(member
+                    .failed_kill
+                    .insert(format!("cannot kill {node}: {error}"))
+                    .clone());
+            }
+        };
         // After SIGTERM from another fault, the node may have ended just before this signal.
         let asked = member.down_on_purpose;
         if !exit.is_by_signal(asked) && member.may_end_by.is_empty() {
@@ -213,6 +221,12 @@ impl ProcessControl<'_> {
         drop(member);
         self.0.happened(node, "killed", None);
         Ok(true)
+    }
+
+    /// Describes a kill that did not end its node in time. The machine is to blame for what the node did from then on.
+    pub fn failed_kill(self) -> Option<String> {
+        let mut nodes = self.0.nodes().into_iter();
+        nodes.find_map(|node| self.0.member(node).failed_kill.clone())
     }
 
     /// Asks a node to end and waits for it. `owner` holds it down from now on. Returns false if the

@@ -38,11 +38,11 @@ impl ProcessControl<'_> {
             .clone()
     }
 
-    /// Extends a failpoint to the programs that a node runs now, but not to the test's commands. Returns false if the
-    /// node is down.
+    /// Extends a failpoint to the programs that a node runs now, and to the commands on it, which may embed the database.
+    /// Returns false if the node is down.
     pub fn trace(self, node: NodeId, failpoint: &Failpoint) -> bool {
         let member = self.0.member(node);
-        let follow = |all: &&Processes| all.own_trees().for_each(|tree| failpoint.follow(tree));
+        let follow = |all: &&Processes| all.trees().for_each(|tree| failpoint.follow(tree));
         member.running().inspect(follow).is_some()
     }
 
@@ -171,8 +171,12 @@ impl ProcessControl<'_> {
         processes.give_up(program);
         for (tree, part) in processes.parts(Some(program)) {
             match kills {
-                true => (tree.kill_part(&part))
-                    .map_err(|error| format!("cannot kill a program of {node}: {error}"))?,
+                true => (tree.kill_part(&part)).map_err(|error| {
+                    member
+                        .failed_kill
+                        .insert(format!("cannot kill a program of {node}: {error}"))
+                        .clone()
+                })?,
                 false => tree.ask_part_to_end(&part, program.ends_by()),
             }
         }

@@ -2,6 +2,7 @@
 
 pub mod cpu;
 pub mod environment;
+pub mod free_space;
 pub mod host_info;
 pub mod memory;
 pub mod orphans;

@@ -43,6 +43,7 @@ use crate::cluster::sdk::Sdk;
 use crate::databases;
 use crate::nemesis::support;
 use crate::network::addresses::RunAddresses;
+use crate::os::free_space;
 use crate::os::host_info;
 use crate::os::orphans;
 use crate::os::sparse_files;
@@ -51,6 +52,7 @@ use crate::run::progress::{Progress, live_page};
 use crate::store::plan::Plan;
 use crate::store::run_end::{self, RunEnd};
 use crate::store::{self, Lines, keep, seen};
+use crate::util::clock::nanos;
 use crate::util::debug_log;
 use crate::util::exit::{self, Failure};
 use crate::util::{http_server, panics};
@@ -256,6 +258,7 @@ fn run_in_sandbox(
         for node in plan.layout().nodes_where(|one| is_named && one.is_tested && !one.once) {
             cluster.processes().expect(node, &binaries.system, database.executable().path.as_deref());
         }
+        let results_disk = free_space::Watch::start(folder);
         let stamper = log_stamps::Stamper::start(folder, cluster.began(), plan.limits)?;
         let phases = Phases::new(plan, folder, &cluster, progress, &stop, upgrade)?;
         let ending = panics::forbid(phases.run()).await;
@@ -263,7 +266,6 @@ fn run_in_sandbox(
         drop(stamper);
         let (mut ending, failure) = ending?;
         observations.check()?;
-        cluster.sdk().map_or(Ok(()), |sdk| sdk.finish())?;
         if options.earlier.is_some() || support::sets_traps(plan) || support::needs(plan, Capability::Tracing) {
             let path = folder.join(seen::FILE);
             store::write_json(&path, &cluster.seen()).map_err(|error| store::cannot_write(&path, &error))?;
@@ -277,14 +279,22 @@ fn run_in_sandbox(
             // Not through the mount: a process that is killed while it waits for its own file system never ends.
             cluster.disks().edit_files(node, sparse_files::free_reserved);
         }
-        ending.files = run_end::sizes(folder, plan.nodes);
-        let path = folder.join(store::ENDING);
-        let write = |ending: &RunEnd| store::write_json(&path, ending).map_err(|error| store::cannot_write(&path, &error));
-        write(&ending)?;
-        if let Some(suite) = cluster.deployment().suite().filter(|_| !plan.checks.is_empty() && ending.has_all_calls()) {
-            ending.checks = calls::checks::run_all(suite, plan, folder, progress);
-            write(&ending)?;
+        ending.machine.failed_kill = cluster.processes().failed_kill();
+
+        let write = |ending: &mut RunEnd| {
+            ending.files = run_end::sizes(folder, plan.nodes);
+            ending.machine.disk_full_ns = results_disk.full_at().map(|at| nanos(at - cluster.began()));
+            let path = folder.join(store::ENDING);
+            store::write_json(&path, ending).map_err(|error| store::cannot_write(&path, &error))
+        };
+        if let Some(sdk) = cluster.sdk() {
+            if let Some(suite) = cluster.deployment().suite().filter(|_| !plan.checks.is_empty() && ending.has_all_calls()) {
+                write(&mut ending)?;
+                ending.checks = calls::checks::run_all(suite, sdk, plan, folder, progress);
+            }
+            sdk.finish()?;
         }
+        write(&mut ending)?;
         failure.map_or(Ok(()), Err)
     });
     drop(layers);

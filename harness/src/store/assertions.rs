@@ -1,6 +1,6 @@
 //! Assertions that commands and servers reported (`assertions.jsonl`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
 
@@ -45,6 +45,9 @@ pub struct Assertion {
     pub message: String,
     /// `FILE:LINE` of its first failure, or else of its first record. It may be empty.
     pub location: String,
+    /// True if only records of its hits came. Nobody would have heard of it otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_undeclared: bool,
     /// Number of records in which it held.
     pub held: u64,
     /// Number of records in which it did not.
@@ -70,6 +73,11 @@ impl Assertion {
             Claim::Sometimes | Claim::Reachable => self.held == 0,
             Claim::AlwaysOrUnreachable | Claim::Unreachable => false,
         }
+    }
+
+    /// Returns the extension of its source file, which stands for its SDK.
+    fn language(&self) -> Option<&std::ffi::OsStr> {
+        Path::new(self.location.split(':').next()?).extension()
     }
 
     fn key(&self) -> (Claim, String) {
@@ -135,6 +143,8 @@ pub enum Line {
     Assertion(Assertion),
     /// All malformed records so far.
     Malformed(Malformed),
+    /// Records that never arrived, as a clause.
+    Lost(String),
 }
 
 /// All that the records of a run say. It is also the details of the check `assertions`.
@@ -144,6 +154,9 @@ pub struct Assertions {
     pub assertions: Vec<Assertion>,
     /// Records that could not be read.
     pub malformed: Malformed,
+    /// Describes records that never arrived.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost: Option<String>,
 }
 
 impl Assertions {
@@ -154,10 +167,12 @@ impl Assertions {
     pub fn read(run: &Path) -> Result<Assertions, Failure> {
         let (path, mut malformed) = (run.join(store::ASSERTIONS), Malformed::default());
         let mut latest = BTreeMap::new();
+        let mut lost = None;
         if path.exists() {
             store::each_line(&path, |line| match line {
                 Line::Assertion(one) => drop(latest.insert(one.key(), one)),
                 Line::Malformed(all) => malformed = all,
+                Line::Lost(clause) => lost = Some(clause),
             })?;
         }
         let mut assertions = Vec::from_iter(latest.into_values());
@@ -165,6 +180,7 @@ impl Assertions {
         Ok(Assertions {
             assertions,
             malformed,
+            lost,
         })
     }
 
@@ -196,6 +212,29 @@ impl<'a> Reach<'a> {
         self.0
             .get(&(one.claim, &one.message))
             .is_none_or(|known| known.is_unreached() && !one.is_unreached())
+    }
+
+    /// Explains why there may be unreached assertions of which no run has heard. `None` if all are declared.
+    pub fn unknown(&self) -> Option<Unreached> {
+        // A scanner misses messages that a program computes, so one declaration vouches for its language.
+        let declared = self.0.values().filter(|assertion| !assertion.is_undeclared);
+        let languages = BTreeSet::from_iter(declared.map(|assertion| assertion.language()));
+        let stray = self
+            .0
+            .values()
+            .find(|assertion| !languages.contains(&assertion.language()));
+
+        let reason = match stray {
+            Some(assertion) => format!("nothing declared {assertion}"),
+            None if self.0.is_empty() => "no program reported an assertion".into(),
+            None => return None,
+        };
+        Some(Unreached {
+            heading: "--fail-unreached cannot know which assertions exist".into(),
+            all: vec![format!(
+                "{reason}: declare each one, with the SDK's instrumentor or by a record with \"hit\": false"
+            )],
+        })
     }
 
     /// Returns what none of the `runs` has reached. `None` if there is nothing.

@@ -108,6 +108,9 @@ pub struct RunEnd {
     /// uses it to notice missing data.
     #[serde(default)]
     pub files: BTreeMap<String, u64>,
+    /// Trouble for which the database is not to blame.
+    #[serde(default)]
+    pub machine: MachineTrouble,
     /// Facts about the machine, as pairs of label and value.
     pub environment: Vec<(String, String)>,
 }
@@ -117,6 +120,15 @@ impl RunEnd {
     pub fn has_all_calls(&self) -> bool {
         self.commands_missing.is_empty()
     }
+}
+
+/// What went wrong with the machine of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MachineTrouble {
+    /// First time at which the results disk was full, in nanoseconds since the run began.
+    pub disk_full_ns: Option<u64>,
+    /// Error of a SIGKILL that did not end its node in time.
+    pub failed_kill: Option<String>,
 }
 
 /// Returns the size in bytes of each file in `folder` that the checks need.

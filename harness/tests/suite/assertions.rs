@@ -115,3 +115,51 @@ fn a_campaign_lists_what_no_run_has_reached() {
     }
     suite.run(CALM, 0, &["2 never held"]);
 }
+
+#[test]
+fn a_failure_counts_in_a_replaced_file_and_in_a_check() {
+    let output = "$ANTITHESIS_OUTPUT_DIR/sdk.jsonl";
+    let driver = format!(
+        "exec 3>> {output}; rm {output} $ANTITHESIS_SDK_LOCAL_OUTPUT
+        assert always false new '[nan]'; echo '{}' > $ANTITHESIS_SDK_LOCAL_OUTPUT
+        sleep 0.2; echo '{FALSE}' >&3",
+        FALSE.replace("sane", "local")
+    );
+    let suite = Suite::new(
+        "[checks.rows]\ncommand = ['./check']",
+        &[("singleton_driver_a", &driver)],
+    );
+    suite.script("check", "assert always false checked");
+    suite.run(CALM, 1, &["4 of 4 assertions failed"]);
+}
+
+#[test]
+fn a_record_that_the_library_cannot_write_makes_the_run_unknown() {
+    let driver = "#!/usr/bin/env python3\nimport ctypes, os, resource
+library = ctypes.CDLL(os.environ['ORDEAL_INBOX'] + '/../../lib/libvoidstar.so')
+resource.setrlimit(resource.RLIMIT_FSIZE, (0, 0))
+library.fuzz_json_data(b'{}', 2)";
+    let suite = Suite::new("", &[]);
+    suite.write("tests/singleton_driver_a", driver, 0o755);
+    suite.run(CALM, 2, &["could not write 1 record"]);
+}
+
+#[test]
+fn fail_unreached_passes_only_if_the_assertions_are_declared() {
+    let flags = format!("{CALM} --fail-unreached");
+    let suite = Suite::new("", &[]);
+    for (driver, code, words) in [
+        ("", 2, "no program reported an assertion"),
+        ("assert always true a", 2, "nothing declared always \"a\""),
+        ("assert always true a; declare_assertion always a", 0, ""),
+    ] {
+        suite.script("tests/singleton_driver_a", driver);
+        suite.run(&flags, code, &[words]);
+    }
+
+    // This SDK has no scanner.
+    suite.write("tests/antithesis/assertions.py", "reachable = print", 0o644);
+    let driver = "#!/usr/bin/env python3\nfrom antithesis.assertions import reachable as seen\nif False: seen('far', {})";
+    suite.write("tests/singleton_driver_a", driver, 0o755);
+    suite.run(&flags, 2, &["reachable \"far\""]);
+}

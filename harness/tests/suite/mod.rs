@@ -3,6 +3,7 @@
 mod assertions;
 mod commands;
 mod containers;
+mod effects;
 mod obligations;
 mod sdks;
 

@@ -11,7 +11,7 @@ mod tests;
 
 use checker::{Valid, Verdict};
 
-use crate::checks::{Input, catalogue, code, plain, run_end, verdict};
+use crate::checks::{Input, assertions, catalogue, code, plain, run_end, verdict};
 use crate::store;
 use crate::store::calls::Prefix;
 use crate::store::load::StoredRun;
@@ -76,6 +76,15 @@ pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
             load::follows_last_heal(input),
         ));
     }
+    // A known assertion that has failed must not hide this.
+    let lost = assertions::lost(
+        &input.assertions,
+        input.gaps.among(&[store::ASSERTIONS]).as_deref(),
+    );
+    answers.extend(lost.map(|reason| {
+        Subject::Check(catalogue::ASSERTIONS.name.into()).unmet(Shortfall::Missing, reason)
+    }));
+
     answers.extend(effects::answers(&run.plan, &run.injections));
     answers.extend(clients::answers(input));
     answers.extend(commands::answers(input));

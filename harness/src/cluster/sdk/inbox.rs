@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _};
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use sandbox::util::lease;
@@ -10,6 +10,7 @@ use sandbox::util::lease;
 use super::tally::Tally;
 use super::{create, create_directory};
 use crate::store::assertions::Origin;
+use crate::util::counts::counted;
 
 /// Largest record, in bytes.
 const LONGEST: usize = 16 << 20;
@@ -23,11 +24,13 @@ const OVERLAP: usize = 1024;
 const SEPARATOR: char = '\u{1e}';
 /// Name of the file of `ANTITHESIS_SDK_LOCAL_OUTPUT`.
 pub(super) const LOCAL: &str = "local";
+/// Name of the file with the library's `struct Shared`.
+const SHARED: &str = "shared";
 
 /// Reader of a file that grows.
 pub(super) struct Tail {
     file: File,
-    origin: Origin,
+    pub(super) origin: Origin,
     offset: u64,
     /// The bytes before `offset`.
     last: Vec<u8>,
@@ -46,13 +49,33 @@ impl Tail {
             nix::sys::stat::Mode::S_IRWXU,
         )?);
         super::permit(path, 0o666)?;
-        Ok(Tail {
+        Ok(Tail::of(file, origin))
+    }
+
+    fn of(file: File, origin: &Origin) -> Tail {
+        Tail {
             file,
             origin: origin.clone(),
             offset: 0,
             last: Vec::new(),
             line: Vec::new(),
-        })
+        }
+    }
+
+    /// Moves on to the file at `path`, if a program has put another one there. Returns the reader of the earlier one.
+    pub(super) fn follow(&mut self, path: &Path) -> Option<Tail> {
+        let named = fs::symlink_metadata(path).ok()?;
+        if !named.is_file() || named.ino() == self.file.metadata().ok()?.ino() {
+            return None;
+        }
+
+        // A link that a container has made would lead to a file of the machine.
+        let file = File::options()
+            .read(true)
+            .custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK)
+            .open(path);
+        let next = Tail::of(file.ok()?, &self.origin);
+        Some(std::mem::replace(self, next))
     }
 
     /// Counts some new lines. Returns false if there was nothing to read.
@@ -103,6 +126,33 @@ impl Tail {
     }
 }
 
+/// Files that have lost their name to another one, but may still have a writer.
+#[derive(Default)]
+pub(super) struct Replaced(Vec<Tail>);
+
+impl Replaced {
+    pub(super) fn add(&mut self, tail: Tail) {
+        lease::release(&tail.file);
+        self.0.push(tail);
+    }
+
+    pub(super) fn read(&mut self, tally: &mut Tally, time_ns: u64) {
+        self.0.retain_mut(|tail| {
+            let has_writer = tail.read(tally, time_ns) || !lease::take(&tail.file);
+            if !has_writer {
+                tail.finish(true, tally, time_ns);
+            }
+            has_writer
+        });
+    }
+
+    pub(super) fn finish(self, tally: &mut Tally, time_ns: u64) {
+        for mut tail in self.0 {
+            tail.finish(true, tally, time_ns);
+        }
+    }
+}
+
 /// Directory for the SDKs of one node or one call.
 ///
 /// An SDK that cannot load the library, as in Go without cgo, opens [`LOCAL`] and truncates it. It accepts no pipe. So a lease
@@ -112,21 +162,24 @@ pub(super) struct Inbox {
     of_library: Tail,
     local: Tail,
     is_leased: bool,
-    /// Earlier files of that name that still have a writer.
-    taken: Vec<Tail>,
+    replaced: Replaced,
 }
 
 impl Inbox {
     /// Creates the directory. `seed` is that of the library's random numbers.
     pub(super) fn create(directory: PathBuf, origin: &Origin, seed: u64) -> io::Result<Inbox> {
         create_directory(&directory, 0o755)?;
-        create(&directory.join("random"), &seed.to_ne_bytes(), 0o666)?;
+        create(
+            &directory.join(SHARED),
+            [seed, 0].map(u64::to_ne_bytes).as_flattened(),
+            0o666,
+        )?;
         let local = Tail::create(&directory.join(LOCAL), origin)?;
         Ok(Inbox {
             of_library: Tail::create(&directory.join("records"), origin)?,
             is_leased: lease::take(&local.file),
             local,
-            taken: Vec::new(),
+            replaced: Replaced::default(),
             directory,
         })
     }
@@ -136,21 +189,19 @@ impl Inbox {
         let next = Tail::create(&aside, &self.local.origin)?;
         let is_leased = lease::take(&next.file);
         fs::rename(aside, self.directory.join(LOCAL))?;
-        lease::release(&self.local.file);
         self.is_leased = is_leased;
-        self.taken.push(std::mem::replace(&mut self.local, next));
+        self.replaced.add(std::mem::replace(&mut self.local, next));
         Ok(())
     }
 
     /// Counts some new records.
     pub(super) fn read(&mut self, tally: &mut Tally, time_ns: u64) {
-        self.taken.retain_mut(|tail| {
-            let has_writer = tail.read(tally, time_ns) || !lease::take(&tail.file);
-            if !has_writer {
-                tail.finish(true, tally, time_ns);
-            }
-            has_writer
-        });
+        if let Some(earlier) = self.local.follow(&self.directory.join(LOCAL)) {
+            self.replaced.add(earlier);
+            self.is_leased = false;
+        }
+
+        self.replaced.read(tally, time_ns);
         self.of_library.read(tally, time_ns);
         if !self.is_leased {
             self.local.read(tally, time_ns);
@@ -162,12 +213,14 @@ impl Inbox {
 
     /// Counts the last records, and deletes the directory.
     pub(super) fn close(mut self, tally: &mut Tally, time_ns: u64) {
-        for tail in self
-            .taken
-            .iter_mut()
-            .chain([&mut self.of_library, &mut self.local])
-        {
-            tail.finish(true, tally, time_ns);
+        self.read(tally, time_ns);
+        self.replaced.finish(tally, time_ns);
+        self.of_library.finish(true, tally, time_ns);
+        self.local.finish(true, tally, time_ns);
+
+        let shared = fs::read(self.directory.join(SHARED)).unwrap_or_default();
+        if let Some(lost @ 1..) = shared.last_chunk().copied().map(u64::from_ne_bytes) {
+            tally.lose(format!("{} could not write {}: the results disk was full, or it had reached a limit on files", self.local.origin, counted(lost, "record")));
         }
         let _ = fs::remove_dir_all(&self.directory);
     }

@@ -4,6 +4,7 @@
 
 mod calm;
 mod inbox;
+mod scripts;
 mod tally;
 
 use std::collections::BTreeMap;
@@ -25,7 +26,8 @@ use crate::store::{self, Lines, calls};
 use crate::util::clock::nanos;
 use crate::util::exit::Failure;
 use crate::util::sync::lock;
-use inbox::{Inbox, Tail};
+use inbox::Inbox;
+use scripts::ScriptOutput;
 use tally::Tally;
 
 pub use calm::{Calm, Permission};
@@ -91,7 +93,7 @@ struct State {
     inboxes: BTreeMap<InboxId, Inbox>,
     last_call: InboxId,
     /// The file `sdk.jsonl` of each host.
-    of_scripts: BTreeMap<String, Tail>,
+    of_scripts: BTreeMap<String, ScriptOutput>,
 }
 
 impl Sdk {
@@ -165,8 +167,8 @@ impl Sdk {
         inboxes
             .values_mut()
             .for_each(|inbox| inbox.read(tally, time_ns));
-        for tail in of_scripts.values_mut() {
-            tail.read(tally, time_ns);
+        for output in of_scripts.values_mut() {
+            output.read(tally, time_ns);
         }
     }
 
@@ -175,6 +177,9 @@ impl Sdk {
     /// # Errors
     /// Its files cannot be created.
     pub fn equip(&self, command: &mut Command, writer: &Writer<'_>) -> io::Result<InboxId> {
+        // The new program may begin by emptying the file of the one before.
+        self.look();
+
         let state = &mut *lock(&self.state);
         let node = writer.node.map(|node| node.to_string());
         let host = node.clone().unwrap_or(calls::HOST.into());
@@ -183,11 +188,7 @@ impl Sdk {
                 node: node.clone(),
                 call: node.is_none().then(|| "a command".into()),
             };
-            create_directory(&self.directory.join(&host), 0o777)?;
-            entry.insert(Tail::create(
-                &self.directory.join(&host).join("sdk.jsonl"),
-                &origin,
-            )?);
+            entry.insert(ScriptOutput::create(&self.directory.join(&host), &origin)?);
         }
         let (id, seed) = match writer.call {
             Some((_, seed)) => {
@@ -196,7 +197,7 @@ impl Sdk {
             }
             None => (
                 InboxId(writer.node.map_or(0, |node| node.0.into())),
-                mixed(self.seed, &host),
+                self.seed_of(&host),
             ),
         };
         let inbox = format!("inboxes/{}", id.0);
@@ -220,6 +221,11 @@ impl Sdk {
             )
             .env("ORDEAL_INBOX", seen.join(inbox));
         Ok(id)
+    }
+
+    /// Returns the seed for the random numbers of the program with this name.
+    pub fn seed_of(&self, name: &str) -> u64 {
+        mixed(self.seed, name)
     }
 
     /// Reads the last records of a call whose processes have ended.
@@ -268,8 +274,8 @@ impl Sdk {
         std::mem::take(inboxes)
             .into_values()
             .for_each(|inbox| inbox.close(tally, time_ns));
-        for (host, mut tail) in std::mem::take(of_scripts) {
-            tail.finish(false, tally, time_ns);
+        for (host, output) in std::mem::take(of_scripts) {
+            output.close(tally, time_ns);
             // Other users need it no longer.
             let _ = permit(&self.directory.join(host), 0o700);
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use regex::Regex;
+use regex::{Captures, Regex};
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -50,17 +50,25 @@ enum AssertType {
     Reachability,
 }
 
+/// Mends what the SDKs write although JSON does not allow it: `NaN` and `Infinity` in Python, `nan` and `inf` in C++, and
+/// control characters in strings.
+fn mended(text: &str) -> String {
+    static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r#""(?:[^"\\]|\\.)*"|([-+]?(?i-u:nan|inf(?:inity)?))"#).expect("a valid pattern")
+    });
+    let mend = |token: &Captures<'_>| match token.get(1) {
+        Some(number) => format!("\"{}\"", number.as_str()),
+        None => token[0].replace(char::is_control, " "),
+    };
+    TOKEN.replace_all(text, mend).into_owned()
+}
+
 fn parse(text: &str) -> Result<Record, String> {
-    // Before version 0.4, Python's SDK wrote these words for numbers, which JSON does not allow.
-    static NOT_FINITE: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"([:,] |\[)(NaN|-?Infinity)").expect("a valid pattern"));
     if !text.starts_with('{') {
         return Err("it is no JSON object".into());
     }
     serde_json::from_str(text)
-        .or_else(|error| {
-            serde_json::from_str(&NOT_FINITE.replace_all(text, "${1}null")).or(Err(error))
-        })
+        .or_else(|error| serde_json::from_str(&mended(text)).or(Err(error)))
         .map_err(|error| error.to_string().replace(" at line 1 ", " at "))
 }
 
@@ -104,6 +112,11 @@ impl Tally {
             let [text, problem] = [text, &problem].map(|text| excerpt(text, LONGEST_TEXT));
             self.refuse(origin, &format!("`{text}` ({problem})"));
         }
+    }
+
+    /// Notes that records are missing. The clause says whose, and why.
+    pub(super) fn lose(&self, clause: String) {
+        self.file.append(&Line::Lost(clause));
     }
 
     /// Counts something that cannot be read.
@@ -156,11 +169,16 @@ impl Tally {
                 claim,
                 message: message.clone(),
                 location: location(),
+                is_undeclared: record.hit,
                 held: 0,
                 missed: 0,
                 failure: None,
                 further: Vec::new(),
             });
+        if one.location.is_empty() {
+            one.location = location();
+        }
+        let is_declared_late = !record.hit && std::mem::take(&mut one.is_undeclared);
         let is_first = holds.is_some_and(|holds| {
             let count = if holds {
                 &mut one.held
@@ -183,7 +201,7 @@ impl Tally {
             );
             self.broken.get_or_insert_with(|| one.to_string());
         }
-        if is_new || is_first {
+        if is_new || is_first || is_declared_late {
             self.file.append(&Line::Assertion(one.clone()));
         }
         Ok(())
@@ -274,6 +292,7 @@ mod tests {
         let fine = [
             "",
             " \r",
+            "{\"info\":[nan,-nan,inf,-inf,NaN,\"a\t:nan\"]}",
             "\u{feff}{\"event\": 1}\r",
             r#"{"event": {"a": NaN, "b": [-Infinity, "\ud800"]}}"#,
         ];

@@ -97,6 +97,7 @@ impl<'a> Ci<'a> {
         let code = self.exit_code(summary, ending, is_single);
 
         let reach = Reach::of(summary.night.records.iter().flat_map(|run| &run.assertions));
+        let undeclared = reach.unknown().filter(|_| args.fail_unreached);
 
         let findings = summary.findings.iter();
         let job = CiJob {
@@ -110,7 +111,7 @@ impl<'a> Ci<'a> {
             why_unknown: (code == exit::UNKNOWN)
                 .then(|| why_unknown(summary, ending, is_single))
                 .flatten(),
-            unreached: reach.unreached(summary.runs.len()),
+            unreached: reach.unreached(summary.runs.len()).or(undeclared),
             fails_unreached: args.fail_unreached,
             runs: summary
                 .runs

@@ -44,7 +44,7 @@ pub struct Commands {
     /// Users by name. There are none unless root runs the harness.
     users: BTreeMap<String, ServerUser>,
     /// Folder with the data of all nodes, by a path that the servers' user can enter.
-    nodes: PathBuf,
+    pub(super) nodes: PathBuf,
     /// What an upgrade or an action has changed in the start of each node.
     changed: Mutex<BTreeMap<NodeId, Changed>>,
 }
@@ -354,7 +354,7 @@ impl Commands {
     }
 
     /// Returns the user of a program, or else that of the node.
-    fn user(&self, node: NodeId, program: Option<&Program>) -> Option<&ServerUser> {
+    pub(super) fn user(&self, node: NodeId, program: Option<&Program>) -> Option<&ServerUser> {
         let own = program.and_then(|program| program.user.as_ref());
         self.users.get(own.or(self.described(node).user.as_ref())?)
     }

@@ -197,7 +197,15 @@ impl OwnSuite {
     ) -> Result<OwnSuite, Failure> {
         let work = commands.addresses.folder().join("nodes").join(calls::HOST);
         if !templates.is_empty() {
-            std::fs::create_dir_all(&work).map_err(|error| store::cannot_write(&work, &error))?;
+            // Commands on a node take their notes as its user.
+            let hosts = templates
+                .iter()
+                .flat_map(|template| &template.commands)
+                .flat_map(|command| command.hosts(commands.addresses.layout()));
+            let user = hosts.flatten().find_map(|node| commands.user(node, None));
+            std::fs::create_dir_all(&work)
+                .and_then(|()| user.map_or(Ok(()), |user| user.own(&work)))
+                .map_err(|error| store::cannot_write(&work, &error))?;
         }
         let suite = OwnSuite {
             commands,
@@ -257,6 +265,8 @@ impl OwnSuite {
         let shown = |path: &Path| Some(path.display().to_string());
         template::fill(text, |name| match name {
             "here" => shown(&self.here),
+            // The user of a node may reach it only by a second path.
+            "work" if host.is_some() => shown(&self.commands.nodes.join(calls::HOST)),
             "work" => shown(&self.work),
             "run" => shown(addresses.folder()),
             "history" => shown(&addresses.folder().join(store::HISTORY)),

@@ -18,6 +18,7 @@ pub fn assertions(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
     let Assertions {
         mut assertions,
         malformed,
+        ..
     } = data.run.verdicts.iter().find_map(Assertions::of)?;
     assertions.sort_by_key(|one| (one.failure.is_none(), !one.is_unreached()));
     let mut table = Table::new(

@@ -13,6 +13,7 @@ use sandbox::process::{ProcessTree, Surroundings};
 
 use super::LOOK_EVERY;
 use super::output::Output;
+use crate::cluster::sdk::{Sdk, Writer};
 use crate::cluster::suite::Suite;
 use crate::run::progress::Progress;
 use crate::store::calls::CheckResult;
@@ -21,6 +22,7 @@ use crate::store::plan::Plan;
 /// Runs the checks of the plan, one after the other.
 pub fn run_all(
     suite: &dyn Suite,
+    sdk: &Sdk,
     plan: &Plan,
     run: &Path,
     progress: &Progress,
@@ -29,7 +31,7 @@ pub fn run_all(
         let (command, limit) = suite.check(name)?;
         let limit = plan.limits.command.unwrap_or(limit);
         progress.say(&format!("running the check {name}"));
-        let result = execute(name, command, limit, run).unwrap_or_else(|error| CheckResult {
+        let result = execute(name, command, limit, sdk, run).unwrap_or_else(|error| CheckResult {
             valid: Valid::Unknown,
             ended: "did not start".into(),
             output: error.to_string(),
@@ -39,11 +41,25 @@ pub fn run_all(
     plan.checks.iter().filter_map(result).collect()
 }
 
-fn execute(name: &str, command: Command, limit: Duration, run: &Path) -> io::Result<CheckResult> {
-    let (mut output, began) = (
-        Output::create(run, 0, &format!("check {name}"))?,
-        Instant::now(),
-    );
+fn execute(
+    name: &str,
+    mut command: Command,
+    limit: Duration,
+    sdk: &Sdk,
+    run: &Path,
+) -> io::Result<CheckResult> {
+    let label = format!("check {name}");
+    let mut output = Output::create(run, 0, &label)?;
+
+    // A check may share its code with the commands, and so report through an SDK.
+    let writer = Writer {
+        node: None,
+        has_image: false,
+        call: Some((&label, sdk.seed_of(&label))),
+    };
+    sdk.equip(&mut command, &writer)?;
+
+    let began = Instant::now();
     let tree = ProcessTree::spawn(Surroundings::default(), command, &output.path)?;
     while tree.exit_of_first().is_none() && began.elapsed() < limit {
         std::thread::sleep(LOOK_EVERY);

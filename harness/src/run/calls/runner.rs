@@ -40,13 +40,7 @@ const QUOTED_LENGTH: usize = 200;
 /// Number of calls whose background processes may live on. The oldest are killed first, but not those of `first_`.
 const MOST_LINGERING: usize = 64;
 /// Python's SDK declares no assertion by itself, so one that is never reached would be in no list. Its scanner finds them.
-const DECLARE: &str = "import sys
-try:
-    from antithesis import catalog
-except ImportError:
-    sys.exit()
-for root in sys.argv[1:]:
-    catalog.register(catalog.scan_tree(root))";
+const DECLARE: &str = include_str!("declare.py");
 
 /// Command of this run.
 struct Role {
