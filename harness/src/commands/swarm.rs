@@ -19,7 +19,7 @@ use crate::series::{self, Break, Episodes, Job, Observer};
 use crate::store::failures::Known;
 use crate::store::plan::{FaultSpec, Plan};
 use crate::store::record::Record;
-use crate::store::{self, repeats};
+use crate::store::repeats;
 use crate::util::exit::{self, Failure};
 use crate::util::stdout::{self, print_line};
 
@@ -152,7 +152,14 @@ fn conclude(
 
     let mut morning = Morning::new(&options.out, swarm::NAME, &[]);
     morning.expect(options);
-    let has_page = broken != Some(Break::DiskFull) && night.records.iter().any(Record::has_worked);
+    if morning.has_other_page() {
+        episodes
+            .observer
+            .note("the swarm writes no page, because --out has another index.html");
+    }
+    let has_page = !morning.has_other_page()
+        && broken != Some(Break::DiskFull)
+        && night.records.iter().any(Record::has_worked);
     let page = has_page
         .then(|| morning.write(&summary, &state))
         .transpose()?;
@@ -173,10 +180,7 @@ fn conclude(
     let first = summary
         .deciding_run(code)
         .map(|record| CiRun::of(record, &options.out, &ci.known));
-    // The episode that began last may have been given up, and its directory deleted.
-    if let Some(directory) = first.as_ref().and_then(|run| run.report.as_ref()?.parent()) {
-        store::make_latest(directory).map_err(|error| store::cannot_write(directory, &error))?;
-    }
+    morning.link_latest(&summary, code)?;
 
     let figures = night
         .records

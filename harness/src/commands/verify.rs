@@ -37,7 +37,7 @@ pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Fa
             finding.id
         ),
         None => format!(
-            "{} has not reproduced so far, so valid repeats cannot show that it is gone",
+            "{} has no rate, so valid repeats cannot show that it is gone: `ordeal shrink` measures one",
             finding.id
         ),
     });

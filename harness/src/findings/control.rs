@@ -130,6 +130,10 @@ impl Claim {
 
     /// Returns the claim with its counts: `Needs a fault: failed in 0 of 8 tries without faults.`
     pub fn sentence(&self) -> String {
+        if self.rate.tries == 0 {
+            return format!("No run {} had a verdict on it.", self.control.condition());
+        }
+
         let [needed, not_needed] = self.control.meanings();
         let meaning = if self.rate.failed > 0 {
             not_needed

@@ -20,10 +20,11 @@ use crate::store::record::{Freedom, Reproducer};
 const MOST_ORIGINALS: usize = 6;
 /// Time for which a plan goes on after the moment of its failure.
 const AFTER_FAILURE: Duration = Duration::from_secs(1);
-/// Seconds of runs after which the controls no longer wait for the end of the shrinking.
-const CONTROLS_AFTER_S: f64 = 500.0;
-/// A plan that fails this often is convenient to debug with.
-const CONVENIENT: f64 = 0.5;
+/// Seconds that experiments may take beyond their plans until the controls no longer wait for the shrinking. A smaller
+/// plan makes the controls cheaper, but not a start or the wait for a failed recovery.
+const CONTROLS_AFTER_S: f64 = 400.0;
+/// A plan that fails this often is convenient to debug with, even if its measurement was lucky.
+const CONVENIENT: f64 = 0.8;
 
 /// The plan of a run that showed the finding.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -53,7 +54,7 @@ pub struct Examination {
     /// Experiments that need more runs.
     open: Vec<Experiment>,
     experiments: u32,
-    spent_s: f64,
+    overhead_s: f64,
 }
 
 impl Examination {
@@ -165,12 +166,12 @@ impl Examination {
 
     /// Counts a run of the experiment with this number, unless that has its answer already.
     pub fn count(&mut self, number: u32, answer: Answer<'_>, took_s: f64) {
-        self.spent_s += took_s;
         let Some(position) = self.open.iter().position(|open| open.number == number) else {
             return;
         };
 
         let experiment = &mut self.open[position];
+        self.overhead_s += (took_s - experiment.case.plan.time.as_secs_f64()).max(0.0);
         experiment.count(answer);
         if let Question::Confirm(original) = experiment.question
             && let Some(original) = self.originals.get_mut(original)
@@ -271,10 +272,8 @@ impl Examination {
         let before = self.measured.share();
         let least = if self.can_triple(&case.plan) {
             before / 4.0
-        } else if before >= CONVENIENT {
-            CONVENIENT
         } else {
-            before / 2.0
+            before * 2.0 / 3.0
         };
 
         if self.accepted.is_empty() || case.rate.share() >= least {
@@ -323,9 +322,10 @@ impl Examination {
         let reduction = self
             .next_reduction(&smallest.plan, &freedom)
             .filter(|(reduction, _)| {
-                self.claims.is_some() || !reduction.is_detail() && self.spent_s < CONTROLS_AFTER_S
+                self.claims.is_some()
+                    || !reduction.is_detail() && self.overhead_s < CONTROLS_AFTER_S
             });
-        let is_rare = self.is_measured && self.measured.share() <= CONVENIENT;
+        let is_rare = self.is_measured && self.measured.share() < CONVENIENT;
         let tripled = reduction::tripled(&smallest.plan).filter(|_| is_rare && !self.has_tripled);
 
         if let Some(plan) = tripled {

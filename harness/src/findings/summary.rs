@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::findings::finding::{Finding, State};
 use crate::findings::night::Night;
 use crate::store::failures::{Entry, Known};
-use crate::store::obligations::NotTested;
+use crate::store::obligations::{NotTested, Subject, Unmet};
 use crate::store::record::{Purpose, Record, Standing};
 use crate::util::counts::counted;
 use crate::util::exit;
@@ -38,6 +38,7 @@ impl<'a> Summary<'a> {
     /// Summarizes a night.
     pub fn of(night: &'a Night, known: &'a Known) -> Summary<'a> {
         let counts = |record: &&Record| match record.purpose {
+            _ if record.exit_code == exit::INTERNAL => true,
             Purpose::Search | Purpose::Retry(_) => true,
             Purpose::Survey => {
                 record.exit_code != exit::UNKNOWN || record.standing(known) == Standing::Unchecked
@@ -91,13 +92,31 @@ impl<'a> Summary<'a> {
 
         let is_tolerated = match tolerance {
             Tolerance::None => false,
-            Tolerance::Half => !self.proves_too_little(),
+            Tolerance::Half => !self.proves_too_little() && self.missing_check().is_none(),
             Tolerance::All => true,
         };
         let deciding = standings
             .into_iter()
             .filter(|standing| !(is_tolerated && *standing == Standing::Unproven));
         exit::worst(deciding.map(Standing::exit_code))
+    }
+
+    /// Returns evidence that no other run makes up for: a check that hung, or a command that only ever lacked time.
+    pub fn missing_check(&self) -> Option<&'a Unmet> {
+        let has_ever_ended = |name: &String, subject: &Subject| {
+            self.runs.iter().any(|run| {
+                run.commands_run.contains(name)
+                    && run.unmet.iter().all(|unmet| unmet.subject != *subject)
+            })
+        };
+
+        self.runs.iter().find_map(|run| {
+            run.unmet.iter().find(|unmet| match &unmet.subject {
+                _ if !unmet.is_forgivable() => true,
+                Subject::Command(name) => run.lacked_time && !has_ever_ended(name, &unmet.subject),
+                _ => false,
+            })
+        })
     }
 
     /// Returns true if most runs of one of the systems proved nothing.

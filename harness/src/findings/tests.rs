@@ -253,3 +253,22 @@ fn a_run_that_lacked_time_comes_first_in_the_next_night_only() {
     ));
     assert!(database.next_night(&second, ALL).records.is_empty());
 }
+
+#[test]
+fn a_last_command_that_only_ever_lacked_time_keeps_the_night_unknown() {
+    let scanned = Record {
+        commands_run: vec!["finally_scan".into()],
+        ..valid()
+    };
+    let killed = Subject::Command("finally_scan".into()).unmet(Shortfall::Chance, "");
+    let cut_short = Record {
+        exit_code: exit::UNKNOWN,
+        lacked_time: true,
+        unmet: Vec::from_iter(killed.unmet()),
+        ..scanned.clone()
+    };
+
+    let night = Night::default().with([valid(), valid(), cut_short]);
+    assert_eq!(exit_code(&night), exit::UNKNOWN);
+    assert_eq!(exit_code(&night.with([scanned])), exit::VALID);
+}

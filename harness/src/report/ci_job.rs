@@ -11,7 +11,7 @@ use crate::store::record::Record;
 use crate::store::{self, load::Verdicts};
 
 /// Length of the longest evidence below a heading.
-const LONGEST_EVIDENCE: usize = 300;
+const LONGEST_EVIDENCE: usize = 500;
 
 /// The results of one command.
 #[derive(Default)]

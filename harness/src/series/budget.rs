@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::scheduler::CHECKED_WITHIN;
 
 /// Shortest and longest time in which interrupted runs can check their histories within a hard limit.
-const RESERVE: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(60)];
+const RESERVE: [Duration; 2] = [Duration::from_secs(7), Duration::from_secs(60)];
 
 /// Three moments, counted in the time for which the series has worked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,10 +24,10 @@ impl Budget {
         let reserve = (limit / 30).clamp(RESERVE[0], RESERVE[1]);
 
         Budget {
-            planned: limit.saturating_sub(reserve * 3 / 2),
+            planned: limit.saturating_sub(reserve * 4 / 3),
             interrupt: limit.saturating_sub(reserve),
             // The rest is for the page and the files for CI.
-            kill: limit.saturating_sub(reserve / 3),
+            kill: limit.saturating_sub(reserve / 4),
         }
     }
 

@@ -42,6 +42,7 @@ pub fn job_of(follow_up: FollowUp, name: String, position: usize, today: &RunOpt
         binary: chosen.binary,
         upgrade_to: chosen.upgrade_to,
         bugs: chosen.bugs,
+        limits: chosen.limits.or(plan.limits),
         promises: chosen.promises,
         checks: chosen.checks,
         environment: chosen.environment,

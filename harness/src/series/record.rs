@@ -157,15 +157,23 @@ fn check_if_killed(outcome: &Outcome) -> Option<u8> {
 fn cut_short(record: &mut Record, limit: &str, has_hung: bool) {
     record.lacked_time = true;
 
-    if !has_hung {
-        let was_killed = record
-            .unmet
-            .iter()
-            .any(|unmet| unmet.subject == Subject::Records);
-        record
-            .unmet
-            .retain(|unmet| !was_killed && unmet.shortfall != Shortfall::Interrupted);
+    // Other runs can make up for what the limit has taken.
+    let was_killed = record
+        .unmet
+        .iter()
+        .any(|unmet| unmet.subject == Subject::Records);
+    for unmet in &mut record.unmet {
+        if !has_hung && (was_killed || unmet.shortfall == Shortfall::Interrupted) {
+            unmet.shortfall = Shortfall::Chance;
+        }
     }
+
+    record.exit_code = exit::worst(
+        record
+            .failures
+            .iter()
+            .map(|failure| failure.symptom.class.exit_code()),
+    );
     if record.failures.is_empty() {
         let gap = record.unmet.iter().find(|unmet| !unmet.is_forgivable());
         record.exit_code = exit::UNKNOWN;
@@ -182,7 +190,6 @@ fn excuse_deadlines(record: &mut Record, starved_s: u32) {
     }
 
     record.failures.retain(|failure| !is_deadline(failure));
-    record.unmet.retain(|unmet| !unmet.follows_from_failure());
     record.lacked_time = true;
 
     if record.failures.is_empty() {

@@ -229,6 +229,7 @@ pub fn publish(
     let code = ci.publish(summary, &ending)?;
 
     print_line!("page: {}", page?.display());
+    morning.link_latest(summary, code)?;
     Ok(code)
 }
 

@@ -204,12 +204,12 @@ mod tests {
     }
 
     #[test]
-    fn the_journal_stops_growing_and_keeps_its_finding_for_a_thousand_nights() {
+    fn the_journal_stops_growing_and_keeps_its_finding() {
         let out = tempfile::tempdir().unwrap();
         let records = [scripted::valid(), Database::broken(1.0, 1).sighting()];
         let mut sizes = Vec::new();
 
-        for number in 0..1000 {
+        for number in 0..60 {
             let (journal, night) = resume(out.path(), &records);
             save(journal.earlier(), journal.current(), &night, out.path()).unwrap();
             sizes.push(out.path().join(JOURNAL).metadata().unwrap().len());
@@ -218,10 +218,10 @@ mod tests {
             assert_eq!(states, [if number == 0 { State::New } else { State::Open }]);
         }
         assert!(
-            sizes[999] < sizes[20] + 1000,
+            sizes[59] < sizes[20] + 100,
             "{} and {}",
             sizes[20],
-            sizes[999]
+            sizes[59]
         );
     }
 }

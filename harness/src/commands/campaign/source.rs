@@ -8,7 +8,7 @@ use crate::commands::campaign::plan::Combination;
 use crate::commands::campaign::queue::Queue;
 use crate::commands::morning::Morning;
 use crate::findings::{Agenda, FollowUp, Night, Summary};
-use crate::scheduler::{Outcome, usual_jobs};
+use crate::scheduler::{Outcome, short_jobs, usual_jobs};
 use crate::series::{self, Budget, Job, Retention, Slot, Source};
 use crate::store::assertions::Reach;
 use crate::store::failures::Known;
@@ -117,7 +117,10 @@ impl Campaign<'_> {
                 if draws.fitted_swarm().is_some() && !draws.needs_survey() {
                     draws.has_room(slot)
                 } else {
-                    running < usual_jobs() && !slot.is_crowded
+                    // Before the survey only repeats run, and a failed recovery mostly waits.
+                    let fills_lull =
+                        draws.needs_survey() && slot.has_lull() && running < short_jobs();
+                    fills_lull || running < usual_jobs() && !slot.is_crowded
                 }
             }),
         };
@@ -240,7 +243,7 @@ impl Source for Campaign<'_> {
             return None;
         }
 
-        // Runs go one at a time until the survey, so only the most urgent follow-ups come before it.
+        // Few runs go side by side until the survey, so only the most urgent follow-ups come before it.
         let fresh = self.fresh_job(slot);
         let waits_for_survey = fresh
             .as_ref()

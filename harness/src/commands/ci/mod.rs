@@ -13,7 +13,7 @@ use crate::run::options::RunOptions;
 use crate::series::record;
 use crate::store::assertions::Reach;
 use crate::store::failures::Known;
-use crate::store::record::{Record, Standing};
+use crate::store::record::Record;
 use crate::store::{cannot_write, load, write_whole};
 use crate::util::exit::{self, Failure};
 use crate::util::stdout::complain;
@@ -250,15 +250,7 @@ impl<'a> Ci<'a> {
 
 /// Says why no tolerance lets a job pass. `None` if `--unknown-is ok` would.
 fn why_unknown(summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> Option<String> {
-    let unchecked = summary
-        .runs
-        .iter()
-        .filter(|run| run.standing(summary.known) == Standing::Unchecked);
-    let gap = unchecked
-        .flat_map(|run| &run.unmet)
-        .find(|unmet| !unmet.is_forgivable());
-
-    if let Some(gap) = gap {
+    if let Some(gap) = summary.missing_check() {
         Some(gap.to_string())
     } else if !ending.is_complete || summary.runs.is_empty() {
         Some("runs with a verdict are missing".into())

@@ -121,6 +121,29 @@ impl Morning {
         Ok(path)
     }
 
+    /// Points `latest` to the first run that gives the job this exit code, or else to the last run that is left.
+    ///
+    /// # Errors
+    /// Exit code 73 if the link cannot be written.
+    pub fn link_latest(&self, summary: &Summary<'_>, code: u8) -> Result<(), Failure> {
+        let records = summary
+            .deciding_run(code)
+            .into_iter()
+            .chain(summary.night.records.iter().rev());
+        let mut runs = records.filter_map(|record| Some(self.out.join(record.run.as_ref()?)));
+
+        match runs.find(|run| run.is_dir()) {
+            Some(run) => store::make_latest(&run).map_err(|error| cannot_write(&run, &error)),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns true if the directory has a page that no swarm wrote, such as a campaign's or the user's own.
+    pub fn has_other_page(&self) -> bool {
+        let has = |name: &str| self.out.join(name).exists();
+        has(campaign::INDEX) && (has(campaign::JOURNAL) || !has(campaign::FINDINGS))
+    }
+
     fn write_directory(&mut self, finding: &Finding, summary: &Summary<'_>) -> Result<(), Failure> {
         let directory = self.out.join(finding.directory());
         let smallest = finding
