@@ -40,7 +40,7 @@ fn merge(key: &str, base: &Node, own: &Node) -> Result<Node> {
         _ if own.replaces => return Ok(own.clone()),
         ("command" | "entrypoint" | "test", ..) => return Ok(own.clone()),
         (_, Value::Map(_), Value::Null) => return Ok(base.clone()),
-        ("environment" | "args" | "depends_on" | "networks" | "build", ..)
+        ("environment" | "args" | "sysctls" | "depends_on" | "networks" | "build", ..)
         | (_, Value::Map(_), Value::Map(_)) => {
             let mut all = entries(base)?;
             let places: HashMap<_, _> = all.iter().map(|(name, _)| name.clone()).zip(0..).collect();

@@ -14,11 +14,53 @@ pub struct Project {
     /// Name of the project. Names of containers and of built images begin with it.
     pub name: String,
     /// Services that the active profiles start, in the file's order.
-    pub services: Vec<(Place, Service)>,
+    pub services: Vec<(Lines, Service)>,
     /// Keys that have no effect, such as `ports`.
     pub ignored: BTreeSet<String>,
+    /// Ignored keys that can change what a container does, such as `cap_add`.
+    pub unapplied: BTreeMap<String, Unapplied>,
     /// Likely mistakes that Compose accepts, such as a variable without a value.
     pub warnings: BTreeSet<String>,
+}
+
+/// An ignored key that can change what a container does.
+#[derive(Debug)]
+pub struct Unapplied {
+    /// Its first use.
+    pub place: Place,
+    /// What happens instead, as a clause.
+    pub consequence: &'static str,
+}
+
+/// Lines of a service, or of one of its keys.
+#[derive(Debug)]
+pub struct Lines {
+    /// The first line.
+    pub place: Place,
+    /// Lines of its parts: entries by their key, mounts by their target, and hooks by their index.
+    pub parts: BTreeMap<String, Lines>,
+}
+
+/// Limit of a resource. -1 is no limit.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Ulimit {
+    /// The limit that the kernel enforces.
+    pub soft: i64,
+    /// The highest value to which a program may raise it.
+    pub hard: i64,
+}
+
+/// Command that runs in a container. `None` leaves a choice to the service.
+#[derive(Debug, Default, PartialEq)]
+pub struct Hook {
+    /// Program and arguments.
+    pub command: Vec<String>,
+    /// User, with an optional group after a colon.
+    pub user: Option<String>,
+    /// Working directory.
+    pub working_dir: Option<String>,
+    /// Further variables.
+    pub environment: Variables,
 }
 
 /// One service. `None` leaves a choice to the image.
@@ -72,6 +114,20 @@ pub struct Service {
     pub stop_signal: Option<String>,
     /// Time between that signal and SIGKILL.
     pub stop_grace_period: Option<Duration>,
+    /// Further groups of the user.
+    pub group_add: Vec<String>,
+    /// Commands that run after its start.
+    pub post_start: Vec<Hook>,
+    /// Limits by the name of their resource.
+    pub ulimits: BTreeMap<String, Ulimit>,
+    /// Kernel settings.
+    pub sysctls: BTreeMap<String, String>,
+    /// Further names in its `/etc/hosts`, each with an address.
+    pub extra_hosts: BTreeSet<(String, String)>,
+    /// True if its standard input never ends, because of `stdin_open` or `tty`.
+    pub stdin_open: bool,
+    /// Names that Docker would give its networks.
+    pub networks: BTreeSet<String>,
 }
 
 /// Recipe of an image.

@@ -1,10 +1,11 @@
 //! Reads the top level of a Compose file, and connects its services.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::env_file::{self, Format};
-use crate::model::{Condition, Project, Service};
-use crate::source::{Place, Result};
+use crate::model::{Condition, Lines, Project, Service, Unapplied};
+use crate::source::Result;
 use crate::variables::{Context, Variables};
 use crate::yaml::{self, Node};
 use crate::{extends, service};
@@ -47,11 +48,12 @@ pub fn read(path: &Path, shell: Variables) -> Result<Project> {
     let active = active(&mut context, &root)?;
     let mut services = Vec::new();
     for (key, node) in &active {
-        let mut service = service::read(&mut context, &root, key, node)?;
+        let (lines, mut service) = service::read(&mut context, &root, key, node)?;
         if service.image.is_empty() {
             service.image = format!("{name}-{}", key.to_lowercase());
         }
-        services.push((node.place.clone(), service));
+        service.networks = network_names(&name, &root, node)?;
+        services.push((lines, service));
     }
     for (at, (_, node)) in active.iter().enumerate() {
         connect(&mut context, &mut services, at, node)?;
@@ -62,10 +64,17 @@ pub fn read(path: &Path, shell: Variables) -> Result<Project> {
             root.wrong("no service would start: add one, or name a profile in COMPOSE_PROFILES")
         );
     }
+    if services
+        .iter()
+        .any(|(_, service)| service.address.is_none())
+    {
+        warn_of_subnets(&mut context, &root);
+    }
     Ok(Project {
         name,
         services,
         ignored: context.ignored,
+        unapplied: context.unapplied,
         warnings: context.warnings,
     })
 }
@@ -104,6 +113,50 @@ fn networks(context: &mut Context, all: &Node) -> Result<()> {
     Ok(())
 }
 
+/// Settings such as lists of allowed clients may name a subnet.
+fn warn_of_subnets(context: &mut Context, root: &Node) {
+    let networks = root
+        .get("networks")
+        .and_then(|all| all.entries().ok())
+        .unwrap_or_default();
+    if let Some(subnets) = networks
+        .iter()
+        .find_map(|(_, network)| network.get("ipam")?.get("config"))
+    {
+        let unapplied = Unapplied {
+            place: subnets.place.clone(),
+            consequence: "containers without an ipv4_address are in another subnet",
+        };
+        context
+            .unapplied
+            .insert("networks.ipam.config".into(), unapplied);
+    }
+}
+
+fn network_names(project: &str, root: &Node, service: &Node) -> Result<BTreeSet<String>> {
+    let joined = service
+        .get("networks")
+        .map_or(Ok(Vec::new()), Node::pairs)?;
+    let keys = joined
+        .iter()
+        .map(|(key, _)| key.as_str())
+        .chain(joined.is_empty().then_some("default"));
+
+    let mut names = BTreeSet::new();
+    for key in keys {
+        let field = |name| root.get("networks")?.get(key)?.get(name);
+        let external = field("external").filter(|node| !matches!(node.flag(), Ok(false)));
+        names.insert(
+            match field("name").or(external.and_then(|node| node.get("name"))) {
+                Some(name) => name.text()?.into(),
+                None if external.is_some() => key.into(),
+                None => format!("{project}_{key}"),
+            },
+        );
+    }
+    Ok(names)
+}
+
 /// Returns the services that have no profile, or a chosen one.
 fn active<'a>(context: &mut Context, root: &'a Node) -> Result<Vec<(&'a str, Node)>> {
     let all = root.need("services")?.entries()?;
@@ -134,7 +187,7 @@ fn active<'a>(context: &mut Context, root: &'a Node) -> Result<Vec<(&'a str, Nod
 /// Reads `links` and `depends_on` of the service at the index `own`.
 fn connect(
     context: &mut Context,
-    services: &mut [(Place, Service)],
+    services: &mut [(Lines, Service)],
     own: usize,
     described: &Node,
 ) -> Result<()> {

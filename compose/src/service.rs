@@ -1,19 +1,27 @@
 //! Reads the keys of one service.
 
-use crate::model::{Build, Health, Restart, Service};
+use std::collections::BTreeMap;
+
+use crate::model::{Build, Health, Lines, Restart, Service};
 use crate::source::Result;
 use crate::variables::{Context, with_values};
 use crate::yaml::Node;
-use crate::{env_file, mounts, words};
+use crate::{env_file, mounts, runtime, words};
 
 /// Keys for the outside world, for the engine's bookkeeping, and for limits and privileges, which the sandbox sets itself.
-const IGNORED: &str = "label_file logging attach develop platform pull_policy tty stdin_open \
-    dns dns_opt dns_search cap_add cap_drop privileged security_opt ulimits shm_size mem_limit mem_reservation \
+const IGNORED: &str = "label_file logging attach develop platform pull_policy \
+    dns dns_opt dns_search cap_add cap_drop privileged security_opt shm_size mem_limit mem_reservation \
     mem_swappiness memswap_limit cpus cpuset cpu_count cpu_percent cpu_period cpu_quota cpu_shares pids_limit \
     oom_kill_disable oom_score_adj";
 
 /// Reads a service, except for the keys that refer to other services.
-pub fn read(context: &mut Context, root: &Node, name: &str, described: &Node) -> Result<Service> {
+pub fn read(
+    context: &mut Context,
+    root: &Node,
+    name: &str,
+    described: &Node,
+) -> Result<(Lines, Service)> {
+    let mut lines = line(described);
     let mut service = Service {
         name: name.into(),
         replicas: 1,
@@ -22,6 +30,7 @@ pub fn read(context: &mut Context, root: &Node, name: &str, described: &Node) ->
         ..Service::default()
     };
     for (key, node) in described.fields()? {
+        let mut lines_of_key = lines_of_parts(node);
         match key {
             "environment" | "env_file" | "extends" | "profiles" | "depends_on" | "links" => {}
             "labels" | "annotations" => {
@@ -44,9 +53,9 @@ pub fn read(context: &mut Context, root: &Node, name: &str, described: &Node) ->
             "command" => service.command = Some(words::of(context, node)?),
             "volumes" | "tmpfs" | "configs" | "secrets" => {
                 for item in node.items() {
-                    service
-                        .mounts
-                        .extend([mounts::read(context, root, key, item)?]);
+                    let (target, mount) = mounts::read(context, root, key, item)?;
+                    lines_of_key.parts.insert(target.clone(), line(item));
+                    service.mounts.insert(target, mount);
                 }
             }
             "healthcheck" => service.health = health(context, node)?,
@@ -63,8 +72,23 @@ pub fn read(context: &mut Context, root: &Node, name: &str, described: &Node) ->
             "deploy" => deploy(context, node, &mut service)?,
             "stop_signal" => service.stop_signal = node.filled()?,
             "stop_grace_period" => service.stop_grace_period = Some(node.duration()?),
+            "group_add" => service.group_add = node.texts()?,
+            "post_start" => {
+                for item in node.items() {
+                    service.post_start.push(runtime::hook(context, item)?);
+                }
+            }
+            "ulimits" => service.ulimits = runtime::ulimits(node)?,
+            "sysctls" => service.sysctls = runtime::sysctls(node)?,
+            "extra_hosts" => service.extra_hosts = runtime::extra_hosts(node)?,
+            "stdin_open" => service.stdin_open |= node.flag()?,
+            "tty" => {
+                service.stdin_open |= node.flag()?;
+                context.other("", key, node, key)?;
+            }
             _ => context.other("", key, node, IGNORED)?,
         }
+        lines.parts.insert(key.into(), lines_of_key);
     }
     if service.image.is_empty() && service.build.is_none() {
         return Err(described.wrong(format!("give the service '{name}' an 'image' or a 'build'")));
@@ -74,7 +98,31 @@ pub fn read(context: &mut Context, root: &Node, name: &str, described: &Node) ->
             "the replicas of '{name}' cannot share a container_name or an ipv4_address: remove it"
         )));
     }
-    Ok(service)
+    Ok((lines, service))
+}
+
+fn line(node: &Node) -> Lines {
+    Lines {
+        place: node.place.clone(),
+        parts: BTreeMap::new(),
+    }
+}
+
+fn lines_of_parts(node: &Node) -> Lines {
+    let by_key = node
+        .pairs()
+        .into_iter()
+        .flatten()
+        .map(|(key, part)| (key, line(&part)));
+    let by_index = node
+        .items()
+        .iter()
+        .enumerate()
+        .map(|(index, item)| (index.to_string(), line(item)));
+    Lines {
+        parts: by_key.chain(by_index).collect(),
+        ..line(node)
+    }
 }
 
 /// Returns the container's side of an entry of `ports` or `expose`.

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::ignored;
+use crate::model::Unapplied;
 use crate::source::{MAX_BYTES, Place, Result};
 use crate::yaml::{MAX_EXPANDED, Node, Value};
 
@@ -16,6 +18,7 @@ const MAX_DEPTH: usize = 20;
 pub struct Context {
     pub variables: Variables,
     pub ignored: BTreeSet<String>,
+    pub unapplied: BTreeMap<String, Unapplied>,
     pub warnings: BTreeSet<String>,
     /// Bytes that variables have inserted.
     inserted: usize,
@@ -29,7 +32,17 @@ impl Context {
                 "the key '{parent}{key}' is not supported: correct or remove it"
             )));
         }
-        self.ignored.insert(format!("{parent}{key}"));
+
+        let key = format!("{parent}{key}");
+        let is_off = node.items().is_empty() || matches!(node.flag(), Ok(false));
+        if let Some(consequence) = ignored::consequence(&key).filter(|_| !is_off) {
+            let place = node.place.clone();
+            self.unapplied
+                .entry(key)
+                .or_insert(Unapplied { place, consequence });
+        } else {
+            self.ignored.insert(key);
+        }
         Ok(())
     }
 

@@ -162,6 +162,10 @@ impl Node {
     }
 }
 
+/// Text that is copied from a web page often has these.
+const NO_BREAK_SPACE: char = '\u{a0}';
+const REPLACE_SPACE: &str = "replace the no-break spaces (U+00A0) in this line with spaces";
+
 /// Reads the only document of a file.
 pub fn read(path: &Path) -> Result<Node> {
     let text = source::text(path)?;
@@ -169,6 +173,7 @@ pub fn read(path: &Path) -> Result<Node> {
     parser.set_input(text.as_bytes());
     let mut reader = Reader {
         parser,
+        text: &text,
         file: path.into(),
         anchors: HashMap::new(),
         copied: 0,
@@ -185,6 +190,7 @@ pub fn read(path: &Path) -> Result<Node> {
 
 struct Reader<'a> {
     parser: Parser<&'a [u8]>,
+    text: &'a str,
     file: Arc<Path>,
     anchors: HashMap<String, Node>,
     /// Bytes that anchors and aliases have copied.
@@ -210,7 +216,15 @@ impl Reader<'_> {
         })?;
         let event = event.map_err(|error| {
             let place = self.place(error.problem_mark().map_or(0, |mark| mark.line));
-            place.wrong(format!("this is not valid YAML: {}", error.problem()))
+            let line = self.text.lines().nth(place.line - 1).unwrap_or_default();
+            let problem = if line.trim_start_matches(' ').starts_with('\t') {
+                "indent with spaces, not with tabs"
+            } else if line.contains(NO_BREAK_SPACE) {
+                REPLACE_SPACE
+            } else {
+                error.problem()
+            };
+            place.wrong(format!("this is not valid YAML: {problem}"))
         })?;
         let place = self.place(event.start_mark.line);
         self.within_limits(&place, (0, 0), depth)?;
@@ -291,6 +305,9 @@ impl Reader<'_> {
         let (mut entries, mut merged, mut keys) = (Vec::new(), Vec::new(), BTreeSet::new());
         while let Some(key) = self.next(depth)? {
             let name = key.text()?.to_owned();
+            if name.starts_with(NO_BREAK_SPACE) {
+                return Err(key.wrong(REPLACE_SPACE));
+            }
             let node = self
                 .next(depth)?
                 .ok_or_else(|| key.wrong("give this key a value"))?;

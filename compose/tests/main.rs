@@ -101,6 +101,32 @@ fn each_key_reaches_its_field() {
 }
 
 #[test]
+fn keys_of_the_runtime_reach_their_fields() {
+    let project = compose::read(&sample("services"), shell()).unwrap();
+    assert_eq!(
+        Vec::from_iter(project.unapplied.keys()),
+        ["cap_add", "networks.ipam.config"]
+    );
+
+    let [app, db, ..]: [Service; 4] = by_name(project).try_into().unwrap();
+    assert_eq!(db.group_add, ["mail", "77"]);
+    assert_eq!(
+        Vec::from_iter(db.ulimits.values().map(|limit| (limit.soft, limit.hard))),
+        [(1024, -1), (4096, 4096)]
+    );
+    assert_eq!(db.sysctls["net.core.somaxconn"], "1024");
+    assert_eq!(
+        Vec::from_iter(db.extra_hosts.iter().map(|(_, address)| address)),
+        ["10.20.20.9", "::1"]
+    );
+    assert_eq!(db.post_start[0].command, ["touch", "a b"]);
+    assert_eq!(
+        Vec::from_iter(db.networks.union(&app.networks)),
+        ["shop_back", "shop_default"]
+    );
+}
+
+#[test]
 fn variables_and_words_are_resolved() {
     let project = compose::read(&sample("texts"), shell()).unwrap();
     assert!(
@@ -146,6 +172,9 @@ fn a_mistake_is_refused_with_its_line() {
         ("depends_on: [b]", "there is no active service 'b'"),
         ("extends: a", "'extends' forms a cycle"),
         ("volumes: [data:/data]", "declare 'data'"),
+        ("ulimits: {core: many}", ""),
+        ("extra_hosts: [db]", "write the host 'db' as"),
+        ("\u{a0}user: a", "replace the no-break spaces"),
         ("user: a: b", "this is not valid YAML"),
         ("x-a: &a [*a]", "define the anchor &a"),
         (

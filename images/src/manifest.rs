@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -49,6 +50,8 @@ pub struct Config {
 struct Health {
     #[serde(rename = "Test")]
     test: Option<Vec<String>>,
+    #[serde(rename = "StartPeriod")]
+    start_period_ns: Option<u64>,
 }
 
 impl Config {
@@ -62,6 +65,11 @@ impl Config {
         self.exposed_ports
             .keys()
             .filter_map(|port| port.trim_end_matches("/tcp").parse().ok())
+    }
+
+    /// Returns the time that the image's `HEALTHCHECK` allows for a start.
+    pub fn start_period(&self) -> Duration {
+        Duration::from_nanos(self.healthcheck.start_period_ns.unwrap_or_default())
     }
 
     /// Returns the command of the image's `HEALTHCHECK`.

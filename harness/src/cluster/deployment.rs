@@ -12,6 +12,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use sandbox::links::Links;
 use workloads::{Op, Reply};
 
 use crate::cluster::actions::Operator;
@@ -81,6 +82,13 @@ pub trait Deployment: Send + Sync {
     /// Receives the network in which client programs must run, so that faults reach them. `None` is
     /// the harness's own one.
     fn put_clients_into(&self, _network: Option<Arc<OwnedFd>>) {}
+    /// Adds what the nodes expect in their networks, before any of them starts.
+    ///
+    /// # Errors
+    /// The kernel refuses.
+    fn prepare_networks(&self, _links: &Links) -> std::io::Result<()> {
+        Ok(())
+    }
     /// Explains why the cluster can never become ready. `None` if it still may.
     fn obstacle(&self) -> Option<String> {
         None
@@ -230,6 +238,8 @@ pub struct Lifecycle {
     pub may_complete: bool,
     /// Ends after which it starts again.
     pub restart: Restart,
+    /// Time that a container gets for a clean stop. Its runtime then kills it.
+    pub grace_period: Option<Duration>,
 }
 
 /// Ends after which a node starts again, by the names that Docker and systemd use.

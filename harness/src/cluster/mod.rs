@@ -221,6 +221,12 @@ impl Cluster {
     ) -> Result<Cluster, Failure> {
         let disks = disks.with_containers(&addresses, deployment.as_ref())?;
         let links = links::start(&addresses, deployment.as_ref())?;
+        deployment.prepare_networks(&links).map_err(|error| {
+            Failure::new(
+                exit::UNAVAILABLE,
+                format!("cannot set up the networks of the containers: {error}"),
+            )
+        })?;
         deployment.put_clients_into(links.namespace(CLIENTS.0));
         let library =
             Library::at(shim).map_err(|error| Failure::new(exit::MISSING, error.to_string()))?;

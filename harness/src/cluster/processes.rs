@@ -29,6 +29,9 @@ pub struct Tally {
     pub stops: u64,
     /// Total time that the node was paused, in nanoseconds.
     pub stopped_ns: u64,
+    /// Number of times that its container was killed at the end of the grace period.
+    #[serde(default)]
+    pub forced_stops: u64,
 }
 
 impl Sub for Tally {
@@ -38,6 +41,7 @@ impl Sub for Tally {
         Tally {
             ends: self.ends.saturating_sub(before.ends),
             down_ns: self.down_ns.saturating_sub(before.down_ns),
+            forced_stops: self.forced_stops.saturating_sub(before.forced_stops),
             stops: self.stops.saturating_sub(before.stops),
             stopped_ns: self.stopped_ns.saturating_sub(before.stopped_ns),
         }
@@ -280,8 +284,18 @@ impl ProcessControl<'_> {
         Ok(())
     }
 
+    /// Returns the time that a container gets for a clean stop, beside the usual limit.
+    pub(super) fn grace_period(self, node: NodeId) -> Duration {
+        self.0
+            .deployment
+            .lifecycle(node)
+            .grace_period
+            .unwrap_or_default()
+    }
+
     /// Waits for the end of a node that was asked to end, and records how it ended.
     async fn ended(self, owner: u64, node: NodeId, within: Duration) -> Result<bool, String> {
+        let within = within + self.grace_period(node);
         let asked = Instant::now();
         while self.is_running(node) {
             if asked.elapsed() > within {
@@ -294,9 +308,16 @@ impl ProcessControl<'_> {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         let mut member = self.0.member(node);
+        let was_killed = member.down_since.is_some();
         member.went_down();
         let may_end = !member.may_end_by.is_empty();
         let exit = member.process.as_ref().and_then(Processes::end);
+        let has_sigkill = exit
+            .as_ref()
+            .is_some_and(|end| end.exit.signal() == Some(libc::SIGKILL));
+        if has_sigkill && !was_killed && !self.grace_period(node).is_zero() {
+            member.tally.forced_stops += 1;
+        }
         drop(member);
         let how = exit
             .as_ref()

@@ -202,6 +202,7 @@ impl ProcessControl<'_> {
         if matches!(program.start, Start::By(_)) {
             return Ok(());
         }
+        let within = within + self.grace_period(node);
         let asked = Instant::now();
         let lives = || {
             let member = self.0.member(node);

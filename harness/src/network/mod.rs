@@ -3,3 +3,4 @@
 pub mod addresses;
 pub mod frames;
 pub mod layout;
+pub mod name_server;

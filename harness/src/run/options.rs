@@ -46,6 +46,8 @@ pub struct RunOptions {
     pub command: RepeatCommand,
     /// Notes about flags that have no effect, one sentence each.
     pub notes: Vec<String>,
+    /// Sentences that even a quiet run prints.
+    pub warnings: Vec<String>,
     /// Swarm that draws the run from its seed. `None` if the plan is complete.
     pub swarm: Option<Swarm>,
     /// What the earlier episodes of a swarm have left for this one. `None` for other runs.
@@ -55,10 +57,13 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
-    /// Prints the notes about flags that have no effect.
+    /// Prints the notes about flags that have no effect, and the warnings.
     pub fn say_notes(&self) {
         let progress = Progress::new(self.shown.style);
         self.notes.iter().for_each(|note| progress.say(note));
+        self.warnings
+            .iter()
+            .for_each(|warning| progress.line(warning));
     }
 
     /// Returns the options of the run with this seed. If there is a swarm, it draws that run.

@@ -125,6 +125,7 @@ pub fn execute() -> Result<u8, Failure> {
         keep: handed.keep,
         command: RepeatCommand::default(),
         notes: Vec::new(),
+        warnings: Vec::new(),
         swarm: None,
         earlier: handed.earlier,
         known: Known::from_text(handed.known),

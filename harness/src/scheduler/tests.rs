@@ -72,6 +72,7 @@ impl Series for Equal {
             keep: Keep::All,
             command: Default::default(),
             notes: Vec::new(),
+            warnings: Vec::new(),
             swarm: None,
             earlier: None,
             known: Default::default(),

@@ -50,3 +50,27 @@ fn check_system_prints_the_services_without_their_passwords() {
     }
     assert!(!said.contains("secret"), "{said}");
 }
+
+#[test]
+fn keys_that_do_not_act_are_named_with_their_own_line() {
+    let place = Place::new();
+    let text = "services:\n  a:\n    image: ./a.tar\n    privileged: false\n    mem_limit: 1g\n    sysctls:\n      net.core.somaxconn: 9\n";
+    fs::write(place.path("c.yaml"), text).unwrap();
+    let said = place.sh("! $ORDEAL check-system c.yaml 2>&1");
+    assert!(
+        said.contains("warning: c.yaml:5: mem_limit is ignored, so")
+            && said.contains("ignored: privileged\n"),
+        "{said}"
+    );
+
+    fs::write(
+        place.path("c.yaml"),
+        format!("{text}      vm.no_such_setting: 9"),
+    )
+    .unwrap();
+    let said = place.run("--system c.yaml", 65);
+    assert!(
+        said.contains("c.yaml:8") && said.contains("whole machine"),
+        "{said}"
+    );
+}

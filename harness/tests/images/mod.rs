@@ -6,6 +6,8 @@ mod real {
     mod faults;
     mod inside;
     mod registry;
+    mod runtime;
+    mod volumes;
 }
 
 use std::fs;
@@ -66,6 +68,44 @@ impl Place {
         fs::write(self.path("db.toml"), format!("format = 1\n{tables}")).unwrap();
     }
 
+    /// Writes `c.yaml` with these services from line 4 on, and a service `tests` whose last command is `check`. Each service
+    /// merges `*sh`, and so runs its command as a script.
+    fn compose(&self, services: &str, check: &str) {
+        let text = format!(
+            "name: p\nx-sh: &sh {{image: /opt/ordeal/images/static.tar, entrypoint: [/busybox, sh, -c]}}\nservices:{services}
+  tests:
+    <<: *sh
+    command: ['sh /opt/antithesis/test/v1/t/helper_up']
+    volumes: ['./t:/opt/antithesis/test/v1/t:ro', './data:/data:ro']"
+        );
+        fs::write(self.path("c.yaml"), text).unwrap();
+
+        let up = r#"echo '{"antithesis_setup":{"status":"complete"}}' >>$ANTITHESIS_OUTPUT_DIR/sdk.jsonl; sleep 9999"#;
+        self.sh("mkdir -p t data");
+        for (name, script) in [
+            ("helper_up", up),
+            ("parallel_driver_go", "sleep 0.1"),
+            ("finally_check", check),
+        ] {
+            fs::write(
+                self.path("t").join(name),
+                format!("#!/busybox sh\nset -ex\n{script}\n"),
+            )
+            .unwrap();
+        }
+        self.sh("chmod +x t/*");
+    }
+
+    /// Runs `c.yaml` with one fault, which these lines of a schedule describe.
+    fn run_with(&self, fault: &str, code: i32) -> String {
+        fs::write(
+            self.path("s.toml"),
+            format!("[[fault]]\nat = '2s'\nfor = '200ms'\n{fault}"),
+        )
+        .unwrap();
+        self.run("--system c.yaml --schedule s.toml --time 4 --rate 5", code)
+    }
+
     /// Starts one node with these fields.
     fn start(&self, fields: &str, code: i32) -> String {
         self.describe(&format!("[node]\n{fields}\n{CLIENT}"));
@@ -92,6 +132,19 @@ fn wrong_fields_are_refused_with_their_line() {
             "is no volume",
         ),
         ("image = 'a.tar'\nvolumes = ['a/b:/b']", "begin a path with"),
+        (
+            "image = 'a.tar'\nulimits.nofiles = 9",
+            "did you mean 'nofile'",
+        ),
+        (
+            "image = 'a.tar'\nulimits.core = { soft = -1, hard = 9 }",
+            "above the hard one",
+        ),
+        ("image = 'a.tar'\nextra_hosts = ['db=there']", "is no host"),
+        (
+            "image = 'a.tar'\npost_start = [{ command = [] }]",
+            "a command is empty",
+        ),
         ("image = 'a.tar'\nstop_signal = 'SIGNAL'", "is no signal"),
         (
             "image = 'a.tar'\nprograms = { a.command = ['a'], b.command = ['b'] }",

@@ -108,6 +108,19 @@ pub enum Entry {
 }
 
 impl Container {
+    /// Returns true if the container has been set up and has not ended, so that a program can join it.
+    pub fn is_running(&self) -> bool {
+        let Ok(file) = std::fs::File::open(self.pid_file()) else {
+            return false;
+        };
+        file.try_lock_shared().is_err() && file.metadata().is_ok_and(|file| file.len() > 0)
+    }
+
+    /// Returns the file with the ID of the first process. The runtime locks it.
+    fn pid_file(&self) -> PathBuf {
+        self.state.join("pid")
+    }
+
     /// Returns a command whose arguments are a program of the container and its arguments. Variables that the caller
     /// adds reach that program. Its errors go to standard output.
     ///

@@ -49,7 +49,7 @@ enum Way {
 impl Way {
     /// The runtime of a container holds a lock, so no two containers ever use one writable layer.
     fn find(container: &Container, entry: Entry) -> io::Result<Way> {
-        let path = container.state.join("pid");
+        let path = container.pid_file();
         let file = File::options().create(true).append(true).open(&path)?;
         loop {
             if entry == Entry::Join && file.try_lock_shared().is_ok() {

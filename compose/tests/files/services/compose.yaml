@@ -18,6 +18,13 @@ services:
     stop_signal: SIGINT
     stop_grace_period: 1m1.5s
     ports: ["5432:5432"]
+    group_add: [mail, 77]
+    stdin_open: true
+    cap_add: [IPC_LOCK]
+    ulimits: { nofile: 4096, memlock: { soft: 1024, hard: -1 } }
+    sysctls: [net.core.somaxconn=1024]
+    extra_hosts: ["old:10.20.20.9", "six=[::1]"]
+    post_start: [{ command: touch 'a b', user: root, working_dir: /tmp, environment: [A=1] }]
     tmpfs: [/run, "/tmp:size=1m"]
     volumes:
       - /anonymous

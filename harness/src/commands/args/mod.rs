@@ -302,6 +302,7 @@ pub fn options(
         live: args.live,
     };
     let sandbox = plan::named("--sandbox", &args.sandbox, &Wanted::NAMED)?;
+    let mut warnings = Vec::new();
     let (mut plan, notes, swarm) = match &args.replay.clone() {
         Some(run) => {
             let finding = directory::read(run)?;
@@ -344,6 +345,7 @@ pub fn options(
             let swarm = swarm::of(&args, given, &plan, system, sandbox, in_all_modes)?;
             let kind = (in_all_modes, swarm.is_some());
             let notes = effect::idle(given, &args, &plan, system, kind)?;
+            warnings = system.remarks().warnings;
             (plan, [system.remarks().notes, notes].concat(), swarm)
         }
     };
@@ -385,6 +387,7 @@ pub fn options(
             }),
         command,
         notes,
+        warnings,
         swarm,
         earlier: None,
         known: Default::default(),

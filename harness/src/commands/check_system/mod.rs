@@ -116,7 +116,12 @@ pub fn check(args: &CheckSystemArgs) -> Result<u8, Failure> {
     let system = databases::named(&name)?;
     print_line!("ok  the file is read: {}", system.about());
     let remarks = system.remarks();
-    for line in remarks.understood.iter().chain(&remarks.notes) {
+    for line in remarks
+        .understood
+        .iter()
+        .chain(&remarks.notes)
+        .chain(&remarks.warnings)
+    {
         print_line!("      {}", checker::terminal::one_line(line));
     }
     if let Some(problem) = system.missing().filter(|_| args.binary.is_none()) {

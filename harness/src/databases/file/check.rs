@@ -252,6 +252,7 @@ fn node(config: &Config, node: &Node) -> Result<(), Mistake> {
     }
     super::names::check("node.hostname", node.hostname.as_slice())?;
     super::names::check("node.aliases", &node.aliases)?;
+    super::names::check("node.domains", &node.domains)?;
     if node.image.is_none() && node.ready.as_ref().is_some_and(Vec::is_empty) {
         return Err(mistake("node.ready", "it is empty: name a program"));
     }

@@ -274,12 +274,17 @@ impl Commands {
             .any(|words| words[0] == program);
         let is_beside =
             program.starts_with('.') && !is_health && self.folder.join(program).is_file();
-        let Some(container) = self
+        let Some(mut container) = self
             .container(node)
             .filter(|_| program != driver::CLIENT && !is_beside)
         else {
             return self.command(&self.path(program, node), arguments, node);
         };
+        // If this command starts the container, it does so outside the node's network, and must not wait for input.
+        container
+            .sysctls
+            .retain(|name, _| !name.starts_with("net."));
+        container.stdin_open = false;
         let mut command = container.command(entry);
         command
             .arg(self.fill(program, node))

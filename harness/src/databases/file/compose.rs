@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use compose::{Condition, Mount, Project, Restart, Service, Storage};
+use compose::{Condition, Lines, Mount, Project, Restart, Service, Storage};
 use serde_json::{Value, json};
 
-use super::{image_builds, roles, template};
+use super::{image_builds, names, roles, template};
 use crate::store::plan::TimeLimits;
 use crate::util::exit::{self, Failure};
 use crate::util::program::quoted;
@@ -32,8 +32,8 @@ pub fn is_compose(path: &Path) -> bool {
 /// A Compose file in the words of a system file.
 #[derive(Default)]
 pub struct Translation {
-    /// Lines of TOML, each with the `FILE:LINE` that it came from.
-    pub lines: Vec<(String, String)>,
+    /// Pieces of TOML, each with the `FILE:LINE` that it came from.
+    pub pieces: Vec<(String, String)>,
     /// Texts for the user.
     pub remarks: Remarks,
 }
@@ -49,6 +49,8 @@ pub struct Remarks {
     pub understood: Vec<String>,
     /// Sentences that each run prints.
     pub notes: Vec<String>,
+    /// Sentences that even a quiet run prints.
+    pub warnings: Vec<String>,
 }
 
 /// Reads a Compose file with the variables of this process.
@@ -63,7 +65,7 @@ pub fn translate(path: &Path) -> Result<Translation, Failure> {
         compose::Error::Wrong(text) => Failure::new(exit::DAMAGED, text),
     })?;
 
-    let line = |key: &str, value: &Value| format!("{key} = {}", toml(value));
+    let line = |key: &str, value: &Value| format!("\n{key} = {}", toml(value));
     let about = json!(format!("the Compose project {}", project.name));
     let top = [
         line("about", &about),
@@ -72,26 +74,33 @@ pub fn translate(path: &Path) -> Result<Translation, Failure> {
             &json!(seconds(start_limit(&project))),
         ),
     ];
-    let mut lines = Vec::from(top.map(|line| (line, path.display().to_string())));
+    let mut pieces = Vec::from(top.map(|line| (line, path.display().to_string())));
     let mut understood = Vec::new();
     let (places, services): (Vec<_>, Vec<_>) =
         std::mem::take(&mut project.services).into_iter().unzip();
     let groups = roles::groups::of(&services);
-    for (place, service) in places.iter().zip(&services) {
+    for (lines, service) in places.iter().zip(&services) {
         let mut table = table(&project, service);
         roles::add_fields(&mut table, service, &services, &groups);
         understood.extend(describe(&service.name, &table));
         let table = template::fill_all(table, &|text| {
             template::literal(text).replace(REPLICA, "{id}")
         });
-        lines.push((
-            line(&format!("services.{}", toml(&json!(service.name))), &table),
-            place.to_string(),
-        ));
+        let key = format!("\nservices.{} = ", toml(&json!(service.name)));
+        pieces.push((key, lines.place.to_string()));
+        split(&table, lines, &mut pieces);
         if let Some(build) = &service.build {
             image_builds::offer(&service.image, build);
         }
     }
+    understood.extend(shared_volumes(&services));
+
+    let warnings = project.unapplied.iter().map(|(key, unapplied)| {
+        format!(
+            "warning: {}: {key} is ignored, so {}",
+            unapplied.place, unapplied.consequence
+        )
+    });
     let mut notes = Vec::from_iter(project.warnings.iter().cloned());
     if !project.ignored.is_empty() {
         let keys = Vec::from_iter(project.ignored.iter().map(String::as_str)).join(", ");
@@ -101,12 +110,13 @@ pub fn translate(path: &Path) -> Result<Translation, Failure> {
         ));
     }
     Ok(Translation {
-        lines,
+        pieces,
         remarks: Remarks {
             path: Some(path.into()),
             services: services.into(),
             understood,
             notes,
+            warnings: warnings.collect(),
         },
     })
 }
@@ -179,6 +189,26 @@ fn table(project: &Project, service: &Service) -> Value {
             Condition::Healthy => (name, "ready"),
             Condition::Completed => (name, "completed"),
         });
+    let ulimits = service
+        .ulimits
+        .iter()
+        .map(|(name, limit)| (name, json!({"soft": limit.soft, "hard": limit.hard})));
+    let hooks = service.post_start.iter().map(|hook| {
+        json!({
+            "command": hook.command,
+            "user": hook.user,
+            "working_directory": hook.working_dir,
+            "environment": hook.environment,
+        })
+    });
+    let extra_hosts = service
+        .extra_hosts
+        .iter()
+        .map(|(name, address)| format!("{name}={address}"));
+    let domains = service
+        .networks
+        .iter()
+        .filter(|name| names::is_host_name(name));
     let yes = |flag: bool| flag.then_some(true);
     json!({
         "image": service.image,
@@ -201,6 +231,13 @@ fn table(project: &Project, service: &Service) -> Value {
         "read_only": yes(service.read_only),
         "stop_signal": service.stop_signal,
         "stop_within": service.stop_grace_period.map(seconds),
+        "group_add": service.group_add,
+        "post_start": Vec::from_iter(hooks),
+        "ulimits": BTreeMap::from_iter(ulimits),
+        "sysctls": service.sysctls,
+        "stdin_open": yes(service.stdin_open),
+        "extra_hosts": Vec::from_iter(extra_hosts),
+        "domains": Vec::from_iter(domains),
         "volumes": mounts(false),
         "tmpfs": mounts(true),
         "ready": health.test,
@@ -222,17 +259,80 @@ fn mount((target, mount): (&String, &Mount)) -> String {
         .into()
 }
 
-/// Writes a value as one line of TOML. JSON's texts and numbers are valid there, except for the character DEL.
-fn toml(value: &Value) -> String {
-    match value {
+/// Writes a value as pieces of TOML, so that each part keeps the line of the Compose file that it came from.
+fn split(value: &Value, lines: &Lines, pieces: &mut Vec<(String, String)>) {
+    let piece = |text: &str, lines: &Lines| (text.to_owned(), lines.place.to_string());
+
+    // Each part has the text before it, and its name in the Compose file.
+    let mut parts = Vec::new();
+    let [open, close] = match value {
         Value::Object(table) => {
-            let given = table.iter().filter(|(_, value)| !value.is_null());
-            let fields =
-                given.map(|(name, value)| format!("{} = {}", toml(&json!(name)), toml(value)));
-            format!("{{ {} }}", Vec::from_iter(fields).join(", "))
+            for (key, part) in table.iter().filter(|(_, part)| !part.is_null()) {
+                parts.push((format!("{} = ", toml(&json!(key))), key.clone(), part));
+            }
+            ["{", "}"]
         }
-        other => other.to_string().replace('\x7f', "\\u007f"),
+        Value::Array(items) => {
+            for (index, item) in items.iter().enumerate() {
+                let target = item
+                    .as_str()
+                    .and_then(|text| text.split(':').take(2).last());
+                parts.push((
+                    String::new(),
+                    target.map_or(index.to_string(), String::from),
+                    item,
+                ));
+            }
+            ["[", "]"]
+        }
+        _ => return pieces.push(piece(&toml(value), lines)),
+    };
+
+    pieces.push(piece(open, lines));
+    let unknown = Lines {
+        place: lines.place.clone(),
+        parts: BTreeMap::new(),
+    };
+    for (index, (before, name, part)) in parts.into_iter().enumerate() {
+        let lines = lines.parts.get(&name).unwrap_or(&unknown);
+        let comma = if index == 0 { "" } else { ", " };
+        pieces.push(piece(&format!("{comma}{before}"), lines));
+        split(part, lines, pieces);
     }
+    pieces.push(piece(close, lines));
+}
+
+/// Writes a text or a number in TOML. JSON's are valid there, except for the character DEL.
+fn toml(value: &Value) -> String {
+    value.to_string().replace('\x7f', "\\u007f")
+}
+
+/// Describes each writable volume that several services mount.
+fn shared_volumes(services: &[Service]) -> Vec<String> {
+    let mut users: BTreeMap<String, BTreeMap<&str, bool>> = BTreeMap::new();
+    for service in services {
+        for mount in service.mounts.values() {
+            let source = match &mount.storage {
+                Storage::Volume(name) => name.clone(),
+                Storage::Bind(path) if !path.is_file() => path.display().to_string(),
+                _ => continue,
+            };
+            *users
+                .entry(source)
+                .or_default()
+                .entry(&service.name)
+                .or_default() |= !mount.options.contains("ro");
+        }
+    }
+
+    users.retain(|_, users| users.len() > 1 && users.values().any(|may_write| *may_write));
+    let describe = |(source, users): (String, BTreeMap<&str, bool>)| {
+        let names = Vec::from_iter(users.into_keys()).join(", ");
+        format!(
+            "volume {source}: shared by {names}; the faults of each reach the files that it writes"
+        )
+    };
+    users.into_iter().map(describe).collect()
 }
 
 /// Lists the fields of a service. The values of variables may be passwords, so it leaves them out.
@@ -250,6 +350,10 @@ fn describe(name: &str, table: &Value) -> Vec<String> {
             let words = match value {
                 Value::Null => Vec::new(),
                 Value::Object(all) if field == "environment" => all.keys().cloned().collect(),
+                Value::Array(hooks) if field == "post_start" => hooks
+                    .iter()
+                    .map(|hook| hook["command"].to_string())
+                    .collect(),
                 Value::Object(all) => all
                     .iter()
                     .map(|(name, value)| format!("{name} ({})", word(value)))

@@ -10,13 +10,15 @@ use serde::Deserialize;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 
+use super::image_fields::Hook;
 use super::install::Install;
+use super::kernel_settings::Limit;
 use super::levels::Levels;
 use super::places::Places;
 use super::ports::{Peers, Ports};
 use super::programs::Program;
 use super::services::{Names, Stage};
-use super::settings::{Settings, Vary};
+use super::settings::{Settings, Text, Vary};
 use super::suite::{CheckTable, CommandsTable};
 use crate::cluster::actions::Actions;
 use crate::cluster::deployment::Restart;
@@ -144,6 +146,9 @@ pub struct Node {
     /// Further names that resolve to a node.
     #[serde(default)]
     pub aliases: Vec<String>,
+    /// Each name of a node also resolves as `NAME.DOMAIN`.
+    #[serde(default)]
+    pub domains: Vec<String>,
     /// Fixed address of each node.
     #[serde(default)]
     pub addresses: Vec<Ipv4Addr>,
@@ -246,6 +251,26 @@ pub struct Node {
     pub volumes: Vec<String>,
     /// Whether a power loss reaches the files outside them. By default it does unless the container has data in one.
     pub root_at_risk: Option<bool>,
+    /// Further groups of the container's user.
+    #[serde(default)]
+    pub group_add: Vec<Text>,
+    /// Commands that run in the container after each start.
+    #[serde(default)]
+    pub post_start: Vec<Hook>,
+    /// Limits of its resources, by Docker's names.
+    #[serde(default)]
+    pub ulimits: BTreeMap<String, Limit>,
+    /// Kernel settings of its namespaces.
+    #[serde(default)]
+    pub sysctls: BTreeMap<String, Text>,
+    /// Its standard input never ends.
+    #[serde(default)]
+    pub stdin_open: bool,
+    /// Further entries of its `/etc/hosts`, as `NAME=ADDRESS`.
+    #[serde(default)]
+    pub extra_hosts: Vec<String>,
+    /// False leaves port 53 to the container. That is the default if its image exposes the port.
+    pub name_server: Option<bool>,
 }
 
 impl Default for Node {

@@ -3,20 +3,22 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 use std::{fs, io};
 
 use images::Image;
-use sandbox::container::{Container, Mount, User};
+use sandbox::container::{Container, Entry, Mount, User};
 use sandbox::util::files::give;
 
 use super::advertised;
 use super::commands::Commands;
-use super::image_fields::signal;
+use super::image_fields::{Hook, signal};
 use super::volumes::{Placed, create_directory};
 use crate::cluster::sdk;
 use crate::cluster::storage::{Storage, WritableMount};
 use crate::network::addresses::NodeId;
+use crate::network::name_server;
 use crate::store;
 use crate::util::exit::{self, Failure};
 
@@ -24,8 +26,8 @@ use crate::util::exit::{self, Failure};
 pub const DATA: &str = "/ordeal/data";
 /// Docker's default.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// Many containers ignore their stop signal, and rely on the kill. It must come before the fault `term` gives up.
-const STOP_WITHIN: Duration = Duration::from_secs(4);
+/// Docker's grace period.
+const STOP_WITHIN: Duration = Duration::from_secs(10);
 /// Files in `/etc` that each container gets.
 const ETC: [&str; 3] = ["hostname", "hosts", "resolv.conf"];
 
@@ -72,15 +74,48 @@ impl Commands {
                 .unwrap_or(&image.config.working_dir)
                 .into(),
             init: service.init,
-            groups: Vec::new(),
-            ulimits: Vec::new(),
-            sysctls: BTreeMap::new(),
-            stdin_open: false,
+            groups: service
+                .group_add
+                .iter()
+                .map(|group| group.0.clone())
+                .collect(),
+            ulimits: service.ulimits(),
+            sysctls: service
+                .sysctls
+                .iter()
+                .map(|(name, value)| (name.clone(), value.0.clone()))
+                .collect(),
+            stdin_open: service.stdin_open,
             stop_signal: signal(stop.unwrap_or(&image.config.stop_signal)).unwrap_or(libc::SIGTERM),
-            stop_within: service
-                .stop_within
-                .map_or(STOP_WITHIN, |time| time.0.min(STOP_WITHIN)),
+            stop_within: self.grace_period(node)?,
         })
+    }
+
+    /// Returns the time that the container of a node gets for a clean stop.
+    pub fn grace_period(&self, node: NodeId) -> Option<Duration> {
+        let service = self.described(node);
+        service.image.as_ref()?;
+        Some(service.stop_within.map_or(STOP_WITHIN, |time| time.0))
+    }
+
+    /// Returns the command of a hook, which joins the container of a node.
+    pub fn hook(&self, node: NodeId, hook: &Hook) -> Option<Command> {
+        let mut container = self.container(node)?;
+        if let Some(user) = &hook.user {
+            container.user.clone_from(user);
+        }
+        if let Some(directory) = &hook.working_directory {
+            container.working_directory = self.fill(directory, node).into();
+        }
+        for (name, value) in &hook.environment {
+            container
+                .environment
+                .insert(name.clone(), self.fill(value, node));
+        }
+
+        let mut command = container.command(Entry::Join);
+        command.args(hook.command.iter().map(|word| self.fill(word, node)));
+        Some(command)
     }
 
     /// Returns the places that the container of a node can write.
@@ -238,10 +273,13 @@ impl Commands {
                     .clone(),
             )
         };
-        let user = User::find(&container.user, &container.groups, |path| {
-            bound(path).or(image.path(path))
-        });
-        let user = user.map_err(|problem| self.refuse(node, "user", &problem))?;
+        let find = |field, groups: &[String]| {
+            User::find(&container.user, groups, |path| {
+                bound(path).or(image.path(path))
+            })
+            .map_err(|problem| self.refuse(node, field, &problem))
+        };
+        let user = find("user", &[]).and_then(|_| find("group_add", &container.groups))?;
         (self.write_files(node, container, &user))
             .map_err(|error| store::cannot_write(&container.data, &error))
     }
@@ -254,15 +292,15 @@ impl Commands {
         };
         let mut hosts = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n"
             .to_owned()
-            + &self.hosts();
+            + &self.hosts_in(node);
         if advertised::needs_hosts(&self.config, &self.addresses) {
             hosts += &advertised::lines(&self.addresses, node);
         }
-        // Nothing listens at this name server, so an unknown name fails at once.
+
         let texts = [
             format!("{}\n", container.host_name),
             hosts,
-            "nameserver 127.0.0.11\n".into(),
+            format!("nameserver {}\noptions ndots:0\n", name_server::ADDRESS),
         ];
         for (name, text) in ETC.iter().zip(texts) {
             write(&container.state.join(name), text)?;

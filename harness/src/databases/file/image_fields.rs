@@ -1,20 +1,42 @@
 //! The fields of a service that has an image, and the images that a run needs.
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use images::Name;
 use nix::sys::signal::Signal;
+use serde::Deserialize;
 
 use super::check::{Mistake, mistake, texts};
 use super::config::{Config, Node};
 use super::images::get;
 use super::programs::Program;
 use super::volumes::{Volume, is_target};
-use super::{File, template};
+use super::{File, kernel_settings, names, template};
 use crate::network::layout::Layout;
+use crate::store::plan::TimeLimits;
 use crate::util::exit::{self, Failure};
 
 const ONE_COMMAND: &str = "a container has one command: make each program a service of its own";
+
+/// Longest time that an image may ask for its start.
+const LONGEST_START: Duration = Duration::from_secs(3000);
+
+/// Entry of `post_start`. By default it has the settings of its container.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Hook {
+    /// Program and arguments.
+    pub command: Vec<String>,
+    /// `USER` or `USER:GROUP`.
+    pub user: Option<String>,
+    /// Working directory, which must exist.
+    pub working_directory: Option<String>,
+    /// Further variables.
+    #[serde(default)]
+    pub environment: BTreeMap<String, String>,
+}
 
 /// A single program may give the command a name, and nothing else.
 fn has_one_command(node: &Node) -> bool {
@@ -35,6 +57,13 @@ pub fn check(node: &Node, known: &[String]) -> Result<(), Mistake> {
         ("node.stop_signal", node.stop_signal.is_some()),
         ("node.stop_within", node.stop_within.is_some()),
         ("node.root_at_risk", node.root_at_risk.is_some()),
+        ("node.group_add", !node.group_add.is_empty()),
+        ("node.post_start", !node.post_start.is_empty()),
+        ("node.ulimits", !node.ulimits.is_empty()),
+        ("node.sysctls", !node.sysctls.is_empty()),
+        ("node.extra_hosts", !node.extra_hosts.is_empty()),
+        ("node.stdin_open", node.stdin_open),
+        ("node.name_server", node.name_server.is_some()),
         ("node.tmpfs", !node.tmpfs.is_empty()),
         ("node.volumes", !node.volumes.is_empty()),
     ];
@@ -63,6 +92,33 @@ pub fn check(node: &Node, known: &[String]) -> Result<(), Mistake> {
     texts("node.working_directory", &node.working_directory, known)?;
     texts("node.volumes", &node.volumes, known)?;
     texts("node.tmpfs", &node.tmpfs, known)?;
+    kernel_settings::check(node)?;
+
+    for hook in &node.post_start {
+        if hook.command.is_empty() {
+            return Err(mistake(
+                "node.post_start",
+                "a command is empty: name a program",
+            ));
+        }
+        let all = hook
+            .command
+            .iter()
+            .chain(&hook.working_directory)
+            .chain(hook.environment.values());
+        texts("node.post_start", all, known)?;
+    }
+    if let Some(entry) = node
+        .extra_hosts
+        .iter()
+        .find(|entry| names::extra_host(entry).is_none())
+    {
+        return Err(mistake(
+            "node.extra_hosts",
+            format!("'{entry}' is no host: write NAME=ADDRESS, with an IP address"),
+        ));
+    }
+
     let sample = |text| {
         template::fill(text, |name| {
             Some(if name == "data" { "/data" } else { "n1" }.into())
@@ -145,6 +201,25 @@ impl File {
         names.sort();
         names.dedup();
         Ok(names)
+    }
+
+    /// Returns the time limit of the start. Unless the user has set it, it includes the longest start period of an image.
+    ///
+    /// # Errors
+    /// As for [`get`].
+    pub(super) fn start_limit(&self, binary: Option<&Path>) -> Result<Option<Duration>, Failure> {
+        let mut limit = self.config.limits().start;
+        if limit.is_some() && !self.config.places.is_translated("cluster.starts_within") {
+            return Ok(limit);
+        }
+
+        for name in self.images(binary, None)? {
+            let period = get(&name)?.config.start_period().min(LONGEST_START);
+            if !period.is_zero() {
+                limit = limit.max(Some(TimeLimits::default().start() + period));
+            }
+        }
+        Ok(limit)
     }
 
     /// Gives each service its image, which `binary` may replace, and the image's health check.

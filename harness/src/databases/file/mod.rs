@@ -19,6 +19,7 @@ mod image_fields;
 mod image_files;
 pub mod images;
 mod install;
+mod kernel_settings;
 mod levels;
 mod names;
 mod operator;
@@ -342,6 +343,7 @@ impl Database for Described {
         }
 
         capabilities.templates = file.discover(binary)?;
+        capabilities.limits.start = file.start_limit(binary)?;
         let roles = file.roles(binary, &capabilities.templates)?;
         roles::drop_commands_of_jobs(&mut capabilities.templates, &roles);
         let has_load = roles.iter().any(|role| role.is_load);
@@ -529,6 +531,7 @@ impl Database for Described {
         let commands = Arc::new(commands);
         let suite = suite::OwnSuite::new(&self.file, commands.clone(), &templates)?;
         commands.publish_names()?;
+        commands.try_kernel_settings()?;
         commands.create_volumes(|_| true)?;
         // The others are prepared when their wait is over.
         for node in addresses

@@ -1,15 +1,19 @@
-//! Host names of nodes, and the `/etc/hosts` in which all programs of a run find them.
+//! Host names of nodes, and the `/etc/hosts` and the name server in which all programs of a run find them.
 
+use std::io;
+use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt as _;
+use std::sync::Arc;
 
 use sandbox::isolation;
-use sandbox::links::LinkBackend;
+use sandbox::links::{LinkBackend, Links, packets};
 use tracing::debug;
 
 use super::check::{Mistake, mistake, texts};
 use super::commands::Commands;
 use super::template;
 use crate::network::addresses::NodeId;
+use crate::network::name_server::{self, NameServer, Zone};
 use crate::store;
 use crate::util::exit::{self, Failure};
 
@@ -19,17 +23,37 @@ const LONGEST: usize = 64;
 /// Checks that the names of a field fit into a line of `/etc/hosts`.
 pub fn check(field: &str, names: &[String]) -> Result<(), Mistake> {
     texts(field, names, &["id", "name"])?;
-    let is_wrong = |name: &&String| {
-        let name = template::fill(name, |_| Some("n20".into()));
-        let is_plain = |sign: char| sign.is_ascii_alphanumeric() || "-_.".contains(sign);
-        !(1..=LONGEST).contains(&name.len()) || !name.chars().all(is_plain)
-    };
+    let is_wrong = |name: &&String| !is_host_name(&template::fill(name, |_| Some("n20".into())));
     names.iter().find(is_wrong).map_or(Ok(()), |name| {
         Err(mistake(
             field,
             format!("'{name}' is no host name: use 1 to {LONGEST} letters, digits, dots, _ and -"),
         ))
     })
+}
+
+/// Returns true for a name that the kernel takes.
+pub fn is_host_name(name: &str) -> bool {
+    let is_plain = |sign: char| sign.is_ascii_alphanumeric() || "-_.".contains(sign);
+    (1..=LONGEST).contains(&name.len()) && name.chars().all(is_plain)
+}
+
+/// Reads an entry of `extra_hosts`.
+pub fn extra_host(entry: &str) -> Option<(&str, IpAddr)> {
+    let (name, address) = entry
+        .split_once('=')
+        .filter(|(name, _)| name.split('.').all(is_host_name))?;
+    match address {
+        "host-gateway" => Some((name, packets::gateway().into())),
+        _ => Some((name, address.parse().ok()?)),
+    }
+}
+
+fn hosts_file(Zone(hosts): Zone) -> String {
+    let lines = hosts
+        .iter()
+        .map(|(address, names)| format!("{address} {}\n", names.join(" ")));
+    String::from_iter(lines)
 }
 
 impl Commands {
@@ -48,6 +72,59 @@ impl Commands {
 
     /// Returns a line of `/etc/hosts` for each node.
     pub fn hosts(&self) -> String {
+        hosts_file(self.zone())
+    }
+
+    /// Returns the same for a container. Its `extra_hosts` hide nodes of the same name.
+    pub(super) fn hosts_in(&self, node: NodeId) -> String {
+        let mut zone = self.zone();
+        let mut extra = String::new();
+        for (name, address) in self
+            .described(node)
+            .extra_hosts
+            .iter()
+            .filter_map(|entry| extra_host(entry))
+        {
+            extra += &format!("{address} {name}\n");
+            for (_, names) in &mut zone.0 {
+                names.retain(|known| known != name);
+            }
+        }
+        hosts_file(zone) + &extra
+    }
+
+    /// Gives the network of each container a name server and a default route.
+    ///
+    /// # Errors
+    /// The kernel refuses.
+    pub(super) fn prepare_networks(&self, links: &Links) -> io::Result<()> {
+        let zone = Arc::new(self.zone());
+        let mut wishes_in_shared_network = Vec::new();
+
+        for node in self.addresses.nodes() {
+            let Some(image) = self.image(node) else {
+                continue;
+            };
+            let is_port_free = image.config.ports().all(|port| port != name_server::PORT);
+            let wants_server = self.described(node).name_server.unwrap_or(is_port_free);
+
+            let Some(network) = links.namespace(node.0) else {
+                wishes_in_shared_network.push(wants_server);
+                continue;
+            };
+            packets::add_gateway(&network)?;
+            if wants_server {
+                packets::within(&network, NameServer::bind)?.spawn(zone.clone())?;
+            }
+        }
+
+        if wishes_in_shared_network.contains(&true) && !wishes_in_shared_network.contains(&false) {
+            NameServer::bind()?.spawn(zone)?;
+        }
+        Ok(())
+    }
+
+    fn zone(&self) -> Zone {
         let chosen = |node| {
             let service = self.described(node);
             let names = service.hostname.iter().chain(&service.aliases);
@@ -57,7 +134,7 @@ impl Commands {
             names.chain([service.name.clone()])
         };
         let taken: Vec<String> = self.addresses.nodes().flat_map(chosen).collect();
-        let line = |node: NodeId| {
+        let host = |node: NodeId| {
             let number = self.addresses.layout().position(node) + 1;
             // A user may call a service `n1` or `db-1`, and then means that service.
             let usual = [
@@ -71,9 +148,15 @@ impl Commands {
                 .collect();
             // A reverse lookup gives the first name.
             names.sort_by_key(|name| Some(name) != self.host_name(node).as_ref());
-            format!("{} {}\n", self.addresses.client(node).ip(), names.join(" "))
+            for domain in &self.described(node).domains {
+                names.extend(chosen(node).map(|name| format!("{name}.{domain}")));
+            }
+            match self.addresses.client(node).ip() {
+                IpAddr::V4(address) => Some((address, names)),
+                IpAddr::V6(_) => None,
+            }
         };
-        self.addresses.nodes().map(line).collect()
+        Zone(self.addresses.nodes().filter_map(host).collect())
     }
 
     /// Lets the names of the nodes resolve, in the whole sandbox.

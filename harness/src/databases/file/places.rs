@@ -13,7 +13,7 @@ use crate::util::exit::{self, Failure};
 pub(super) struct Source {
     pub file: String,
     pub text: String,
-    /// Position of each translated line, and the `FILE:LINE` that it came from.
+    /// Position of each translated piece, and the `FILE:LINE` that it came from.
     pub translated: Vec<(usize, String)>,
 }
 
@@ -90,6 +90,27 @@ impl Places {
     /// Returns `FILE:LINE` for a word within a field.
     pub fn of(&self, field: &str, word: Option<&str>) -> String {
         self.source.place(self.position(field, word))
+    }
+
+    /// Returns `FILE:LINE` for a field that each table of a list has, in the table with this index.
+    pub fn of_item(&self, field: &str, index: usize) -> String {
+        let key = self.keys.iter().filter(|(own, _)| own == field).nth(index);
+        key.map_or_else(
+            || self.of(field, None),
+            |(_, at)| self.source.place(at.start),
+        )
+    }
+
+    /// Returns true if the value of a field comes from a Compose file.
+    pub fn is_translated(&self, field: &str) -> bool {
+        let own_end = self
+            .source
+            .translated
+            .first()
+            .map_or(usize::MAX, |(begin, _)| *begin);
+        self.values
+            .iter()
+            .any(|(own, at)| own == field && at.start >= own_end)
     }
 
     /// Refuses the file because of a field: exit code 65.

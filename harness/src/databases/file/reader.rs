@@ -47,10 +47,9 @@ pub fn read(path: &Path, variant: Option<&str>) -> Result<Config, Failure> {
         text,
         translated: Vec::new(),
     };
-    for (line, origin) in translation.lines {
-        source.text.push('\n');
+    for (piece, origin) in translation.pieces {
         source.translated.push((source.text.len(), origin));
-        source.text += &line;
+        source.text += &piece;
     }
     let source = Arc::new(source);
     let (mut config, all) = parse(&source).map_err(|(at, problem)| {

@@ -272,9 +272,17 @@ pub(super) fn effect(cluster: &Cluster, tallies: &[Tally]) -> Option<String> {
     } else {
         String::new()
     };
+    let forced = match tallies
+        .iter()
+        .filter(|tally| tally.forced_stops > 0)
+        .count()
+    {
+        0 => String::new(),
+        count => format!("; {count} killed at the end of the grace period"),
+    };
     (ends > 0).then(|| {
         format!(
-            "{nodes} of {} down for {longest:.2} s{times}",
+            "{nodes} of {} down for {longest:.2} s{times}{forced}",
             counted(cluster.size(), "node")
         )
     })

@@ -1,5 +1,6 @@
 //! Cluster that a system file describes: its clients, and what the harness learns about its nodes.
 
+mod hooks;
 mod journal;
 mod order;
 mod readiness;
@@ -17,6 +18,7 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
+use sandbox::links::Links;
 use serde_json::Value;
 use tracing::debug;
 use workloads::native_lock::LockAct;
@@ -87,6 +89,7 @@ pub struct Cluster {
 /// State of the checks of one node.
 #[derive(Default)]
 struct Probe {
+    starts: hooks::Starts,
     client: tokio::sync::Mutex<Option<Connection>>,
     /// Client that asks for the members. With the other one, the node would seem silent meanwhile.
     for_members: tokio::sync::Mutex<Option<Connection>>,
@@ -376,6 +379,9 @@ impl Cluster {
         {
             return Err(Step::Process);
         }
+        if self.awaits_hooks(node) {
+            return Err(Step::Hooks(self.place_of_hooks(node)));
+        }
         // A refused connection is a certain failure of an operation, but no answer.
         self.listens(node).await?;
         let is_set_up = probe.set_up.get().is_some();
@@ -436,6 +442,7 @@ impl Deployment for Cluster {
             may_complete: service.once
                 || service.may_complete == Some(true) && !self.is_asked(node),
             restart: service.restart,
+            grace_period: self.commands.grace_period(node),
         }
     }
 
@@ -458,6 +465,7 @@ impl Deployment for Cluster {
             // Only `ready` can show that such a node is back.
             self.probes[&node].is_ready.store(false, Relaxed);
         }
+        self.probes[&node].starts.count.fetch_add(1, Relaxed);
         self.commands.program(node, program, flags)
     }
 
@@ -467,6 +475,10 @@ impl Deployment for Cluster {
 
     fn put_clients_into(&self, network: Option<Arc<OwnedFd>>) {
         let _ = self.network.set(network);
+    }
+
+    fn prepare_networks(&self, links: &Links) -> std::io::Result<()> {
+        self.commands.prepare_networks(links)
     }
 
     fn supervise(&self, hosts: Arc<cluster::Cluster>) -> Option<BoxFuture<'static, ()>> {
@@ -485,7 +497,17 @@ impl Deployment for Cluster {
                     .iter()
                     .map(|group| cluster.set_up(&hosts, &group.nodes)),
             );
-            if let Err(problem) = tokio::try_join!(try_join_all(starts), try_join_all(setups)) {
+            let hooks = Vec::from_iter(
+                hosts
+                    .nodes()
+                    .into_iter()
+                    .map(|node| cluster.run_hooks(&hosts, node)),
+            );
+            if let Err(problem) = tokio::try_join!(
+                try_join_all(starts),
+                try_join_all(setups),
+                try_join_all(hooks)
+            ) {
                 let _ = cluster.failed_start.set(problem);
             }
         }))

@@ -48,6 +48,7 @@ impl Cluster {
         let nodes = layout.nodes_of(service).unwrap_or_default();
         let has = |node: &NodeId| match stage {
             _ if hosts.processes().has_completed(*node) => true,
+            _ if self.awaits_hooks(*node) => false,
             Stage::Started => hosts.processes().has_started(*node),
             // The node that waits may be the one that gives them a majority, or creates their tables.
             Stage::Ready if self.has_clients(*node) || layout.peers_of(*node) != nodes => {

@@ -17,6 +17,8 @@ pub(super) enum Step {
     Service(String, Stage),
     /// The node has been set up and started.
     Process,
+    /// The hooks at this `FILE:LINE` have ended.
+    Hooks(String),
     /// A node that runs once has ended.
     End,
     /// The port for clients accepts connections.
@@ -43,6 +45,7 @@ impl fmt::Display for Step {
                 return write!(f, "the service {name} to complete");
             }
             Step::Process => return f.write_str("its process to run"),
+            Step::Hooks(place) => return write!(f, "its post_start hooks ({place})"),
             Step::End => return f.write_str("the end of its command"),
             Step::Port(port, kind) => return write!(f, "port {port}: {kind}"),
             Step::Setup(node, error) => (
