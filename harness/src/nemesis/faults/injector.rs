@@ -244,6 +244,7 @@ async fn play<S: Injector>(
     match injector.heal(cluster, fault, before).await {
         Ok(effect) => match cluster.disks().was_in_vain(fault.id) {
             Some(reason) => {
+                fault.provoked();
                 fault.failed(reason);
             }
             None => record.effect = effect.map(in_full),
