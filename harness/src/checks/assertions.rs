@@ -91,7 +91,7 @@ fn violation(assertion: &Assertion, faults: &[Injection]) -> Option<Violation> {
     }
     Some(Violation {
         key: None,
-        anomaly: format!("assertion \"{}\" failed", assertion.message),
+        anomaly: assertion.anomaly(),
         explanation: explanation + &faults_between(faults, first.time_ns, first.time_ns),
         prefix_end: NO_EVENT,
         operations: Vec::new(),

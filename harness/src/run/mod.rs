@@ -4,6 +4,7 @@ mod after_heals;
 pub mod binaries;
 mod calls;
 pub mod conclude;
+mod early_stop;
 pub mod failed_start;
 mod final_reads;
 mod images;
@@ -191,7 +192,7 @@ fn run_in_sandbox(
     }
     let layers = images::place_layers(options, database, folder)?;
     let code = runtime.block_on(async {
-        let stop = Stop::default();
+        let stop = Stop::new(options.known.clone());
         tokio::spawn(stop::on_interrupt(
             stop.clone(),
             progress.clone(),

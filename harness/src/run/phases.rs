@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use sandbox::links::LinkBackend;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 use workloads::final_reads::FinalReads;
 use workloads::ledger::Ledger;
@@ -13,7 +13,7 @@ use workloads::{Generator, Load, Workload};
 
 use crate::cluster::deployment::Reports;
 use crate::cluster::recovery::writes::{self, Writes};
-use crate::cluster::{Cluster, Crash, membership, recovery};
+use crate::cluster::{Cluster, membership, recovery};
 use crate::nemesis::operator::{AtWork, Upgrade};
 use crate::nemesis::{Nemesis, Note, backoff, support};
 use crate::os::host_info;
@@ -21,13 +21,12 @@ use crate::run::after_heals::{ReadsAfterHeals, only_read};
 use crate::run::calls::{Calls, Stage};
 use crate::run::final_reads::{self, Recording};
 use crate::run::interpreter::{Interpreter, Phase, Totals};
-use crate::run::online_check::OnlineFindings;
 use crate::run::pacing::{Shared, UnlessQuiet};
 use crate::run::progress::Progress;
 use crate::run::readers::Readers;
 use crate::run::stop::{Stop, Stoppable, nothing_judged, when_unwritable};
 use crate::run::watchers::Watchers;
-use crate::run::{failed_start, not_tested, online_check, start, ticker, worker};
+use crate::run::{early_stop, failed_start, not_tested, online_check, start, ticker, worker};
 use crate::store::calls::CommandLoad;
 use crate::store::cause::Kind;
 use crate::store::history::Recorder;
@@ -55,9 +54,6 @@ const MOST_TO_REPEAT: u64 = 2000;
 
 /// Time that faults and clients get to end after a violation, when all nodes are dead.
 const LAST_WORDS: Duration = Duration::from_millis(200);
-
-/// Time between two looks for a crash.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// State that all phases of a run share.
 pub struct Phases<'a> {
@@ -320,7 +316,7 @@ impl<'a> Phases<'a> {
             && !plan.promised().allow_anomalies()
             && (plan.stop_on_violation || progress.is_watched());
         let found = is_checked
-            .then(|| online_check::listen(self.folder, plan, &self.stop.sender, progress.clone()));
+            .then(|| online_check::listen(self.folder, plan, self.stop, progress.clone()));
         let totals = clients.totals.clone();
         tokio::spawn(when_unwritable(self.stop.sender.clone(), totals.clone()));
         let nemesis = Arc::new(Nemesis::new(
@@ -408,9 +404,7 @@ impl<'a> Phases<'a> {
         tokio::pin!(work);
         let is_certain = tokio::select! {
             _ = &mut work => false,
-            () = self.ended_by_violation(found, stopped.clone()) => true,
-            () = self.ended_by_crash() => true,
-            () = self.ended_by_assertion() => true,
+            () = early_stop::at_new_failure(plan, cluster, found, (progress, self.stop)) => true,
         };
         shown.abort();
         clients.calls.reach(if is_certain {
@@ -430,54 +424,6 @@ impl<'a> Phases<'a> {
             let _ = membership::restore(cluster, cluster.deployment().recovers_within()).await;
         }
         Ok((nemesis.clone(), operator, false))
-    }
-
-    /// Waits until the online check stops the run. Never returns if something else does.
-    async fn ended_by_violation(
-        &self,
-        found: Option<Arc<OnlineFindings>>,
-        mut stopped: watch::Receiver<bool>,
-    ) {
-        let _ = stopped.wait_for(|stopped| *stopped).await;
-        let is_certain = found.is_some_and(|found| found.wrong().is_some());
-        if !is_certain || !self.plan.stop_on_violation || self.stop.by_user() {
-            std::future::pending::<()>().await;
-        }
-    }
-
-    /// Waits for a broken assertion, and stops faults and clients. Never returns if the run goes on after violations.
-    async fn ended_by_assertion(&self) {
-        let Some(sdk) = self.cluster.sdk().filter(|_| self.plan.stop_on_violation) else {
-            return std::future::pending().await;
-        };
-        loop {
-            if let Some(assertion) = sdk.broken() {
-                self.progress.line(&format!(
-                    "the assertion {assertion} failed; the run ends here"
-                ));
-                self.stop.sender.send_replace(true);
-                return;
-            }
-            tokio::time::sleep(LOOK_EVERY).await;
-        }
-    }
-
-    /// Waits for a crash that must end the run, and stops faults and clients. Never returns if the
-    /// run goes on after crashes.
-    async fn ended_by_crash(&self) {
-        // The user who lets crashed nodes start again wants to see what they have lost.
-        if !self.plan.stop_on_violation || self.plan.restart_crashed {
-            std::future::pending::<()>().await;
-        }
-        loop {
-            if let Some(Crash { node, how, .. }) = self.cluster.diagnosis().first_crash() {
-                self.progress
-                    .line(&format!("{node} {how}; the run ends here"));
-                self.stop.sender.send_replace(true);
-                return;
-            }
-            tokio::time::sleep(LOOK_EVERY).await;
-        }
     }
 
     /// Returns the facts about the end of the main phase, which is now.

@@ -14,6 +14,7 @@ use workloads::Generator;
 
 use crate::run::interpreter::Totals;
 use crate::run::progress::Progress;
+use crate::store::failures::Known;
 use crate::util::signals::Interrupts;
 use crate::util::{exit, program};
 
@@ -22,10 +23,20 @@ use crate::util::{exit, program};
 pub struct Stop {
     /// Channel for the signal; its value becomes true when the run must stop.
     pub sender: Arc<watch::Sender<bool>>,
+    /// Failures past which `--stop-on-violation` goes on. The rest of the run still needs its evidence.
+    pub known: Arc<Known>,
     interrupted: Arc<AtomicBool>,
 }
 
 impl Stop {
+    /// Creates the signal of a run with these known failures.
+    pub fn new(known: Known) -> Stop {
+        Stop {
+            known: Arc::new(known),
+            ..Stop::default()
+        }
+    }
+
     /// Returns whether the user interrupted the run. If a violation stopped it, this is false.
     pub fn by_user(&self) -> bool {
         self.interrupted.load(Relaxed)

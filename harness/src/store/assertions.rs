@@ -80,6 +80,11 @@ impl Assertion {
         Path::new(self.location.split(':').next()?).extension()
     }
 
+    /// Names its failure.
+    pub fn anomaly(&self) -> String {
+        format!("assertion \"{}\" failed", self.message)
+    }
+
     fn key(&self) -> (Claim, String) {
         (self.claim, self.message.clone())
     }

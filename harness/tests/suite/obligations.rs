@@ -123,7 +123,7 @@ fn a_container_must_open_an_exposed_port_again_if_it_ever_did() {
         ("mkdir /lock && httpd -f -p 8080", 3, "port 8080"),
     ] {
         let service = format!(
-            "image: 'localhost/ordeal-static:1', expose: [8080, 9090], entrypoint: [sh, -c, '{command}; sleep 600']"
+            "image: 'localhost/ordeal-client:1', expose: [8080, 9090], entrypoint: [sh, -c, '{command}; sleep 600']"
         );
         suite.write(
             "compose.yaml",

@@ -21,7 +21,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::network::addresses::NodeId;
-use crate::store::assertions::Origin;
+use crate::store::assertions::{Assertion, Origin};
 use crate::store::{self, Lines, calls};
 use crate::util::clock::nanos;
 use crate::util::exit::Failure;
@@ -253,8 +253,8 @@ impl Sdk {
         lock(&self.state).tally.is_set_up
     }
 
-    /// Describes the first broken assertion.
-    pub fn broken(&self) -> Option<String> {
+    /// Returns the assertions that were broken so far.
+    pub fn broken(&self) -> Vec<Assertion> {
         lock(&self.state).tally.broken.clone()
     }
 

@@ -83,8 +83,8 @@ pub(super) struct Tally {
     pub(super) is_in_doubt: bool,
     /// Message of the first such counterexample.
     pub(super) doubted: Option<String>,
-    /// The first assertion that was broken.
-    pub(super) broken: Option<String>,
+    /// The assertions that were broken, in order.
+    pub(super) broken: Vec<Assertion>,
 }
 
 impl Tally {
@@ -96,7 +96,7 @@ impl Tally {
             is_set_up: false,
             is_in_doubt: false,
             doubted: None,
-            broken: None,
+            broken: Vec::new(),
         }
     }
 
@@ -148,7 +148,7 @@ impl Tally {
         }
         let is_new = !self.assertions.contains_key(&key);
         // The limit must not turn an invalid run into an unknown one.
-        if is_new && self.assertions.len() >= MOST_ASSERTIONS && !(breaks && self.broken.is_none())
+        if is_new && self.assertions.len() >= MOST_ASSERTIONS && !(breaks && self.broken.is_empty())
         {
             return Err(format!(
                 "a run has at most {MOST_ASSERTIONS} messages: move data into the details"
@@ -199,7 +199,7 @@ impl Tally {
                     details,
                 }),
             );
-            self.broken.get_or_insert_with(|| one.to_string());
+            self.broken.push(one.clone());
         }
         if is_new || is_first || is_declared_late {
             self.file.append(&Line::Assertion(one.clone()));

@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, watch};
 use super::call::{Call, Ending};
 use super::turns::Turns;
 use super::{Account, Finished, LOOK_EVERY, Stage};
+use crate::checks::catalogue;
 use crate::cluster::Cluster;
 use crate::cluster::sdk::{Writer, mixed};
 use crate::cluster::suite::{Suite, Template, TestCommand};
@@ -52,7 +53,7 @@ struct Role {
     calls: u64,
     /// Length of its longest call that ended by itself.
     longest: Option<Duration>,
-    /// True if a call was killed to make way for an `eventually_` command.
+    /// True if a call was killed because it took too long.
     was_dropped: bool,
     /// Time from which an `anytime_` command may run again.
     due: Instant,
@@ -480,9 +481,14 @@ impl<'a> Runner<'a> {
         role.longest = role.longest.max(Some(running.call.began.elapsed()));
         self.lingering.push(running);
 
+        let may_be_known = || {
+            self.stop
+                .known
+                .may_cover(catalogue::COMMANDS.name, Some(&clause))
+        };
         // Without their setup, the drivers would fail for reasons that hide this one.
-        let is_fatal =
-            prefix == Prefix::First || (self.plan.stop_on_violation && !prefix.is_last());
+        let is_fatal = prefix == Prefix::First
+            || (self.plan.stop_on_violation && !prefix.is_last() && !may_be_known());
         if kind == Kind::Fail && is_fatal && !self.stop.sender.send_replace(true) {
             self.progress.line(&format!("{clause}; the run ends here"));
         }
@@ -506,7 +512,7 @@ impl<'a> Runner<'a> {
             Ending::CutOff => self.shortfall_of_stop(),
             _ => Shortfall::Missing,
         };
-        self.roles[role].was_dropped |= matches!(ending, Ending::Dropped);
+        self.roles[role].was_dropped |= matches!(ending, Ending::Dropped | Ending::Hung(_));
 
         // An `anytime_` command that has never ended may be a watcher, which is meant to be endless.
         let may_be_endless = prefix == Prefix::Anytime && self.roles[role].longest.is_none();

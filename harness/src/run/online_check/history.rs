@@ -1,6 +1,7 @@
 //! Checks the history of the clients while it grows.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use checker::enough::Minimum;
@@ -13,6 +14,7 @@ use checker::{Checker, Valid, Verdict};
 use super::Violations;
 use crate::checks::revisions;
 use crate::store;
+use crate::store::failures::Known;
 use crate::store::plan::Plan;
 use crate::util::whole_lines::WholeLines;
 
@@ -35,6 +37,7 @@ pub(super) struct HistoryCheck<'a> {
     checkers: Vec<Box<dyn Checker>>,
     /// Whether a violation was found already.
     is_wrong: bool,
+    known: Arc<Known>,
 }
 
 impl<'a> HistoryCheck<'a> {
@@ -45,7 +48,13 @@ impl<'a> HistoryCheck<'a> {
             online: Online::default(),
             checkers: checkers(plan),
             is_wrong: false,
+            known: Arc::default(),
         }
+    }
+
+    /// Leaves out the violations that may be known.
+    pub(super) fn skipping(self, known: Arc<Known>) -> Self {
+        HistoryCheck { known, ..self }
     }
 
     /// Reads the new events. Returns the violations if there are new events and the history is invalid. A line that
@@ -57,7 +66,12 @@ impl<'a> HistoryCheck<'a> {
         }
         let verdict = self.of_workload().filter(is_invalid);
         let verdict = verdict.or_else(|| revisions::check(self.plan, self.online.history()));
-        let violations = verdict.filter(is_invalid)?.violations;
+        let Verdict {
+            checker,
+            mut violations,
+            ..
+        } = verdict.filter(is_invalid)?;
+        violations.retain(|violation| !self.known.may_cover(&checker, Some(&violation.anomaly)));
         let first = violations.first()?;
         self.is_wrong = true;
         Some(Violations {

@@ -1,4 +1,4 @@
-//! Checks a run while it goes on. Reports violations that are already certain, and ends the run if asked.
+//! Checks a run while it goes on. Reports violations that are already certain.
 
 mod evidence;
 mod history;
@@ -13,9 +13,10 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use tokio::sync::watch;
 
-use crate::checks::whitebox;
+use crate::checks::{catalogue, whitebox};
 use crate::os::host_info;
 use crate::run::progress::Progress;
+use crate::run::stop::Stop;
 use crate::store::plan::Plan;
 use crate::util::sync::lock;
 use evidence::EvidenceCheck;
@@ -61,37 +62,39 @@ impl OnlineFindings {
 }
 
 /// Checks the files in `folder` as they grow, in a thread that ends with the run. Reports the first
-/// violation that is certain, and stops the run if the plan asks for that. The final verdict comes
+/// violation that is certain. A run that stops at it skips those that may be known. The final verdict comes
 /// from the checks after the run, which see the whole history.
-pub fn listen(
+pub(super) fn listen(
     folder: &Path,
     plan: &Plan,
-    stop: &Arc<watch::Sender<bool>>,
+    stop: &Stop,
     progress: Arc<Progress>,
 ) -> Arc<OnlineFindings> {
-    let stop: Weak<watch::Sender<bool>> = Arc::downgrade(stop);
+    let known = if plan.stop_on_violation {
+        stop.known.clone()
+    } else {
+        Arc::default()
+    };
+    let stop: Weak<watch::Sender<bool>> = Arc::downgrade(&stop.sender);
     let found = Arc::new(OnlineFindings::default());
     let (folder, plan, findings) = (folder.to_owned(), plan.clone(), found.clone());
     // Use a separate thread, because a check occupies a processor for a while.
     std::thread::spawn(move || {
         let stops = plan.stop_on_violation;
-        let mut history = HistoryCheck::new(&folder, &plan);
-        let mut evidence = (plan.stop_on_evidence && whitebox::is_expected(&plan))
-            .then(|| EvidenceCheck::new(&folder, plan.nodes));
+        let mut history = HistoryCheck::new(&folder, &plan).skipping(known.clone());
+        let mut evidence = (plan.stop_on_evidence
+            && whitebox::is_expected(&plan)
+            && !known.may_cover(catalogue::WHITE_BOX.name, None))
+        .then(|| EvidenceCheck::new(&folder, plan.nodes));
         while let Some(stop) = stop.upgrade() {
             let began = Instant::now();
             let inside = || evidence.as_mut()?.check(host_info::monotonic_ns());
             if let Some(wrong) = history.check().or_else(inside) {
-                if findings.wrong().is_none() {
-                    let text = format!("a violation is certain: {}", wrong.first);
-                    match stops {
-                        true => progress.line(&format!("{text}; the run ends here")),
-                        false => progress.say(&text),
-                    }
+                if findings.wrong().is_none() && !stops {
+                    progress.say(&format!("a violation is certain: {}", wrong.first));
                 }
                 findings.record(wrong);
                 if stops {
-                    let _ = stop.send(true);
                     return;
                 }
             }

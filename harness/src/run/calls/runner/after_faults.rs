@@ -10,7 +10,7 @@ use crate::store::obligations::{Shortfall, Subject};
 
 /// Time limit of calls after the run was stopped.
 const AFTER_STOP: Duration = Duration::from_secs(3);
-/// Time after which a wait is announced.
+/// Time after which a wait is announced. Each open call gets at least so much.
 const SLOW: Duration = Duration::from_secs(3);
 /// Time in which calls of the last round may begin.
 const ROUND: Duration = Duration::from_secs(10);
@@ -73,7 +73,7 @@ impl Runner<'_> {
             Prefix::First | Prefix::Eventually | Prefix::Finally => false,
             _ if role.calls == 0 => true,
             Prefix::Singleton => false,
-            _ if !self.is_load(number) => false,
+            _ if !self.is_load(number) => role.longest.is_none() && !role.was_dropped,
             // If it used to end, a fresh call tells a dead connection from a deadlock.
             _ if role.was_dropped => role.longest.is_some(),
             _ => !self.plan.nemesis.is_empty() || self.plan.upgrade_to.is_some(),
@@ -198,8 +198,7 @@ impl Runner<'_> {
             (Awaited::Open, Some(longest)) if self.is_load(running.role) => {
                 Some(SLOW.max(2 * longest))
             }
-            (Awaited::Open, Some(_)) => Some(SLOW),
-            (Awaited::Open, None) => Some(Duration::ZERO),
+            (Awaited::Open, _) => Some(SLOW),
             (Awaited::Fresh, Some(_)) => None,
             (Awaited::Fresh, None) => Some(TRIAL),
         }
