@@ -98,6 +98,9 @@ fn violation(assertion: &Assertion, faults: &[Injection]) -> Option<Violation> {
     })
 }
 
+/// Beginning of the last line of an explanation.
+pub const FAULTS_THEN: &str = "\nFaults at that time: ";
+
 /// Names the faults that acted in a period, in a line of its own. It is empty if there were none.
 pub(super) fn faults_between(faults: &[Injection], from_ns: u64, to_ns: u64) -> String {
     /// Most faults that are named.
@@ -113,6 +116,6 @@ pub(super) fn faults_between(faults: &[Injection], from_ns: u64, to_ns: u64) -> 
     );
     match named.is_empty() {
         true => String::new(),
-        false => format!("\nFaults at that time: {}.", named.join("; ")),
+        false => format!("{FAULTS_THEN}{}.", named.join("; ")),
     }
 }

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use checker::{Valid, Verdict, Violation};
 
 use crate::metrics::fault_windows::Window;
-use crate::metrics::leaders::Leaders;
+use crate::metrics::leaders::{Leaders, Role};
 use crate::metrics::operations::{Counts, Latencies, Samples};
 use crate::metrics::outages::Outages;
 use crate::metrics::rollbacks::Rollbacks;
@@ -13,6 +13,7 @@ use crate::network::addresses;
 use crate::report::Run;
 use crate::report::incident::{self, Incident};
 use crate::report::plots::{self, Panel};
+use crate::store::node_names::NodeNames;
 use crate::store::observation::{self, Observation};
 
 /// Run, and the figures computed from it.
@@ -39,6 +40,8 @@ pub struct Data<'a> {
     pub incidents: Vec<Incident<'a>>,
     /// Names of all nodes, in order.
     pub nodes: Vec<String>,
+    /// Names to show for them.
+    pub names: NodeNames,
     /// End of the time axis, in nanoseconds since the run began.
     pub end_ns: u64,
     panels: OnceLock<Vec<Panel>>,
@@ -75,6 +78,7 @@ impl<'a> Data<'a> {
             nodes: (1..=run.plan.nodes)
                 .map(|node| format!("n{node}"))
                 .collect(),
+            names: run.names(),
             samples,
             end_ns,
             panels: OnceLock::new(),
@@ -150,6 +154,14 @@ impl<'a> Data<'a> {
     /// Returns the name of a node with its service, if the run has several.
     pub fn label(&self, name: &str) -> String {
         addresses::node(name).map_or(name.into(), |node| self.run.plan.layout().label(node))
+    }
+
+    /// Returns true if any node was seen to lead.
+    pub fn has_leaders(&self) -> bool {
+        self.leaders
+            .reigns
+            .iter()
+            .any(|reign| reign.role == Role::Leader)
     }
 
     /// Returns true if two nodes belong to one group, so that their terms can be compared.

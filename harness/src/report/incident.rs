@@ -13,6 +13,7 @@ use crate::nemesis::faults::took_power;
 use crate::report::{Run, focus, units};
 use crate::store::calls;
 use crate::store::cause::{self, Cause, LogLine};
+use crate::store::node_names::NodeNames;
 use crate::store::observation::Observation;
 use crate::store::verdict::LOST_WRITE;
 use crate::util::exit;
@@ -51,6 +52,7 @@ pub struct Incident<'a> {
     pub acknowledged: Option<Acknowledged>,
     /// Line of a log that says why.
     pub line: Option<LogLine>,
+    names: NodeNames,
 }
 
 /// Time at which a write was acknowledged, and the node that did so.
@@ -168,6 +170,7 @@ fn of_violation<'a>(run: &Run, verdict: &'a Verdict, violation: &'a Violation) -
     };
     Incident {
         what: What::Violation(violation),
+        names: run.names(),
         verdict,
         at_ns,
         node,
@@ -180,6 +183,7 @@ fn of_violation<'a>(run: &Run, verdict: &'a Verdict, violation: &'a Violation) -
 fn crashes<'a>(run: &Run, verdict: &'a Verdict) -> Vec<Incident<'a>> {
     let incident = |what, time_ns, node: &str, line| Incident {
         what,
+        names: run.names(),
         verdict,
         at_ns: Some(time_ns),
         node: Some(node.into()),
@@ -219,6 +223,7 @@ fn failed_recoveries<'a>(run: &Run, verdict: &'a Verdict) -> Vec<Incident<'a>> {
     let line = |node: &str| causes.iter().find(|one| one.node == node)?.line.clone();
     let incident = |at_ns, node: Option<String>| Incident {
         what: What::NoRecovery,
+        names: run.names(),
         verdict,
         at_ns,
         line: node.as_deref().and_then(line),
@@ -267,6 +272,10 @@ impl<'a> Incident<'a> {
         self.line.as_ref().map_or("", |line| &line.text)
     }
 
+    fn shown<'n>(&'n self, node: Option<&'n str>) -> Option<&'n str> {
+        node.map(|node| self.names.of(node))
+    }
+
     fn simplicity(&self) -> Simplicity {
         let Some(violation) = self.violation() else {
             return Simplicity::Named;
@@ -292,7 +301,7 @@ impl<'a> Incident<'a> {
 
     /// Returns its name in a few words: `stale read`, `n2 crashed`.
     pub fn name(&self) -> String {
-        let node = self.node.as_deref();
+        let node = self.shown(self.node.as_deref());
         match (self.what, node) {
             (What::Violation(violation), _) => violation.anomaly.clone(),
             (What::Crash, _) => format!("{} crashed", node.unwrap_or("a node")),
@@ -356,12 +365,13 @@ impl<'a> Incident<'a> {
         };
         if began_ns < at_ns || self.acknowledged.is_none() {
             clause += &format!(" at {}", units::moment(at_ns));
-            if let (What::Violation(_), Some(node)) = (self.what, &self.node) {
+            if let (What::Violation(_), Some(node)) = (self.what, self.shown(self.node.as_deref()))
+            {
                 clause += &format!(" on {node}");
             }
         }
         if let Some(write) = &self.acknowledged {
-            let node = write.node.as_deref().unwrap_or("the database");
+            let node = self.shown(write.node.as_deref()).unwrap_or("the database");
             let at = units::moment(write.at_ns);
             clause += &match began_ns < at_ns {
                 true => format!("; {node} had acknowledged the write at {at}"),
@@ -420,7 +430,7 @@ impl<'a> Incident<'a> {
                 let at_ns = self.at_ns.unwrap_or_default();
                 let (at, node) = (
                     units::moment(at_ns),
-                    self.node.as_deref().unwrap_or("a node"),
+                    self.shown(self.node.as_deref()).unwrap_or("a node"),
                 );
                 let write = format!("a write to {subject} was acknowledged at {at} by {node}");
                 self.with_fault(format!("{count} — {write}"), at_ns, windows)

@@ -14,6 +14,7 @@ mod html;
 mod incident;
 mod junit;
 mod modes;
+mod naming;
 mod operation;
 mod page;
 mod palette;

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::report::html::{Html, text};
 use crate::report::units;
+use crate::store::node_names::NodeNames;
 
 /// Returns the verb, argument and result of an operation: `read → 3`, `write 5`,
 /// `cas 3 to 5, but found 4`.
@@ -50,9 +51,9 @@ pub fn span(operation: &Involved) -> String {
 }
 
 /// Returns the process, and the node that it used: `process 7 at n1`.
-pub fn actor(operation: &Involved) -> String {
+pub fn actor(operation: &Involved, names: &NodeNames) -> String {
     match &operation.node {
-        Some(node) => format!("process {} at {node}", operation.process),
+        Some(node) => format!("process {} at {}", operation.process, names.of(node)),
         None => format!("process {}", operation.process),
     }
 }

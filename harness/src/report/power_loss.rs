@@ -3,6 +3,7 @@
 use sandbox::disk::{Change, Lost, LostChange};
 
 use crate::checks::catalogue::is_users_own;
+use crate::network::addresses;
 use crate::report::html::{Html, Table, code};
 use crate::report::incident::{Incident, What};
 use crate::report::{Run, units};
@@ -21,11 +22,12 @@ pub struct PowerLoss<'a> {
     /// Name of the node.
     pub node: &'a str,
     lost: &'a Lost,
+    run: &'a Run,
 }
 
 /// Returns the power losses that took something, in the order of time.
 pub fn all(run: &Run) -> impl DoubleEndedIterator<Item = PowerLoss<'_>> {
-    run.observations.iter().filter_map(|one| match one {
+    run.observations.iter().filter_map(move |one| match one {
         Observation::PowerLoss {
             time_ns,
             node,
@@ -35,6 +37,7 @@ pub fn all(run: &Run) -> impl DoubleEndedIterator<Item = PowerLoss<'_>> {
             time_ns: *time_ns,
             node,
             lost,
+            run,
         }),
         _ => None,
     })
@@ -45,7 +48,13 @@ pub fn all(run: &Run) -> impl DoubleEndedIterator<Item = PowerLoss<'_>> {
 /// A node that is down had them itself, and one whose file its log names comes before the last one.
 /// For a violation they lie between its operations, or after the write that is lost.
 pub fn behind<'a>(run: &'a Run, incident: &Incident<'_>) -> Vec<PowerLoss<'a>> {
-    let is_own = |loss: &PowerLoss<'_>| incident.node.as_ref().is_none_or(|node| node == loss.node);
+    // A container that only runs the test sees the losses of the servers.
+    let node = incident.node.as_deref().and_then(addresses::node);
+    let is_tester = is_users_own(incident.verdict)
+        && node.is_some_and(|node| run.plan.layout().service_of(node).spared);
+    let is_own = |loss: &PowerLoss<'_>| {
+        is_tester || incident.node.as_ref().is_none_or(|node| node == loss.node)
+    };
     let at_ns = incident.at_ns.unwrap_or(u64::MAX);
     let mut losses: Vec<PowerLoss<'a>> = match incident.what {
         What::Violation(violation)
@@ -131,7 +140,9 @@ impl<'a> PowerLoss<'a> {
 
     /// Describes the power loss in one sentence.
     pub fn sentence(&self, said: &str) -> String {
-        let (node, at) = (self.node, units::moment(self.time_ns));
+        let names = self.run.names();
+        let node = names.of(self.node);
+        let at = units::moment(self.time_ns);
         format!("the power loss of {node} at {at} took {}", self.words(said))
     }
 

@@ -96,6 +96,7 @@ impl Run {
                 .map(|ending| ending.environment)
                 .unwrap_or_default(),
         }
+        .with_names()
     }
 
     /// Collects the input from the folder of a run whose cluster did not start. It has a verdict,
@@ -121,7 +122,8 @@ impl Run {
             judgement: None,
             began_monotonic_ns: None,
             environment: Vec::new(),
-        })
+        }
+        .with_names())
     }
 
     /// Returns the time at which a violation became visible, in nanoseconds since the run began.

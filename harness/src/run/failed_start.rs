@@ -10,6 +10,7 @@ use crate::run::progress::Progress;
 use crate::store;
 use crate::store::assertions::Assertions;
 use crate::store::cause::{self, Kind};
+use crate::store::node_names::NodeNames;
 use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
 use crate::util::exit::{self, Failure};
 
@@ -61,6 +62,7 @@ pub async fn record(
         violations: Vec::new(),
         details,
     };
+    message = NodeNames::new(cluster.addresses().layout()).in_summary(&verdict);
     let (mut verdicts, mut code, mut valid) = (vec![verdict], failure.code, valid);
     // A server may break an assertion and then end.
     let found = cluster

@@ -9,7 +9,8 @@ use crate::cluster::Cluster;
 use crate::nemesis::Nemesis;
 use crate::run::interpreter::Totals;
 use crate::run::online_check::OnlineFindings;
-use crate::run::progress::{Counts, NodeNow, Progress, ProgressSnapshot};
+use crate::run::progress::{Counts, NodeNow, Progress, ProgressSnapshot, Style};
+use crate::store::node_names::NodeNames;
 
 /// Updates the progress display again and again, until the task is aborted.
 pub async fn show(
@@ -20,6 +21,12 @@ pub async fn show(
     found: Option<Arc<OnlineFindings>>,
     until: Instant,
 ) {
+    // Programs expect `n2`.
+    let names = if progress.style() == Style::JsonLines {
+        NodeNames::default()
+    } else {
+        NodeNames::new(cluster.addresses().layout())
+    };
     let began = Instant::now();
     let mut last = (began, 0, totals.latencies.counted());
     let mut lately = (0, None, None);
@@ -57,22 +64,31 @@ pub async fn show(
                 .members()
                 .leader_and_term()
                 .map_or("no leader is known".into(), |(node, term)| {
-                    format!("{node} leads in term {term}")
+                    format!("{} leads in term {term}", names.of(&node.to_string()))
                 }),
-            nodes: nodes_now(&cluster),
-            faults: nemesis.active(),
+            nodes: nodes_now(&cluster, &names),
+            faults: nemesis
+                .active()
+                .iter()
+                .map(|fault| names.in_sentence(fault))
+                .collect(),
             injections,
             injections_with_effect,
             violations: found
                 .as_ref()
                 .map(|found| found.wrong().unwrap_or_default()),
-            anomalies: cluster.diagnosis().crashes(),
+            anomalies: cluster
+                .diagnosis()
+                .crashes()
+                .iter()
+                .map(|crash| names.in_subject(crash))
+                .collect(),
         });
     }
 }
 
 /// Returns the state of every node, based on replies from the last second.
-fn nodes_now(cluster: &Cluster) -> Vec<NodeNow> {
+fn nodes_now(cluster: &Cluster, names: &NodeNames) -> Vec<NodeNow> {
     let since = Instant::now().checked_sub(Duration::from_secs(1));
     let statuses = since.map_or_else(Vec::new, |since| cluster.members().statuses_since(since));
     let now = |node| {
@@ -83,7 +99,7 @@ fn nodes_now(cluster: &Cluster) -> Vec<NodeNow> {
             None => "silent".into(),
         };
         NodeNow {
-            node: node.to_string(),
+            node: names.of(&node.to_string()).into(),
             role,
             term: status.map(|(_, status)| status.term),
         }

@@ -19,6 +19,7 @@ pub mod majority;
 pub mod messages;
 pub mod modes;
 pub mod node_events;
+pub mod node_names;
 pub mod not_tested;
 pub mod obligations;
 pub mod observation;

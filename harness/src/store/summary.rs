@@ -7,6 +7,7 @@ use checker::Valid;
 use serde::Serialize;
 
 use crate::store;
+use crate::store::node_names::NodeNames;
 use crate::store::verdict::{Figures, VerdictFile};
 use crate::util::exit::{self, Failure};
 
@@ -77,6 +78,9 @@ pub fn of(folder: &Path) -> Option<Summary> {
         let names: Vec<&str> = names.filter_map(|name| name.as_str()).collect();
         names.join(",")
     };
+    let names = store::load::plan(folder)
+        .map(|plan| NodeNames::new(&plan.layout()))
+        .unwrap_or_default();
     let name = name_of(folder);
     let worst = verdict.as_ref().and_then(|file| file.verdicts.first());
     Some(Summary {
@@ -101,7 +105,7 @@ pub fn of(folder: &Path) -> Option<Summary> {
                 "not checked: the run is still going, or stopped early (`ordeal check` checks it)"
                     .into()
             },
-            |worst| worst.summary.clone(),
+            |worst| names.in_summary(worst),
         ),
         figures: verdict.and_then(|file| file.figures),
         report: folder.join(store::REPORT).is_file(),

@@ -8,6 +8,7 @@ mod real {
     mod registry;
     mod runtime;
     mod volumes;
+    mod roles;
 }
 
 use std::fs;

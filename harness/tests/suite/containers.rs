@@ -37,7 +37,7 @@ volumes = ["./read:/opt/antithesis/test/v1/main/finally_read"]"#;
     let said = suite.run(
         "--nemesis kill --interval 0.5 --time 4",
         1,
-        &["was false in finally_read", "on n3", "ok commands"],
+        &["was false in finally_read", "on reader", "ok commands"],
     );
     assert!(!said.contains("the end of the run killed"), "{said}");
     assert!(suite.read("nodes/commands.log").contains("1234 in /tmp"));

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use sandbox::isolation::Wanted;
 
+use crate::cluster::deployment::Capability;
 use crate::commands::args::effect::Given;
 use crate::commands::args::{RunArgs, usage};
 use crate::databases::Database;
@@ -89,6 +90,10 @@ pub fn of(
     // The steps of a scenario wait for acknowledged writes.
     let faults = faults
         .filter(|name| plan.has_clients() || *name != crate::nemesis::faults::LINK_SCENARIO.name);
+    // Commands on a node use its links, and not those of the clients.
+    let mut commands = can.templates.iter().flat_map(|template| &template.commands);
+    let has_client_host = plan.has_clients() || commands.any(|command| command.services.is_empty());
+    let faults = faults.filter(|name| has_client_host || record(name).needs != Capability::Clients);
     let void = plan.promised().void_under;
     let is_void = |name: &str| void.iter().any(|void| void == name);
     let faults =

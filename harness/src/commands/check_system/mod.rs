@@ -20,6 +20,7 @@ use crate::run::progress;
 use crate::store::calls;
 use crate::store::injection::Injection;
 use crate::store::load::{StoredRun, Verdicts};
+use crate::store::node_names::NodeNames;
 use crate::store::observation::Observation;
 use crate::util::debug_log;
 use crate::util::exit::{self, Failure};
@@ -440,10 +441,17 @@ impl Trials<'_> {
         let judged: Verdicts = store::read_json(&folder.join(store::VERDICT))?;
         let failed = judged.verdicts.iter();
         let failed = failed.filter(|verdict| verdict.valid != Valid::Yes);
+        let names = NodeNames::new(&self.layout);
         Ok(Done {
             code,
             problems: failed
-                .map(|verdict| format!("{}: {}", verdict.checker, checks::plain(&verdict.summary)))
+                .map(|verdict| {
+                    format!(
+                        "{}: {}",
+                        verdict.checker,
+                        checks::plain(&names.in_summary(verdict))
+                    )
+                })
                 .collect(),
             stored: StoredRun::read(&folder)?,
             folder,

@@ -442,3 +442,22 @@ fn one_effect_in_any_episode_takes_a_fault_off_the_list() {
     let has = |name: &str| untried.contains(&name.into());
     assert!(has("term") && has("link-scenario:catch-up") && !has("kill"));
 }
+
+#[test]
+fn a_theme_that_cannot_act_gives_way_to_one_with_faults() {
+    let swarm = Swarm {
+        sizes: vec![1],
+        faults: vec!["kill".into(), "pause".into()],
+        workloads: Vec::new(),
+        ..surveyed(0.3)
+    };
+    let base = Plan {
+        nemesis: Vec::new(),
+        ..fixture::valid().plan
+    };
+
+    let calm = (0..100)
+        .filter(|seed| swarm.plan(*seed, &base).nemesis.is_empty())
+        .count();
+    assert!(calm <= 5, "{calm} of 100 episodes have no fault");
+}

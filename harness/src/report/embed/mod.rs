@@ -123,6 +123,7 @@ pub fn embed(data: &Data<'_>) -> (Html, Vec<String>) {
         "verbs": operations.verbs.all,
         "nodes": operations.nodes.all,
         "cluster": data.nodes,
+        "names": data.names,
         "labels": Vec::from_iter(data.nodes.iter().map(|node| data.label(node))),
         "tested": Vec::from_iter(data.run.plan.layout().all().map(|(_, service)| service.is_tested)),
         "keys": operations.keys.all,

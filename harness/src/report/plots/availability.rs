@@ -22,7 +22,7 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
     }
     let rows: Vec<Row> = (samples.nodes.all.iter().zip(&counts))
         .map(|(node, counts)| Row {
-            label: node.to_string(),
+            label: data.names.of(node).into(),
             bars: bars(counts, &bins, data.end_ns),
         })
         .collect();

@@ -89,7 +89,7 @@ fn offsets(data: &Data<'_>) -> Option<Panel> {
         title: "Clock offset".into(),
         about: "Each node's wall clock against the harness' own; offsets of less than 10 ms are drawn as none.".into(),
         legend: (data.nodes.iter().enumerate())
-            .map(|(at, node)| (Colour::node(at), node.clone()))
+            .map(|(at, node)| (Colour::node(at), data.names.of(node).into()))
             .collect(),
         svg,
         left_out: None,
@@ -105,7 +105,7 @@ fn scale(ms: f64) -> f64 {
 fn disks(data: &Data<'_>) -> Panel {
     let mut rows: Vec<Row> = (data.nodes.iter())
         .map(|node| Row {
-            label: node.clone(),
+            label: data.names.of(node).into(),
             bars: Vec::new(),
         })
         .collect();

@@ -76,7 +76,7 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
             units::round(bins.width_ns)
         ),
         legend: (data.nodes.iter().enumerate())
-            .map(|(at, node)| (Colour::node(at), node.clone()))
+            .map(|(at, node)| (Colour::node(at), data.names.of(node).into()))
             .collect(),
         svg,
         left_out: None,

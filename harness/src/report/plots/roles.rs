@@ -39,9 +39,20 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
             words,
         });
     }
+    let (title, about) = if data.has_leaders() {
+        (
+            "Leader and term",
+            "Solid while a node led, with its term; pale while it asked for votes; grey while its process did not run. Two solid bars of one service at one time are a leader that did not know yet that it was deposed.",
+        )
+    } else {
+        (
+            "Nodes down",
+            "Grey while the process of a node did not run.",
+        )
+    };
     Some(Panel {
-        title: "Leader and term".into(),
-        about: "Solid while a node led, with its term; pale while it asked for votes; grey while its process did not run. Two solid bars of one service at one time are a leader that did not know yet that it was deposed.".into(),
+        title: title.into(),
+        about: about.into(),
         legend: Vec::new(),
         svg: strip(data, Screen::Wide, 36, &rows),
         left_out: None,

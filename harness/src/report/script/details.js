@@ -38,7 +38,7 @@ function filterWords() {
   if (view.verb >= 0) names.push(D.verbs[view.verb]);
   if (view.key >= 0) names.push(`key ${D.keys[view.key]}`);
   if (view.process >= 0) names.push(`process ${view.process}`);
-  if (view.nodes) names.push([...view.nodes].map(at => D.nodes[at]).join(', ') || 'no node');
+  if (view.nodes) names.push([...view.nodes].map(at => nodeName(D.nodes[at])).join(', ') || 'no node');
   if (view.answers.includes(false)) names.push(OUTCOMES.filter((_, at) => view.answers[at]).map(o => o[0]).join(', ') || 'no outcome');
   return names.join('; ');
 }
@@ -46,7 +46,7 @@ function filterWords() {
 function operationWords(i) {
   const end = D.answer[i] === 3 ? `no answer by ${moment(D.start[i] + D.latency[i])}` : `answered after ${took(D.latency[i])}`;
   const error = D.error[i] ? `: ${D.errors[D.error[i] - 1]}` : '';
-  return `${saying(i)} · ${OUTCOMES[D.answer[i]][1]}${error} · process ${D.process[i]} at ${D.nodes[D.node[i]]} · invoked at ${moment(D.start[i])}, ${end}`;
+  return `${saying(i)} · ${OUTCOMES[D.answer[i]][1]}${error} · process ${D.process[i]} at ${nodeName(D.nodes[D.node[i]])} · invoked at ${moment(D.start[i])}, ${end}`;
 }
 
 function operationsTable(list, caption) {
@@ -57,7 +57,7 @@ function operationsTable(list, caption) {
     body.append(make('tr', { class: i === view.pin ? 'pinned' : marked === 2 ? 'wrong' : marked ? 'essential' : undefined },
       make('th', { scope: 'row' }, pin),
       make('td', {}, make('span', { class: `outcome ${['ok', 'ok', 'fail', 'info'][D.answer[i]]}` }, OUTCOMES[D.answer[i]][0])),
-      make('td', {}, `process ${D.process[i]} at ${D.nodes[D.node[i]]}`),
+      make('td', {}, `process ${D.process[i]} at ${nodeName(D.nodes[D.node[i]])}`),
       make('td', { class: 'num' }, moment(D.start[i])),
       make('td', { class: 'num' }, D.answer[i] === 3 ? 'never known' : took(D.latency[i])),
       make('td', { class: 'num' }, `${D.invoke[i]}`)));

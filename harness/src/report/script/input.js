@@ -11,7 +11,7 @@ function toolbar() {
   const button = (text, label, action) => make('button', { type: 'button', 'aria-label': label, title: label, onclick: action }, text);
   const answered = new Set(D.answer);
   const outcomes = OUTCOMES.map(([name, words], at) => answered.has(at) ? check(words, name, `out-${name}`, event => { view.answers[at] = event.target.checked; refilter(); }) : null);
-  const nodes = D.nodes.map((name, at) => [name, at]).sort((a, b) => a[0].length - b[0].length || (a[0] < b[0] ? -1 : 1)).map(([name, at]) => check(name, `n${D.cluster.indexOf(name) % 9 + 1}`, `node-${at}`, event => {
+  const nodes = D.nodes.map((name, at) => [name, at]).sort((a, b) => a[0].length - b[0].length || (a[0] < b[0] ? -1 : 1)).map(([name, at]) => check(nodeName(name), `n${D.cluster.indexOf(name) % 9 + 1}`, `node-${at}`, event => {
     const set = view.nodes || new Set(D.nodes.keys());
     if (event.target.checked) set.add(at); else set.delete(at);
     view.nodes = set.size === D.nodes.length ? null : set;

@@ -66,7 +66,7 @@ const lanes = {
       if (width < right - from) plot.words(words, from + 4, row * 20 + 10, D.marked.get(D.invoke[i]) === 2 ? 'card' : 'ink');
       else if (D.answer[i] !== 3 && right + width < next) plot.words(words, right + 4, row * 20 + 10);
     });
-    const labels = this.rows.map((row, at) => [at * 20 + 10, `${row.process} · ${row.node}`]);
+    const labels = this.rows.map((row, at) => [at * 20 + 10, `${row.process} · ${nodeName(row.node)}`]);
     if (this.left_out) labels.push([this.rows.length * 20 + 10, `+ ${this.left_out}`]);
     plot.end(labels, axis);
   },

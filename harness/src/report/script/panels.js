@@ -53,6 +53,7 @@ function leaderAt(us) {
   const reigns = D.reigns.filter(r => r[1] === 'leader' && r[3] <= us && us <= r[4]).sort((a, b) => b[2] - a[2]);
   return reigns.map(r => `${r[0]} leads in term ${r[2]}`).join(', ') || 'nobody leads';
 }
+function nodeName(node) { return D.names[node] ?? node; }
 function nodeColour(name) { return colour(`n${(D.cluster.indexOf(name) % 9 + 9) % 9 + 1}`); }
 function inside(stretches, us) { return stretches.find(([from, to]) => from <= us && us <= to); }
 
@@ -74,7 +75,7 @@ function faultRows() {
     for (const fault of D.faults) if (fault.kind === kind) {
       plot.bar(fault.from, fault.to, top, height, faultFill(plot.c, fault), fault.effect ? 0.9 : 0.3);
       const left = Math.max(plot.left, plot.x(fault.from)), room = Math.min(plot.right, plot.x(fault.to)) - left - 8;
-      const words = fault.words || fault.targets.join(', ');
+      const words = fault.words || fault.targets.map(nodeName).join(', ');
       const wide = plot.c.measureText(words).width;
       if (room > 30 && wide < room) {
         plot.c.fillStyle = colour(fault.colour);
@@ -191,7 +192,7 @@ const rate = linesPanel({
 
 function availabilityRows() {
   return D.nodes.map((name, at) => [name, at]).sort((a, b) => a[0].length - b[0].length || (a[0] < b[0] ? -1 : 1)).map(([name, node]) => ({
-    label: name, draw(plot, top, height) {
+    label: nodeName(name), draw(plot, top, height) {
       const [asked, served] = bins.asked[node];
       const shade = at => {
         if (!asked[at]) return '';
@@ -257,7 +258,7 @@ const clock = linesPanel({
 });
 
 function diskRows() {
-  return Object.entries(D.series.disk).map(([node, { t, v }]) => ({ label: node, draw(plot, top, height) {
+  return Object.entries(D.series.disk).map(([node, { t, v }]) => ({ label: nodeName(node), draw(plot, top, height) {
     t.forEach((us, at) => { if (v[at] === 1) plot.bar(us, t[at + 1] ?? us, top, height, colour('disk')); });
   } }));
 }
@@ -271,8 +272,9 @@ function allPanels() {
   panels.push(quantiles, rate);
   panels.push({ ...rowsPanel('Availability by node', 'Of the operations sent to a node, how many were served.', availabilityRows()),
     legend: [['heat0', 'none'], ['heat1', 'less than half'], ['heat2', 'less than all'], ['ok', 'all']] });
-  if (D.reigns.length) panels.push({ ...rowsPanel('Leader and term', 'Coloured: it led, in the term written there. Dark: its process did not run. Red ticks: it dropped log entries.', roleRows()),
+  if (D.reigns.some(([, role]) => role === 'leader')) panels.push({ ...rowsPanel('Leader and term', 'Coloured: it led, in the term written there. Dark: its process did not run. Red ticks: it dropped log entries.', roleRows()),
     legend: [['heat2', 'candidate'], ['ink', 'down']] });
+  else if (D.reigns.length) panels.push(rowsPanel('Nodes down', 'Dark: its process did not run.', roleRows()));
   if (D.upgrade) panels.push({ ...rowsPanel('Version', 'The program that each node ran.', versionRows()), legend: [['stall', D.upgrade.from], ['n1', D.upgrade.to]] });
   if (Object.keys(D.series.lag).length) panels.push({ ...lag, legend: nodesLegend() });
   if (Object.keys(D.series.clock).length) panels.push({ ...clock, legend: nodesLegend() });

@@ -158,7 +158,11 @@ class Plot {
   }
 }
 
-function gutter(width) { return width < 560 ? 86 : 84; }
+function gutter(width) {
+  // A lane's label has a process and the name of a node.
+  const longest = Math.max(0, ...Object.values(D.names).map(name => name.length));
+  return Math.max(width < 560 ? 86 : 84, Math.min(width / 3, 40 + 7 * longest));
+}
 
 // Returns the next round number: 1, 2 or 5 times a power of ten.
 function nice(least) {

@@ -17,10 +17,10 @@ async function readTimeline(packed) {
     });
     gaps.slice(gapAt).forEach(gap);
   }
-  for (const [us, kind, owners, text] of held.events) rows.push({ us, kind, owners, source: owners.join(' '), text });
+  for (const [us, kind, owners, text] of held.events) rows.push({ us, kind, owners, source: owners.map(owner => held.names[owner] ?? owner).join(' '), text });
   rows.sort((a, b) => a.us - b.us);
   const others = held.logs.map(log => log.owner).filter(owner => !held.nodes.includes(owner));
-  Object.assign(timeline, { rows, nodes: held.nodes, others: [...new Set(others)], end: held.end, at: held.moment, grave: held.grave, worrying: held.worrying });
+  Object.assign(timeline, { rows, nodes: held.nodes, names: held.names, others: [...new Set(others)], end: held.end, at: held.moment, grave: held.grave, worrying: held.worrying });
 }
 
 function lowered(row) { return row.lowered ??= `${row.source} ${row.text}`.toLowerCase(); }
@@ -118,7 +118,7 @@ function timelineToolbar() {
   const again = () => showMoment(timeline.at);
   const check = name => make('label', { class: 'check' },
     make('input', { type: 'checkbox', checked: true, 'data-node': name, onchange: event => { timeline.off[event.target.checked ? 'delete' : 'add'](name); again(); } }),
-    make('i', { style: `background:${ownerColour(name)}` }), name);
+    make('i', { style: `background:${ownerColour(name)}` }), timeline.names[name] ?? name);
   return make('div', { class: 'toolbar', role: 'toolbar', 'aria-label': 'Filters of the timeline' },
     make('input', { id: 'rows-text', type: 'search', placeholder: 'Filter by text', 'aria-label': 'Filter by text', oninput: event => { timeline.text = event.target.value.toLowerCase(); again(); } }),
     make('div', { class: 'buttons' },

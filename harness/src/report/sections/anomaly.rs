@@ -114,10 +114,10 @@ fn one(
     // The drawing of the first violation is already directly below the verdict.
     let is_first = |(_, first): (&Verdict, &Violation)| std::ptr::eq(first, violation);
     if !data.violation().is_some_and(is_first) {
-        out.push_str(&lanes(violation));
+        out.push_str(&lanes(data, violation));
     }
     out.push_str(&cycle(verdict, violation));
-    out.push_str(&operations(violation, left_out));
+    out.push_str(&operations(data, violation, left_out));
     if !is_users_own(verdict) {
         out.push_str(&faults(data, violation));
     }
@@ -156,8 +156,22 @@ fn cycle(verdict: &Verdict, violation: &Violation) -> String {
     )
 }
 
+/// Returns a copy for the checker's drawing, which knows no containers.
+fn with_names(data: &Data<'_>, violation: &Violation) -> Violation {
+    let mut named = violation.clone();
+    for node in named
+        .operations
+        .iter_mut()
+        .flat_map(|operation| &mut operation.node)
+    {
+        *node = data.names.of(node).into();
+    }
+    named
+}
+
 /// Returns the checker's drawing of the operations, with a lane for each process.
-pub fn lanes(violation: &Violation) -> String {
+pub fn lanes(data: &Data<'_>, violation: &Violation) -> String {
+    let violation = &with_names(data, violation);
     if violation.operations.is_empty() {
         return String::new();
     }
@@ -207,7 +221,7 @@ fn legend(violation: &Violation, cut: bool) -> String {
     legend
 }
 
-fn operations(violation: &Violation, left_out: &mut Vec<String>) -> String {
+fn operations(data: &Data<'_>, violation: &Violation, left_out: &mut Vec<String>) -> String {
     if violation.operations.is_empty() {
         return String::new();
     }
@@ -239,7 +253,7 @@ fn operations(violation: &Violation, left_out: &mut Vec<String>) -> String {
             vec![
                 operation::words(involved).into(),
                 operation::outcome(&involved.outcome),
-                operation::actor(involved).into(),
+                operation::actor(involved, &data.names).into(),
                 units::moment(involved.start_ns).into(),
                 completed.into(),
                 events.into(),

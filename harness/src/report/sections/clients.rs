@@ -43,7 +43,7 @@ fn by_node(data: &Data<'_>) -> String {
     let mut table = table("Outcomes and latencies by the node that was asked", "Node");
     for (node, name) in data.samples.nodes.all.iter().enumerate().take(ROWS) {
         let of = |sample: &Sample| sample.node as usize == node;
-        table.row(row(name, data.samples.iter().filter(of)));
+        table.row(row(data.names.of(name), data.samples.iter().filter(of)));
     }
     table.to_string()
 }

@@ -61,7 +61,7 @@ pub fn power_losses(data: &Data<'_>, incident: &Incident<'_>) -> String {
         out += &format!(
             "<details class=\"losses\"{}><summary>Files of the power loss of {} at {}</summary>\n{}</details>\n",
             if out.is_empty() { " open" } else { "" },
-            text(loss.node),
+            text(data.names.of(loss.node)),
             units::moment(loss.time_ns),
             loss.table(incident.said())
         );

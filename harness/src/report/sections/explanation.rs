@@ -39,7 +39,7 @@ pub fn answers(data: &Data<'_>) -> Html {
                     "{}{}, by {} ({}), {}",
                     operation::words(wrong),
                     key.map_or(String::new(), |key| format!(" (key {key})")),
-                    operation::actor(wrong),
+                    operation::actor(wrong, &data.names),
                     wrong.outcome,
                     operation::span(wrong)
                 )),
@@ -106,7 +106,7 @@ fn answered(data: &Data<'_>, wrong: &Involved) -> Option<String> {
     if let Some(newer) = newer.max_by_key(|reign| reign.term) {
         said.push_str(&format!(
             "; {} had led term {} since {}",
-            newer.node,
+            data.names.of(&newer.node),
             newer.term,
             units::moment(newer.from_ns)
         ));

@@ -9,9 +9,9 @@ use crate::report::units;
 /// Maximum number of rollbacks in the table.
 const ROWS: usize = 100;
 
-/// Returns the section. `None` if the run has no observations.
+/// Returns the section. `None` if the run shows neither leaders nor logs.
 pub fn log(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
-    if data.run.observations.is_empty() {
+    if !data.has_leaders() && data.rollbacks.all.is_empty() {
         return None;
     }
     let leaders = &data.leaders_in_time;

@@ -32,6 +32,12 @@ pub fn lost(data: &Data<'_>, left_out: &mut Vec<String>) -> String {
         ));
     }
     let caption = format!("Lost writes: {}", verdict.summary);
+    for write in &mut lost {
+        let droppers = write.dropped_by.iter_mut().map(|(node, _)| node);
+        for node in droppers.chain(&mut write.led_by).chain([&mut write.asked]) {
+            *node = data.names.of(node).into();
+        }
+    }
     table(&caption, &lost).to_string()
 }
 

@@ -34,7 +34,7 @@ fn plan(data: &Data<'_>) -> String {
         true => plan.disk_model.to_string(),
         false => "no disk of the harness lost power".into(),
     };
-    let rows = [
+    let mut rows = vec![
         ("System", plan.system.clone()),
         ("Workload", plan.workload.clone()),
         ("Nemesis", list(&plan.nemesis)),
@@ -45,12 +45,19 @@ fn plan(data: &Data<'_>) -> String {
                 _ => plan.nodes.to_string(),
             },
         ),
-        (
-            "Concurrency",
-            units::counted(plan.concurrency as u64, "client"),
-        ),
+    ];
+    if plan.has_clients() {
+        rows.extend([
+            (
+                "Concurrency",
+                units::counted(plan.concurrency as u64, "client"),
+            ),
+            ("Keys", plan.keys.to_string()),
+            ("Replication", plan.replication.to_string()),
+        ]);
+    }
+    rows.extend([
         ("Rate", rate),
-        ("Keys", plan.keys.to_string()),
         ("Time", units::duration(ns(plan.time))),
         (
             "Interval of faults (mean)",
@@ -59,11 +66,11 @@ fn plan(data: &Data<'_>) -> String {
         ("Seed", plan.seed.to_string()),
         ("Crash model", plan.crash_model.to_string()),
         ("Disk model", disk_model),
-        ("Replication", plan.replication.to_string()),
         ("Planted bugs", list(&plan.bugs)),
         ("Version", plan.version.clone()),
         ("Exit code", data.run.exit_code.to_string()),
-    ];
+    ]);
+
     let mut table = Table::new("The plan", &["Setting", "Value"]);
     for (name, value) in rows {
         table.row(vec![name.into(), value.into()]);

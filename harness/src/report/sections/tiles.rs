@@ -5,7 +5,7 @@ use crate::report::data::Data;
 use crate::report::html::{Html, text};
 use crate::report::units;
 
-/// Returns six tiles. Each has a title, a figure and a short explanation.
+/// Returns the tiles that apply to the run. Each has a title, a figure and a short explanation.
 pub fn tiles(data: &Data<'_>) -> Html {
     let counts = data.counts;
     let share = |part| units::percent(part, counts.total());
@@ -28,7 +28,7 @@ pub fn tiles(data: &Data<'_>) -> Html {
         reads => format!("; without the {} final reads", units::count(reads)),
     };
     let longest = data.outages.longest();
-    let tiles = [
+    let mut tiles = vec![
         (
             "Operations ok",
             units::count(counts.ok),
@@ -57,7 +57,15 @@ pub fn tiles(data: &Data<'_>) -> Html {
                 latency(|latencies| latencies.slowest)
             ),
         ),
-        (
+    ];
+    // A load in a container records no operations.
+    if !data.run.plan.has_clients() && data.run.plan.commands.is_none() {
+        tiles.clear();
+    }
+
+    // A command may succeed although nobody served it.
+    if data.run.plan.has_clients() {
+        tiles.push((
             "Longest outage",
             match longest {
                 Some(outage) => units::duration(outage.length_ns()),
@@ -67,16 +75,18 @@ pub fn tiles(data: &Data<'_>) -> Html {
             longest.map_or("nobody waited longer".into(), |outage| {
                 format!("nobody was served from {}", units::moment(outage.from_ns))
             }),
-        ),
-        (
-            "Faults that acted",
-            format!("{} of {}", units::count(effective), units::count(inflicted)),
-            match data.faults().join(", ") {
-                none if none.is_empty() => "none were asked for".into(),
-                kinds => kinds,
-            },
-        ),
-        (
+        ));
+    }
+    tiles.push((
+        "Faults that acted",
+        format!("{} of {}", units::count(effective), units::count(inflicted)),
+        match data.faults().join(", ") {
+            none if none.is_empty() => "none were asked for".into(),
+            kinds => kinds,
+        },
+    ));
+    if data.has_leaders() {
+        tiles.push((
             "Leader changes",
             units::count(data.leaders_in_time.changes()),
             format!(
@@ -84,8 +94,9 @@ pub fn tiles(data: &Data<'_>) -> Html {
                 units::counted(data.leaders_in_time.elections(), "election"),
                 units::count(data.leaders_in_time.highest_term)
             ),
-        ),
-    ];
+        ));
+    }
+
     let mut out = String::from("<ul class=\"tiles\">\n");
     for (name, value, more) in tiles {
         out.push_str(&format!(

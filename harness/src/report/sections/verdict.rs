@@ -63,7 +63,7 @@ pub fn verdict(data: &Data<'_>) -> Html {
     }
     out.push_str("</div>\n");
     if let Some((_, violation)) = data.violation() {
-        out.push_str(&lanes(violation));
+        out.push_str(&lanes(data, violation));
     }
     out.push_str(&answers(data).to_string());
     out.push_str(&tiles(data).to_string());

@@ -76,16 +76,18 @@ fn situations(data: &Data<'_>) -> Vec<(&'static str, u64)> {
     let mut all = vec![
         ("an operation's outcome stayed unknown", data.counts.info),
         (
-            "a compare-and-set found another value",
-            data.counts.mismatches,
-        ),
-        (
             "nobody in the cluster was served for a while",
             number(data.outages.all.len()),
         ),
         ("faults acted at the same time", number(together.count())),
     ];
-    if !data.run.observations.is_empty() {
+    if data.run.plan.has_clients() {
+        all.push((
+            "a compare-and-set found another value",
+            data.counts.mismatches,
+        ));
+    }
+    if data.has_leaders() {
         all.push(("another node became leader", data.leaders_in_time.changes()));
         all.push((
             "log entries were rolled back",

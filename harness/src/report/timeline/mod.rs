@@ -163,6 +163,14 @@ fn markup(
     )
 }
 
+/// Names the writer of a log: its node, and perhaps a program.
+fn source(data: &Data<'_>, log: &Log) -> String {
+    let owner = log.source.owner();
+    log.source
+        .to_string()
+        .replacen(owner, data.names.of(owner), 1)
+}
+
 fn row(data: &Data<'_>, row: &Row<'_>) -> String {
     let (class, owner, source, words) = match row {
         Row::Event(event) => {
@@ -171,7 +179,7 @@ fn row(data: &Data<'_>, row: &Row<'_>) -> String {
             (
                 event.kind.class(),
                 owner,
-                event.nodes.join(" "),
+                data.names.in_sentence(&event.nodes.join(" ")),
                 event.words.clone(),
             )
         }
@@ -188,7 +196,7 @@ fn row(data: &Data<'_>, row: &Row<'_>) -> String {
                 Tone::Calm => "line",
             };
             let words = units::shortened(text, IN_DIGEST);
-            (class, log.source.owner(), log.source.to_string(), words)
+            (class, log.source.owner(), source(data, log), words)
         }
     };
     let colour = data.node(owner).map(|at| at % 9 + 1);
@@ -221,7 +229,7 @@ fn packed(
             json!([gap.after, gap.from_ns / 1_000, words])
         });
         json!({
-            "source": log.source.to_string(),
+            "source": source(data, log),
             "owner": log.source.owner(),
             "rises": rises.collect::<Vec<_>>(),
             "gaps": gaps.collect::<Vec<_>>(),
@@ -240,6 +248,7 @@ fn packed(
         "end": data.end_ns / 1_000,
         "moment": focus.map_or(0, |focus| focus.moments[0] / 1_000),
         "nodes": data.nodes,
+        "names": data.names,
         "grave": line::GRAVE,
         "worrying": line::WORRYING,
         "events": events.collect::<Vec<_>>(),

@@ -77,7 +77,8 @@ impl<'a> Role<'a> {
                     .iter()
                     .filter(|other| other.group() == service.group())
                     .count()
-                    > 1;
+                    > 1
+                    || composed.replicas > 1;
                 let (lifetime, reason) =
                     lifetime::of(composed, &config.compose.services, image, has_peers);
                 (lifetime, Some(reason))
@@ -160,22 +161,28 @@ impl File {
 
 /// Takes the containers that look most like clients for the load.
 fn choose_load(config: &Config, roles: &mut [Role<'_>]) {
+    let has_server = roles.iter().any(|role| !role.may_complete());
     let rank = |role: &Role<'_>| {
-        let composed = config.composed(role.service)?;
+        let composed = config
+            .composed(role.service)
+            .filter(|_| role.service.load.is_none())?;
         let is_needed = config
             .compose
             .services
             .iter()
             .any(|other| other.depends_on.contains_key(&composed.name));
-        let has_command = words::command_line(composed).next().is_some();
-        let is_named = words::names_client(&composed.name);
-        let is_candidate =
-            role.service.load.is_none() && role.lifetime != Lifetime::Job && role.client_rank() > 0;
-        is_candidate.then_some((
-            role.client_rank(),
-            is_named || !is_needed,
-            is_named || has_command,
-        ))
+        let is_directed =
+            words::command_line(composed).next().is_some() || !composed.depends_on.is_empty();
+
+        match role.lifetime {
+            Lifetime::Job => None,
+            _ if words::names_load(&composed.name) => Some(2),
+            Lifetime::Server => None,
+            Lifetime::Open if words::names_client(&composed.name) => Some(2),
+            Lifetime::Open if is_needed || words::names_tool(&composed.name) => None,
+            Lifetime::Open if is_directed => Some(1),
+            Lifetime::Open => has_server.then_some(0),
+        }
     };
 
     let best = roles.iter().filter_map(rank).max();

@@ -145,7 +145,8 @@ fn the_load_is_the_container_that_looks_most_like_a_client() {
     for (services, expected) in [
         ("db; workload", "workload"),
         ("db command: x; app depends_on: [db]", "app"),
-        ("db1; db2; setup", ""),
+        ("db1; db2; setup; admin; load-balancer ports: [80]", ""),
+        ("db", ""),
     ] {
         let config = read(services, "");
         let mut roles = roles(&config, &json!({}));

@@ -5,9 +5,12 @@ use compose::Service;
 /// Words in the names of containers that prepare a system and end.
 const SETUP: &str = "init initdb initializer setup migrate migration migrations migrator job create cert certs \
     configure configurator provision wait";
-/// Words in the names of containers that use a system.
-const CLIENT: &str = "workload load loadgen loader generator traffic client driver test tests tester checker bench \
-    benchmark stress fuzzer";
+/// Words in the names of containers that put load on a system.
+const LOAD: &str = "workload load loadgen generator traffic tester bench benchmark stress fuzzer";
+/// Words in the names of other clients, but also of some servers.
+const CLIENT: &str = "client driver test tests checker loader writer reader producer consumer";
+/// Words in the names of containers that only help an operator.
+const TOOL: &str = "admin tools console cli shell debug metrics";
 /// Words that tell the members of one cluster apart.
 const MEMBER: &str = "primary secondary master slave replica standby leader follower arbiter witness seed source \
     bootstrap join one two three four five";
@@ -30,7 +33,15 @@ pub fn names_setup(name: &str) -> bool {
 }
 
 pub fn names_client(name: &str) -> bool {
-    split(name).any(|word| is_among(word, CLIENT))
+    names_load(name) || split(name).any(|word| is_among(word, CLIENT))
+}
+
+pub fn names_load(name: &str) -> bool {
+    split(name).any(|word| is_among(word, LOAD)) && !name.contains("balanc")
+}
+
+pub fn names_tool(name: &str) -> bool {
+    split(name).any(|word| is_among(word, TOOL))
 }
 
 /// Drops the last number or single letter of a name: `db` for `db-1` and `db-a`, but `shard1` for `shard1-2`.
