@@ -6,6 +6,7 @@ use serde_json::json;
 use crate::checks::{catalogue, verdict};
 use crate::store::assertions::{Assertion, Assertions, Claim};
 use crate::store::injection::Injection;
+use crate::store::verdict::FAULTS_THEN;
 use crate::util::counts::counted;
 
 /// Returns `None` if there was no record. `gap` describes what is missing of their file.
@@ -97,9 +98,6 @@ fn violation(assertion: &Assertion, faults: &[Injection]) -> Option<Violation> {
         operations: Vec::new(),
     })
 }
-
-/// Beginning of the last line of an explanation.
-pub const FAULTS_THEN: &str = "\nFaults at that time: ";
 
 /// Names the faults that acted in a period, in a line of its own. It is empty if there were none.
 pub(super) fn faults_between(faults: &[Injection], from_ns: u64, to_ns: u64) -> String {

@@ -209,10 +209,11 @@ fn conclude(
     }
 
     let took_s = night.records.last().map_or(0.0, |last| last.worked_s);
-    episodes.observer.note(&format!(
-        "the episodes took {took_s:.0} s, and had {}",
-        counted(leader_changes, "leader change")
-    ));
+    let mut note = format!("the episodes took {took_s:.0} s");
+    if leader_changes > 0 {
+        note += &format!(", and had {}", counted(leader_changes, "leader change"));
+    }
+    episodes.observer.note(&note);
     print_line!("{state}");
     print_gaps(&summary, &options.swarm);
 

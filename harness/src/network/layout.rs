@@ -9,22 +9,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::network::addresses::NodeId;
 use crate::util::closest::no_such;
+use crate::util::word::word_enum;
 
 /// Largest number of nodes in a run, over all services.
 pub const MOST_NODES: u16 = 20;
 /// Name of the service of a database that names none.
 pub const ONLY: &str = "node";
 
-/// Faults from which a service can be exempt while it gets the others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum FaultClass {
-    /// Those that cut or disturb its links.
-    Network,
-    /// Those that can end it.
-    Kill,
-    /// Those that halt it or slow it down.
-    Pause,
+word_enum! {
+    /// Faults from which a service can be exempt while it gets the others.
+    #[derive(PartialOrd, Ord)]
+    pub enum FaultClass {
+        /// Those that cut or disturb its links.
+        Network = "network",
+        /// Those that can end it.
+        Kill = "kill",
+        /// Those that halt it or slow it down.
+        Pause = "pause",
+    }
 }
 
 /// Nodes that run the same command.

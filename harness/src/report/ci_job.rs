@@ -7,6 +7,7 @@ use checker::{Verdict, terminal};
 use crate::findings::{Finding, State, Summary};
 use crate::store::assertions::Unreached;
 use crate::store::failures::{Entry, Known};
+use crate::store::node_names::NodeNames;
 use crate::store::record::Record;
 use crate::store::{self, load::Verdicts};
 
@@ -125,6 +126,15 @@ impl CiRun {
             .flat_map(|failure| failure.checks())
             .filter(|check| !failing.contains(check));
 
+        let plan = file(store::PLAN).and_then(|path| store::load::plan(path.parent()?).ok());
+        let names = plan
+            .map(|plan| NodeNames::new(&plan.layout()))
+            .unwrap_or_default();
+        let mut checks = verdicts.map_or(Vec::new(), |file| file.verdicts);
+        for check in &mut checks {
+            check.summary = names.in_summary(check);
+        }
+
         CiRun {
             excused_checks: excused.map(String::from).collect(),
             name: record.combination(),
@@ -136,7 +146,7 @@ impl CiRun {
             command: record.command.clone(),
             report: file(store::REPORT).filter(|report| report.is_file()),
             seconds: record.took_s,
-            checks: verdicts.map_or(Vec::new(), |file| file.verdicts),
+            checks,
         }
     }
 

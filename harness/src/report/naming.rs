@@ -1,12 +1,10 @@
 //! Puts the names of containers into the stored sentences of a run, before any of them is shown.
 
-use checker::{Verdict, Violation};
+use checker::{Valid, Verdict};
 
-use crate::checks::assertions::FAULTS_THEN;
 use crate::checks::catalogue;
 use crate::nemesis::faults;
 use crate::report::Run;
-use crate::store::assertions::Counterexample;
 use crate::store::node_names::NodeNames;
 
 impl Run {
@@ -32,7 +30,9 @@ impl Run {
 
         for verdict in &mut self.verdicts {
             if catalogue::is_users_own(verdict) {
-                name_in_own_check(verdict, &names);
+                for violation in &mut verdict.violations {
+                    violation.explanation = names.in_users_failure(&violation.explanation);
+                }
             } else {
                 name_in_check(verdict, &names);
             }
@@ -44,6 +44,7 @@ impl Run {
 fn name_in_check(verdict: &mut Verdict, names: &NodeNames) {
     // The other summaries may cite the output of a program.
     let cites_nobody = !verdict.violations.is_empty()
+        || verdict.checker == catalogue::RECOVERY.name && verdict.valid == Valid::Yes
         || [catalogue::OUTAGES.name, catalogue::CONVERGENCE.name].contains(&&*verdict.checker);
     verdict.summary = if cites_nobody {
         names.in_sentence(&verdict.summary)
@@ -53,20 +54,5 @@ fn name_in_check(verdict: &mut Verdict, names: &NodeNames) {
 
     for violation in &mut verdict.violations {
         violation.explanation = names.in_sentence(&violation.explanation);
-    }
-}
-
-/// Of an assertion or a call, only the origin and the faults are in Ordeal's words.
-fn name_in_own_check(verdict: &mut Verdict, names: &NodeNames) {
-    for (at, Violation { explanation, .. }) in verdict.violations.iter_mut().enumerate() {
-        if let Some((own, faults)) = explanation.rsplit_once(FAULTS_THEN) {
-            *explanation = format!("{own}{FAULTS_THEN}{}", names.in_sentence(faults));
-        }
-
-        let failure = verdict.details["assertions"][at]["failure"].clone();
-        if let Ok(Counterexample { origin, .. }) = serde_json::from_value(failure) {
-            let stored = format!(" in {origin} (");
-            *explanation = explanation.replacen(&stored, &names.in_sentence(&stored), 1);
-        }
     }
 }

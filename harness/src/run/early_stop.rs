@@ -48,7 +48,7 @@ fn crash(plan: &Plan, cluster: &Cluster, stop: &Stop) -> Option<String> {
     }
 
     let Crash { node, how, .. } = cluster.diagnosis().first_crash()?;
-    Some(format!("{node} {how}"))
+    Some(format!("{} {how}", plan.layout().label(node)))
 }
 
 fn assertion(cluster: &Cluster, stop: &Stop) -> Option<String> {

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::network::layout::Layout;
 use crate::store::cause::{self, Cause};
+use crate::store::verdict::FAULTS_THEN;
 
 /// Names of the nodes that have one, by their stored name.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -58,6 +59,20 @@ impl NodeNames {
         } else {
             verdict.summary.clone()
         }
+    }
+
+    /// Names the nodes in the explanation of a failed assertion or call. Its details and output are the user's.
+    pub fn in_users_failure(&self, explanation: &str) -> String {
+        let faults_at = explanation.rfind(FAULTS_THEN).unwrap_or(explanation.len());
+        let (own, faults) = explanation.split_at(faults_at);
+
+        // The first line of an assertion begins with its claim, and says where it failed.
+        let origin = own
+            .lines()
+            .next()
+            .filter(|line| line.starts_with('`'))
+            .unwrap_or_default();
+        self.in_sentence(origin) + &own[origin.len()..] + &self.in_sentence(faults)
     }
 
     /// Names the nodes outside of the `foreign` parts of a text.
@@ -133,6 +148,17 @@ mod tests {
         assert_eq!(
             names().in_sentence("n1's link to n2 (n2's peer), n3 and n2."),
             "n2's link to db (db's peer), n3 and db."
+        );
+    }
+
+    #[test]
+    fn the_details_of_an_assertion_stay() {
+        let explanation = |node| {
+            format!("`always` was false in {node}.\nDetails: n2{FAULTS_THEN}{node} was stopped.")
+        };
+        assert_eq!(
+            names().in_users_failure(&explanation("n2")),
+            explanation("db")
         );
     }
 

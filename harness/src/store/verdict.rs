@@ -184,6 +184,9 @@ pub struct FaultFigures {
     pub worst_recovery_ms: Option<f64>,
 }
 
+/// Beginning of the last line of an explanation.
+pub const FAULTS_THEN: &str = "\nFaults at that time: ";
+
 /// Name of the anomaly that a [`LostWrite`] is.
 pub const LOST_WRITE: &str = "acknowledged write lost";
 

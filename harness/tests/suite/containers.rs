@@ -45,7 +45,7 @@ volumes = ["./read:/opt/antithesis/test/v1/main/finally_read"]"#;
     suite.run(
         "--nemesis kill:service=writer --interval 0.5 --time 4",
         2,
-        &["serial_driver_write was killed with n2"],
+        &["serial_driver_write was killed with writer"],
     );
     suite.write("read", "#!/usr/bin/env cargo\n", 0o755);
     suite.run("--nemesis none", 66, &["in the service reader", "'cargo'"]);

@@ -3,7 +3,8 @@
 use super::prelude::*;
 use super::targets::needs_roles;
 use crate::databases::Capabilities;
-use crate::network::layout::{FaultClass, Layout, Service};
+use crate::network::layout::{FaultClass, Layout, ONLY, Service};
+use crate::util::closest::closest;
 
 /// The setting `service`, which every fault has.
 pub const SERVICE: Setting =
@@ -87,6 +88,7 @@ impl Settings {
         let layout = &whole.layout;
         let (relative, fixed): (Vec<Role>, Vec<Role>) = (self.roles().into_iter())
             .partition(|role| matches!(role, Role::Leader | Role::Follower(_)));
+        self.check_target_names(layout)?;
         fixed.iter().try_for_each(|role| whole.check(role))?;
         let named = self.cast(&fixed, whole);
         let may_hit = |node: NodeId| self.may_hit(node, named.contains(&node), whole);
@@ -165,6 +167,32 @@ impl Settings {
             }
         };
         view.cast(&Vec::from_iter(roles.iter().map(meant)))
+    }
+
+    /// Refuses a target that is neither a shape nor a service.
+    fn check_target_names(&self, layout: &Layout) -> Result<(), String> {
+        let Some(Value::Roles(roles)) = self.values.get(TARGETS.name) else {
+            return Ok(());
+        };
+        for role in roles {
+            if let Role::Service(name, None) = role
+                && layout.nodes_of(name).is_err()
+            {
+                let services = layout
+                    .services()
+                    .iter()
+                    .map(|service| &*service.name)
+                    .filter(|name| *name != ONLY);
+                let known = Vec::from_iter(Shape::WORDS.iter().copied().chain(services));
+                let meant = closest(name, &known).map(|word| format!("did you mean '{word}'? "));
+                return Err(format!(
+                    "targets={name}: {}choose from {}, or nodes such as n1+n3",
+                    meant.unwrap_or_default(),
+                    known.join(", ")
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that a node may be a target. `is_named` is true if the settings name the node itself.
@@ -317,6 +345,7 @@ pub(in crate::nemesis) mod tests {
             ("kill", &[1, 2, 3, 4, 5, 6, 7][..]),
             ("kill:service=store", &[4, 5, 6]),
             ("kill:service=s2", &[5]),
+            ("kill:s2+router", &[5, 7]),
             ("kill:store.3+n8", &[6, 8]),
             ("kill:service=driver", &[8]),
             ("kill:program=proxy", &[7]),
@@ -364,6 +393,8 @@ pub(in crate::nemesis) mod tests {
             ("kill:service=stor", "'store'"),
             ("kill:service=objects", "exempt"),
             ("pause:n9", "exempt"),
+            ("kill:leeder", "did you mean 'leader'"),
+            ("kill:ruter", "did you mean 'router'"),
             ("partition:cut=db|objects", "exempt"),
             ("hold:links=boss>f1", "boss"),
             ("kill:n1:service=store", "belongs to db"),

@@ -178,7 +178,11 @@ fn parts(text: &str) -> Vec<&str> {
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Kind::Targets => write!(f, "{}, or nodes such as n1+n3", Shape::WORDS.join(", ")),
+            Kind::Targets => write!(
+                f,
+                "{}, or nodes such as n1+n3 or etcd1",
+                Shape::WORDS.join(", ")
+            ),
             Kind::Time => f.write_str("a time such as 50ms or 5-400ms"),
             Kind::Percent => f.write_str("a percentage such as 20% or 5-40%"),
             Kind::Bytes => f.write_str("bytes such as 1500, 64k or 8-64k"),
@@ -209,10 +213,8 @@ impl Kind {
         };
         match self {
             Kind::Targets => {
-                // Any misspelt word could be a service, so a whole one goes by `service`.
-                let role =
-                    |word| Role::parse(word).filter(|role| !matches!(role, Role::Service(_, None)));
-                let roles: Option<Vec<Role>> = value.split('+').map(role).collect();
+                // Any word could be a service, so only a view of the cluster shows a misspelt one.
+                let roles: Option<Vec<Role>> = value.split('+').map(Role::parse).collect();
                 let shape = Shape::named(value).map(Value::Shape);
                 match shape.or(roles.map(Value::Roles)) {
                     Some(targets) => Ok(targets),
@@ -346,7 +348,7 @@ mod tests {
     fn what_is_wrong_is_named_with_what_could_be() {
         for (text, words) in [
             ("kill:color=red", &["color", "targets", "restart"][..]),
-            ("kill:everybody", &["everybody", "majority", "n1+n3"]),
+            ("kill:n1+", &["n1+", "majority", "n1+n3"]),
             ("kill:restart=soon", &["soon", "at-once", "5-400ms"]),
             ("latency:delay=9", &["delay=9", "50ms"]),
             ("latency:delay=9-5ms", &["9-5ms", "range"]),

@@ -26,6 +26,7 @@ use crate::run::interpreter::CallEvent;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use crate::store::calls::{CallValue, Prefix};
+use crate::store::node_names::NodeNames;
 use crate::store::obligations::{Obligation, Shortfall, Subject};
 use crate::store::plan::Plan;
 use crate::util::counts::counted;
@@ -474,7 +475,8 @@ impl<'a> Runner<'a> {
         let role = &mut self.roles[running.role];
         role.due = Instant::now() + ANYTIME_PAUSE.mul_f64(self.rng.random());
         let prefix = role.command.prefix;
-        let clause = format!("{} {}", role.command.name, problem.unwrap_or_default());
+        let problem = NodeNames::new(&self.plan.layout()).in_sentence(&problem.unwrap_or_default());
+        let clause = format!("{} {problem}", role.command.name);
         if kind == Kind::Info {
             return self.killed(running.role, &ending, clause, &output);
         }

@@ -27,6 +27,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::store::injection::Injection;
+use crate::store::node_names::NodeNames;
 use crate::store::observation::Observation;
 use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
@@ -71,6 +72,9 @@ struct Report {
     status: Option<String>,
     /// The log line, both quoted and raw, or else the explanation. Empty if the report stands for omitted ones.
     lines: Vec<String>,
+    /// The explanation with the names of containers, if that differs. Entries of known failures match `lines`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shown: Option<String>,
     /// True if the check saw only a consequence, such as a read that misses a lost write.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     follows: bool,
@@ -99,15 +103,34 @@ impl RunFailure {
         figures: &Figures,
     ) -> Vec<RunFailure> {
         let circumstances = Circumstances::of(run, figures, &detections);
+        let names = NodeNames::new(&run.plan.layout());
 
         events::group(detections, run)
             .into_iter()
-            .map(|(symptom, reports)| RunFailure {
-                symptom,
-                circumstances: circumstances.clone(),
-                reports,
+            .map(|(symptom, reports)| {
+                RunFailure {
+                    symptom,
+                    circumstances: circumstances.clone(),
+                    reports,
+                }
+                .with_names(&names)
             })
             .collect()
+    }
+
+    fn with_names(mut self, names: &NodeNames) -> RunFailure {
+        if let Some(report) = self.reports.first_mut()
+            && let Some(stored) = report.lines.first()
+        {
+            let named = match self.symptom.class {
+                Class::Assertion | Class::Command => names.in_users_failure(stored),
+                Class::LostWrite | Class::Anomaly | Class::Outage => names.in_sentence(stored),
+                // The others quote a log.
+                _ => stored.clone(),
+            };
+            report.shown = (named != *stored).then_some(named);
+        }
+        self
     }
 
     /// Returns the failures of the stored run in `directory`, the gravest first.
@@ -119,9 +142,13 @@ impl RunFailure {
 
     /// Returns the explanation or the log line.
     pub fn evidence(&self) -> &str {
-        self.reports
-            .first()
-            .map_or("", |report| report.lines.first().unwrap_or(&report.what))
+        self.reports.first().map_or("", |report| {
+            report
+                .shown
+                .as_ref()
+                .or(report.lines.first())
+                .unwrap_or(&report.what)
+        })
     }
 
     /// Returns the names of the checks that saw it, the most direct one first.

@@ -60,7 +60,7 @@ fn a_member_that_quits_fails_under_its_own_name() {
     for absent in [
         "n2 crashed",
         "Leader changes",
-        "highest term",
+        "Elections won",
         "--keys",
         ">Keys<",
     ] {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use compose::Service;
 
 use crate::network::layout::FaultClass;
+use crate::util::word::Word as _;
 
 const MARKS: [&str; 2] = [
     "com.antithesis.exclude_from_faults",
@@ -28,17 +29,19 @@ pub fn of(service: &Service) -> impl Iterator<Item = (&String, &String)> {
 pub fn exemption(service: &Service) -> Exemption {
     let mut classes = BTreeSet::new();
     for word in of(service).flat_map(|(_, value)| value.split([',', ' '])) {
-        classes.insert(match word.to_lowercase().as_str() {
+        let class = match word.to_lowercase().as_str() {
             "" | "false" | "none" => continue,
-            "network" => FaultClass::Network,
-            "kill" | "stop" => FaultClass::Kill,
-            "pause" => FaultClass::Pause,
-            // The marks have no specification. A fault that their author ruled out would raise a false alarm.
-            _ => return Exemption::All,
-        });
+            "stop" => Some(FaultClass::Kill),
+            other => FaultClass::named(other),
+        };
+        // The marks have no specification. A fault that their author ruled out would raise a false alarm.
+        let Some(class) = class else {
+            return Exemption::All;
+        };
+        classes.insert(class);
     }
 
-    if classes == [FaultClass::Network, FaultClass::Kill, FaultClass::Pause].into() {
+    if classes.len() == FaultClass::ALL.len() {
         Exemption::All
     } else {
         Exemption::Only(classes)
