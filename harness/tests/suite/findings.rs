@@ -1,0 +1,86 @@
+//! Tests of findings over several nights, with real runs.
+
+use std::fs;
+
+use serde_json::Value;
+
+use super::Suite;
+
+const CAMPAIGN: &str = "format = 1\nsystems = ['db.toml']\nfaults = ['none']\nexamine = true\njobs = 3\n\
+    [run]\ntime = 1\nrate = 20\ndrivers = 1\npass-env = 'CARGO_PKG_DESCRIPTION'";
+
+fn findings(suite: &Suite, out: &str) -> Vec<Value> {
+    let text = fs::read_to_string(suite.path(out).join("findings.json")).expect("a list");
+    let file: Value = serde_json::from_str(&text).expect("JSON");
+    file["findings"].as_array().expect("an array").clone()
+}
+
+#[test]
+fn a_finding_is_followed_by_the_journal_alone_and_shows_no_secret() {
+    // Cargo sets this variable for tests.
+    let secret = env!("CARGO_PKG_DESCRIPTION");
+    let broken = "echo \"login: $CARGO_PKG_DESCRIPTION\"; echo 'error: rows are missing'; exit 1";
+    let suite = Suite::new("", &[("parallel_driver_write", "true")]);
+    suite.write("night.toml", CAMPAIGN, 0o644);
+
+    let mut journal = String::new();
+    for (state, check, code) in [
+        ("new", broken, 1),
+        ("open", broken, 1),
+        ("gone", "true", 0),
+        ("back", broken, 1),
+    ] {
+        suite.script("tests/finally_verify", check);
+        suite.write(&format!("{state}/campaign.jsonl"), &journal, 0o644);
+        suite.harness(
+            &format!("campaign night.toml --out {state} --artifacts {state}-artifacts"),
+            code,
+            &["rows are missing"],
+        );
+        journal = fs::read_to_string(suite.path(state).join("campaign.jsonl")).expect("a journal");
+
+        let found = findings(&suite, state);
+        assert_eq!(
+            Vec::from_iter(found.iter().map(|finding| &finding["state"])),
+            [state]
+        );
+        assert!(!journal.contains(secret));
+    }
+
+    let directory = format!(
+        "new-artifacts/{}",
+        findings(&suite, "new")[0]["directory"]
+            .as_str()
+            .expect("a path")
+    );
+    let log = fs::read_to_string(suite.path(&directory).join("nodes/commands.log")).expect("a log");
+    assert!(log.contains("login: ***") && !log.contains(secret), "{log}");
+
+    fs::rename(suite.path("db.toml"), suite.path("moved.toml")).expect("a file");
+    let replay = format!("--replay {directory} --pass-env CARGO_PKG_DESCRIPTION");
+    suite.harness(&replay, 66, &["name it with --system"]);
+
+    let replay = format!("{replay} --system moved.toml");
+    suite.harness(&replay, 1, &["STILL THERE"]);
+    suite.script("tests/finally_verify", "true");
+    suite.harness(&replay, 0, &["GONE", "0 failed, 4 valid"]);
+}
+
+#[test]
+fn three_panics_under_any_faults_are_three_findings() {
+    let suite = Suite::new("", &[("parallel_driver_write", "true")]);
+    let counter = suite.path("starts");
+    let server = format!(
+        "echo >>{counter:?}; causes=('torn page' 'bad index' 'nil map'); sleep 1\n\
+         echo \"panic: ${{causes[$(wc -l <{counter:?}) % 3]}} at $RANDOM\"; exit 2"
+    );
+    suite.script("server", &server);
+
+    let campaign = "format = 1\nsystems = ['db.toml']\nfaults = ['none', 'slow-cpu']\nrounds = 2\njobs = 1\n[run]\ntime = 2\nrate = 20";
+    suite.write("night.toml", campaign, 0o644);
+    suite.harness(
+        "campaign night.toml --out night",
+        4,
+        &["3 findings in 4 runs"],
+    );
+}
