@@ -4,11 +4,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::commands::args::{self, ShrinkArgs};
-use crate::commands::morning::directory::{self, BUG_REPORT, SCHEDULE};
+use crate::commands::morning::directory::{self, SCHEDULE};
 use crate::commands::one_finding::OneFinding;
 use crate::findings::{Finding, Night, Summary, words};
 use crate::scheduler::{Limits, Scheduler, short_jobs};
 use crate::series::{self, Budget, Retention, record};
+use crate::store::campaign::BUG_REPORT;
 use crate::store::campaign::DISK_LIMIT_MB;
 use crate::store::failures::Known;
 use crate::store::plan::Plan;

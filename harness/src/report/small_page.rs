@@ -1,4 +1,4 @@
-//! Frame of the pages that compare runs. They have tables and no script.
+//! Frame of the pages that compare runs.
 
 use std::path::Path;
 
@@ -11,13 +11,21 @@ const STYLE: &str = include_str!("style.css");
 
 /// Returns a whole page. It loads nothing. `about` and `body` are markup.
 pub fn small_page(title: &str, heading: &str, about: &str, body: &str) -> String {
-    let (title, heading) = (text(title), text(heading));
+    let heading = text(heading);
+    let body = format!(
+        "<body>\n<main>\n<header>\n<h1>{heading}</h1>\n<p>{about}</p>\n</header>\n{body}</main>\n</body>"
+    );
+    frame(title, "", &body)
+}
+
+/// Returns a page with the element `body`. `style` is added to that of all pages.
+pub fn frame(title: &str, style: &str, body: &str) -> String {
+    let title = text(title);
     format!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
          <meta name=\"color-scheme\" content=\"light dark\">\n<link rel=\"icon\" href=\"data:,\">\n\
-         <title>{title}</title>\n<style>\n{}{STYLE}</style>\n</head>\n<body>\n<main>\n<header>\n\
-         <h1>{heading}</h1>\n<p>{about}</p>\n</header>\n{body}</main>\n</body>\n</html>\n",
+         <title>{title}</title>\n<style>\n{}{STYLE}{style}</style>\n</head>\n{body}\n</html>\n",
         palette::style_sheet(),
     )
 }

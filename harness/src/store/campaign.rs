@@ -11,6 +11,8 @@ pub const JOURNAL: &str = "campaign.jsonl";
 pub const KNOWN: &str = "known.copy.toml";
 /// File name of the page with all results.
 pub const INDEX: &str = "index.html";
+/// File name of the bug report in the directory of a finding.
+pub const BUG_REPORT: &str = "report.md";
 /// File name of the list of findings.
 pub const FINDINGS: &str = "findings.json";
 /// Default limit of a campaign's directory in megabytes. It fits a hosted CI runner.

@@ -10,6 +10,7 @@ use crate::findings::{Finding, is_by_roles};
 use crate::nemesis::portable;
 use crate::os::secrets::Secrets;
 use crate::report;
+use crate::store::campaign::BUG_REPORT;
 use crate::store::plan::Plan;
 use crate::store::{self, cannot_write, logs};
 use crate::util::exit::{self, Failure};
@@ -17,8 +18,6 @@ use crate::util::files;
 
 /// File with the finding itself, which `--replay` reads.
 const FINDING: &str = "finding.json";
-/// File with the bug report.
-pub const BUG_REPORT: &str = "report.md";
 /// File with the faults of the smallest plan.
 pub const SCHEDULE: &str = "schedule.toml";
 /// Files without which a finding is of no use elsewhere.

@@ -1,0 +1,112 @@
+//! The top of the page: the result of the night in one line.
+
+use std::fmt;
+
+use crate::findings::{State, Tolerance};
+use crate::report::campaign::{CampaignPage, tally};
+use crate::report::html::text;
+use crate::util::counts::counted;
+use crate::util::excerpt::excerpt;
+use crate::util::exit;
+
+/// Most characters of a finding's title in the heading.
+const LONGEST_TITLE: usize = 120;
+
+pub(super) struct Header<'a> {
+    page: &'a CampaignPage<'a>,
+    /// Class of the page's body, which colours it.
+    pub(super) tone: &'static str,
+    result: String,
+    reason: String,
+}
+
+impl<'a> Header<'a> {
+    pub(super) fn of(page: &'a CampaignPage<'a>) -> Header<'a> {
+        let summary = page.summary;
+        let header = |tone, result: &str, reason: String| Header {
+            page,
+            tone,
+            result: result.into(),
+            reason,
+        };
+
+        let failing: Vec<_> = summary
+            .findings
+            .iter()
+            .filter(|finding| summary.fails(finding))
+            .collect();
+        if let [gravest, others @ ..] = failing.as_slice() {
+            let mut title = excerpt(&gravest.symptom().title(), LONGEST_TITLE);
+            if !others.is_empty() {
+                title += &format!(", and {}", counted(others.len(), "more finding"));
+            }
+            return header("invalid", &gravest.state().to_string(), title);
+        }
+
+        let code = summary.exit_code(Tolerance::Half);
+        if code != exit::VALID {
+            let tone = if code == exit::UNKNOWN {
+                "unknown"
+            } else {
+                "invalid"
+            };
+            let reason = summary
+                .deciding_run(code)
+                .map_or("no run has a verdict", |run| &run.sentence);
+            return header(tone, exit::word(code), excerpt(reason, 2 * LONGEST_TITLE));
+        }
+
+        let open = summary.findings.iter().filter(|finding| {
+            finding.state() == State::Open && finding.entry(summary.known).is_none()
+        });
+        let runs = counted(summary.runs.len(), "run");
+        match open.count() {
+            0 if summary.findings.iter().any(|finding| finding.is_seen()) => header(
+                "valid",
+                "nothing new",
+                format!("only known failures in {runs}"),
+            ),
+            0 => header("valid", "nothing found", format!("no failure in {runs}")),
+            count => header(
+                "unknown",
+                "nothing new",
+                format!("{} did not show in {runs}", counted(count, "open finding")),
+            ),
+        }
+    }
+
+    /// Returns `Campaign nightly: 12 valid, 1 invalid`.
+    pub(super) fn title(&self) -> String {
+        let part = self
+            .page
+            .shard
+            .map(|shard| format!(", part {shard}"))
+            .unwrap_or_default();
+        format!(
+            "Campaign {}{part}: {}",
+            self.page.name,
+            tally(&self.page.summary.runs)
+        )
+    }
+}
+
+impl fmt::Display for Header<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let systems = super::grouped(&self.page.summary.runs, |run| run.system.as_str());
+        let title = self.title();
+        let about: Vec<&str> = systems.into_keys().chain([title.as_str()]).collect();
+
+        writeln!(
+            f,
+            "<header class=\"verdict\">\n<p class=\"run\">{}</p>",
+            text(about.join(" · "))
+        )?;
+        writeln!(
+            f,
+            "<h1><strong>{}:</strong> {}</h1>",
+            text(&self.result),
+            text(&self.reason)
+        )?;
+        writeln!(f, "<p>{}</p>\n</header>", text(self.page.state))
+    }
+}

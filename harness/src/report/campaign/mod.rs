@@ -1,0 +1,114 @@
+//! The page of a campaign or a swarm: its findings, what it has tested, and its runs.
+
+mod cards;
+mod coverage;
+mod figures;
+mod header;
+mod runs;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crate::findings::Summary;
+use crate::report::html::{Html, text};
+use crate::report::small_page::frame;
+use crate::store::campaign::Shard;
+use crate::store::record::Record;
+
+pub use runs::{failure_rate, tally};
+
+const STYLE: &str = include_str!("style.css");
+const SCRIPT: &str = include_str!("script.js");
+
+/// Content of the page.
+pub struct CampaignPage<'a> {
+    /// Name of the campaign.
+    pub name: &'a str,
+    /// Part of the campaign that these runs are. `None` for all of it.
+    pub shard: Option<Shard>,
+    /// State of the campaign, in a sentence.
+    pub state: &'a str,
+    /// Its runs and findings.
+    pub summary: &'a Summary<'a>,
+    /// Its directory.
+    pub out: &'a Path,
+    /// Faults that its runs could have had. `merge` does not know them.
+    pub faults: &'a [String],
+    /// The same for workloads.
+    pub workloads: &'a [String],
+    /// Runs of earlier campaigns, the oldest campaign first.
+    pub earlier: &'a [Vec<Record>],
+    /// Combinations that cannot run, each with the reason.
+    pub left_out: &'a [(String, String)],
+}
+
+impl CampaignPage<'_> {
+    /// Returns a link to a file in the campaign's directory. `None` if it is not there, as after a run was thinned out.
+    fn link(&self, file: &Path, label: &str) -> Option<Html> {
+        let link = || {
+            Html::raw(format!(
+                "<a href=\"{}\">{}</a>",
+                text(file.display()),
+                text(label)
+            ))
+        };
+        self.out.join(file).is_file().then(link)
+    }
+}
+
+/// Returns the whole page. It loads nothing, and needs its script only to copy commands.
+pub fn campaign(page: &CampaignPage<'_>) -> String {
+    let sections = [
+        ("findings", "Findings", cards::section(page)),
+        ("tested", "What was tested", coverage::section(page)),
+        ("runs", "Runs", runs::section(page)),
+        (
+            "outages",
+            "Worst outages",
+            figures::outages(&page.summary.runs),
+        ),
+        ("trends", "Trends", figures::trends(page)),
+    ];
+
+    let mut links = String::new();
+    let mut content = String::new();
+    for (id, title, body) in sections.iter().filter(|(_, _, body)| !body.is_empty()) {
+        links += &format!("<li><a href=\"#{id}\">{title}</a></li>");
+        content += &format!("<section id=\"{id}\">\n<h2>{title}</h2>\n{body}</section>\n");
+    }
+
+    let header = header::Header::of(page);
+    let body = format!(
+        "<body class=\"{}\">\n<main>\n{header}<nav aria-label=\"Sections\"><ul>{links}</ul></nav>\n{content}</main>\n\
+         <script>\n{SCRIPT}</script>\n</body>",
+        header.tone
+    );
+    frame(&header.title(), STYLE, &body)
+}
+
+/// Sorts runs into groups by a key.
+fn grouped<'a, K: Ord>(
+    records: &[&'a Record],
+    key: impl Fn(&'a Record) -> K,
+) -> BTreeMap<K, Vec<&'a Record>> {
+    let mut groups: BTreeMap<K, Vec<&'a Record>> = BTreeMap::new();
+    for record in records {
+        groups.entry(key(record)).or_default().push(record);
+    }
+    groups
+}
+
+/// Returns a list. It is empty without items.
+fn list(items: impl IntoIterator<Item: Into<Html>>) -> String {
+    let items: String = items
+        .into_iter()
+        .map(|item| format!("<li>{}</li>\n", item.into()))
+        .collect();
+    if items.is_empty() {
+        items
+    } else {
+        format!("<ul>\n{items}</ul>\n")
+    }
+}

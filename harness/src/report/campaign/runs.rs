@@ -1,0 +1,100 @@
+//! The results of the runs: counts for each combination, and a list of those that were not valid.
+
+use std::path::Path;
+
+use crate::metrics::proportion;
+use crate::report::campaign::{CampaignPage, grouped};
+use crate::report::html::{Table, code};
+use crate::report::small_page::verdict;
+use crate::store;
+use crate::store::record::Record;
+use crate::util::exit;
+
+/// Most runs that the page lists.
+const MOST_LISTED: usize = 200;
+
+pub(super) fn section(page: &CampaignPage<'_>) -> String {
+    let mut table = Table::new(
+        "The failure rate is the share of runs in which the database failed, with its 95 % interval.",
+        &["System, workload and faults", "Results", "#Failure rate"],
+    );
+    for (combination, runs) in grouped(&page.summary.runs, Record::combination) {
+        let rate = failure_rate(&runs).unwrap_or_else(|| "–".into());
+        table.row(vec![combination.into(), tally(&runs).into(), rate.into()]);
+    }
+
+    if table.is_empty() {
+        String::new()
+    } else {
+        format!("{table}{}", not_valid(page))
+    }
+}
+
+fn not_valid(page: &CampaignPage<'_>) -> String {
+    let mut runs = page.summary.runs.clone();
+    runs.retain(|run| run.exit_code != exit::VALID);
+    runs.sort_by_key(|run| exit::rank(run.exit_code));
+    if runs.is_empty() {
+        return String::new();
+    }
+
+    let mut caption = "A result leads to the report of its run, if that was kept.".to_owned();
+    if runs.len() > MOST_LISTED {
+        caption += &format!(" These are the worst {MOST_LISTED}.");
+    }
+
+    let mut table = Table::new(caption, &["Run", "Result", "What happened", "Repeat it"]);
+    for run in runs.iter().take(MOST_LISTED) {
+        let directory = run.run.as_deref().map(Path::new);
+        let with_report =
+            directory.filter(|directory| page.out.join(directory).join(store::REPORT).is_file());
+        table.row(vec![
+            format!("{}, seed {}", run.combination(), run.seed).into(),
+            verdict(run.exit_code, with_report),
+            run.sentence.as_str().into(),
+            code(&run.command),
+        ]);
+    }
+    format!(
+        "<details><summary>Runs that were not valid ({})</summary>\n{table}</details>\n",
+        runs.len()
+    )
+}
+
+/// Counts the results of runs: `12 valid, 1 invalid`.
+pub fn tally(records: &[&Record]) -> String {
+    if records.is_empty() {
+        return "no run has ended".into();
+    }
+
+    // The worst result comes last, as the valid runs are usually the most.
+    let results = grouped(records, |run| {
+        (exit::rank(run.exit_code), exit::word(run.exit_code))
+    });
+    let counts = results
+        .iter()
+        .rev()
+        .map(|((_, word), runs)| format!("{} {word}", runs.len()));
+    Vec::from_iter(counts).join(", ")
+}
+
+/// Returns the share of runs in which the database failed, with its 95 % interval: `8 % (1–33 %)`.
+/// Runs without a result do not count. `None` if there are no others.
+pub fn failure_rate(records: &[&Record]) -> Option<String> {
+    let failed = records.iter().filter(|run| run.has_failed()).count();
+    let decided = failed
+        + records
+            .iter()
+            .filter(|run| run.exit_code == exit::VALID)
+            .count();
+    if decided == 0 {
+        return None;
+    }
+
+    let percent = |share: f64| format!("{:.0}", 100.0 * share);
+    let [low, high] = proportion::interval(failed, decided).map(percent);
+    Some(format!(
+        "{} % ({low}–{high} %)",
+        percent(failed as f64 / decided as f64)
+    ))
+}

@@ -1,0 +1,181 @@
+//! Tests of the page on scripted nights.
+
+use super::*;
+use crate::findings::Night;
+use crate::findings::scripted::{Database, failed, valid};
+use crate::store::failures::{Class, Known};
+use crate::store::verdict::{FaultFigures, Figures};
+use crate::util::exit;
+
+fn draw(night: &Night, earlier: &[Vec<Record>]) -> String {
+    campaign(&CampaignPage {
+        name: "nightly",
+        shard: None,
+        state: "It has ended.",
+        summary: &Summary::of(night, &Known::default()),
+        out: Path::new("out"),
+        faults: &["kill", "pause", "wipe"].map(String::from),
+        workloads: &["register", "set"].map(String::from),
+        earlier,
+        left_out: &[("db bank kill".into(), "no such operation".into())],
+    })
+}
+
+fn under(fault: &str, with_effect: u64, record: Record) -> Record {
+    let faults = vec![FaultFigures {
+        fault: fault.into(),
+        with_effect,
+        ..FaultFigures::default()
+    }];
+    let figures = Figures {
+        faults,
+        ..Figures::default()
+    };
+
+    Record {
+        drawn_workload: "set".into(),
+        figures: Some(figures),
+        ..record
+    }
+}
+
+#[track_caller]
+fn assert_has(page: &str, parts: &[&str]) {
+    let (_, body) = page.split_once("<body").unwrap();
+    for part in parts {
+        assert!(body.contains(part), "{part} is missing in {body}");
+    }
+}
+
+#[test]
+fn a_card_has_needs_nights_and_the_command() {
+    let mut database = Database::broken(1.0, 1);
+    let first = database.first_night();
+    assert_has(
+        &draw(&first, &[]),
+        &[
+            "<strong>new:</strong> an acknowledged write is lost",
+            "<strong>Needs one node",
+            "--replay out/findings/lost-write-",
+            "nodes = 1",
+        ],
+    );
+
+    database.chance = 0.0;
+    let unproven = database.next_night(&first, 1);
+    assert_has(
+        &draw(&unproven, &[]),
+        &[
+            "1 open finding did not show",
+            "1 night ago: seen in 1 run",
+            "This night: 1 valid repeat",
+        ],
+    );
+}
+
+#[test]
+fn the_grid_counts_only_faults_with_an_effect_in_runs_with_a_verdict() {
+    let night = Night::default().with([
+        under("kill", 1, valid()),
+        under("kill", 1, failed(Class::Crash, "torn")),
+        under(
+            "kill",
+            1,
+            Record {
+                exit_code: exit::UNKNOWN,
+                ..valid()
+            },
+        ),
+        under("pause", 0, valid()),
+    ]);
+
+    assert_has(
+        &draw(&night, &[]),
+        &[
+            "<b>1 of 6</b>",
+            ">1/2</i>",
+            ">?</i>",
+            "Never tried:</span> wipe.",
+            "33 % (6–79 %)",
+            "no such operation",
+        ],
+    );
+}
+
+#[test]
+fn a_night_without_verdicts_is_not_green() {
+    let night = Night::default().with([Record {
+        exit_code: exit::UNKNOWN,
+        ..valid()
+    }]);
+
+    assert_has(&draw(&night, &[]), &["<strong>unknown:"]);
+    assert_has(&draw(&Night::default(), &[]), &["<strong>unknown:"]);
+}
+
+#[test]
+fn a_log_line_stays_text() {
+    let page = draw(
+        &Night::default().with([failed(Class::Crash, "<img src=x>")]),
+        &[],
+    );
+
+    assert!(page.contains("&lt;img src=x&gt;") && !page.contains("<img"));
+}
+
+#[test]
+fn trends_compare_only_runs_with_the_same_settings() {
+    let run = |p99_ms, setting| Record {
+        setting,
+        figures: Some(Figures {
+            p99_ms: Some(p99_ms),
+            ..Figures::default()
+        }),
+        ..valid()
+    };
+    let night = Night::default().with([run(5.0, 1), run(9.0, 2)]);
+
+    let page = draw(&night, &[vec![run(2.0, 1), run(3.0, 3)]]);
+    assert!(page.contains("2.00 ms → 5.00 ms") && !page.contains("3.00 ms"));
+}
+
+#[test]
+#[ignore = "writes sample pages to the directory REPORTS"]
+fn draws_pages_of_campaigns() {
+    let temporary = tempfile::tempdir().unwrap();
+    let directory = std::env::var_os("REPORTS").map_or(temporary.path().to_owned(), Into::into);
+    let crashes = |numbers: std::ops::Range<usize>| {
+        numbers.map(|number| {
+            under(
+                "kill",
+                1,
+                failed(
+                    Class::Crash,
+                    &format!(
+                        "check {number}: {}",
+                        "page N is torn; ".repeat(number % 12 + 1)
+                    ),
+                ),
+            )
+        })
+    };
+
+    let mut database = Database::broken(0.8, 1);
+    let first = database.first_night();
+    let mut later = database.next_night(&first, 50);
+    for night in 0..12 {
+        database.chance = if night < 8 { 0.8 } else { 0.0 };
+        later = database
+            .next_night(&later, 50)
+            .with(crashes(2 * night..2 * night + 7));
+    }
+
+    for night in [
+        Night::default().with([under("kill", 1, valid())]),
+        first,
+        later,
+    ] {
+        let file = directory.join(format!("campaign-{}.html", night.findings.len()));
+        std::fs::write(file, draw(&night, &[])).unwrap();
+    }
+}
