@@ -1,10 +1,13 @@
 //! Checks the assertions that commands and servers reported.
 
+use std::collections::BTreeSet;
+
 use checker::{NO_EVENT, Valid, Verdict, Violation};
 use serde_json::json;
 
-use crate::checks::{catalogue, verdict};
-use crate::store::assertions::{Assertion, Assertions, Claim};
+use crate::checks::{Input, Output, catalogue, verdict};
+use crate::store::assertions::{Assertion, Assertions, Claim, Counterexample};
+use crate::store::failures::Detection;
 use crate::store::injection::Injection;
 use crate::store::verdict::FAULTS_THEN;
 use crate::util::counts::counted;
@@ -14,7 +17,7 @@ pub fn check(found: &Assertions, faults: &[Injection], gap: Option<&str>) -> Opt
     let assertions = &found.assertions;
     let violations: Vec<Violation> = assertions
         .iter()
-        .filter_map(|one| violation(one, faults))
+        .filter_map(|assertion| Some(violation(assertion, assertion.failure.as_ref()?, faults)))
         .collect();
     let (all, mut clauses) = (counted(assertions.len(), "assertion"), Vec::new());
     if !violations.is_empty() {
@@ -70,8 +73,28 @@ pub(super) fn lost(found: &Assertions, gap: Option<&str>) -> Option<String> {
     (!clauses.is_empty()).then(|| clauses.join("; "))
 }
 
-fn violation(assertion: &Assertion, faults: &[Injection]) -> Option<Violation> {
-    let first = assertion.failure.as_ref()?;
+/// Adds a failure for each counterexample to the result of [`check`], and a violation for each further cause.
+pub(super) fn with_failures(mut verdict: Verdict, on: &Input<'_>) -> Output {
+    let mut detections = Vec::new();
+    for assertion in &on.assertions.assertions {
+        let mut causes = BTreeSet::new();
+        for example in assertion.counterexamples() {
+            let violation = violation(assertion, example, &on.run.injections);
+            let detection = Detection::assertion(&assertion.message, example, &violation);
+
+            if causes.insert(detection.key().to_owned()) && causes.len() > 1 {
+                verdict.violations.push(violation);
+            }
+            detections.push(detection);
+        }
+    }
+    Output {
+        verdict,
+        detections,
+    }
+}
+
+fn violation(assertion: &Assertion, example: &Counterexample, faults: &[Injection]) -> Violation {
     let was = if assertion.claim == Claim::Unreachable {
         "reached"
     } else {
@@ -83,20 +106,20 @@ fn violation(assertion: &Assertion, faults: &[Injection]) -> Option<Violation> {
     };
     let (claim, origin, times) = (
         assertion.claim,
-        &first.origin,
+        &example.origin,
         counted(assertion.missed, "record"),
     );
     let mut explanation = format!("`{claim}`{place} was {was} in {origin} ({times}).");
-    if !["", "{}"].contains(&first.details.as_str()) {
-        explanation += &format!("\nDetails: {}", first.details);
+    if !["", "{}"].contains(&example.details.as_str()) {
+        explanation += &format!("\nDetails: {}", example.details);
     }
-    Some(Violation {
+    Violation {
         key: None,
         anomaly: assertion.anomaly(),
-        explanation: explanation + &faults_between(faults, first.time_ns, first.time_ns),
+        explanation: explanation + &faults_between(faults, example.time_ns, example.time_ns),
         prefix_end: NO_EVENT,
         operations: Vec::new(),
-    })
+    }
 }
 
 /// Names the faults that acted in a period, in a line of its own. It is empty if there were none.

@@ -3,10 +3,11 @@
 use checker::Verdict;
 
 use crate::checks::{
-    Input, assertions, calls, clients, convergence, faults, kept, machine, outages, promises,
-    revisions, rollback, run_end, slo, upgrade,
+    Input, Output, assertions, calls, clients, convergence, faults, kept, machine, outages,
+    promises, revisions, rollback, run_end, slo, upgrade,
 };
 use crate::store;
+use crate::store::failures::Class;
 use crate::util::exit;
 
 /// Meaning of a failed check.
@@ -47,7 +48,7 @@ pub struct Check {
     pub rests_on: &'static [&'static str],
     /// Returns no verdict if the check does not apply. A verdict without a name gets that of the row, so a row can also
     /// stand for several checks whose names only the run knows.
-    pub(super) run: fn(&Input<'_>) -> Vec<Verdict>,
+    pub(super) run: fn(&Input<'_>) -> Vec<Output>,
 }
 
 /// Defines the checks. Their comments are also the manual's table.
@@ -70,7 +71,7 @@ checks! {
     /// Stands for the checks of the workload, which have their own names.
     WORKLOAD = "workload", Safety, [HISTORY, ENDING], clients::workload;
     /// Checks that no command and no server broke an assertion, and that all records could be read.
-    ASSERTIONS = "assertions", Safety, [ASSERTIONS], |on| assertions::check(&on.assertions, &on.run.injections, on.gap.as_deref());
+    ASSERTIONS = "assertions", Safety, [ASSERTIONS], |on| Some(assertions::with_failures(assertions::check(&on.assertions, &on.run.injections, on.gap.as_deref())?, on));
     /// Checks that no call of the user's commands failed or hung, and that a driver and the last commands finished.
     COMMANDS = "commands", Safety, [HISTORY, ENDING], calls::commands;
     /// Stands for the commands of the table `checks`, which have their own names.
@@ -86,13 +87,13 @@ checks! {
     /// Counts the anomalies that the promises of the database have allowed.
     PROMISES = "promises", Inconclusive, [HISTORY, INJECTIONS, OBSERVATIONS], promises::count;
     /// Names an unmet obligation for which no other check speaks.
-    MINIMUM_WORK = "enough", Inconclusive, [HISTORY, ENDING], |_| None;
+    MINIMUM_WORK = "enough", Inconclusive, [HISTORY, ENDING], |_| None::<Verdict>;
     /// Checks that the cluster recovered after the last heal, and took writes again.
-    RECOVERY = "recovery", Liveness, [ENDING], |on| on.run.ending.as_ref().map(run_end::recovery);
+    RECOVERY = "recovery", Liveness, [ENDING], |on| run_end::recovery(on.records);
     /// Checks that a majority of nodes that are up and connected served clients.
-    OUTAGES = "outages", Liveness, [HISTORY, OBSERVATIONS, ENDING], |on| outages::check(on.run).filter(|_| on.gap.is_none());
+    OUTAGES = "outages", Liveness, [HISTORY, OBSERVATIONS, ENDING], |on| outages::check(on.run, on.records).filter(|_| on.gap.is_none());
     /// Checks that no node ended by itself.
-    NODES = "nodes", NodeFailure, [ENDING], |on| on.run.ending.as_ref().map(run_end::nodes);
+    NODES = "nodes", NodeFailure, [ENDING], |on| run_end::nodes(on.records);
     /// Checks that all faults were injected and healed as planned.
     FAULTS = "faults", Inconclusive, [INJECTIONS, ENDING], |on| faults::check(&on.run.plan, &on.run.injections);
     /// Checks that the upgrade of `--upgrade-to` reached every node.
@@ -100,9 +101,9 @@ checks! {
     /// Reports when clients were served, and checks that some were.
     AVAILABILITY = "availability", Inconclusive, [HISTORY, ENDING], clients::availability;
     /// Checks that the nodes kept the invariants of the protocol. It reports missing evidence itself.
-    WHITE_BOX = "white-box", Safety, [], |on| Some((on.inside)()?.verdict.clone());
+    WHITE_BOX = "white-box", Safety, [], |on| Some(Output::of_class(Class::Invariant, (on.inside)()?.verdict.clone()));
     /// Checks that the nodes kept the rules without which a cluster can get stuck. It appears only if they did not.
-    PROGRESS = "progress", Liveness, [], |on| (on.inside)()?.progress.clone();
+    PROGRESS = "progress", Liveness, [], |on| Some(Output::of_class(Class::Stuck, (on.inside)()?.progress.clone()?));
     /// Checks that the data directories were intact at the end.
     FILES = "files", Safety, [ENDING], |on| run_end::files(on.run.ending.as_ref()?);
     /// Checks that clients got the service that `--slo` demands.

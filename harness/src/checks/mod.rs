@@ -11,6 +11,7 @@ mod calls;
 mod clients;
 mod convergence;
 mod earlier;
+mod failed_calls;
 mod failed_operations;
 mod failovers;
 mod faults;
@@ -19,6 +20,7 @@ mod kept;
 mod losses;
 mod machine;
 mod outages;
+mod output;
 mod promises;
 pub mod revisions;
 mod rollback;
@@ -39,10 +41,12 @@ use workloads::ledger::{Audit, Ledger};
 
 use crate::checks::gaps::Gaps;
 use crate::checks::losses::Losses;
+use crate::checks::output::Output;
 use crate::checks::whitebox::WhiteboxResult;
 use crate::metrics::summary;
 use crate::store;
 use crate::store::assertions::Assertions;
+use crate::store::failures::{Detection, Records, RunFailure};
 use crate::store::load;
 use crate::store::obligations::Obligation;
 use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
@@ -72,6 +76,7 @@ pub type Inside<'a> = &'a dyn Fn() -> Option<&'a WhiteboxResult>;
 struct Input<'a> {
     /// If it has clients, its history lacks the calls of commands.
     run: &'a StoredRun,
+    records: Records<'a>,
     with_calls: &'a checker::History,
     assertions: Assertions,
     /// `None` if commands are the only load.
@@ -93,8 +98,8 @@ struct Input<'a> {
 }
 
 impl Input<'_> {
-    fn apply<V: IntoIterator<Item = Verdict>>(&self, check: fn(&Self) -> V) -> Vec<Verdict> {
-        check(self).into_iter().collect()
+    fn apply<V: IntoIterator<Item: Into<Output>>>(&self, check: fn(&Self) -> V) -> Vec<Output> {
+        check(self).into_iter().map(Into::into).collect()
     }
 
     /// Returns what the final reads show about the acknowledged writes.
@@ -174,12 +179,22 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Failure> {
     not_tested.sort();
     not_tested.dedup();
 
+    let records = Records::of(folder, &recorded);
+    let detections = output::standing(
+        &checked.detections,
+        &verdicts,
+        &evidence.not_judged_again,
+        records,
+    );
+    let failures = RunFailure::from_detections(detections, records, &figures);
+
     let file = VerdictFile {
         format: FORMAT,
         valid: decision.valid,
         exit_code: decision.exit_code,
         interrupted,
         figures: Some(figures),
+        failures,
         verdicts,
         evidence,
         obligations: decision.obligations,
@@ -221,6 +236,7 @@ pub fn beside_evidence<T>(
 /// What the files of a run show.
 struct Checked {
     verdicts: Vec<Verdict>,
+    detections: Vec<Detection>,
     answers: Vec<Obligation>,
     /// Details of the check `enough`.
     work: serde_json::Value,
@@ -248,6 +264,7 @@ fn run_all(
     let logs = (run.ending.as_ref()).and_then(|ending| ending.applied_logs.as_deref());
     let mut input = Input {
         run,
+        records: Records::of(directory, run),
         with_calls,
         assertions: Assertions::read(directory)?,
         workload: workload.transpose()?,
@@ -266,15 +283,25 @@ fn run_all(
         audit: OnceCell::new(),
         verdicts: Vec::new(),
     };
+    let mut all_detections = Vec::new();
     for check in catalogue::ALL
         .iter()
         .filter(|check| plan.has_clients() || !catalogue::needs_clients(check))
     {
         input.gap = gaps.among(check.rests_on);
-        for mut verdict in (check.run)(&input) {
+        for Output {
+            mut verdict,
+            detections,
+        } in (check.run)(&input)
+        {
             if verdict.checker.is_empty() {
                 verdict.checker = check.name.into();
             }
+            all_detections.extend(
+                detections
+                    .into_iter()
+                    .map(|detection| detection.by(&verdict.checker)),
+            );
             input.verdicts.push(verdict);
         }
     }
@@ -283,6 +310,7 @@ fn run_all(
         answers: obligations::answers(&input),
         work: obligations::details(&input),
         verdicts: input.verdicts,
+        detections: all_detections,
     })
 }
 

@@ -18,10 +18,11 @@ use std::time::Duration;
 use checker::{Valid, Verdict};
 use serde_json::json;
 
-use crate::checks::{StoredRun, verdict};
+use crate::checks::{Output, StoredRun, verdict};
 use crate::metrics::operations::Samples;
 use crate::metrics::outages::{Outage, Outages};
 use crate::nemesis::backoff;
+use crate::store::failures::{Detection, Records};
 use crate::store::majority::{Duty, Period};
 use crate::store::observation::Observation;
 use crate::util::clock::nanos;
@@ -37,7 +38,7 @@ struct Unserved<'a> {
 }
 
 /// Returns the verdict. `None` if there is no limit, or if the limit follows from the run itself and holds.
-pub(super) fn check(run: &StoredRun) -> Option<Verdict> {
+pub(super) fn check(run: &StoredRun, records: Records<'_>) -> Option<Output> {
     let (plan, nodes) = (&run.plan, usize::from(run.plan.layout().serving()));
     let (mut periods, mut failovers, mut stalls) = (Vec::new(), Vec::new(), Vec::new());
     for observation in &run.observations {
@@ -82,7 +83,10 @@ pub(super) fn check(run: &StoredRun) -> Option<Verdict> {
         let longest = seconds(longest.map_or(0, |one| one.length_ns));
         let summary =
             format!("a connected majority served nobody for at most {longest:.1} s; {allowed}");
-        return plan.limits.outage.map(|_| verdict(Valid::Yes, summary));
+        return plan
+            .limits
+            .outage
+            .map(|_| verdict(Valid::Yes, summary).into());
     };
     let Range { start, end } = worst.time_ns;
     let summary = format!(
@@ -91,9 +95,14 @@ pub(super) fn check(run: &StoredRun) -> Option<Verdict> {
         seconds(end),
         worst.connected.join(", "),
     );
-    Some(Verdict {
+    let detections = vec![Detection::outage(start..=end, &summary, records)];
+    let verdict = Verdict {
         details: json!({ "from_ns": start, "to_ns": end, "connected": worst.connected, "limit_ns": nanos(limit) }),
         ..verdict(Valid::No, summary)
+    };
+    Some(Output {
+        verdict,
+        detections,
     })
 }
 

@@ -4,16 +4,18 @@
 use checker::{Valid, Verdict};
 use serde_json::json;
 
-use crate::checks::{StoredRun, verdict};
+use crate::checks::{Output, StoredRun, verdict};
 use crate::store::cause::{self, Cause, Kind};
+use crate::store::failures::{Class, Detection, Records};
 use crate::store::obligations::{Obligation, Shortfall, Subject};
 use crate::store::run_end::RunEnd;
 use crate::util::counts::counted;
 
 /// Checks that the recovery after the last heal did not fail. [`recovery_observed`] says whether anybody saw it.
-pub(super) fn recovery(ending: &RunEnd) -> Verdict {
+pub(super) fn recovery(run: Records<'_>) -> Option<Output> {
+    let ending = run.ending?;
     let Some(problem) = &ending.not_recovered else {
-        return verdict(Valid::Yes, signs_of_recovery(ending));
+        return Some(verdict(Valid::Yes, signs_of_recovery(ending)).into());
     };
 
     let causes = causes(ending, Kind::FailedRecovery);
@@ -21,14 +23,19 @@ pub(super) fn recovery(ending: &RunEnd) -> Verdict {
         let summary = format!(
             "the cluster did not recover ({problem}), but it needed an operator, and {failure}"
         );
-        return verdict(Valid::Unknown, cause::explained(summary, &causes));
+        return Some(verdict(Valid::Unknown, cause::explained(summary, &causes)).into());
     }
 
     let summary = format!("the cluster did not recover after everything was healed: {problem}");
-    Verdict {
+    let verdict = Verdict {
         details: json!({ "causes": causes, "silent": ending.silent }),
         ..verdict(Valid::No, cause::explained(summary, &causes))
-    }
+    };
+    let detections = Detection::failed_recovery(&causes, &verdict.summary, run);
+    Some(Output {
+        verdict,
+        detections,
+    })
 }
 
 /// Answers whether somebody saw how the recovery ended. `load_follows` is true if a call ended after the last heal.
@@ -79,15 +86,16 @@ fn state_of_nodes(ending: &RunEnd) -> String {
 
 /// Checks that no node started with a damaged file, and invariant V30: data directories are intact at the end.
 /// `None` if none was examined.
-pub(super) fn files(ending: &RunEnd) -> Option<Verdict> {
+pub(super) fn files(ending: &RunEnd) -> Option<Output> {
     if let Some(first) = ending.unnoticed.first() {
         let summary = format!(
             "a node started with a damaged file and served clients, so it does not check its files: {first} was changed"
         );
-        return Some(Verdict {
+        let verdict = Verdict {
             details: json!({ "unnoticed": ending.unnoticed }),
             ..verdict(Valid::No, summary)
-        });
+        };
+        return Some(Output::summarized(Class::Damage, "unnoticed", verdict));
     }
     let (valid, summary) = match ending.damaged.as_slice() {
         [] if ending.verified == 0 => return None,
@@ -116,23 +124,34 @@ pub(super) fn files(ending: &RunEnd) -> Option<Verdict> {
             (Valid::No, summary)
         }
     };
-    Some(Verdict {
+    let verdict = Verdict {
         details: json!({ "damaged": ending.damaged }),
         ..verdict(valid, summary)
-    })
+    };
+    Some(Output::summarized(Class::Damage, "at the end", verdict))
 }
 
-pub(super) fn nodes(ending: &RunEnd) -> Verdict {
-    match ending.node_failures.as_slice() {
-        [] => verdict(Valid::Yes, "no node stopped unexpectedly".into()),
-        failures => {
-            let summary = format!("nodes stopped unexpectedly: {}", failures.join("; "));
-            Verdict {
-                details: json!({ "causes": causes(ending, Kind::Crash) }),
-                ..verdict(Valid::No, summary)
-            }
-        }
+pub(super) fn nodes(run: Records<'_>) -> Option<Output> {
+    let ending = run.ending?;
+    if ending.node_failures.is_empty() {
+        return Some(verdict(Valid::Yes, "no node stopped unexpectedly".into()).into());
     }
+
+    let causes = causes(ending, Kind::Crash);
+    let summary = format!(
+        "nodes stopped unexpectedly: {}",
+        ending.node_failures.join("; ")
+    );
+    Some(Output {
+        detections: causes
+            .iter()
+            .filter_map(|cause| Detection::cause(cause, run.directory))
+            .collect(),
+        verdict: Verdict {
+            details: json!({ "causes": causes }),
+            ..verdict(Valid::No, summary)
+        },
+    })
 }
 
 /// Without this check, a run that was cancelled after one second could pass as valid.

@@ -1,15 +1,17 @@
 //! Service levels: limits on the service that clients get, such as latency and outages. They come
 //! from `--slo FILE` and are kept as `slo.json`.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use checker::{Valid, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::checks::{Input, verdict};
+use crate::checks::{Input, Output, verdict};
 use crate::metrics::summary::{self, Service};
 use crate::store;
+use crate::store::failures::Detection;
 use crate::util::exit::{self, Failure};
 
 /// Limits on the service. `None` means that there is no limit.
@@ -55,17 +57,23 @@ pub fn read(path: &Path) -> Result<Slo, Failure> {
     Ok(slo)
 }
 
-pub(super) fn check(input: &Input<'_>) -> Option<Verdict> {
+pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let Some(slo) = &input.slo else {
-        return Some(verdict(Valid::Unknown, input.gaps.among(&[store::SLO])?));
+        return Some(verdict(Valid::Unknown, input.gaps.among(&[store::SLO])?).into());
     };
-    let mut verdict = slo.judge(&summary::service(&input.run.history, &input.run.injections));
+    let Output {
+        mut verdict,
+        detections,
+    } = slo.judge(&summary::service(&input.run.history, &input.run.injections));
     // A part of the run may be better or worse than the whole.
     if let Some(gap) = &input.gap {
         verdict.valid = Valid::Unknown;
         verdict.summary = format!("{gap}; of what is left: {}", verdict.summary);
     }
-    Some(verdict)
+    Some(Output {
+        verdict,
+        detections,
+    })
 }
 
 impl Slo {
@@ -83,7 +91,7 @@ impl Slo {
 
     /// Compares the service that clients got with the limits. If a value was not measured, the
     /// result is unknown, unless another limit is exceeded.
-    pub fn judge(&self, service: &Service) -> Verdict {
+    fn judge(&self, service: &Service) -> Output {
         let ms = |ns: u64| ns as f64 / 1e6;
         let share = 100.0 * service.outage_ns as f64 / service.length_ns.max(1) as f64;
         let recovery = match service.never_recovered {
@@ -107,6 +115,7 @@ impl Slo {
             ("heal to first ok", "ms", self.recovery_ms, recovery),
         ];
         let mut valid = Valid::Yes;
+        let mut broken_limits = BTreeSet::new();
         let mut words = Vec::new();
         let mut details = serde_json::Map::new();
         for (name, unit, limit, measured) in demands {
@@ -118,6 +127,9 @@ impl Slo {
                 Some(value) => (Valid::Yes, format!("{value:.1} {unit}")),
             };
             valid = valid.max(one);
+            if one == Valid::No {
+                broken_limits.insert(name.replace(' ', "_"));
+            }
             let broken = if one == Valid::No { "BROKEN: " } else { "" };
             words.push(format!(
                 "{broken}{name} {measured_words}, allowed {limit} {unit}"
@@ -127,9 +139,14 @@ impl Slo {
                 json!({"limit": limit, "measured": measured.filter(|value| value.is_finite()), "unit": unit, "valid": one}),
             );
         }
-        Verdict {
+        let verdict = Verdict {
             details: details.into(),
             ..verdict(valid, words.join("; "))
+        };
+        let detections = Detection::broken_limits(&broken_limits, &verdict.summary);
+        Output {
+            verdict,
+            detections,
         }
     }
 }
@@ -155,7 +172,7 @@ mod tests {
             p99_ms: p99,
             recovery_ms: recovery,
         };
-        let judge = |slo: Slo| slo.judge(&SERVICE).valid;
+        let judge = |slo: Slo| slo.judge(&SERVICE).verdict.valid;
         assert_eq!(
             judge(slo(Some(700.0), Some(11.0), Some(250.0), Some(100.0))),
             Valid::Yes
@@ -166,6 +183,7 @@ mod tests {
         assert_eq!(judge(slo(None, None, None, Some(80.0))), Valid::No);
         let words = slo(Some(600.0), None, Some(250.0), None)
             .judge(&SERVICE)
+            .verdict
             .summary;
         assert_eq!(
             words,
@@ -179,7 +197,7 @@ mod tests {
             p99_ms: Some(1.0),
             ..Slo::default()
         };
-        assert_eq!(slo.judge(&Service::default()).valid, Valid::Unknown);
+        assert_eq!(slo.judge(&Service::default()).verdict.valid, Valid::Unknown);
         let slo = Slo {
             recovery_ms: Some(1e9),
             ..Slo::default()
@@ -188,8 +206,8 @@ mod tests {
             never_recovered: true,
             ..SERVICE
         };
-        assert_eq!(slo.judge(&never).valid, Valid::No);
-        assert_eq!(slo.judge(&Service::default()).valid, Valid::Unknown);
+        assert_eq!(slo.judge(&never).verdict.valid, Valid::No);
+        assert_eq!(slo.judge(&Service::default()).verdict.valid, Valid::Unknown);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crate::cluster::storage::Storage;
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::store;
 use crate::store::not_tested::NotTested;
-use crate::store::observation::Observation;
+use crate::store::observation::{Harm, Observation};
 use crate::util::exit::{self, Failure};
 use crate::util::sync::lock;
 
@@ -251,6 +251,9 @@ impl<'a> DiskControl<'a> {
     /// # Errors
     /// A file of the node cannot be changed.
     pub fn lose_power(self, owner: u64, node: NodeId, loss: Option<Loss>) -> Result<(), String> {
+        if !self.0.disks.keeps_unsynced {
+            self.0.record_harm(owner, Harm::PowerLoss);
+        }
         let Some(disk) = self.0.disks.of.get(&node) else {
             return Ok(());
         };
@@ -358,6 +361,9 @@ impl<'a> DiskControl<'a> {
     /// Lets no sync of a node return for `owner`, or lets them return again. The disk of the harness does that if the
     /// run has one, and else the preloaded library, if the database loads it.
     pub fn hang(self, owner: u64, node: NodeId, hangs: bool) {
+        if hangs && (self.are_mounted() || self.0.deployment.preloads()) {
+            self.0.record_harm(owner, Harm::DiskStall);
+        }
         match hangs {
             true => lock(&self.0.disks.hanging).insert((owner, node)),
             false => lock(&self.0.disks.hanging).remove(&(owner, node)),
@@ -376,6 +382,9 @@ impl<'a> DiskControl<'a> {
     /// Makes writes of a node fail with ENOSPC for `owner`, or succeed again. The preloaded library does that if the
     /// database loads it, and else the disk of the harness.
     pub fn fill(self, owner: u64, node: NodeId, full: bool) {
+        if full {
+            self.0.record_harm(owner, Harm::DiskFull);
+        }
         if self.0.deployment.preloads() {
             return self.shim(node).set_disk_full(full);
         }

@@ -9,6 +9,7 @@ use crate::cluster::LinkControl;
 use crate::cluster::deployment::Deployment;
 use crate::network::addresses::{CLIENTS, NodeId, RunAddresses};
 use crate::store::messages::Batch;
+use crate::store::observation::Harm;
 use crate::util::exit::{self, Failure};
 
 impl LinkControl<'_> {
@@ -27,6 +28,9 @@ impl LinkControl<'_> {
     /// Sets the rule that `owner`, such as an injected fault, wants for a link. [`Rule::Pass`]
     /// removes the owner's rule.
     pub fn want(self, owner: u64, (from, to): (NodeId, NodeId), rule: Rule) {
+        if rule.cuts() && from != CLIENTS && to != CLIENTS {
+            self.0.record_harm(owner, Harm::Partition);
+        }
         self.0.links.want(owner, from.0, to.0, rule);
     }
 

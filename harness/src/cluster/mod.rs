@@ -10,6 +10,7 @@ pub mod deployment;
 pub mod disks;
 mod expected;
 pub mod guests;
+mod harms;
 mod leaders;
 mod links;
 mod log_marks;
@@ -55,7 +56,7 @@ use crate::cluster::serving::Serving;
 use crate::network::addresses::{CLIENTS, NodeId, RunAddresses};
 use crate::network::layout::Group;
 
-use crate::store::observation::{NodeStatus, Observation};
+use crate::store::observation::{Harm, NodeStatus, Observation};
 use crate::store::{Lines, cannot_write};
 use crate::util::clock::nanos;
 use crate::util::exit::{self, Failure};
@@ -95,6 +96,8 @@ pub struct Cluster {
 
     /// Answers of nodes that should have been silent, by id of the injected fault.
     unsilenced: Mutex<BTreeMap<u64, silence::Answers>>,
+    /// Harms that are on record, by id of the injected fault.
+    harms: Mutex<BTreeSet<(u64, Harm)>>,
     /// True once the cluster has been ready.
     was_ready: AtomicBool,
     /// True if no node may start any more.
@@ -259,6 +262,7 @@ impl Cluster {
             clocks: Default::default(),
             shims,
             unsilenced: Mutex::default(),
+            harms: Mutex::default(),
             was_ready: AtomicBool::new(false),
             is_over: AtomicBool::new(false),
             pending: actions::Pending::default(),

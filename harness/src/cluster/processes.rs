@@ -16,6 +16,7 @@ use crate::cluster::log_search::Reach;
 use crate::cluster::programs::{Processes, Start};
 use crate::cluster::{Member, ProcessControl, nanos};
 use crate::network::addresses::NodeId;
+use crate::store::observation::Harm;
 
 /// Counters of what faults did to a node. They only grow, so the difference of two tallies is the
 /// effect of one fault.
@@ -199,7 +200,11 @@ impl ProcessControl<'_> {
         self.notice_end(node, &mut member);
         member.down_by.insert(owner);
         if let Some(program) = self.aim_on(owner, node) {
-            return self.end_program(node, &mut member, &program, true);
+            let was_running = self.end_program(node, &mut member, &program, true)?;
+            if was_running {
+                self.0.record_harm(owner, Harm::Kill);
+            }
+            return Ok(was_running);
         }
         let Some(process) = member.running() else {
             return Ok(false);
@@ -224,6 +229,7 @@ impl ProcessControl<'_> {
         member.went_down();
         drop(member);
         self.0.happened(node, "killed", None);
+        self.0.record_harm(owner, Harm::Kill);
         Ok(true)
     }
 
@@ -256,6 +262,9 @@ impl ProcessControl<'_> {
                 None => false,
             }
         };
+        if is_asked {
+            self.0.record_harm(owner, Harm::Term);
+        }
         match aim {
             _ if !is_asked => Ok(false),
             Some(program) => {
@@ -430,6 +439,7 @@ impl ProcessControl<'_> {
             }
         }
         if has_stopped {
+            self.0.record_harm(owner, Harm::Pause);
             member.tally.stops += 1;
             member.stopped_since.get_or_insert_with(Instant::now);
             let whole_since = aim.is_none().then(Instant::now);

@@ -13,6 +13,7 @@ use crate::nemesis::faults::took_power;
 use crate::report::{Run, focus, units};
 use crate::store::calls;
 use crate::store::cause::{self, Cause, LogLine};
+use crate::store::failures::is_lost_write;
 use crate::store::node_names::NodeNames;
 use crate::store::observation::Observation;
 use crate::store::verdict::LOST_WRITE;
@@ -124,13 +125,6 @@ pub fn first<'i, 'a>(run: &Run, all: &'i [Incident<'a>]) -> Option<&'i Incident<
     (all.first()).filter(|first| first.violation().is_some() || is_worst(first))
 }
 
-/// Returns true if an anomaly's name says that an acknowledged write is gone. In a lost update both
-/// writes happened.
-fn is_loss(anomaly: &str) -> bool {
-    let has = |word| anomaly.split([' ', '-']).any(|one| one == word);
-    (has("lost") && !has("update")) || anomaly.ends_with("rolled back")
-}
-
 /// Says how many acknowledged writes a verdict of the check `kept` found lost.
 fn count_of_losses(kept: &Verdict) -> String {
     let lost = kept.details["lost"].as_array().map_or(0, Vec::len);
@@ -155,7 +149,7 @@ fn of_violation<'a>(run: &Run, verdict: &'a Verdict, violation: &'a Violation) -
         .counterexample(violation)
         .map_or(node, |first| first.origin.node)
         .filter(|node| node != calls::HOST);
-    let is_lost = is_loss(&violation.anomaly)
+    let is_lost = is_lost_write(&violation.anomaly)
         && !is_users_own(verdict)
         && verdict.checker != catalogue::WHITE_BOX.name;
     let acknowledged = match violation.operations.is_empty() || violation.anomaly == LOST_WRITE {
@@ -293,7 +287,7 @@ impl<'a> Incident<'a> {
             // This one says how many writes are lost, and the others are its consequences.
             _ if violation.anomaly == LOST_WRITE => Simplicity::GoneAtTheEnd,
             0 => Simplicity::Unseen,
-            _ if is_loss(&violation.anomaly) => Simplicity::LostWrite,
+            _ if is_lost_write(&violation.anomaly) => Simplicity::LostWrite,
             count if is_tangle => Simplicity::Tangle(count),
             _ => Simplicity::Named,
         }

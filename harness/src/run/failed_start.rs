@@ -82,6 +82,7 @@ pub async fn record(
         exit_code: code,
         interrupted,
         figures: None,
+        failures: Vec::new(),
         verdicts,
         evidence: Evidence::default(),
         obligations: Vec::new(),

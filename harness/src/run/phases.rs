@@ -540,7 +540,8 @@ impl<'a> Phases<'a> {
         match recovered {
             Ok(after) => ending.recovered_after_ns = Some(nanos(after)),
             Err(problem) => {
-                ending.not_recovered = Some(problem);
+                ending.not_recovered = Some(problem.words);
+                ending.obstacles = problem.obstacles;
                 let silent = cluster.diagnosis().waits(began).await.into_iter();
                 ending.silent = silent.map(|(node, _)| node.to_string()).collect();
                 ending.causes = cluster

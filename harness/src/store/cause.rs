@@ -7,6 +7,8 @@ use checker::Verdict;
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
+use crate::util::word::word_enum;
+
 /// Everything that the harness knows about why one node failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cause {
@@ -73,6 +75,33 @@ pub enum Kind {
     FailedStart,
     /// The cluster did not recover after the last heal.
     FailedRecovery,
+}
+
+/// What kept a group of nodes from recovering.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Obstacle {
+    /// What was wrong.
+    pub state: Unrecovered,
+    /// Name of a node that it concerns.
+    pub node: Option<String>,
+    /// The last error that a client got.
+    pub error: Option<String>,
+}
+
+word_enum! {
+    /// State of a cluster that has not recovered. The words are keys of failures.
+    pub enum Unrecovered {
+        /// A node does not answer.
+        Silent = "a node does not answer",
+        /// No node leads.
+        NoLeader = "no node leads",
+        /// A node does not follow the leader, or has not caught up.
+        Behind = "a node stays behind",
+        /// A node still says that its disk is full.
+        DiskFull = "a disk stays full",
+        /// Writes fail.
+        NoWrites = "writes fail",
+    }
 }
 
 /// Line of a log, and its place.

@@ -89,6 +89,7 @@ mod tests {
                 exit_code: code,
                 interrupted: false,
                 figures: None,
+                failures: Vec::new(),
                 verdicts: Vec::new(),
                 evidence: verdict::Evidence::default(),
                 obligations: Vec::new(),

@@ -8,7 +8,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::store::calls::CheckResult;
-use crate::store::cause::Cause;
+use crate::store::cause::{Cause, Obstacle};
 use crate::store::obligations::{NotTested, Obligation};
 use crate::store::{self, evidence};
 
@@ -28,6 +28,9 @@ pub struct RunEnd {
     pub recovered_after_ns: Option<u64>,
     /// Reason why the cluster did not count as recovered, if it did not.
     pub not_recovered: Option<String>,
+    /// The same as values. Files of earlier releases lack them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub obstacles: Vec<Obstacle>,
     /// True if the user interrupted the run before the recovery had its time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub recovery_cut_short: bool,

@@ -43,6 +43,7 @@
 use checker::{Valid, Verdict};
 use serde::{Deserialize, Serialize};
 
+use crate::store::failures::RunFailure;
 use crate::store::obligations::{Answer, NotTested, Obligation, Shortfall, Subject, Unmet};
 
 /// Version of the format of `verdict.json`. Adding a field keeps the number. Removing or changing a
@@ -64,6 +65,9 @@ pub struct VerdictFile {
     /// Run in figures. `None` if no client worked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub figures: Option<Figures>,
+    /// What went wrong, the gravest first. Older files lack it, so read it with [`RunFailure::all_of`].
+    #[serde(default)]
+    pub failures: Vec<RunFailure>,
     /// Results of all checks, worst first.
     pub verdicts: Vec<Verdict>,
     /// State of the files that the checks need. Left out of the JSON if all files were there and
@@ -217,6 +221,13 @@ pub struct LostWrite {
     pub dropped_by: Vec<(String, u64)>,
     /// Reason why the write should have been kept. `None` if the replication mode allows the loss.
     pub beyond: Option<String>,
+}
+
+impl LostWrite {
+    /// Returns the lost writes in the details of a verdict.
+    pub fn all_in(verdict: &Verdict) -> Vec<LostWrite> {
+        Vec::deserialize(&verdict.details["lost"]).unwrap_or_default()
+    }
 }
 
 impl std::fmt::Display for LostWrite {

@@ -4,6 +4,7 @@ mod assertions;
 mod commands;
 mod containers;
 mod effects;
+mod failures;
 mod findings;
 mod obligations;
 mod sdks;

@@ -19,12 +19,13 @@ use checker::{History, Valid, Verdict, Violation};
 use serde_json::json;
 
 use crate::checks::losses::Losses;
-use crate::checks::{Input, verdict};
+use crate::checks::{Input, Output, verdict};
+use crate::store::failures::{Class, Detection};
 use crate::store::verdict::{LOST_WRITE, LostWrite};
 pub(super) use log::Log;
 pub(super) use old_values::name_old_values;
 
-pub(super) fn check(input: &Input<'_>) -> Option<Verdict> {
+pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let (run, ending, losses) = (input.run, input.run.ending.as_ref()?, input.losses);
     let recovered = ending.recovered_after_ns.is_some();
     let by_log = match (&ending.journal, &ending.journal_unread) {
@@ -39,7 +40,17 @@ pub(super) fn check(input: &Input<'_>) -> Option<Verdict> {
     // The missing end of a history may have the read that found a late write.
     let by_reads = (input.gap.is_none() && ending.reads_every_key)
         .then(|| reads::check(&run.history, input.audit().clone(), ending, losses));
-    join(by_reads.flatten(), by_log)
+    let verdict = join(by_reads.flatten(), by_log)?;
+
+    // Only logs that differ make it invalid without a lost write.
+    if verdict.violations.is_empty() {
+        return Some(Output::summarized(Class::Anomaly, "diverged logs", verdict));
+    }
+    let detections = Detection::lost_writes(&verdict.violations, &LostWrite::all_in(&verdict));
+    Some(Output {
+        verdict,
+        detections,
+    })
 }
 
 /// Joins the verdict by the final reads with that by the database's own log or journal. The worse one stands. Of two

@@ -3,12 +3,14 @@
 pub mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cluster::deployment::Reports;
 use crate::network::addresses::NodeId;
 use crate::network::layout::Group;
+use crate::store::cause::{Obstacle, Unrecovered};
 use crate::store::observation::NodeStatus;
 
 /// Time limit for the recovery. It is generous, because an election takes well under a second.
@@ -17,12 +19,41 @@ pub const BOUND: Duration = Duration::from_secs(15);
 /// The same limit if a node stays down after a crash. The cluster can then recover only in part.
 const BOUND_IN_PART: Duration = Duration::from_secs(2);
 
+/// Why a cluster has not recovered.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Problem {
+    /// The reasons as values.
+    pub obstacles: Vec<Obstacle>,
+    /// The same for people.
+    pub words: String,
+}
+
+impl Problem {
+    fn new(state: Unrecovered, node: impl Display, words: String) -> Problem {
+        let obstacle = Obstacle {
+            state,
+            node: Some(node.to_string()),
+            error: None,
+        };
+        Problem {
+            obstacles: vec![obstacle],
+            words,
+        }
+    }
+
+    fn and(mut self, other: Problem) -> Problem {
+        self.obstacles.extend(other.obstacles);
+        self.words = format!("{}; {}", self.words, other.words);
+        self
+    }
+}
+
 /// Waits until all nodes follow the same leader and have applied all its entries. Returns how long
 /// that took. If the database reports less, it waits for as much as the database reports.
 ///
 /// # Errors
-/// The cluster has not recovered within `bound`. The text names what was still missing.
-pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, String> {
+/// The cluster has not recovered within `bound`.
+pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Problem> {
     let (began, mut goals) = (Instant::now(), BTreeMap::<String, Goal>::new());
     loop {
         let of_group = |group: Group| {
@@ -30,17 +61,17 @@ pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, String
             let reports = cluster.deployment().reports_of(group.nodes[0]);
             let goal = goals.entry(group.name.clone()).or_default();
             let behind = || goal.behind(&fresh).filter(|_| reports == Reports::Position);
-            let problem = missing(&group.nodes, &fresh, reports).or_else(behind)?;
-            Some(match cluster.addresses().layout().has_several() {
-                true => format!("in {}, {problem}", group.name),
-                false => problem,
-            })
+            let mut problem = missing(&group.nodes, &fresh, reports).or_else(behind)?;
+            if cluster.addresses().layout().has_several() {
+                problem.words = format!("in {}, {}", group.name, problem.words);
+            }
+            Some(problem)
         };
         let problem = match cluster
             .groups()
             .into_iter()
             .filter_map(of_group)
-            .reduce(|all, next| format!("{all}; {next}"))
+            .reduce(Problem::and)
         {
             None => return Ok(began.elapsed()),
             Some(problem) => problem,
@@ -75,16 +106,17 @@ struct Goal(Option<((NodeId, u64), u64)>);
 
 impl Goal {
     /// Names a node that has not reached the goal. `None` if all have.
-    fn behind(&mut self, statuses: &[(NodeId, NodeStatus)]) -> Option<String> {
+    fn behind(&mut self, statuses: &[(NodeId, NodeStatus)]) -> Option<Problem> {
         let (leader, leads) = leader(statuses)?;
         let reign = (*leader, leads.term);
         self.0.take_if(|(known, _)| *known != reign);
         let (_, goal) = *self.0.get_or_insert((reign, leads.last));
         let (node, status) = statuses.iter().find(|(_, status)| status.last < goal)?;
-        Some(format!(
+        let words = format!(
             "{node} has not caught up with {leader}: it is at position {} of {goal}",
             status.last
-        ))
+        );
+        Some(Problem::new(Unrecovered::Behind, node, words))
     }
 }
 
@@ -98,20 +130,25 @@ pub fn missing(
     nodes: &[NodeId],
     statuses: &[(NodeId, NodeStatus)],
     reports: Reports,
-) -> Option<String> {
+) -> Option<Problem> {
     let silent: Vec<String> = nodes
         .iter()
         .filter(|node| !statuses.iter().any(|(known, _)| known == *node))
         .map(ToString::to_string)
         .collect();
     if !silent.is_empty() {
-        return Some(format!("{} did not answer", silent.join(", ")));
+        let words = format!("{} did not answer", silent.join(", "));
+        return Some(Problem::new(Unrecovered::Silent, &silent[0], words));
     }
     if reports == Reports::Nothing {
         return None;
     }
     let Some((leader, leads)) = leader(statuses) else {
-        return Some("no node leads".into());
+        return Some(Problem::new(
+            Unrecovered::NoLeader,
+            nodes.first()?,
+            "no node leads".into(),
+        ));
     };
     if reports < Reports::Log {
         return None;
@@ -120,26 +157,25 @@ pub fn missing(
         if status.term != leads.term
             || (node != leader && status.leader.as_deref() != Some(&leader.to_string()))
         {
-            return Some(format!(
-                "{node} does not follow {leader} in term {}",
-                leads.term
-            ));
+            let words = format!("{node} does not follow {leader} in term {}", leads.term);
+            return Some(Problem::new(Unrecovered::Behind, node, words));
         }
         if status.disk_full {
-            return Some(format!("{node} still says that its disk is full"));
+            let words = format!("{node} still says that its disk is full");
+            return Some(Problem::new(Unrecovered::DiskFull, node, words));
         }
     }
     let applied: BTreeSet<u64> = statuses.iter().map(|(_, status)| status.applied).collect();
     if applied.len() > 1 {
-        return Some(format!(
-            "nodes have applied up to different indices: {applied:?}"
-        ));
+        let words = format!("nodes have applied up to different indices: {applied:?}");
+        return Some(Problem::new(Unrecovered::Behind, leader, words));
     }
     (leads.commit != leads.last || leads.applied != leads.commit).then(|| {
-        format!(
+        let words = format!(
             "{leader} has applied {} of {} entries",
             leads.applied, leads.last
-        )
+        );
+        Problem::new(Unrecovered::Behind, leader, words)
     })
 }
 
@@ -166,7 +202,7 @@ mod tests {
             .iter()
             .map(|(node, s)| (NodeId(*node), s.clone()))
             .collect();
-        missing(&[NodeId(1), NodeId(2)], &statuses, Reports::Log)
+        missing(&[NodeId(1), NodeId(2)], &statuses, Reports::Log).map(|problem| problem.words)
     }
 
     #[test]
@@ -206,7 +242,7 @@ mod tests {
         };
         let mut goal = Goal::default();
         let said = goal.behind(&[at(1, "leader", 9), at(2, "follower", 0)]);
-        assert!(said.unwrap().contains("position 0 of 9"));
+        assert!(said.unwrap().words.contains("position 0 of 9"));
         assert_eq!(
             goal.behind(&[at(1, "leader", 20), at(2, "follower", 9)]),
             None

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use workloads::ledger::Ledger;
 
+use crate::cluster::recovery::Problem;
+use crate::store::cause::{Obstacle, Unrecovered};
 use crate::util::sync::lock;
 
 /// Result of the wait.
@@ -15,8 +17,8 @@ pub enum Writes {
     Untried,
     /// None succeeded, but none failed either, as when every compare-and-set finds another value.
     Undecided,
-    /// The text says where, and with which error.
-    Fail(String),
+    /// They fail.
+    Fail(Problem),
 }
 
 /// Lets clients work until a write has succeeded that began at `since` or later. If all `nodes` took writes at first, none
@@ -57,11 +59,22 @@ fn state(ledger: &Ledger, nodes: u16, since: Duration, round: Duration) -> Write
         _ if writers.is_empty() => Writes::Untried,
         (None, true) => Writes::Work,
         (None, false) => Writes::Undecided,
-        (Some((node, _, error)), true) => Writes::Fail(format!(
-            "{node} takes no writes any more; its last error: {error}"
-        )),
-        (Some((node, _, error)), false) => Writes::Fail(format!(
-            "no write succeeded any more; the last error, at {node}: {error}"
-        )),
+        (Some((node, _, error)), _) => {
+            let words = if some_work {
+                format!("{node} takes no writes any more; its last error: {error}")
+            } else {
+                format!("no write succeeded any more; the last error, at {node}: {error}")
+            };
+            let obstacle = Obstacle {
+                state: Unrecovered::NoWrites,
+                node: Some(node.to_string()),
+                error: Some(error.to_string()),
+            };
+
+            Writes::Fail(Problem {
+                obstacles: vec![obstacle],
+                words,
+            })
+        }
     }
 }

@@ -3,6 +3,7 @@
 //! A thread collects the records that nodes and commands leave there.
 
 mod calm;
+mod examples;
 mod inbox;
 mod scripts;
 mod tally;

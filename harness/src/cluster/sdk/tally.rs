@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use crate::cluster::sdk::examples::Examples;
 use crate::store::Lines;
 use crate::store::assertions::{Assertion, Claim, Counterexample, Line, Malformed, Origin};
 use crate::util::excerpt::excerpt;
@@ -76,6 +77,7 @@ fn parse(text: &str) -> Result<Record, String> {
 pub(super) struct Tally {
     file: Lines,
     assertions: BTreeMap<(Claim, String), Assertion>,
+    examples: BTreeMap<(Claim, String), Examples>,
     malformed: Malformed,
     /// True after the setup record.
     pub(super) is_set_up: bool,
@@ -92,6 +94,7 @@ impl Tally {
         Tally {
             file,
             assertions: BTreeMap::new(),
+            examples: BTreeMap::new(),
             malformed: Malformed::default(),
             is_set_up: false,
             is_in_doubt: false,
@@ -188,20 +191,31 @@ impl Tally {
             *count += 1;
             *count == 1
         });
-        if breaks && is_first {
-            let details = record.details.as_deref().map_or("", RawValue::get);
-            let (origin, details) = (origin.clone(), excerpt(details, LONGEST_DETAILS));
-            (one.location, one.failure) = (
-                location(),
-                Some(Counterexample {
-                    time_ns,
-                    origin,
-                    details,
-                }),
-            );
+
+        let example = breaks.then(|| Counterexample {
+            time_ns,
+            origin: origin.clone(),
+            details: excerpt(
+                record.details.as_deref().map_or("", RawValue::get),
+                LONGEST_DETAILS,
+            ),
+        });
+        let example = example.filter(|example| {
+            self.examples
+                .entry((claim, one.message.clone()))
+                .or_default()
+                .admit(example)
+        });
+        let is_kept = example.is_some();
+
+        if one.failure.is_some() {
+            one.further.extend(example);
+        } else if is_kept {
+            one.location = location();
+            one.failure = example;
             self.broken.push(one.clone());
         }
-        if is_new || is_first || is_declared_late {
+        if is_new || is_first || is_declared_late || is_kept {
             self.file.append(&Line::Assertion(one.clone()));
         }
         Ok(())

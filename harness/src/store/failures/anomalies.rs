@@ -97,3 +97,8 @@ pub(super) fn key(anomaly: &str) -> String {
         name => name.replace("-process", "-realtime"),
     }
 }
+
+/// Returns true if an anomaly says that an acknowledged write is gone.
+pub fn is_lost_write(anomaly: &str) -> bool {
+    Loss::shown_by(anomaly).is_certain()
+}

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::os::host_info::BUILD;
 use crate::store::failures::{Class, Detection, Records, versions};
+use crate::store::injection::Injection;
 use crate::store::observation::{Harm, Observation};
 use crate::store::upgrade;
 use crate::store::verdict::Figures;
@@ -34,7 +35,7 @@ pub struct Circumstances {
     pub settings: BTreeMap<String, String>,
     /// The faults that acted, and each [`Harm`] that they did.
     pub faults: BTreeSet<String>,
-    /// Only the faults that had their intended effect.
+    /// Only the faults that had a measured effect.
     pub effective: BTreeSet<String>,
 }
 
@@ -91,8 +92,8 @@ fn effective_faults(run: Records<'_>, figures: &Figures) -> BTreeSet<String> {
     let injections = run
         .injections
         .iter()
-        .filter(|injection| injection.effect.is_some());
-    let parts = injections.flat_map(|injection| &injection.acts_as);
+        .filter(|injection| injection.was_drawn() && injection.has_acted());
+    let parts = injections.flat_map(Injection::names);
 
     kinds
         .map(|kind| &kind.fault)

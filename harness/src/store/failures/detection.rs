@@ -1,5 +1,6 @@
 //! What a single check has found. Each constructor decides the symptom of one kind of failure.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt as _;
@@ -8,10 +9,11 @@ use std::path::Path;
 use checker::{Violation, terminal};
 
 use crate::store::assertions::Counterexample;
-use crate::store::cause::{Cause, Kind, LogLine, Sign, Status};
+use crate::store::cause::{Cause, Kind, LogLine, Obstacle, Sign, Status};
 use crate::store::failures::anomalies::{self, Loss};
 use crate::store::failures::{Class, Records, Report, Symptom, legacy, output, wording};
 use crate::store::injection::Injection;
+use crate::store::verdict::LostWrite;
 
 /// Length in bytes of the longest line that an entry's pattern sees.
 const LONGEST_LINE: usize = 2000;
@@ -37,8 +39,10 @@ pub(super) enum Source {
         loss: Loss,
         /// Events that completed them.
         events: Vec<u64>,
-        /// Events that acknowledged writes which are certainly lost.
-        lost: Vec<u64>,
+        /// Key or object that they work on.
+        object: Option<String>,
+        /// Writes that are certainly lost, each as the event that acknowledged it, and its key.
+        lost: Vec<(u64, Option<String>)>,
     },
     /// An assertion, and the call in which it failed.
     Assertion {
@@ -107,7 +111,9 @@ impl Detection {
 
         // The later operations only reveal a loss, and may reveal other bugs too.
         let loss = Loss::shown_by(&violation.anomaly);
-        let lost = Vec::from_iter(events.iter().copied().min().filter(|_| loss.is_certain()));
+        let object = violation.key.as_deref().map(String::from);
+        let write = events.iter().min().filter(|_| loss.is_certain());
+        let lost = Vec::from_iter(write.map(|event| (*event, object.clone())));
 
         let symptom = anomaly_symptom(&violation.anomaly);
         Detection {
@@ -116,21 +122,27 @@ impl Detection {
                 .min()
                 .zip(ends_ns.max())
                 .map(|(first, last)| first..=last),
-            source: Source::History { loss, lost, events },
+            source: Source::History {
+                loss,
+                events,
+                object,
+                lost,
+            },
             ..Detection::new(symptom, &violation.anomaly, &violation.explanation)
         }
     }
 
-    /// Describes the writes that these events acknowledged, and that are missing at the end. The `violations` explain only some.
-    pub fn lost_writes(
-        violations: &[Violation],
-        events: impl Iterator<Item = u64>,
-    ) -> Vec<Detection> {
+    /// Describes the `writes` that are missing at the end. The `violations` explain only some.
+    pub fn lost_writes(violations: &[Violation], writes: &[LostWrite]) -> Vec<Detection> {
         let mut detections: Vec<Detection> = violations.iter().map(Detection::anomaly).collect();
         if let Some(Source::History { lost, .. }) =
             detections.first_mut().map(|first| &mut first.source)
         {
-            lost.extend(events);
+            lost.extend(
+                writes
+                    .iter()
+                    .map(|write| (write.event, Some(write.key.clone()))),
+            );
         }
         detections
     }
@@ -249,13 +261,8 @@ impl Detection {
         })
     }
 
-    /// Describes a failed recovery: by the errors in the logs, or else by what was `missing`.
-    pub fn failed_recovery(
-        missing: &str,
-        causes: &[Cause],
-        summary: &str,
-        run: Records<'_>,
-    ) -> Vec<Detection> {
+    /// Describes a failed recovery: by the errors in the logs, or else by the state of the cluster.
+    pub fn failed_recovery(causes: &[Cause], summary: &str, run: Records<'_>) -> Vec<Detection> {
         let explained: Vec<Detection> = causes
             .iter()
             .filter_map(|cause| Detection::cause(cause, run.directory))
@@ -268,31 +275,42 @@ impl Detection {
             .ending
             .and_then(|ending| ending.not_recovered.as_deref());
         let what = wording::of_sentence(problem.unwrap_or(legacy::UNNAMED));
-        let of_node = |node: Option<&String>| Detection {
-            node: node.cloned(),
-            source: Source::Recovery,
-            ..Detection::unnamed(Symptom::new(Class::NoRecovery, missing), &what, summary)
+        let obstacles = match run.ending {
+            Some(ending) if !ending.obstacles.is_empty() => ending.obstacles.clone(),
+            ending => vec![Obstacle {
+                node: ending.and_then(|ending| ending.silent.first().cloned()),
+                ..legacy::obstacle_in(problem.unwrap_or(summary))
+            }],
         };
 
-        match run.ending.map(|ending| ending.silent.as_slice()) {
-            None | Some([]) => vec![of_node(None)],
-            Some(silent) => silent.iter().map(Some).map(of_node).collect(),
-        }
+        let describe = |obstacle: &Obstacle| Detection {
+            node: obstacle.node.clone(),
+            source: Source::Recovery,
+            ..Detection::unnamed(
+                Symptom::new(Class::NoRecovery, obstacle_key(obstacle)),
+                &what,
+                summary,
+            )
+        };
+        obstacles.iter().map(describe).collect()
     }
 
     /// Describes a time in which a connected majority served nobody.
     pub fn outage(time_ns: RangeInclusive<u64>, summary: &str, run: Records<'_>) -> Detection {
-        let mut outage = Detection::unnamed(Symptom::new(Class::Outage, ""), "", summary);
+        let mut outage = Detection::unnamed(Symptom::only(Class::Outage), "", summary);
         outage.time_ns = Some(time_ns);
         outage.report.what = legacy::name_of_outage(outage.faults_meanwhile(run));
         outage
     }
 
     /// Describes each limit of the service level that a run has broken.
-    pub fn broken_limits(limits: &[&str], summary: &str) -> Vec<Detection> {
-        let what = format!("{} beyond the limit", limits.join(" and "));
-        let of_limit = |limit: &&str| {
-            Detection::unnamed(Symptom::new(Class::ServiceLevel, *limit), &what, summary)
+    pub fn broken_limits(limits: &BTreeSet<String>, summary: &str) -> Vec<Detection> {
+        let what = format!(
+            "{} beyond the limit",
+            Vec::from_iter(limits.clone()).join(" and ")
+        );
+        let of_limit = |limit: &String| {
+            Detection::unnamed(Symptom::new(Class::ServiceLevel, limit), &what, summary)
         };
 
         limits.iter().map(of_limit).collect()
@@ -320,11 +338,23 @@ impl Detection {
 }
 
 pub(super) fn anomaly_symptom(anomaly: &str) -> Symptom {
-    if Loss::shown_by(anomaly).is_certain() {
-        Symptom::new(Class::LostWrite, "")
+    if anomalies::is_lost_write(anomaly) {
+        Symptom::only(Class::LostWrite)
     } else {
         Symptom::new(Class::Anomaly, anomalies::key(anomaly))
     }
+}
+
+pub(super) fn obstacle_key(obstacle: &Obstacle) -> String {
+    // How a client fails to reach a node is chance.
+    let error = obstacle
+        .error
+        .as_deref()
+        .filter(|error| !output::is_connection_error(error));
+    with_cause(
+        &obstacle.state.to_string(),
+        &wording::key(error.unwrap_or_default()),
+    )
 }
 
 pub(super) fn with_cause(name: &str, cause: &str) -> String {

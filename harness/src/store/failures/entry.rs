@@ -16,8 +16,9 @@ pub struct Entry {
     // The symptom.
     class: Option<Class>,
     service: Option<String>,
-    key: Option<String>,
-    key_pattern: Option<Pattern>,
+    /// The key. Without `class`, it is the name that the check gave, as in earlier releases.
+    what: Option<String>,
+    what_pattern: Option<Pattern>,
 
     // The circumstances.
     system: Option<String>,
@@ -33,7 +34,6 @@ pub struct Entry {
 
     // What a check said.
     check: Option<String>,
-    what: Option<String>,
     line: Option<Pattern>,
     exit: Option<String>,
 
@@ -82,18 +82,26 @@ impl Entry {
                 report,
                 failure.symptom.class,
                 self.check.as_deref(),
-                self.what.as_deref(),
+                self.name_by_check(),
             )
             && self.line.as_ref().is_none_or(has_line)
             && self.exit.as_ref().is_none_or(has_exit)
     }
 
+    fn key(&self) -> Option<&str> {
+        self.what.as_deref().filter(|_| self.class.is_some())
+    }
+
+    fn name_by_check(&self) -> Option<&str> {
+        self.what.as_deref().filter(|_| self.class.is_none())
+    }
+
     fn matches_symptom(&self, symptom: &Symptom) -> bool {
         self.class.is_none_or(|class| class == symptom.class)
             && (self.service.is_none() || self.service == symptom.service)
-            && self.key.as_ref().is_none_or(|key| *key == symptom.key)
+            && self.key().is_none_or(|key| key == symptom.key)
             && self
-                .key_pattern
+                .what_pattern
                 .as_ref()
                 .is_none_or(|pattern| pattern.is_match(symptom.key.as_bytes()))
     }
@@ -154,7 +162,7 @@ impl Entry {
             return class == Class::Anomaly;
         }
 
-        let has_name = what.is_none_or(|what| self.what.as_deref().is_none_or(|own| own == what));
+        let has_name = what.is_none_or(|what| self.name_by_check().is_none_or(|own| own == what));
         own_class == Some(class) && has_name
     }
 
@@ -171,15 +179,12 @@ impl Entry {
 
     /// Says why it must not excuse failures.
     pub(super) fn why_no_excuse(&self) -> Option<&'static str> {
-        let names_cause = self.key.is_some()
-            || self.key_pattern.is_some()
-            || self.what.is_some()
-            || self.line.is_some();
+        let names_cause = self.what_pattern.is_some() || self.what.is_some() || self.line.is_some();
 
         if self.reason.trim().is_empty() {
             Some("reason is empty: say why this failure is accepted, or give a link")
-        } else if !names_cause && self.class.is_some_and(Class::has_keys) {
-            Some("this entry would excuse every failure of its class: add key or line")
+        } else if !names_cause && self.class.is_some_and(|class| class.only_key().is_none()) {
+            Some("this entry would excuse every failure of its class: add what or line")
         } else if !names_cause && self.class.is_none() && self.check.is_some() {
             Some("this entry would excuse every failure of its check: add what or line")
         } else {
@@ -194,8 +199,8 @@ impl Entry {
             .clone()
             .or(self.class.map(|class| class.to_string()))
             .unwrap_or_default();
-        let text = self.key.as_deref().or(self.what.as_deref());
-        let pattern = self.key_pattern.as_ref().or(self.line.as_ref());
+        let text = self.what.as_deref();
+        let pattern = self.what_pattern.as_ref().or(self.line.as_ref());
 
         match text.or(pattern.map(Pattern::as_str)) {
             Some(cause) => format!("{kind}: {cause}"),

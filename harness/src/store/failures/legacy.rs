@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use checker::{Valid, Verdict};
+use checker::{Valid, Verdict, Violation};
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::store::assertions::Assertions;
-use crate::store::cause::{self, End, Kind, LogLine, Sign, Status};
-use crate::store::failures::detection::{anomaly_symptom, with_cause};
+use crate::store::assertions::{Assertion, Assertions};
+use crate::store::cause::{self, End, Kind, LogLine, Obstacle, Sign, Status, Unrecovered};
+use crate::store::failures::detection::{anomaly_symptom, obstacle_key, with_cause};
 use crate::store::failures::{
     Circumstances, Class, Detection, Records, Report, RunFailure, Symptom, output, wording,
 };
@@ -17,7 +17,7 @@ use crate::store::injection::Injection;
 use crate::store::load;
 use crate::store::observation::Harm;
 use crate::store::plan::Plan;
-use crate::store::verdict::{LOST_WRITE, VerdictFile};
+use crate::store::verdict::{LOST_WRITE, LostWrite, VerdictFile};
 use crate::util::counts::counted;
 
 /// The first release called every failure so that had neither an anomaly nor a log line.
@@ -75,11 +75,7 @@ impl Detection {
                 )]
             }
             Class::LostWrite | Class::Anomaly => {
-                let lost = details["lost"].as_array().into_iter().flatten();
-                Detection::lost_writes(
-                    &verdict.violations,
-                    lost.filter_map(|write| write["event"].as_u64()),
-                )
+                Detection::lost_writes(&verdict.violations, &LostWrite::all_in(verdict))
             }
             Class::Invariant | Class::Stuck => violations
                 .map(|violation| Detection::named(class, violation))
@@ -89,17 +85,13 @@ impl Detection {
                 .collect(),
             Class::Assertion => {
                 let assertions = Assertions::of(verdict).unwrap_or_default().assertions;
-                let examples = assertions.iter().flat_map(|assertion| {
-                    assertion
-                        .counterexamples()
-                        .map(|example| (&assertion.message, example))
-                });
-                examples
-                    .zip(violations)
-                    .map(|((message, example), violation)| {
-                        Detection::assertion(message, example, violation)
-                    })
-                    .collect()
+                let detect = |(assertion, violation): (&Assertion, &Violation)| {
+                    let examples = assertion.counterexamples();
+                    Vec::from_iter(examples.map(|example| {
+                        Detection::assertion(&assertion.message, example, violation)
+                    }))
+                };
+                assertions.iter().zip(violations).flat_map(detect).collect()
             }
             Class::Damage => {
                 let key = if details["unnoticed"].is_null() {
@@ -113,15 +105,7 @@ impl Detection {
                 .iter()
                 .filter_map(|cause| Detection::cause(cause, run.directory))
                 .collect(),
-            Class::NoRecovery => {
-                let problem = run.ending.and_then(|ending| ending.not_recovered.as_ref());
-                Detection::failed_recovery(
-                    &missing_in(problem.unwrap_or(summary)),
-                    &cause::of(verdict),
-                    summary,
-                    run,
-                )
-            }
+            Class::NoRecovery => Detection::failed_recovery(&cause::of(verdict), summary, run),
             Class::Outage => {
                 let [from_ns, to_ns] =
                     ["from_ns", "to_ns"].map(|end| details[end].as_u64().unwrap_or(0));
@@ -130,10 +114,7 @@ impl Detection {
             Class::ServiceLevel => {
                 let limits = details.as_object().into_iter().flatten();
                 let broken = limits.filter(|(_, limit)| limit["valid"] == json!(Valid::No));
-                Detection::broken_limits(
-                    &Vec::from_iter(broken.map(|(name, _)| name.as_str())),
-                    summary,
-                )
+                Detection::broken_limits(&broken.map(|(name, _)| name.clone()).collect(), summary)
             }
         };
 
@@ -175,9 +156,32 @@ fn output_in(explanation: &str) -> &str {
     rest.split("\nFaults at that time: ").next().unwrap_or(rest)
 }
 
-/// Returns the key for a sentence about a failed recovery.
-fn missing_in(problem: &str) -> String {
-    wording::of_sentence(problem)
+/// Reads a sentence about a failed recovery.
+pub(super) fn obstacle_in(problem: &str) -> Obstacle {
+    let error = problem
+        .split_once("last error")
+        .and_then(|(_, rest)| Some(rest.split_once(": ")?.1.into()));
+
+    Obstacle {
+        state: state_in(problem).unwrap_or(Unrecovered::Behind),
+        node: None,
+        error,
+    }
+}
+
+fn state_in(problem: &str) -> Option<Unrecovered> {
+    let states = [
+        ("last error", Unrecovered::NoWrites),
+        ("did not answer", Unrecovered::Silent),
+        ("no node leads", Unrecovered::NoLeader),
+        ("that its disk is full", Unrecovered::DiskFull),
+        ("has not caught up", Unrecovered::Behind),
+        ("does not follow", Unrecovered::Behind),
+        (" applied ", Unrecovered::Behind),
+    ];
+    states
+        .into_iter()
+        .find_map(|(words, state)| problem.contains(words).then_some(state))
 }
 
 /// Reads `was asked to end and (patroni) exited with 1`.
@@ -342,8 +346,9 @@ impl Signature {
                 with_cause(message, &output::cause_in_details(explanation))
             }
             Class::Crash => end_of(what).map_or_else(|| wording::key(what), |end| end.to_string()),
-            Class::NoRecovery => missing_in(what),
-            Class::Outage => String::new(),
+            Class::NoRecovery if state_in(what).is_some() => obstacle_key(&obstacle_in(what)),
+            Class::NoRecovery => wording::key(what),
+            Class::Outage => return Symptom::only(class),
             Class::ServiceLevel => what.trim_end_matches(" beyond the limit").into(),
             Class::Invariant | Class::Damage | Class::Stuck => what.clone(),
         };

@@ -27,12 +27,14 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::store::injection::Injection;
+use crate::store::load::StoredRun;
 use crate::store::node_names::NodeNames;
 use crate::store::observation::Observation;
 use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
 use crate::store::verdict::{Figures, VerdictFile};
 
+pub use anomalies::is_lost_write;
 pub use circumstances::{Circumstances, Needs};
 pub use detection::Detection;
 pub use entry::Entry;
@@ -95,6 +97,19 @@ pub struct Records<'a> {
     pub observations: &'a [Observation],
 }
 
+impl<'a> Records<'a> {
+    /// Returns those of a run that was read from `directory`.
+    pub fn of(directory: &'a Path, run: &'a StoredRun) -> Records<'a> {
+        Records {
+            directory,
+            plan: &run.plan,
+            ending: run.ending.as_ref(),
+            injections: &run.injections,
+            observations: &run.observations,
+        }
+    }
+}
+
 impl RunFailure {
     /// Returns one failure for each event that the checks have detected, the gravest first.
     pub fn from_detections(
@@ -137,7 +152,11 @@ impl RunFailure {
     ///
     /// A run in which no client worked has none, so that no list of known failures can let it pass.
     pub fn all_of(directory: &Path, plan: &Plan, file: &VerdictFile) -> Vec<RunFailure> {
-        legacy::failures_of_run(directory, plan, file)
+        if file.failures.is_empty() {
+            legacy::failures_of_run(directory, plan, file)
+        } else {
+            file.failures.clone()
+        }
     }
 
     /// Returns the explanation or the log line.

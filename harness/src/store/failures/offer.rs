@@ -34,10 +34,7 @@ pub fn entry_for(failure: &RunFailure, needs: &Needs) -> String {
         ("# versions", versions.as_deref().map(quoted)),
         ("class", Some(quoted(&symptom.class.to_string()))),
         ("service", symptom.service.as_deref().map(quoted)),
-        (
-            "key",
-            symptom.class.has_keys().then(|| quoted(&symptom.key)),
-        ),
+        ("what", Some(quoted(&symptom.key))),
         ("exit", common_status(failure).map(quoted)),
         ("nodes", needs.nodes.map(|nodes| nodes.to_string())),
         (

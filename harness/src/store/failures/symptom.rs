@@ -12,7 +12,7 @@ word_enum! {
     /// Class of a failure, the gravest first.
     #[derive(PartialOrd, Ord, Hash)]
     pub enum Class {
-        /// An acknowledged write is gone. It has no key, because each workload has another name for that.
+        /// An acknowledged write is gone. All have one key, whatever their workloads call them.
         LostWrite = "lost-write",
         /// The history has another contradiction. The key is its name.
         Anomaly = "anomaly",
@@ -30,7 +30,7 @@ word_enum! {
         Stuck = "stuck",
         /// The cluster did not recover in time. The key is an error in a log, or else what was missing.
         NoRecovery = "no-recovery",
-        /// A connected majority served nobody for too long. It has no key.
+        /// A connected majority served nobody for too long. All have one key.
         Outage = "outage",
         /// Clients got a worse service than demanded. The key is the name of the limit.
         ServiceLevel = "service-level",
@@ -62,9 +62,13 @@ impl Class {
         }
     }
 
-    /// Returns true if a key tells the failures of this class apart.
-    pub(super) fn has_keys(self) -> bool {
-        !matches!(self, Class::LostWrite | Class::Outage)
+    /// Returns the key of a class whose failures nothing tells apart.
+    pub(super) fn only_key(self) -> Option<&'static str> {
+        match self {
+            Class::LostWrite => Some("acknowledged write lost"),
+            Class::Outage => Some("connected nodes served nobody"),
+            _ => None,
+        }
     }
 }
 
@@ -87,6 +91,11 @@ impl Symptom {
             service: None,
             key: key.into(),
         }
+    }
+
+    /// Returns the symptom of a class that has only one.
+    pub(super) fn only(class: Class) -> Symptom {
+        Symptom::new(class, class.only_key().unwrap_or_default())
     }
 
     /// Describes it in a line: `an acknowledged write is lost`.

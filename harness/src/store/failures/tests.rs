@@ -186,6 +186,9 @@ fn patterns_and_versions_narrow_an_entry() {
     for (wrong, at, words) in [
         ("reason = ''\nwhat = 'a'", 1, "reason is empty"),
         ("reason = 'x'", 1, "add what or line"),
+        ("reason = 'x'\nclass = 'crash'", 1, "of its class"),
+        ("class = 'panic'", 3, "`crash`"),
+        ("nodes = 0", 3, "nodes is a number"),
         ("line = '.*'", 3, "matches an empty line"),
         ("versions = '^2'", 3, "no range of versions"),
     ] {
@@ -389,4 +392,71 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
 
     let unproved = known.unused(proved.iter());
     assert!(unproved.is_empty(), "add a row for {unproved:#?}");
+}
+
+#[test]
+fn each_page_of_a_finding_has_an_entry_for_the_script_that_measures_it() {
+    let pages = crate::util::build::sources()
+        .join("docs/results/findings")
+        .read_dir()
+        .unwrap();
+    let texts: Vec<String> = pages
+        .map(|page| std::fs::read_to_string(page.unwrap().path()).unwrap())
+        .collect();
+    let entries: Vec<&str> = texts
+        .iter()
+        .filter_map(|text| text.split_once("**Shows:** `")?.1.split('`').next())
+        .collect();
+
+    assert!(entries.len() > 10);
+    for fields in entries {
+        known::parse(&format!("known = [{{ {fields}, reason = 'x' }}]")).expect(fields);
+    }
+}
+
+#[test]
+fn an_offered_entry_holds_the_needs_or_else_the_faults_of_its_run() {
+    let loss = |nodes, faults: &[&str]| {
+        let mut failure = RunFailure::example(Class::LostWrite, "");
+        failure.circumstances.nodes = Some(nodes);
+        failure.circumstances.faults = faults.iter().map(ToString::to_string).collect();
+        [failure]
+    };
+    let seen = loss(1, &["kill", "pause"]);
+
+    let guessed = pasted(&seen);
+    assert!(guessed.excuses(&loss(3, &["kill", "latency"])));
+    assert!(!guessed.excuses(&loss(1, &["latency"])) && !guessed.excuses(&loss(1, &[])));
+
+    let needs = Needs {
+        nodes: Some(1),
+        faults: ["kill".into()].into(),
+    };
+    let measured =
+        known::parse(&entry_for(&seen[0], &needs).replace("reason = \"\"", "reason = 'x'"))
+            .unwrap()
+            .remove(0);
+    assert!(measured.matches(&loss(1, &["kill", "latency"])[0]));
+    assert!(
+        !measured.matches(&loss(3, &["kill"])[0]) && !measured.matches(&loss(1, &["pause"])[0])
+    );
+}
+
+#[test]
+fn a_journal_of_any_release_gives_the_same_symptom() {
+    let failure = RUN.down().remove(0);
+    let old = json!({
+        "system": "db", "check": "recovery", "what": "page N is torn", "faults": ["kill"], "variant": "", "exit": "exited with 1",
+        "versions": [], "lines": [], "rest": null, "former": null, "same_as": ["nodes", "page N is torn"],
+    });
+
+    assert_eq!(
+        serde_json::from_value::<RunFailure>(json!(failure)).unwrap(),
+        failure
+    );
+    assert_eq!(
+        serde_json::from_value::<RunFailure>(old).unwrap().symptom,
+        failure.symptom
+    );
+    assert!(serde_json::from_value::<RunFailure>(json!({"symptom": 7})).is_err());
 }

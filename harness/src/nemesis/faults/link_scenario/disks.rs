@@ -15,6 +15,7 @@ use crate::nemesis::faults::prelude::*;
 use crate::nemesis::faults::stage::Stage;
 use crate::nemesis::faults::traps;
 use crate::nemesis::faults::values::Files;
+use crate::store::observation::Harm;
 
 /// Number of acknowledged writes between the choice of a byte and its damage. A power loss may tear the last records of
 /// a log, so a database rightly drops them when they are damaged.
@@ -136,6 +137,12 @@ pub(super) async fn bad_disk(stage: &mut Stage<'_>, failing: Failing) -> Result<
             "failed one write",
         ),
     };
+    let harm = if failing == Failing::Space {
+        Harm::DiskFull
+    } else {
+        Harm::DiskError
+    };
+    stage.cluster.record_harm(id, harm);
     let bad = BadNode::new(stage, shared, None);
     disk.want(
         id,

@@ -3,9 +3,12 @@
 //! An entry for a failure also excuses its consequences. So each rule here needs a tie between the two, such as a shared
 //! operation. That both are in one run is not enough.
 
+mod losses;
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::store::failures::anomalies::Loss;
 use crate::store::failures::detection::{Source, with_cause};
 use crate::store::failures::{Class, Detection, Records, Report, Symptom, output};
 use crate::store::observation::Observation;
@@ -24,7 +27,7 @@ pub(super) fn group(
 ) -> BTreeMap<Symptom, Vec<Report>> {
     name_services(&mut detections, run);
     limit_causes(&mut detections);
-    join_losses(&mut detections, run);
+    losses::join(&mut detections, run);
 
     // A cause may be a consequence itself, so it must have its final symptom before others take that over.
     detections.sort_by_key(|detection| {
@@ -121,90 +124,6 @@ fn limit_causes(detections: &mut [Detection]) {
             detection.symptom.key = with_cause(name, "further causes");
         }
     }
-}
-
-/// Gives the symptom of a lost write to each anomaly that one explains.
-fn join_losses(detections: &mut [Detection], run: Records<'_>) {
-    let restarts_ns = restarts_of_all_ns(run);
-    let spans_restart = |detection: &Detection| {
-        detection
-            .time_ns
-            .as_ref()
-            .is_some_and(|time| restarts_ns.iter().any(|restart| time.contains(restart)))
-    };
-
-    let mut lost_events = BTreeSet::new();
-    let mut most_direct = Loss::Impossible;
-    let mut only_across_restarts = true;
-    for detection in detections.iter() {
-        if let Source::History { loss, lost, .. } = &detection.source {
-            most_direct = most_direct.min(*loss);
-            lost_events.extend(lost.iter().copied());
-            only_across_restarts &= spans_restart(detection);
-        }
-    }
-
-    // Many workloads overwrite a lost write before a check can name it. But if the database contradicts only what it
-    // had said before all its nodes were down, then it has forgotten that.
-    let has_forgotten = most_direct == Loss::Possible && only_across_restarts;
-    if !most_direct.is_certain() && !has_forgotten {
-        return;
-    }
-
-    for detection in detections {
-        let Source::History { loss, events, .. } = &detection.source else {
-            continue;
-        };
-
-        let has_lost_write = events.iter().any(|event| lost_events.contains(event));
-        let surrounds_lost_write = || match (events.iter().min(), events.iter().max()) {
-            (Some(first), Some(last)) if first < last => {
-                lost_events.range(first..last).next().is_some()
-            }
-            // A single operation, such as the read of a sum, contradicts all that came before it.
-            (_, last) => lost_events.first() < last,
-        };
-        let is_explained = match loss {
-            Loss::Missing | Loss::Undone => true,
-            Loss::Possible => has_lost_write || spans_restart(detection) || surrounds_lost_write(),
-            Loss::Unlikely => has_lost_write || spans_restart(detection),
-            Loss::Impossible => has_lost_write,
-        };
-
-        if is_explained {
-            detection.symptom = Symptom::new(Class::LostWrite, "");
-            detection.report.follows = *loss > most_direct;
-        }
-    }
-}
-
-/// Returns the times at which a node started after all nodes that serve clients had been down.
-fn restarts_of_all_ns(run: Records<'_>) -> Vec<u64> {
-    let layout = run.plan.layout();
-    let serving: BTreeSet<String> = layout
-        .all()
-        .take(layout.serving().into())
-        .map(|(node, _)| node.to_string())
-        .collect();
-
-    let mut down = BTreeSet::new();
-    let mut restarts_ns = Vec::new();
-    for (time_ns, node, is_up) in run
-        .observations
-        .iter()
-        .filter_map(Observation::start_or_end)
-    {
-        if !serving.contains(node) {
-            continue;
-        }
-
-        if !is_up {
-            down.insert(node);
-        } else if down.remove(node) && down.len() + 1 == serving.len() {
-            restarts_ns.push(time_ns);
-        }
-    }
-    restarts_ns
 }
 
 /// Returns the detection of which `effect` is a consequence, or another view.

@@ -1,0 +1,71 @@
+//! Tests of the failures that `verdict.json` lists.
+
+use serde_json::Value;
+
+use super::{CALM, Suite};
+
+fn failures(suite: &Suite) -> Vec<Value> {
+    let verdict: Value = serde_json::from_str(&suite.read("verdict.json")).expect("JSON");
+    verdict["failures"].as_array().expect("a list").clone()
+}
+
+fn keys(suite: &Suite) -> Vec<Value> {
+    failures(suite)
+        .iter()
+        .map(|failure| failure["symptom"]["key"].clone())
+        .collect()
+}
+
+#[test]
+fn a_known_cause_of_an_assertion_does_not_hide_another() {
+    let driver = r#"for error in 'reset by peer 1' 'reset by peer 2' 'wrong checksum'; do
+        assert always false 'reads work' "{\"error\": \"$error\"}"
+    done"#;
+    let suite = Suite::new("", &[("singleton_driver_a", driver)]);
+    suite.write(
+        "known.toml",
+        "[[known]]\ncheck = 'assertions'\nline = 'reset by peer'\nreason = 'reported'",
+        0o644,
+    );
+
+    suite.run(
+        &format!("{CALM} --known known.toml"),
+        1,
+        &["reported", "what = \"reads work: wrong checksum\""],
+    );
+    assert_eq!(
+        keys(&suite),
+        ["reads work: reset by peer N", "reads work: wrong checksum"]
+    );
+}
+
+#[test]
+fn each_cause_of_a_command_is_one_failure() {
+    let driver =
+        "mkdir once 2>/dev/null && echo 'error: busy' || echo \"error: row $$ is gone\"; exit 1";
+    let suite = Suite::new("", &[("parallel_driver_a", driver)]);
+
+    suite.run("--nemesis none --time 3", 1, &[]);
+    assert_eq!(
+        keys(&suite),
+        [
+            "parallel_driver_a exited with 1: error: busy",
+            "parallel_driver_a exited with 1: error: row N is gone"
+        ]
+    );
+}
+
+#[test]
+fn circumstances_say_what_a_fault_did() {
+    let suite = Suite::new("", &[("parallel_driver_a", "exit 1")]);
+    suite.run(
+        "--nemesis rolling-restart:how=term --interval 0.3 --time 3",
+        1,
+        &[],
+    );
+
+    assert_eq!(
+        failures(&suite)[0]["circumstances"]["faults"],
+        serde_json::json!(["rolling-restart", "term"])
+    );
+}
