@@ -93,6 +93,10 @@ pub trait Deployment: Send + Sync {
     fn obstacle(&self) -> Option<String> {
         None
     }
+    /// Returns true if that text is the whole cause, so that the nodes' logs have nothing to add.
+    fn is_obstacle_the_cause(&self) -> bool {
+        false
+    }
     /// Names the step of its start that a node without a status has not passed, with the last error. The
     /// text follows the words "waits for".
     fn waits_for(&self, _node: NodeId) -> BoxFuture<'_, String> {

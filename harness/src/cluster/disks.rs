@@ -304,6 +304,14 @@ impl<'a> DiskControl<'a> {
         }
 
         let spared = self.of(node).settle_where(storage.spared(&written));
+        if let Some(place) = spared.iter().find_map(|path| storage.possible_data(path)) {
+            lock(&self.0.disks.not_tested).insert(NotTested::Data {
+        service: self.0.addresses.layout().service_of(node).name.clone(),
+        path: place.to_string_lossy().escape_debug().to_string(),
+        reason: "power losses spared unsynced files outside the volumes; root_at_risk = true takes them".into(),
+    });
+        }
+
         let (first, others) = spared.split_first()?;
         let more = if others.is_empty() {
             String::new()

@@ -35,33 +35,31 @@ impl WritableMount {
         self.is_file || self.target.starts_with("/etc")
     }
 
-    /// Returns true for the usual places of text logs and sockets.
-    fn is_incidental(&self) -> bool {
-        ["/var/log", "/var/run", "/run"]
-            .iter()
-            .any(|top| self.target.starts_with(top))
-            || ["log", "logs"]
-                .iter()
-                .any(|name| self.target.ends_with(name))
-    }
-
     fn has(&self, path: &Path) -> bool {
         (path.starts_with(&self.on_disk) || self.on_disk.starts_with(path)) && !is_bytecode(path)
     }
+}
+
+/// Returns true for the usual directories of text logs and sockets.
+fn is_incidental(directory: &Path) -> bool {
+    ["/var/log", "/var/run", "/run"]
+        .iter()
+        .any(|top| directory.starts_with(top))
+        || ["log", "logs"].iter().any(|name| directory.ends_with(name))
 }
 
 impl Storage {
     fn data_mounts(&self) -> impl Iterator<Item = &WritableMount> {
         self.mounts
             .iter()
-            .filter(|mount| !mount.has_settings() && !mount.is_incidental())
+            .filter(|mount| !mount.has_settings() && !is_incidental(&mount.target))
     }
 
     /// Returns the mount that has a path of the disk, unless it is one for logs.
     pub(super) fn mount_of(&self, path: &Path) -> Option<&WritableMount> {
         self.mounts
             .iter()
-            .find(|mount| !mount.is_incidental() && mount.has(path))
+            .find(|mount| !is_incidental(&mount.target) && mount.has(path))
     }
 
     /// Returns true if the container has data in a volume that its power loss reaches.
@@ -77,6 +75,17 @@ impl Storage {
                 .mounts
                 .iter()
                 .any(|mount| mount.has_settings() && path.starts_with(&mount.on_disk))
+    }
+
+    /// Returns the place in the container of a spared file, if it could be data. In the root that is its directory.
+    pub(super) fn possible_data(&self, spared: &Path) -> Option<PathBuf> {
+        let place = match spared.strip_prefix(UPPER) {
+            Ok(inside) => Path::new("/").join(inside).parent()?.to_owned(),
+            Err(_) => self.mount_of(spared)?.target.clone(),
+        };
+        let is_housekeeping =
+            is_bytecode(spared) || is_incidental(&place) || place.starts_with("/etc");
+        (!is_housekeeping).then_some(place)
     }
 
     /// Returns a test for the paths that a power loss spares.

@@ -27,7 +27,7 @@ pub async fn record(
 ) -> Failure {
     let folder = cluster.addresses().folder();
     let (mut message, mut details) = (failure.message, json!({}));
-    if !interrupted {
+    if !interrupted && !cluster.deployment().is_obstacle_the_cause() {
         let mut causes = cluster
             .diagnosis()
             .why_not_ready(Kind::FailedStart, cluster.began())

@@ -26,7 +26,8 @@ fn a_server_loses_its_own_files_of_a_shared_mount_and_keeps_its_root() {
         &servers("./data/all:/data", "/data/$$HOSTNAME"),
         "test -e /data/all/db2",
     );
-    place.run_with(POWER_LOSS, 0);
+    let said = place.run_with(POWER_LOSS, 0);
+    assert!(said.contains("root_at_risk = true"), "{said}");
 
     let loss =
         place.sh("test ! -e data/all; grep -rh --include '*.jsonl' '\"lost power\"' runs/2*");

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
 use sandbox::container::Container;
@@ -21,6 +21,8 @@ pub(super) struct Starts {
     pub(super) count: AtomicU64,
     /// Number of the last one whose hooks have run.
     with_hooks: AtomicU64,
+    /// True if a hook has failed the first start.
+    pub(super) has_failed_hook: AtomicBool,
 }
 
 /// Reason why a hook did not succeed.
@@ -87,6 +89,7 @@ impl Cluster {
                     .of_item(&service.field("post_start.command"), index);
                 let text = format!("{place}: the post_start hook of {} {problem}", service.name);
                 if starts.with_hooks.load(Relaxed) == 0 {
+                    starts.has_failed_hook.store(true, Relaxed);
                     return Err(format!("{text}: correct or remove it"));
                 }
                 // Ignore an error: the line only helps people.
@@ -139,9 +142,8 @@ impl Cluster {
         if guest.has_lost_host() || !container.is_running() {
             return Err(Unfinished::NoContainer);
         }
-        let output = exit
-            .last_line
-            .as_ref()
+        let last_line = guest.tree.kill().ok().and_then(|exit| exit.last_line);
+        let output = last_line
             .map(|line| format!(" ({line})"))
             .unwrap_or_default();
         Err(Unfinished::Failed(exit.status_only() + &output))

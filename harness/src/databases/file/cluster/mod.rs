@@ -524,6 +524,12 @@ impl Deployment for Cluster {
         Some(text.clone())
     }
 
+    fn is_obstacle_the_cause(&self) -> bool {
+        self.probes
+            .values()
+            .any(|probe| probe.starts.has_failed_hook.load(Relaxed))
+    }
+
     fn code_of_failed_start(&self) -> u8 {
         match self.commands.config.cluster.blame_for_failed_start {
             Blame::File => exit::UNAVAILABLE,
