@@ -238,10 +238,15 @@ fn show(unmet: &[Unmet], verdicts: &mut Vec<Verdict>) {
             Subject::Check(name) => name,
             _ => catalogue::MINIMUM_WORK.name,
         };
-        let says_it = |verdict: &Verdict| {
-            verdict.valid != Valid::Yes && verdict.summary.contains(&unmet.reason)
+
+        // A check that did not pass has given its own reason.
+        let has_said_it = |verdict: &Verdict| {
+            verdict.valid != Valid::Yes
+                && (verdict.checker == name || catalogue::named(&verdict.checker).name == name)
         };
-        if verdicts.iter().any(says_it) {
+        if matches!(unmet.subject, Subject::Check(_) | Subject::Recovery)
+            && verdicts.iter().any(has_said_it)
+        {
             continue;
         }
 
@@ -251,7 +256,9 @@ fn show(unmet: &[Unmet], verdicts: &mut Vec<Verdict>) {
                 verdict.summary.clone_from(&unmet.reason);
             }
             Some(verdict) if verdict.valid == Valid::Unknown => {
-                verdict.summary += &format!("; {}", unmet.reason)
+                if verdict.summary != unmet.reason {
+                    verdict.summary += &format!("; {}", unmet.reason);
+                }
             }
             _ => others.push(unmet),
         }
