@@ -17,7 +17,7 @@ use super::files::Files;
 use super::lost::Lost;
 use super::model::Loss;
 use super::overlay::top_directory;
-use super::tree::{Id, Name};
+use super::tree::{Id, Name, Tree};
 use crate::util::files::remove;
 use crate::util::sync::lock;
 
@@ -63,10 +63,9 @@ impl Share {
     }
 
     /// Returns the paths that must not change, because another container has a file open for writing.
-    fn in_use(&self, disk: &Files) -> Vec<PathBuf> {
+    fn in_use(&self, disk: &Files, tree: &Tree) -> Vec<PathBuf> {
         let mut handles = disk.handles();
         handles.retain(|handle| handle.is_writable && handle.author != self.author);
-        let tree = &disk.names().tree;
 
         let mut paths = Vec::new();
         for handle in handles {
@@ -89,8 +88,8 @@ impl Share {
         let Some(disk) = self.disk() else {
             return written;
         };
-        let in_use = self.in_use(&disk);
         let tree = &disk.names().tree;
+        let in_use = self.in_use(&disk, tree);
 
         for (file, authors) in tree
             .all_authors()
@@ -117,9 +116,10 @@ impl Share {
             return Ok(Lost::default());
         };
         disk.close_all(self.author);
-        let in_use = self.in_use(&disk);
 
+        // Under this lock nobody can open a further file.
         let mut names = disk.names_as(self.author);
+        let in_use = self.in_use(&disk, &names.tree);
         names.settle_where(&|path| is_below(path, &in_use));
         let files = names.tree.written_by(self.author);
         let lost = names.lose_own_changes(loss, &mut StdRng::seed_from_u64(seed));
