@@ -168,6 +168,10 @@ impl Choice {
         is_wanted
     }
 
+    pub(super) fn count_passed(&self) -> usize {
+        lock(&self.state).passed.len()
+    }
+
     pub(super) fn hit(&self) -> Option<Hit> {
         lock(&self.state).hit.clone()
     }

@@ -18,6 +18,8 @@ use crate::util::sync::lock;
 const LOOK: Duration = Duration::from_millis(3);
 /// Time in which the load reaches its functions. Those that come later belong to an event or to background work.
 const LEARNS_FOR: Duration = Duration::from_millis(150);
+/// Most further time in which it may still reach new ones.
+const LEARNS_ON_FOR: Duration = Duration::from_millis(450);
 /// Time after which one more function gets a breakpoint, if no thread has come back to the earlier ones.
 const NEXT_AFTER: Duration = Duration::from_millis(30);
 /// Longest wait for a tracer, which a large program or a stalled disk delays.
@@ -134,7 +136,9 @@ impl Play {
                 Scope::Named(Arc::new(move |name| pattern.is_match(name.as_bytes()))),
                 Wanted::Any,
             ),
-            None if point.in_libraries => (Scope::Libraries, choice.draw_in(phase, rng)),
+            None if point.in_libraries || runs_commands(cluster, &fault.targets) => {
+                (Scope::Libraries, choice.draw_in(phase, rng))
+            }
             None => (Scope::Program, choice.draw_in(phase, rng)),
         };
         if point.phase == Phase::Restart {
@@ -154,7 +158,7 @@ impl Play {
         self.arm(cluster, fault, &scope)?;
         if point.phase != Phase::Restart {
             self.is_set(cluster).await;
-            sleep(LEARNS_FOR).await;
+            self.learn().await;
         }
         if is_named || point.phase != Phase::Load {
             choice.want(wanted, phase);
@@ -171,6 +175,20 @@ impl Play {
             sleep(NEXT_AFTER).await;
         }
         std::future::pending().await
+    }
+
+    /// Waits until the load has reached its functions. Otherwise the speed of the machine would choose, and not the seed.
+    async fn learn(&self) {
+        sleep(LEARNS_FOR / 2).await;
+
+        let began = Instant::now();
+        loop {
+            let before = self.choice.count_passed();
+            sleep(LEARNS_FOR / 2).await;
+            if self.choice.count_passed() == before || began.elapsed() > LEARNS_ON_FOR {
+                return;
+            }
+        }
     }
 
     /// Causes the event of the phase, and waits for its end.
@@ -323,4 +341,17 @@ impl Play {
 async fn serves(cluster: &Cluster, nodes: &[NodeId]) {
     let began = Instant::now();
     until(|| cluster.serving().has_written(nodes, began)).await;
+}
+
+/// Returns true if commands run on one of these nodes. They may have the database as a library.
+fn runs_commands(cluster: &Cluster, nodes: &[NodeId]) -> bool {
+    let Some(suite) = cluster.deployment().suite() else {
+        return false;
+    };
+    let commands = suite
+        .templates()
+        .iter()
+        .flat_map(|template| &template.commands);
+    let hosts = commands.flat_map(|command| command.hosts(cluster.addresses().layout()));
+    hosts.flatten().any(|host| nodes.contains(&host))
 }
