@@ -372,10 +372,10 @@ impl<'a> Phases<'a> {
                 clients
                     .work(generator, Some(end), (plan.rate, is_open), false)
                     .await;
-                // Some more seconds cost less than an episode without a verdict. Half of the work must be done by now.
+                // Some more seconds cost less than an episode without a verdict. A fifth of the work must be done by now.
                 let is_nearly_enough = plan.is_aimed()
-                    && Instant::now() < until + plan.time.min(LONGEST_TAIL)
-                    && (workload.least() / 2..workload.least())
+                    && Instant::now() < until + (2 * plan.time).min(LONGEST_TAIL)
+                    && (workload.least() / 5..workload.least())
                         .contains(&cluster.serving().succeeded());
                 if !(cluster.serving().is_awaited() || is_nearly_enough) || *stopped.borrow() {
                     break;
