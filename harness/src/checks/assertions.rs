@@ -83,6 +83,9 @@ pub(super) fn with_failures(mut verdict: Verdict, on: &Input<'_>) -> Output {
             let detection = Detection::assertion(&assertion.message, example, &violation);
 
             if causes.insert(detection.key().to_owned()) && causes.len() > 1 {
+                // The report finds the time and the node of a violation by its position.
+                let position = verdict.violations.len().to_string();
+                verdict.details["further_causes"][position] = json!(example);
                 verdict.violations.push(violation);
             }
             detections.push(detection);

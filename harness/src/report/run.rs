@@ -150,7 +150,9 @@ impl Run {
             .violations
             .iter()
             .position(|one| std::ptr::eq(one, violation))?;
-        serde_json::from_value(verdict.details["assertions"][at]["failure"].clone()).ok()
+        let first = &verdict.details["assertions"][at]["failure"];
+        let further = verdict.details["further_causes"].get(at.to_string());
+        serde_json::from_value(further.unwrap_or(first).clone()).ok()
     }
 
     /// Returns the white-box check's record of a violation. `None` if another check found the

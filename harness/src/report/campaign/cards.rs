@@ -107,7 +107,7 @@ fn answers(page: &CampaignPage<'_>, finding: &Finding) -> String {
 
     let mut reproduction = Vec::from_iter(finding.reproduction());
     if reproduction.is_empty() {
-        reproduction.push("It has not been repeated.".into());
+        reproduction.push("Its own plan has not been repeated yet.".into());
     } else if is_unfinished {
         reproduction.push("Its examination is not finished.".into());
     }
@@ -184,7 +184,7 @@ fn links(page: &CampaignPage<'_>, finding: &Finding) -> String {
         let record = page.summary.night.records.get(position)?;
         page.link(
             &Path::new(record.run.as_ref()?).join(store::REPORT),
-            &format!("seed {}", record.seed),
+            &format!("run {}", position + 1),
         )
     });
 
