@@ -10,6 +10,7 @@ use crate::scheduler::Outcome;
 use crate::series::{Job, reproducer};
 use crate::store::assertions::Assertions;
 use crate::store::failures::RunFailure;
+use crate::store::node_names::NodeNames;
 use crate::store::obligations::{Shortfall, Subject};
 use crate::store::plan::Plan;
 use crate::store::record::{Purpose, Record};
@@ -49,9 +50,10 @@ pub fn read(directory: &Path, plan: &Plan, exit_code: u8) -> Record {
     };
 
     let worst = verdict.verdicts.first();
+    let names = NodeNames::new(&plan.layout());
     Record {
         sentence: worst
-            .map(|worst| checks::plain(&worst.summary).into())
+            .map(|worst| checks::plain(&names.in_summary(worst)).into())
             .unwrap_or_default(),
         took_s: verdict
             .figures
