@@ -40,17 +40,23 @@ fn a_known_cause_of_an_assertion_does_not_hide_another() {
 }
 
 #[test]
-fn each_cause_of_a_command_is_one_failure() {
+fn each_cause_is_one_failure_whichever_driver_meets_it() {
     let driver =
         "mkdir once 2>/dev/null && echo 'error: busy' || echo \"error: row $$ is gone\"; exit 1";
-    let suite = Suite::new("", &[("parallel_driver_a", driver)]);
+    let suite = Suite::new(
+        "",
+        &[
+            ("parallel_driver_a", driver),
+            ("parallel_driver_b", "echo 'error: row 7 is gone'; exit 1"),
+        ],
+    );
 
     suite.run("--nemesis none --time 3", 1, &[]);
     assert_eq!(
         keys(&suite),
         [
-            "parallel_driver_a exited with 1: error: busy",
-            "parallel_driver_a exited with 1: error: row N is gone"
+            "error: row N is gone",
+            "parallel_driver_a exited with 1: error: busy"
         ]
     );
 }

@@ -9,6 +9,7 @@ use std::path::Path;
 use checker::{Violation, terminal};
 
 use crate::store::assertions::Counterexample;
+use crate::store::calls::Prefix;
 use crate::store::cause::{Cause, Kind, LogLine, Obstacle, Sign, Status};
 use crate::store::failures::anomalies::{self, Loss};
 use crate::store::failures::{Class, Records, Report, Symptom, legacy, output, wording};
@@ -17,6 +18,8 @@ use crate::store::verdict::LostWrite;
 
 /// Length in bytes of the longest line that an entry's pattern sees.
 const LONGEST_LINE: usize = 2000;
+/// Fewest words of an error that tells its cause without the name of its command.
+const TELLING_WORDS: usize = 4;
 
 /// A failure as one check sees it. Other checks may see the same event.
 #[derive(Clone, Debug)]
@@ -180,7 +183,7 @@ impl Detection {
     /// Describes a failed call, which is the operation of `violation`.
     pub fn call(violation: &Violation, output: &str) -> Detection {
         let cause = output::cause_in_output(output);
-        let symptom = Symptom::new(Class::Command, with_cause(&violation.anomaly, &cause));
+        let symptom = Symptom::new(Class::Command, call_key(&violation.anomaly, &cause));
         let call = violation.operations.first();
 
         Detection {
@@ -342,6 +345,20 @@ pub(super) fn anomaly_symptom(anomaly: &str) -> Symptom {
         Symptom::only(Class::LostWrite)
     } else {
         Symptom::new(Class::Anomaly, anomalies::key(anomaly))
+    }
+}
+
+/// Returns the key of a failed call. `ending` has the command's name and its exit status.
+pub(super) fn call_key(ending: &str, cause: &str) -> String {
+    // One lost table fails every driver, and which of them run is chance.
+    let is_drawn = matches!(Prefix::of(ending), Some(Prefix::Parallel | Prefix::Serial));
+    let is_telling =
+        cause.split(' ').count() >= TELLING_WORDS && !output::is_connection_error(cause);
+
+    if is_drawn && is_telling {
+        cause.into()
+    } else {
+        with_cause(ending, cause)
     }
 }
 

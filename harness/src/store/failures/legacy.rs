@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::store::assertions::{Assertion, Assertions};
 use crate::store::cause::{self, End, Kind, LogLine, Obstacle, Sign, Status, Unrecovered};
-use crate::store::failures::detection::{anomaly_symptom, obstacle_key, with_cause};
+use crate::store::failures::detection::{anomaly_symptom, call_key, obstacle_key, with_cause};
 use crate::store::failures::{
     Circumstances, Class, Detection, Records, Report, RunFailure, Symptom, output, wording,
 };
@@ -338,7 +338,7 @@ impl Signature {
                 return Symptom::new(Class::Command, with_cause(check, &cause));
             }
             Class::LostWrite | Class::Anomaly => return anomaly_symptom(what),
-            Class::Command => with_cause(what, &output::cause_in_output(output_in(explanation))),
+            Class::Command => call_key(what, &output::cause_in_output(output_in(explanation))),
             Class::Assertion => {
                 let message = what
                     .trim_start_matches("assertion \"")

@@ -26,6 +26,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::store::calls::Prefix;
 use crate::store::injection::Injection;
 use crate::store::load::StoredRun;
 use crate::store::node_names::NodeNames;
@@ -138,6 +139,10 @@ impl RunFailure {
             && let Some(stored) = report.lines.first()
         {
             let named = match self.symptom.class {
+                // The key may lack the name of the command.
+                Class::Command if Prefix::of(&report.what).is_some() => {
+                    format!("{}. {}", report.what, names.in_users_failure(stored))
+                }
                 Class::Assertion | Class::Command => names.in_users_failure(stored),
                 Class::LostWrite | Class::Anomaly | Class::Outage => names.in_sentence(stored),
                 // The others quote a log.

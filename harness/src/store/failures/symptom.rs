@@ -18,7 +18,7 @@ word_enum! {
         Anomaly = "anomaly",
         /// An assertion of the user failed. The key has its message, and the error in its details.
         Assertion = "assertion",
-        /// A command or a check of the user failed. The key has its name and its error.
+        /// A command or a check of the user failed. The key has its error, and mostly its name.
         Command = "command",
         /// The nodes' own records break an invariant of the protocol, which is the key.
         Invariant = "invariant",
