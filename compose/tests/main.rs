@@ -144,7 +144,7 @@ fn variables_and_words_are_resolved() {
 
 #[test]
 fn a_file_from_windows_gives_the_same() {
-    let clean = "services:\n  a:\n    image: é\n    command: |\n      sh -c 'a\n      b'";
+    let clean = "name: p\nservices:\n  a:\n    image: é\n    command: |\n      sh -c 'a\n      b'";
     let windows = format!("\u{feff}{}", clean.replace('\n', "\r\n"));
     let wide = Vec::from_iter(windows.encode_utf16().flat_map(u16::to_le_bytes));
     for bytes in [windows.into_bytes(), wide] {
