@@ -10,8 +10,6 @@ mod finding;
 mod night;
 mod rate;
 mod reduction;
-#[cfg(test)]
-pub mod scripted;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -25,3 +23,5 @@ pub use night::{Memory, Night};
 pub use rate::Rate;
 pub use reduction::{is_by_roles, with_faults};
 pub use summary::{Summary, Tolerance};
+#[cfg(test)]
+pub use tests::scripted;

@@ -27,6 +27,8 @@ pub enum Reduction {
     NoFaults,
     /// Keep only this many faults at the end, and begin just before them.
     LastFaults(usize),
+    /// Keep only the faults that end nodes.
+    OnlyCrashes,
     /// Drop the faults at these positions.
     DropFaults(Range<usize>),
     /// Cut off the time before the first fault and after the last one.
@@ -51,7 +53,7 @@ impl Reduction {
     /// Returns the reductions of a plan. Those that gain most come first.
     pub fn all(plan: &Plan, freedom: &Freedom) -> Vec<Reduction> {
         let faults = plan.schedule.len();
-        let mut all = Vec::new();
+        let mut all = vec![Reduction::OnlyCrashes];
 
         // A plan ends soon after its failure, so its last faults are the likely cause.
         let few = [1, 3].into_iter().filter(|count| *count < faults);
@@ -87,7 +89,10 @@ impl Reduction {
 
     /// Returns true if the reduction chooses among the faults. It means something else once these have changed.
     pub fn selects_faults(&self) -> bool {
-        matches!(self, Reduction::LastFaults(_) | Reduction::DropFaults(_))
+        matches!(
+            self,
+            Reduction::OnlyCrashes | Reduction::LastFaults(_) | Reduction::DropFaults(_)
+        )
     }
 
     /// Returns true if the reduction matters less than the controls, and so waits for them.
@@ -102,6 +107,10 @@ impl Reduction {
 
         match self {
             Reduction::NoFaults => smaller = with_faults(plan, Vec::new()),
+            Reduction::OnlyCrashes => {
+                faults.retain(|fault| fault.spec.row().ends_nodes);
+                smaller = (!faults.is_empty()).then(|| with_faults(plan, faults))?;
+            }
             Reduction::LastFaults(count) => {
                 let last = faults.split_off(faults.len().checked_sub(*count)?);
                 smaller = without_idle_time(&with_faults(plan, last))?;

@@ -22,6 +22,8 @@ use crate::util::exit;
 const HUNG_AFTER: Duration = Duration::from_secs(30);
 /// A run that got this many CPUs was not starved, however long others waited. Its database may be spinning.
 const FED: f64 = 0.75;
+/// A shorter starvation is an ordinary peak, as when several clusters start together.
+const LEAST_STARVED_S: u32 = 8;
 /// Largest history of a killed run that the loop checks itself. It takes a few seconds.
 const SMALL_HISTORY_BYTES: u64 = 20 << 20;
 
@@ -112,7 +114,7 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome, starved_s: u32) -> Record {
     }
 
     let cpus = outcome.usage.cpu_time.div_duration_f64(outcome.took);
-    if f64::from(starved_s) > record.took_s / 2.0 && cpus < FED {
+    if starved_s >= LEAST_STARVED_S && f64::from(starved_s) > record.took_s / 2.0 && cpus < FED {
         excuse_deadlines(&mut record, starved_s);
     }
 

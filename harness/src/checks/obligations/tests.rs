@@ -104,6 +104,7 @@ fn only_a_failed_recovery_excuses_the_checks_that_need_a_cluster() {
         forgivable("recovery"),
         [
             Subject::FinalReads,
+            Subject::Check("workload".into()),
             Subject::LoadMetFaults,
             Subject::Command("finally_a".into()),
             Subject::Check("ledger".into()),

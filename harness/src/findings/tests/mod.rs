@@ -1,5 +1,7 @@
 //! Tests of findings and of a night's exit code, on scripted results.
 
+pub mod scripted;
+
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
