@@ -56,7 +56,7 @@ fn a_card_has_needs_nights_and_the_command() {
         &[
             "<strong>new:</strong> an acknowledged write is lost",
             "<strong>Needs one node",
-            "--replay out/findings/lost-write-",
+            "--replay &#39;out/findings/lost-write-",
             "nodes = 1",
         ],
     );
