@@ -36,7 +36,7 @@ ordeal merge campaign --known offered.toml --out merged-known > merge.out 2>&1
 is "merge with the offered entries" 0 $(($? == 2 ? 0 : $?))
 
 # It resumes with its two results, and adds the other two.
-results() { jq -c 'objects | .ended.result // empty | [.seed, .run, .exit_code, .failures]' campaign/campaign.jsonl; }
+results() { jq -c 'objects | .ended.result // empty | [.seed, .run, .exit_code, (.failures | .. | .what? // empty)]' campaign/campaign.jsonl; }
 before=$(results)
 ordeal campaign night.toml --jobs 1 --out campaign > campaign.out 2>&1
 is "the resumed campaign" 1 $?
