@@ -15,7 +15,7 @@ use crate::source::{self, Packed, Progress};
 use crate::unpack::{self, Tree};
 use crate::{Digest, Error, Host, Image, Name, Result};
 
-/// Rises when the notes in `names` get a field, so that older ones are written again.
+/// Rises when the notes in `names` get a field, so that those of local images are written again.
 const NOTE_FORMAT: u32 = 2;
 
 /// Directory with images, which processes may share.
@@ -85,10 +85,12 @@ impl Cache {
     /// See [`Error`]. The cache then keeps only the layers that were pulled completely.
     pub fn get(&self, name: &Name, host: &dyn Host) -> Result<Image> {
         let origin = Origin::of(name)?;
-        let note = self
-            .0
-            .join("names")
-            .join(key(&(NOTE_FORMAT, &origin)).hex());
+        // A pulled image keeps its note, because its registry may be out of reach, or its tag may have moved.
+        let note = match origin {
+            Origin::Registry(_) => key(&origin),
+            _ => key(&(NOTE_FORMAT, &origin)),
+        };
+        let note = self.0.join("names").join(note.hex());
         let known = || {
             let mut image: Image = serde_json::from_slice(&fs::read(&note).ok()?).ok()?;
             image.root = self.0.join(&image.root);

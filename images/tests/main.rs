@@ -293,3 +293,22 @@ fn a_path_of_a_program_is_no_image() {
     let are_images = names.map(|name| Name::unless_program(name.as_ref()).is_some());
     assert_eq!(are_images, [true, true, true, false, false, false]);
 }
+
+#[test]
+fn an_image_that_the_first_release_pulled_needs_no_registry() {
+    let place = Place::new();
+    let note = Digest::of(r#"{"Registry":"db.invalid/db:1"}"#);
+    let stored = json!({"id": note, "digest": null, "config": {"Cmd": ["db"]}, "root": "roots/1"});
+    for directory in ["cache/names", "cache/roots/1"] {
+        fs::create_dir_all(place.path(directory)).unwrap();
+    }
+    fs::write(
+        place.path("cache/names").join(note.hex()),
+        stored.to_string(),
+    )
+    .unwrap();
+
+    let name = Name::new("db.invalid/db:1", place.0.path());
+    let image = Cache(place.path("cache")).get(&name, &place).unwrap();
+    assert_eq!(image.config.cmd, ["db"]);
+}
