@@ -184,8 +184,7 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
             result,
         };
         self.append(&line)?;
-        self.current.take(line);
-        self.current.lines = None;
+        self.current.add(line);
         Ok(())
     }
 
@@ -238,10 +237,23 @@ impl<T> Recorded<T> {
     }
 
     /// Ends the series with what it leaves for the next one. [`save`] makes that durable.
-    pub fn finish(&mut self, memory: Value) {
-        self.finished = true;
-        self.memory = Some(memory);
-        self.lines = None;
+    pub fn finish(&mut self, memory: Value)
+    where
+        T: Serialize,
+    {
+        self.add(Line::Memory(memory));
+        self.add(Line::Finished);
+    }
+
+    /// Takes a new line, after those that were read.
+    fn add(&mut self, line: Line<T>)
+    where
+        T: Serialize,
+    {
+        if let Some(lines) = &mut self.lines {
+            *lines += &format!("{}\n", serde_json::json!(line));
+        }
+        self.take(line);
     }
 
     fn first_line(&self) -> Line<T> {

@@ -36,11 +36,10 @@ ordeal merge campaign --known offered.toml --out merged-known > merge.out 2>&1
 is "merge with the offered entries" 0 $(($? == 2 ? 0 : $?))
 
 # It resumes with its two results, and adds the other two.
-results() { jq -c 'objects | .ended.result // empty | [.seed, .run, .exit_code, (.failures | .. | .what? // empty)]' campaign/campaign.jsonl; }
-before=$(results)
+before=$(cat campaign/campaign.jsonl)
 ordeal campaign night.toml --jobs 1 --out campaign > campaign.out 2>&1
 is "the resumed campaign" 1 $?
-is "its earlier results" "$before" "$(results | head -2)"
+is "its journal" "$before" "$(head -n "$(wc -l <<< "$before")" campaign/campaign.jsonl)"
 is "its rounds" "1 2 3 4" "$(jq -r 'objects | .ended.run // empty' campaign/campaign.jsonl | sed -n 's/.*, round \([0-9]*\)$/\1/p' | xargs)"
 
 check_command_lines
