@@ -192,7 +192,20 @@ impl Record {
     pub fn standing(&self, known: &Known) -> Standing {
         let is_excused = self.has_failed() && known.excuses(&self.failures);
         if !is_excused && ![exit::VALID, exit::UNKNOWN].contains(&self.exit_code) {
-            return Standing::Failed(self.exit_code);
+            // A known failure must not give a new one its exit code.
+            let new = self
+                .failures
+                .iter()
+                .filter(|failure| self.has_failed() && known.entry(failure).is_none());
+            let worst = new
+                .map(|failure| failure.symptom.class.exit_code())
+                .min_by_key(|code| exit::rank(*code));
+            let has_known = self
+                .failures
+                .iter()
+                .any(|failure| known.entry(failure).is_some());
+
+            return Standing::Failed(worst.filter(|_| has_known).unwrap_or(self.exit_code));
         }
 
         // To accept a failure is to accept what it has made impossible.

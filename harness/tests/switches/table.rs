@@ -121,9 +121,7 @@ fn mistake((switch, codes): (&str, &[i32]), way_in: WayIn, way_to_run: WayToRun)
     let cell = format!("{switch}, {way_in:?}, {way_to_run:?}: exit code {code}");
     println!("{cell}");
 
-    // A run with a new failure keeps its own exit code, which is that of the known assertion.
-    let is_invalid_too = way_to_run == WayToRun::BesideKnown && switch != HEALTHY && code == 1;
-    let is_right = codes.contains(&code) || is_invalid_too;
+    let is_right = codes.contains(&code);
     (!is_right).then(|| format!("{cell}, not one of {codes:?}, for {flags}\n{said}"))
 }
 
