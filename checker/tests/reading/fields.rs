@@ -81,7 +81,14 @@ fn processes_can_have_names_and_only_one_is_the_nemesis() {
         1,
         "stale read",
     )]);
-    let (code, said) = judged(&[], "h.edn", stale.replace(":setup", ":nemesis").as_bytes());
+    let of_nemesis = stale.replace(":setup", ":nemesis");
+    let (code, said) = judged(&[], "h.edn", of_nemesis.as_bytes());
+    assert!(code == 2 && said.contains("no read succeeded"), "{said}");
+    let (code, said) = judged(
+        &[],
+        "h.edn",
+        of_nemesis.replace(":read", ":start").as_bytes(),
+    );
     assert!(
         code == 0 && said.contains("the only operation") && said.contains("0 is writer"),
         "{said}"
