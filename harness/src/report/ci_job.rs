@@ -57,7 +57,7 @@ impl CiFinding {
     /// Describes a finding. `out` has its directory, if it has one.
     pub fn of(finding: &Finding, summary: &Summary<'_>, out: Option<&Path>) -> CiFinding {
         let title = finding.symptom().title();
-        let evidence = terminal::one_line(finding.example().evidence());
+        let evidence = Vec::from_iter(finding.example().evidence().split_whitespace()).join(" ");
         let mut details = summary.details(finding);
         if summary.fails(finding) && !title.contains(&*evidence) {
             details.insert(0, terminal::shortened(&evidence, LONGEST_EVIDENCE).into());

@@ -136,7 +136,7 @@ pub struct RunArgs {
     #[arg(long, hide_short_help = true, help_heading = FAULTS)]
     pub restart_crashed: bool,
     /// Demand an effect of one fault, not of each, as in an episode of the swarm. Needs --cadence aimed or a named schedule.
-    #[arg(long, hide_short_help = true)]
+    #[arg(long, hide_short_help = true, help_heading = FAULTS)]
     pub any_effect: bool,
     /// Count every lost acknowledged write as a violation, even in modes that allow such losses.
     #[arg(long, hide_short_help = true, help_heading = JUDGED)]
