@@ -134,7 +134,7 @@ fn a_service_without_clients_must_recover_too() {
     );
     let slow = ("[ $(uname -n) = {name} ]", "sleep 1");
     let flags = "--nemesis kill:service=side --interval 0.3 --crash-model process";
-    expect(&[breaks, slow], flags, 3, &["in side, n6 did not answer"]);
+    expect(&[breaks, slow], flags, 3, &["side did not answer"]);
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn a_failed_job_fails_the_start() {
         &[("on-failure", "no")],
         "--nemesis none",
         69,
-        &["n5 exited with 1"],
+        &["schema exited with 1"],
     );
 }
 
