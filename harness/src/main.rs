@@ -52,7 +52,8 @@ const SYSTEM_FILES: build::Carried = system_files![
 fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<u8, Failure> {
     let ci = flags.ci.clone();
     let mut options = args::options(flags, given, in_all_modes)?;
-    let ci = Ci::new(&ci, None)?;
+    let mut ci = Ci::new(&ci, None)?;
+    ci.secrets = options.variables.secrets();
     options.known = ci.known.clone();
     options.say_notes();
 

@@ -5,6 +5,7 @@ use std::{fs, io};
 
 use crate::commands::morning::directory::ESSENTIAL;
 use crate::findings::Finding;
+use crate::os::secrets::Secrets;
 use crate::report::{self, CiRun};
 use crate::store::{self, campaign, cannot_write, write_whole};
 use crate::util::exit::{self, Failure};
@@ -30,6 +31,7 @@ pub fn write(
     limit_mb: u64,
     runs: &[CiRun],
     morning: Option<(&Path, &[&Finding])>,
+    secrets: &Secrets,
 ) -> Result<(), Failure> {
     let mut left = limit_mb * 1_000_000;
     if let Some((out, findings)) = morning {
@@ -61,7 +63,7 @@ pub fn write(
             .map(PathBuf::from);
         if let (Some(source), Some(name)) = (&copied, &name) {
             let to = folder.join(name);
-            copy(source, &to).map_err(|error| cannot_write(&to, &error))?;
+            copy(source, &to, secrets).map_err(|error| cannot_write(&to, &error))?;
         }
         listed.push((run, name));
     }
@@ -108,7 +110,14 @@ fn copy_findings(
         .into_iter()
         .chain(names)
     {
-        let content = fs::read(out.join(&name))?;
+        let mut content = fs::read(out.join(&name))?;
+        if name == Path::new(campaign::INDEX) {
+            // Whoever downloads the artifacts does not have the campaign's directory.
+            content =
+                report::with_local_commands(&String::from_utf8_lossy(&content), findings, out)
+                    .into_bytes();
+        }
+
         if let Some(rest) = left.checked_sub(content.len() as u64) {
             let copy = folder.join(name);
             fs::create_dir_all(copy.parent().unwrap_or(folder))?;
@@ -125,10 +134,15 @@ fn size(run: &Path) -> u64 {
     sizes.flatten().map(|file| file.len()).sum()
 }
 
-fn copy(run: &Path, to: &Path) -> io::Result<()> {
+fn copy(run: &Path, to: &Path, secrets: &Secrets) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for name in FILES.iter().filter(|name| run.join(name).is_file()) {
-        fs::copy(run.join(name), to.join(name))?;
+        let mut content = fs::read(run.join(name))?;
+        // A plan has only the names of variables, and must stay as it is for a replay.
+        if *name != store::PLAN {
+            content = secrets.masked_bytes(&content);
+        }
+        fs::write(to.join(name), content)?;
     }
     Ok(())
 }
@@ -163,7 +177,7 @@ mod tests {
             run("unknown", exit::UNKNOWN, 400_000),
         ];
         let folder = out.path().join("artifacts");
-        write(&folder, 1, &runs, None).unwrap();
+        write(&folder, 1, &runs, None, &Secrets::default()).unwrap();
         let there = |name: &str| folder.join(name).join(store::REPORT).is_file();
         let names = ["valid", "large", "small", "unknown"];
         assert_eq!(names.map(there), [false, false, true, true]);

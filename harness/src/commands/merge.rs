@@ -109,7 +109,7 @@ fn joined_series(parts: &[Part]) -> (Vec<Recorded<Record>>, Recorded<Record>) {
     (earlier, whole)
 }
 
-/// Names the parts that are missing or not finished, as clauses after a semicolon.
+/// Names the parts that are missing or not finished, in parentheses.
 ///
 /// # Errors
 /// Exit code 64 if the parts do not belong together.
@@ -134,7 +134,7 @@ fn gaps(parts: &[Part]) -> Result<String, Failure> {
     let mut gaps = String::new();
     if !missing.is_empty() {
         gaps += &format!(
-            "; of {} parts, these are missing: {}",
+            " (of {} parts, these are missing: {})",
             first.shard.count,
             listed(&missing)
         );
@@ -143,7 +143,7 @@ fn gaps(parts: &[Part]) -> Result<String, Failure> {
     let unfinished = parts.iter().filter(|part| !part.current.finished);
     let unfinished = Vec::from_iter(unfinished.map(|part| part.shard.to_string()));
     if !unfinished.is_empty() {
-        gaps += &format!("; not finished: {}", unfinished.join(", "));
+        gaps += &format!(" (not finished: {})", unfinished.join(", "));
     }
     Ok(gaps)
 }

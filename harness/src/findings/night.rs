@@ -254,6 +254,12 @@ fn join_findings(ours: &mut Finding, mut theirs: Finding) {
         std::mem::swap(ours, &mut theirs);
     }
 
+    let plans =
+        [&*ours, &theirs].map(|finding| finding.examination.smallest().map(|case| &case.plan));
+    if !ours.is_seen() && plans[0] == plans[1] {
+        ours.passes += theirs.tonight.passed;
+    }
+
     if ours.before.is_none() && theirs.before.is_some() {
         ours.id = theirs.id;
         ours.before = theirs.before;

@@ -41,7 +41,9 @@ impl<'a> Summary<'a> {
             _ if record.exit_code == exit::INTERNAL => true,
             Purpose::Search | Purpose::Retry(_) => true,
             Purpose::Survey => {
-                record.exit_code != exit::UNKNOWN || record.standing(known) == Standing::Unchecked
+                record.exit_code != exit::UNKNOWN
+                    || record.lacked_time
+                    || record.standing(known) == Standing::Unchecked
             }
             // The finding reports a repeat without a verdict.
             Purpose::Repeat(_) => record.has_evidence() || !record.failures.is_empty(),

@@ -166,9 +166,14 @@ impl Summary<'_> {
             .filter(|failure| finding.is_seen() && self.known.entry(failure).is_none());
         let mut failure = unexcused.next()?.clone();
 
-        // The entry must cover all of tonight's runs, whatever their faults.
+        // The smallest run has the fewest faults. But the entry must also cover all of tonight's runs.
         let faults = &mut failure.circumstances.faults;
-        faults.extend(unexcused.flat_map(|other| other.circumstances.faults.clone()));
+        faults.clone_from(&finding.example().circumstances.faults);
+        for other in finding.failures() {
+            if faults.is_disjoint(&other.circumstances.faults) {
+                faults.extend(other.circumstances.faults.clone());
+            }
+        }
         if finding
             .failures()
             .chain([finding.example()])

@@ -1,7 +1,8 @@
 //! The first page of a folder for a CI system, which holds the reports of a few runs.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use crate::findings::Finding;
 use crate::report::ci_job::CiRun;
 use crate::report::html::{Html, Table, code, text};
 use crate::report::small_page::{small_page, verdict};
@@ -35,4 +36,13 @@ pub fn artifacts(runs: &[(&CiRun, Option<PathBuf>)], limit_mb: u64) -> String {
         &text(about).to_string(),
         &table.to_string(),
     )
+}
+
+/// Returns the page of the campaign in `out` with commands that work in the page's own directory.
+pub fn with_local_commands(page: &str, findings: &[&Finding], out: &Path) -> String {
+    findings.iter().fold(page.to_owned(), |page, finding| {
+        let [distant, local] =
+            [out, Path::new("")].map(|directory| text(finding.command(directory)).to_string());
+        page.replace(&distant, &local)
+    })
 }

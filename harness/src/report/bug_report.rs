@@ -143,7 +143,7 @@ fn steps(finding: &Finding, plan: &Plan) -> String {
 
     let command = format!("ordeal --replay {}", quoted(finding.id.as_ref()));
     paragraphs.push(block("sh", &command));
-    paragraphs.push("Add `--binary PATH` to test another build. If the run was kept, `report.html` shows it, and `nodes/` has its logs.\n".into());
+    paragraphs.push("Add `--system FILE` if the system file has another path. Add `--binary PATH` to test another build. If the run was kept, `report.html` shows it, and `nodes/` has its logs.\n".into());
     paragraphs.join("\n")
 }
 

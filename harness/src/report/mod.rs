@@ -37,7 +37,7 @@ use std::path::Path;
 use crate::store;
 use crate::util::exit::Failure;
 
-pub use artifacts::artifacts;
+pub use artifacts::{artifacts, with_local_commands};
 pub use bug_report::bug_report;
 pub use campaign::{CampaignPage, campaign, failure_rate, tally};
 pub use ci_job::{CiFinding, CiJob, CiRun};

@@ -11,7 +11,7 @@ use crate::series::{Job, reproducer};
 use crate::store::assertions::Assertions;
 use crate::store::failures::RunFailure;
 use crate::store::node_names::NodeNames;
-use crate::store::obligations::{Shortfall, Subject};
+use crate::store::obligations::{Shortfall, Subject, Unmet};
 use crate::store::plan::Plan;
 use crate::store::record::{Purpose, Record};
 use crate::store::verdict::VerdictFile;
@@ -19,7 +19,7 @@ use crate::store::{self, repeats};
 use crate::util::exit;
 
 /// Time after the recovery from which last commands that a limit interrupts count as hung.
-const HUNG_AFTER: Duration = Duration::from_secs(30);
+const HUNG_AFTER: Duration = Duration::from_secs(10);
 /// A run that got this many CPUs was not starved, however long others waited. Its database may be spinning.
 const FED: f64 = 0.75;
 /// A shorter starvation is an ordinary peak, as when several clusters start together.
@@ -179,7 +179,11 @@ fn cut_short(record: &mut Record, limit: &str, has_hung: bool) {
             .map(|failure| failure.symptom.class.exit_code()),
     );
     if record.failures.is_empty() {
-        let gap = record.unmet.iter().find(|unmet| !unmet.is_forgivable());
+        let is_command = |unmet: &&Unmet| matches!(unmet.subject, Subject::Command(_));
+        let gap = record
+            .unmet
+            .iter()
+            .find(|unmet| !unmet.is_forgivable() || is_command(unmet));
         record.exit_code = exit::UNKNOWN;
         record.sentence = format!("cut short: {limit}");
         record.sentence.extend(gap.map(|gap| format!("; {gap}")));

@@ -162,8 +162,9 @@ impl Record {
     pub fn result(&self) -> String {
         let word = exit::word(self.exit_code);
         let took_s = self.took_s.round();
-        let has_only_measured =
-            self.purpose == Purpose::Survey && self.unmet.iter().all(Unmet::is_forgivable);
+        let has_only_measured = self.purpose == Purpose::Survey
+            && !self.lacked_time
+            && self.unmet.iter().all(Unmet::is_forgivable);
 
         match self.exit_code {
             exit::VALID => format!("{word} after {took_s} s"),

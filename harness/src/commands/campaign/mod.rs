@@ -55,7 +55,7 @@ pub fn run(args: &CampaignArgs) -> Result<u8, Failure> {
         .file
         .as_ref()
         .map(|file| file.with_extension("known.toml"));
-    let ci = Ci::new(&args.ci, beside.as_deref())?;
+    let mut ci = Ci::new(&args.ci, beside.as_deref())?;
     let file = read(args, &source)?;
 
     let usual_out = || Path::new("results/campaigns").join(&source.name);
@@ -82,6 +82,7 @@ pub fn run(args: &CampaignArgs) -> Result<u8, Failure> {
             .extend(args.labels.given.iter().cloned());
         draws.options.known = ci.known.clone();
         morning.expect(&draws.options);
+        ci.secrets = draws.options.variables.secrets();
     }
 
     let names = combinations.all.iter().map(Combination::name).collect();
@@ -350,7 +351,7 @@ fn announce(campaign: &Campaign<'_>, planned: Option<usize>) {
         ));
     } else if let repeats @ 1.. = agenda.first().len() {
         stdout::complain(&format!(
-            "it first repeats {} of earlier nights",
+            "it first repeats {} of earlier nights, as far as the budget allows",
             counted(repeats, "plan")
         ));
     }

@@ -8,6 +8,7 @@ use std::path::Path;
 use crate::commands::args::{CiArgs, UnknownIs};
 use crate::commands::artifacts;
 use crate::findings::{Night, Summary, Tolerance};
+use crate::os::secrets::Secrets;
 use crate::report::{CiFinding, CiJob, CiRun, junit};
 use crate::run::options::RunOptions;
 use crate::series::record;
@@ -25,6 +26,8 @@ pub struct Ci<'a> {
     args: &'a CiArgs,
     /// Known failures.
     pub known: Known,
+    /// Values to keep out of the artifacts.
+    pub secrets: Secrets,
 }
 
 /// How a command ends. Commands differ in this on purpose.
@@ -50,7 +53,11 @@ impl<'a> Ci<'a> {
             (None, Some(path)) => Known::read_if_there(path)?,
             (None, None) => Known::default(),
         };
-        Ok(Ci { args, known })
+        Ok(Ci {
+            args,
+            known,
+            secrets: Secrets::default(),
+        })
     }
 
     /// Publishes the runs of one plan. Each is a directory and an exit code.
@@ -130,7 +137,13 @@ impl<'a> Ci<'a> {
             let morning = ending
                 .has_page
                 .then_some((ending.out, &summary.findings[..]));
-            artifacts::write(folder, args.artifacts_limit, &job.runs, morning)?;
+            artifacts::write(
+                folder,
+                args.artifacts_limit,
+                &job.runs,
+                morning,
+                &self.secrets,
+            )?;
         }
         if args.github {
             github::publish(&job)?;

@@ -274,3 +274,14 @@ fn a_last_command_that_only_ever_lacked_time_keeps_the_night_unknown() {
     assert_eq!(exit_code(&night), exit::UNKNOWN);
     assert_eq!(exit_code(&night.with([scanned])), exit::VALID);
 }
+
+#[test]
+fn valid_repeats_of_shards_add_up() {
+    let first = Database::broken(1.0, 9).first_night();
+    let mut merged = Night::default();
+
+    for state in [State::Open, State::Gone] {
+        merged.join(Database::broken(0.0, 9).next_night(&first, 2));
+        assert_eq!(states(&merged), [state]);
+    }
+}

@@ -176,7 +176,10 @@ fn links(page: &CampaignPage<'_>, finding: &Finding) -> String {
     let directory = finding.directory();
     let own = [
         Some(code(&finding.id)),
-        page.link(&directory.join(store::REPORT), "report of its smallest run"),
+        page.link(
+            &directory.join(store::REPORT),
+            "report of its smallest stored run",
+        ),
         page.link(&directory.join(BUG_REPORT), "bug report"),
     ];
 

@@ -334,7 +334,9 @@ pub fn save<T: Serialize + Clone>(path: &Path, all: &[Recorded<T>]) -> Result<()
 fn damaged(place: impl Display, problem: impl Display) -> Failure {
     Failure::new(
         exit::DAMAGED,
-        format!("{place}: {problem}; delete the file to begin anew"),
+        format!(
+            "{place}: the journal is damaged ({problem}): restore it, or delete the file to begin anew"
+        ),
     )
 }
 
@@ -403,6 +405,7 @@ fn read<T: DeserializeOwned>(
 ) -> Result<(Vec<Recorded<T>>, usize), Failure> {
     let mut all: Vec<Recorded<T>> = Vec::new();
     let mut length = 0;
+    let mut is_appended_to = false;
 
     for (number, whole) in (1..).zip(text.split_inclusive('\n')) {
         let place = || format!("{}:{number}", path.display());
@@ -412,12 +415,24 @@ fn read<T: DeserializeOwned>(
             .trim_end_matches('\0');
 
         let line = match serde_json::from_str::<Line<T>>(json) {
-            Err(error) if error.is_eof() && !whole.ends_with('\n') => break,
+            Err(error)
+                if error.is_eof()
+                    && !whole.ends_with('\n')
+                    && may_be_torn(json, is_appended_to) =>
+            {
+                break;
+            }
             Err(_) if whole.trim().is_empty() => None,
             parsed => Some(parsed.map_err(|error| damaged(place(), error))?),
         };
         length += whole.len();
         let Some(line) = line else { continue };
+
+        match line {
+            Line::Process(_) | Line::Begun { .. } => is_appended_to = true,
+            Line::Series { .. } | Line::Finished => is_appended_to = false,
+            _ => {}
+        }
 
         if let Line::Series { of, seed } = &line {
             all.push(Recorded {
@@ -432,6 +447,14 @@ fn read<T: DeserializeOwned>(
         series.take(line);
     }
     Ok((all, length))
+}
+
+/// Returns true if a power loss can have cut this last line. [`save`] writes whole files, so a cut in its lines is damage.
+fn may_be_torn(line: &str, is_appended_to: bool) -> bool {
+    let begins_work = [r#"{"series""#, r#"{"process""#, r#"{"begun""#]
+        .iter()
+        .any(|start| line.starts_with(start) || start.starts_with(line));
+    begins_work || is_appended_to && !line.starts_with(r#"{"m"#)
 }
 
 /// Returns the path of the log that a run writes until it has a folder.

@@ -79,6 +79,7 @@ fn a_damaged_journal_is_refused_and_stays_as_it_is() {
 
     for content in [
         &b"an error page"[..],
+        b"{\"series\":{\"of\":\"a\",\"seed\":1}}\n{\"memory\":{\"fin",
         b"\xff\xfe{\0",
         b"{\"series\":{\"of\":\"a\",\"seed\":1}}\n{\"ended\n\"finished\"\n",
     ] {
