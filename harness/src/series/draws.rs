@@ -22,6 +22,8 @@ pub struct Draws {
     pub sharers: usize,
     /// Shortest time that a run needed beyond its plan. The first runs may need more, to build programs.
     around: Option<Duration>,
+    /// Longest time that a valid run needed beyond its plan, apart from the first run.
+    slowest: Duration,
     /// Number of the latest runs in which no client worked.
     dead: u32,
     _setups: Option<SharedSetups>,
@@ -43,6 +45,7 @@ impl Draws {
             options,
             sharers: 1,
             around: None,
+            slowest: Duration::ZERO,
             dead: 0,
         }
     }
@@ -77,6 +80,11 @@ impl Draws {
     /// Returns true if a plan of this length is likely to end within `left`.
     pub fn fits(&self, time: Duration, left: Duration) -> bool {
         time + self.around.unwrap_or(AROUND) <= left
+    }
+
+    /// Returns how much longer than the quickest one a healthy run has taken.
+    pub fn spread(&self) -> Duration {
+        self.slowest.saturating_sub(self.around.unwrap_or_default())
     }
 
     /// Returns the shortest plan that can give a verdict.
@@ -127,6 +135,9 @@ impl Draws {
 
         if record.has_worked() {
             let around = outcome.took.saturating_sub(job.options.plan.time);
+            if record.exit_code == exit::VALID && self.around.is_some() {
+                self.slowest = self.slowest.max(around);
+            }
             self.around = Some(self.around.map_or(around, |least| least.min(around)));
             self.dead = 0;
             return Some(record);

@@ -18,8 +18,9 @@ use crate::util::stdout;
 
 /// Repeats may use this share of the budget, and so may experiments.
 const FOLLOW_UP_SHARE: f64 = 1.0 / 3.0;
-/// Most repeats in a campaign without a budget, beside the first one of each finding.
+/// Most repeats, and most experiments, in a campaign without a budget.
 const REPEATS_WITHOUT_BUDGET: usize = 30;
+const EXPERIMENTS_WITHOUT_BUDGET: usize = 1000;
 /// Number of findings that are examined side by side while half of their share is left. After that it is one.
 const SIDE_BY_SIDE: usize = 3;
 
@@ -140,24 +141,28 @@ impl Campaign<'_> {
             .map_or(ENDLESS, |budget| budget.left(slot.worked))
     }
 
-    /// Returns how much of their share the runs of a purpose have used, with one more run. It is 0 without a budget.
-    fn used(&self, slot: &Slot, is_meant: impl Fn(&Purpose) -> bool) -> f64 {
+    /// Returns how much of their share the runs of a purpose have used, with one more run. Without a budget, it is `most` runs.
+    fn used(&self, slot: &Slot, most: usize, is_meant: impl Fn(&Purpose) -> bool) -> f64 {
         let ended = self
             .night
             .records
             .iter()
             .filter(|record| is_meant(&record.purpose));
         let ended_s: f64 = ended.clone().map(|record| record.share_s).sum();
-        let usual_s = ended_s / ended.count().max(1) as f64;
+        let count = ended.count();
+        let usual_s = ended_s / count.max(1) as f64;
         let coming = 1 + slot
             .running
             .iter()
             .filter(|purpose| is_meant(purpose))
             .count();
 
-        self.settings.budget.map_or(0.0, |budget| {
-            (ended_s + coming as f64 * usual_s) / (budget.planned.as_secs_f64() * FOLLOW_UP_SHARE)
-        })
+        self.settings
+            .budget
+            .map_or((count + coming) as f64 / most as f64, |budget| {
+                (ended_s + coming as f64 * usual_s)
+                    / (budget.planned.as_secs_f64() * FOLLOW_UP_SHARE)
+            })
     }
 
     /// Returns the follow-ups that their shares of the budget allow, the most urgent first.
@@ -168,7 +173,7 @@ impl Campaign<'_> {
         };
         let is_repeat =
             |purpose: &Purpose| matches!(purpose, Purpose::Repeat(_) | Purpose::Retry(_));
-        let may_repeat = self.used(slot, is_repeat) <= 1.0;
+        let may_repeat = self.used(slot, REPEATS_WITHOUT_BUDGET, is_repeat) <= 1.0;
 
         let mut follow_ups = if may_repeat {
             agenda.first()
@@ -179,17 +184,11 @@ impl Campaign<'_> {
             return follow_ups;
         }
 
-        let repeats = self
-            .night
-            .records
-            .iter()
-            .filter(|record| is_repeat(&record.purpose))
-            .count();
-        if may_repeat && (self.settings.budget.is_some() || repeats < REPEATS_WITHOUT_BUDGET) {
+        if may_repeat {
             follow_ups.extend(agenda.repeats());
         }
 
-        let used = self.used(slot, |purpose| {
+        let used = self.used(slot, EXPERIMENTS_WITHOUT_BUDGET, |purpose| {
             matches!(purpose, Purpose::Experiment { .. })
         });
         if self.settings.examines && used <= 1.0 {
@@ -226,7 +225,8 @@ impl Campaign<'_> {
             let Combination { system, draws, .. } = &self.combinations[run.combination];
 
             if !self.names.contains(&run.name) && !self.is_dead(system) {
-                let longest = draws.longest(self.left(slot))?;
+                // A healthy run that the budget cuts short would make the night unknown.
+                let longest = draws.longest(self.left(slot).saturating_sub(draws.spread()))?;
                 return Some(draws.job(run.name, run.combination, run.seed, longest));
             }
             self.queue.next();
