@@ -3,13 +3,14 @@
 //! This is a state machine without I/O. It names the experiments that it wants, and moves on with their results. So it
 //! can stop after any run, and resume in another night.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::findings::control::{Claim, Control};
 use crate::findings::experiment::{
-    self, Answer, CONVINCING, Case, Experiment, MOST_TRIES, Question,
+    self, Answer, CONVINCING, Case, Experiment, MOST_TRIES, Question, ROUND,
 };
 use crate::findings::rate::Rate;
 use crate::findings::reduction::{self, Reduction};
@@ -17,12 +18,12 @@ use crate::store::plan::Plan;
 use crate::store::record::{Freedom, Reproducer};
 
 /// Most original plans that take turns until one fails again. A failed run gives up to two.
-const MOST_ORIGINALS: usize = 6;
+const MOST_ORIGINALS: usize = 10;
 /// Time for which a plan goes on after the moment of its failure.
 const AFTER_FAILURE: Duration = Duration::from_secs(1);
 /// Seconds that experiments may take beyond their plans until the controls no longer wait for the shrinking. A smaller
 /// plan makes the controls cheaper, but not a start or the wait for a failed recovery.
-const CONTROLS_AFTER_S: f64 = 400.0;
+const CONTROLS_AFTER_S: f64 = 300.0;
 /// A plan that fails this often is convenient to debug with, even if its measurement was lucky.
 const CONVENIENT: f64 = 0.8;
 
@@ -248,11 +249,7 @@ impl Examination {
 
     /// Chooses the original to shrink, if one has failed often enough.
     fn confirm(&mut self) {
-        let needed = if self.tries_of_originals() >= MOST_TRIES {
-            1
-        } else {
-            CONVINCING
-        };
+        let is_last_chance = self.tries_of_originals() >= MOST_TRIES;
         let Some(best) = self
             .best_original()
             .map(|best| self.originals[best].clone())
@@ -260,7 +257,8 @@ impl Examination {
             return;
         };
 
-        if best.case.rate.failed >= needed {
+        let Rate { failed, tries } = best.case.rate;
+        if failed >= CONVINCING && tries >= ROUND || failed > 0 && is_last_chance {
             self.settle_on(best.case.clone());
             self.is_measured = experiment::is_measured(best.case.rate);
             self.originals = vec![best];
@@ -347,16 +345,29 @@ impl Examination {
         }
     }
 
-    /// Gives the next round to an original that has failed once, or else to the one with the fewest tries.
+    /// Gives the next round to the most promising original.
     fn ask_to_confirm(&mut self) {
         if self.tries_of_originals() >= MOST_TRIES {
             return;
         }
 
         let cases = self.originals.iter().map(|original| &original.case);
-        let next = cases
-            .enumerate()
-            .min_by_key(|(_, case)| (case.rate.failed == 0, case.rate.tries));
+        let next = cases.enumerate().min_by_key(|(_, case)| {
+            // This is the rule of succession. Among equals, many crashes give many chances, and only roles allow all controls.
+            let tries_per_failure = 1000 * (case.rate.tries + 2) / (case.rate.failed + 1);
+            let crashes = case
+                .plan
+                .schedule
+                .iter()
+                .filter(|fault| fault.spec.row().ends_nodes)
+                .count();
+            (
+                tries_per_failure,
+                case.rate.failed == 0,
+                !reduction::is_by_roles(&case.plan),
+                Reverse(crashes),
+            )
+        });
         if let Some((position, case)) = next {
             let rate = case.rate;
             self.ask(Question::Confirm(position), case.clone(), rate);

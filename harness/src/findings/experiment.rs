@@ -11,6 +11,8 @@ use crate::store::plan::Plan;
 /// Rates are measured in rounds of this many runs. A failing run may end sooner than a valid one, so a part of a
 /// round would be biased.
 pub const ROUND: u32 = 5;
+/// First tries of an original. Some runs of a bug repeat far better than others, so each gets a quick look.
+const FIRST_TRIES: u32 = 2;
 /// Most runs that measure a rate. They miss a failure of one in ten with a chance of 4 %.
 pub const MOST_TRIES: u32 = 30;
 /// Number of failures that are no longer taken for luck.
@@ -119,7 +121,10 @@ impl Experiment {
         let tries_for = |failures: f64| (failures / share).round() as u32;
 
         match self.question {
-            Question::Confirm(_) => (self.baseline.tries + ROUND).saturating_sub(tries),
+            Question::Confirm(_) if self.baseline.tries == 0 => FIRST_TRIES.saturating_sub(tries),
+            Question::Confirm(_) => (self.baseline.tries + 1)
+                .next_multiple_of(ROUND)
+                .saturating_sub(tries),
             Question::Measure | Question::Triple if is_measured(self.case.rate) => 0,
             Question::Measure | Question::Triple => ROUND - tries % ROUND,
             Question::Reduce(_) => {
@@ -147,7 +152,7 @@ impl Experiment {
 
 /// Returns true if a rate rests on enough whole rounds.
 pub fn is_measured(rate: Rate) -> bool {
-    let is_enough = rate.failed >= ROUND
+    let is_enough = rate.failed >= ROUND - 1
         || rate.tries >= MOST_TRIES
         || rate.tries >= 2 * ROUND && rate.failed > CONVINCING;
     is_enough && rate.tries.is_multiple_of(ROUND)

@@ -22,7 +22,7 @@ const FOLLOW_UP_SHARE: f64 = 1.0 / 3.0;
 const REPEATS_WITHOUT_BUDGET: usize = 30;
 const EXPERIMENTS_WITHOUT_BUDGET: usize = 1000;
 /// Number of findings that are examined side by side while half of their share is left. After that it is one.
-const SIDE_BY_SIDE: usize = 3;
+const SIDE_BY_SIDE: usize = 2;
 
 /// What the user has chosen for the loop.
 pub struct Settings {
