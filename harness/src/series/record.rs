@@ -122,6 +122,15 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome, starved_s: u32) -> Record {
         record.reproducer = reproducer(&outcome.folder, plan).ok().map(Box::new);
     }
 
+    // The retry of a run that has shown nothing gets the time that was planned.
+    if let Some(retry) = record
+        .reproducer
+        .as_mut()
+        .filter(|_| record.failures.is_empty())
+    {
+        retry.plan.time = plan.time;
+    }
+
     without_secrets(record, &job.options)
 }
 

@@ -225,8 +225,9 @@ impl Campaign<'_> {
             let Combination { system, draws, .. } = &self.combinations[run.combination];
 
             if !self.names.contains(&run.name) && !self.is_dead(system) {
-                // A healthy run that the budget cuts short would make the night unknown.
-                let longest = draws.longest(self.left(slot).saturating_sub(draws.spread()))?;
+                // A healthy run that the budget cuts short would make the night unknown. But one outlier must not end it.
+                let margin = draws.spread().min(slot.worked / 5);
+                let longest = draws.longest(self.left(slot).saturating_sub(margin))?;
                 return Some(draws.job(run.name, run.combination, run.seed, longest));
             }
             self.queue.next();
