@@ -21,9 +21,11 @@ use crate::store::record::{Freedom, Reproducer};
 const MOST_ORIGINALS: usize = 10;
 /// Time for which a plan goes on after the moment of its failure.
 const AFTER_FAILURE: Duration = Duration::from_secs(1);
-/// Seconds that experiments may take beyond their plans until the controls no longer wait for the shrinking. A smaller
+/// Seconds of unusual overhead until the controls no longer wait for the shrinking. A smaller
 /// plan makes the controls cheaper, but not a start or the wait for a failed recovery.
-const CONTROLS_AFTER_S: f64 = 300.0;
+const CONTROLS_AFTER_S: f64 = 50.0;
+/// Seconds beyond its plan that any run may take.
+const USUAL_OVERHEAD_S: f64 = 10.0;
 /// A plan that fails this often is convenient to debug with, even if its measurement was lucky.
 const CONVENIENT: f64 = 0.8;
 
@@ -172,7 +174,8 @@ impl Examination {
         };
 
         let experiment = &mut self.open[position];
-        self.overhead_s += (took_s - experiment.case.plan.time.as_secs_f64()).max(0.0);
+        self.overhead_s +=
+            (took_s - experiment.case.plan.time.as_secs_f64() - USUAL_OVERHEAD_S).max(0.0);
         experiment.count(answer);
         if let Question::Confirm(original) = experiment.question
             && let Some(original) = self.originals.get_mut(original)

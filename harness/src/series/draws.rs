@@ -26,6 +26,8 @@ pub struct Draws {
     slowest: Duration,
     /// Number of the latest runs in which no client worked.
     dead: u32,
+    /// True once a run other than the survey has ended.
+    has_searched: bool,
     _setups: Option<SharedSetups>,
 }
 
@@ -45,6 +47,7 @@ impl Draws {
             options,
             sharers: 1,
             around: None,
+            has_searched: false,
             slowest: Duration::ZERO,
             dead: 0,
         }
@@ -87,6 +90,14 @@ impl Draws {
         self.slowest.saturating_sub(self.around.unwrap_or_default())
     }
 
+    /// Returns a time for the first episode after the survey, whose overhead may have been that of a first start.
+    pub fn after_survey(&self, left: Duration) -> Option<Duration> {
+        let time = Duration::from_secs(left.as_secs() / 4).min(self.options.plan.time);
+        let is_first = self.fitted_swarm().is_some() && self.around.is_some() && !self.has_searched;
+
+        (is_first && time >= AROUND).then_some(time)
+    }
+
     /// Returns the shortest plan that can give a verdict.
     pub fn shortest(&self) -> Duration {
         let time = self.options.plan.time;
@@ -125,6 +136,8 @@ impl Draws {
 
     /// Learns from a drawn run. Returns `None` if it only showed that the database does not start as a single node.
     pub fn learn(&mut self, job: &Job, mut record: Record, outcome: &Outcome) -> Option<Record> {
+        self.has_searched |= job.purpose == Purpose::Search;
+
         let was_stopped = outcome.interrupted || outcome.cut_short.is_some();
         if was_stopped {
             return Some(record);

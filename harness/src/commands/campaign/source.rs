@@ -227,7 +227,10 @@ impl Campaign<'_> {
             if !self.names.contains(&run.name) && !self.is_dead(system) {
                 // A healthy run that the budget cuts short would make the night unknown. But one outlier must not end it.
                 let margin = draws.spread().min(slot.worked / 5);
-                let longest = draws.longest(self.left(slot).saturating_sub(margin))?;
+                let left = self.left(slot).saturating_sub(margin);
+                let longest = draws
+                    .longest(left)
+                    .or(draws.after_survey(left).filter(|_| slot.running.is_empty()))?;
                 return Some(draws.job(run.name, run.combination, run.seed, longest));
             }
             self.queue.next();
