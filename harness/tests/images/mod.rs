@@ -6,9 +6,9 @@ mod real {
     mod faults;
     mod inside;
     mod registry;
+    mod roles;
     mod runtime;
     mod volumes;
-    mod roles;
 }
 
 use std::fs;
