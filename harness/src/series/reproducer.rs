@@ -125,12 +125,15 @@ fn by_roles(directory: &Path, plan: &Plan, injections: &[Injection]) -> Vec<Sche
             .rfind(|node| group.contains(node))
     };
 
-    // A fault without an effect adds nothing, and would keep a repeat from being valid.
+    // A fault that did nothing would only keep a repeat from being valid.
     let layout = plan.layout();
     let mut faults: Vec<ScheduledFault> = injections
         .iter()
         .filter(|injection| {
-            injection.effect.is_some() || injection.error.is_some() || injection.healed_ns.is_none()
+            injection.effect.is_some()
+                || injection.has_provoked
+                || injection.error.is_some()
+                || injection.healed_ns.is_none()
         })
         .map(|injection| {
             portable::entry(injection, &layout, |group| {
