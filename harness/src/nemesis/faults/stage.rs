@@ -18,6 +18,8 @@ pub(super) const LOOK: Duration = Duration::from_millis(5);
 const PATIENCE: u32 = 5;
 /// Longest time that clients need to leave their traces, however slow a failover is.
 const LONGEST_WORK: Duration = Duration::from_secs(2);
+/// Share of the cuts that leave the minority connected. A quorum that is too small shows only if it can form.
+const RIVAL_SIDES: f64 = 0.7;
 
 /// A replay begins each scenario at its recorded time, when the one before may still go on.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
@@ -251,18 +253,25 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Connects only these nodes. The links among them get the rule `inside`.
+    /// Cuts these nodes off from the others. The links among them get the rule `inside`.
     pub(super) fn connect_with(&mut self, side: &[NodeId], inside: &Rule) {
         let cut = self.draw_cut();
-        self.wire(|from, to| {
-            match self.fault.is_with(side, from) && self.fault.is_with(side, to) {
-                true => inside.clone(),
-                false => cut.clone(),
-            }
-        });
+        let outside = if self.chance(RIVAL_SIDES) {
+            Rule::Pass
+        } else {
+            cut.clone()
+        };
+
+        self.wire(
+            |from, to| match [from, to].map(|node| self.fault.is_with(side, node)) {
+                [true, true] => inside.clone(),
+                [false, false] => outside.clone(),
+                _ => cut.clone(),
+            },
+        );
     }
 
-    /// Connects only these nodes.
+    /// Cuts these nodes off from the others.
     pub(super) fn connect(&mut self, side: &[NodeId]) {
         self.connect_with(side, &Rule::Pass);
     }

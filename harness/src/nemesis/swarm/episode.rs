@@ -29,6 +29,9 @@ const SCHEDULES: [(&str, u32); 2] = [("amnesia", 5), ("corruption", 2)];
 /// Share of the episodes with changes of members that follow a scenario.
 const SCRIPTED_CHANGES: f64 = 0.6;
 
+/// Share of the episodes of scenarios that also have wrong clocks.
+const SKEWED: f64 = 0.25;
+
 /// Themes that take the turns of those that cannot act.
 const SUBSTITUTES: [Theme; 5] = [
     Theme::All,
@@ -268,13 +271,9 @@ impl Swarm {
         plan: &mut Plan,
         rng: &mut StdRng,
     ) {
-        let (spec, pause, skewed) = match self.white_box {
-            Some(own) => (own.fit(spec, &plan.node_flags, rng), Duration::ZERO, 0.25),
-            None => (
-                spec.with("failover", Chosen::time(failover)),
-                failover / 2,
-                0.15,
-            ),
+        let (spec, pause) = match self.white_box {
+            Some(own) => (own.fit(spec, &plan.node_flags, rng), Duration::ZERO),
+            None => (spec.with("failover", Chosen::time(failover)), failover / 4),
         };
         let mut specs = vec![spec];
         if self.measures() {
@@ -282,7 +281,7 @@ impl Swarm {
         }
 
         // Most other faults would keep the cluster from following a scenario. Consensus needs no wall clock.
-        if self.has(&CLOCK_SKEW) && rng.random_bool(skewed) {
+        if self.has(&CLOCK_SKEW) && rng.random_bool(SKEWED) {
             specs.push(FaultSpec::plain(CLOCK_SKEW.name));
         }
         plan.set_specs(specs);

@@ -10,6 +10,7 @@ use sandbox::disk::{self, Call, DiskCall, Means, Trap, Trouble};
 use crate::nemesis::faults::damage::{self, Flipped, Written};
 use crate::nemesis::faults::disk_faults::DISK_ERROR;
 use crate::nemesis::faults::disk_full::DISK_FULL;
+use crate::nemesis::faults::link_scenario::followers;
 use crate::nemesis::faults::on_disk;
 use crate::nemesis::faults::prelude::*;
 use crate::nemesis::faults::stage::Stage;
@@ -216,6 +217,10 @@ pub(super) async fn damaged_copy(stage: &mut Stage<'_>, files: &[Files]) -> Resu
     bad.serves(stage, &sides.next).await;
     if let Some(refusal) = process_faults::refusal(cluster, shared) {
         stage.fault.note(refusal);
+    } else {
+        // The repair would hide damage that the node has loaded, unless it stores its state again.
+        followers::run_an_action(stage, &[shared]).await;
+        stage.work(0.3..0.6).await;
     }
     drop(bad);
     stage.connect_all();

@@ -9,14 +9,6 @@ use crate::nemesis::faults::link_scenario::followers;
 use crate::nemesis::faults::prelude::*;
 use crate::nemesis::faults::stage::Stage;
 
-/// The operator's answer to a split.
-#[derive(PartialEq, Eq)]
-enum Operator {
-    /// Asks the leader to go on with its own side.
-    Evicts,
-    Waits,
-}
-
 /// Nodes leave and join while the cluster splits and its nodes restart.
 pub(super) async fn new_members(stage: &mut Stage<'_>) -> Result<(), String> {
     let cluster = stage.cluster;
@@ -30,11 +22,41 @@ pub(super) async fn new_members(stage: &mut Stage<'_>) -> Result<(), String> {
     if stage.chance(0.3) {
         let_a_minority_leave(stage).await;
     }
-    split(stage, Operator::Evicts).await?;
+
+    let leader = stage.leader_now();
+    stage.cast(leader);
+    let size = stage.rng.random_range(1..stage.nodes.len());
+    let mut side = stage.nodes[..size].to_vec();
+    split(stage, &side);
+    evict_others(stage, &side).await;
+    let_both_sides_work(stage).await;
+
+    // The leader's side loses one node after the other. Each takes its stored list of members to the other side.
+    while side.len() > 1 && stage.chance(0.6) {
+        let leaving = side.split_off(side.len() - 1);
+        if stage.chance(0.7) {
+            evict_others(stage, &side).await;
+        }
+
+        stage.kill(&leaving).await?;
+        split(stage, &side);
+        stage.start(&leaving)?;
+        let_both_sides_work(stage).await;
+    }
+
+    // An action may store the list of members, and a restart reads it again.
+    if stage.chance(0.5) {
+        if stage.chance(0.6) {
+            followers::run_an_action(stage, &side).await;
+        }
+        stage.restart(&side).await?;
+    }
 
     // Nodes that have stored different lists now meet in other groups.
-    if stage.chance(0.6) {
-        split(stage, Operator::Waits).await?;
+    if stage.chance(0.5) {
+        let side = stage.majority(|_| 0);
+        split(stage, &side);
+        let_both_sides_work(stage).await;
     }
 
     stage.connect_all();
@@ -69,43 +91,29 @@ async fn let_a_minority_leave(stage: &mut Stage<'_>) {
     }
 }
 
-/// Splits the nodes at random, and lets both sides work.
-async fn split(stage: &mut Stage<'_>, operator: Operator) -> Result<(), String> {
-    let leader = stage.leader_now();
-    stage.cast(leader);
-
-    let mut side = stage.nodes.clone();
-    let largest = if stage.chance(0.4) {
-        side.len() / 2
-    } else {
-        side.len() - 1
-    };
-    let others = side.split_off(stage.rng.random_range(1..=largest));
+fn split(stage: &Stage<'_>, side: &[NodeId]) {
     stage
         .props
         .links
-        .cut_off_from_others(stage.cluster, stage.fault, &side);
+        .cut_off_from_others(stage.cluster, stage.fault, side);
+}
 
-    if let Some(leader) = leader
-        && operator == Operator::Evicts
-    {
-        evict::remove(stage.cluster, leader, &side, &others, &mut stage.rng).await;
-        stage.fault.count(1);
-        stage
-            .fault
-            .note(format!("{leader} was asked to remove {}", list(&others)));
-    }
+/// Asks the first node of a side to go on with that side alone.
+async fn evict_others(stage: &mut Stage<'_>, side: &[NodeId]) {
+    let leader = side[0];
+    let mut others = stage.nodes.clone();
+    others.retain(|node| !side.contains(node));
 
+    evict::remove(stage.cluster, leader, side, &others, &mut stage.rng).await;
+    stage.fault.count(1);
+    stage
+        .fault
+        .note(format!("{leader} was asked to remove {}", list(&others)));
+    stage.wait(0.1..0.3).await;
+}
+
+async fn let_both_sides_work(stage: &mut Stage<'_>) {
     // Perhaps neither side has a quorum, so there is no event to wait for.
     stage.wait(1.0..1.5).await;
     stage.work(0.5..1.0).await;
-
-    // An action may store the list of members, and a restart reads it again.
-    if stage.chance(0.5) {
-        if stage.chance(0.6) {
-            followers::run_an_action(stage, &side).await;
-        }
-        stage.restart(&side).await?;
-    }
-    Ok(())
 }
