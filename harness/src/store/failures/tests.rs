@@ -265,7 +265,21 @@ fn entries_and_journals_of_earlier_releases_still_match() {
 }
 
 /// For each shipped entry: system, exit, line, and a change that makes the line another failure.
-const SHIPPED: [[&str; 5]; 10] = [
+const SHIPPED: [[&str; 5]; 12] = [
+    [
+        "galera:safe",
+        SEGFAULT,
+        "WSREP: Donor 46a7be16-0304 is no longer in the group. State transfer cannot be completed, need to abort.",
+        "Donor",
+        "Member",
+    ],
+    [
+        "galera:safe",
+        "was asked to end and killed by signal 6 (SIGABRT)",
+        "WSREP: Application received wrong state: Received: 00000000-0000-0000 Required: 42160679-0304-11f2",
+        "00000000",
+        "eb45dfe6",
+    ],
     [
         "galera:safe",
         "killed by signal 6 (SIGABRT)",
@@ -355,7 +369,7 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
             system,
             exit,
             line,
-            faults: &["kill", "power-loss"],
+            faults: &["kill", "power-loss", "term"],
             ..RUN
         };
         assert!(known.excuses(&run.down()), "{line}");
@@ -390,6 +404,32 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
         )
     );
     proved.extend(nats.with(&lost));
+
+    for (system, class, key, nodes, need) in [
+        (
+            "etcd",
+            Class::Anomaly,
+            "change out of order",
+            3,
+            "partition",
+        ),
+        ("etcd", Class::Anomaly, "lease that ended early", 3, "pause"),
+        ("zookeeper", Class::LostWrite, "", 1, "power-loss"),
+        ("zookeeper", Class::LostWrite, "", 3, "disk-full"),
+    ] {
+        let under = |fault: &str| {
+            let mut failure = RunFailure::example(class, key);
+            failure.circumstances.system = system.into();
+            failure.circumstances.versions = vec!["3.4.23".into()];
+            failure.circumstances.nodes = Some(nodes);
+            failure.circumstances.faults = [fault.into()].into();
+            [failure]
+        };
+
+        assert!(known.excuses(&under(need)), "{system} under {need}");
+        assert!(!known.excuses(&under("latency")), "{system}: {key}");
+        proved.extend(under(need));
+    }
 
     let unproved = known.unused(proved.iter());
     assert!(unproved.is_empty(), "add a row for {unproved:#?}");
