@@ -16,7 +16,7 @@ use crate::store::failures::Known;
 use crate::store::keep::Keep;
 use crate::store::plan::Plan;
 use crate::store::replication::Replication;
-use crate::store::seen::{self, Earlier, Seen};
+use crate::store::seen::{self, Earlier, Kinds, Seen};
 use crate::store::tried::Tried;
 use crate::util::files;
 
@@ -98,6 +98,18 @@ impl RunOptions {
         let is_too_small = swarm.learn(&plan, seen, usage);
 
         (!is_too_small).then(|| tried.unwrap_or_default())
+    }
+
+    /// Lets the swarm learn only which faults the episode in `folder` injected. The times of a stopped episode would mislead.
+    pub fn learn_faults(&mut self, folder: &Path) {
+        let seen: Option<Seen> = store::read_json(&folder.join(seen::FILE)).ok();
+
+        if let Some((swarm, seen)) = self.swarm.as_mut().zip(seen) {
+            swarm.earlier.kinds.add(Kinds {
+                faults: seen.kinds.faults,
+                ..Kinds::default()
+            });
+        }
     }
 
     /// Lets the episodes of a swarm share the results of slow setups, until the result of this call is dropped.

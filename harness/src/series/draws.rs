@@ -155,6 +155,7 @@ impl Draws {
 
         let was_stopped = outcome.interrupted || outcome.cut_short.is_some();
         if was_stopped {
+            self.options.learn_faults(&outcome.folder);
             return Some(record);
         }
         record.tried = self.options.learn(&outcome.folder, outcome.usage)?;

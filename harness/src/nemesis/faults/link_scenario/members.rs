@@ -100,15 +100,20 @@ fn split(stage: &Stage<'_>, side: &[NodeId]) {
 
 /// Asks the first node of a side to go on with that side alone.
 async fn evict_others(stage: &mut Stage<'_>, side: &[NodeId]) {
-    let leader = side[0];
+    let asked = side[0];
     let mut others = stage.nodes.clone();
     others.retain(|node| !side.contains(node));
 
-    evict::remove(stage.cluster, leader, side, &others, &mut stage.rng).await;
-    stage.fault.count(1);
-    stage
-        .fault
-        .note(format!("{leader} was asked to remove {}", list(&others)));
+    // A node that does not lead refuses the request, so that tests no change of members.
+    let leads = stage.cluster.members().leader_among(&[asked]).is_some();
+    evict::remove(stage.cluster, asked, side, &others, &mut stage.rng).await;
+    if leads {
+        stage.fault.count(1);
+        stage
+            .fault
+            .note(format!("{asked} was asked to remove {}", list(&others)));
+    }
+
     stage.wait(0.1..0.3).await;
 }
 
