@@ -26,15 +26,17 @@ mod messages;
 mod node;
 mod postgres;
 mod server_user;
+mod version;
 
 pub use capabilities::{Asked, Capabilities, Features, Varied, known_verbs};
+pub use version::VersionCommand;
 
 /// The program under test.
 pub struct Executable {
     /// Path of the installed program. `None` if it is not installed, or if this workspace builds it.
     pub path: Option<PathBuf>,
-    /// Flag with which it prints its version. `None` if it has no such flag, and could then start a server instead.
-    pub version_flag: Option<String>,
+    /// Command that prints its version. `None` if none is known, because a guessed flag could start a server.
+    pub version: Option<VersionCommand>,
     /// True if it is copied into the run's folder. A later build or upgrade then cannot change a running cluster.
     pub is_copied: bool,
 }

@@ -235,10 +235,11 @@ fn run_in_sandbox(
         if support::replaces_disks(plan) {
             disks.keep_first()?;
         }
-        let (flag, programs) = (database.executable().version_flag, addresses.clone());
+        let version_command = database.executable().version;
+        let programs = addresses.clone();
         let version = |binary: &Path| {
-            let mut command = programs.command(binary);
-            command.arg(flag.as_ref().filter(|_| !images::is_one(binary))?);
+            let command = version_command.as_ref().filter(|_| !images::is_one(binary))?;
+            let command = command.of_binary(binary, |program| programs.command(program));
             first_line(command, &folder.join("version"))
         };
         let upgrade = (plan.upgrade_to.as_ref()).map(|new| upgrade::of(&binaries.system, new, version));

@@ -149,8 +149,8 @@ impl Target {
             }
         };
         let has_version = |path: &Path| {
-            program.version_flag.as_ref().is_none_or(|flag| {
-                let output = Command::new(path).arg(flag).output();
+            program.version.as_ref().is_none_or(|command| {
+                let output = command.of_binary(path, Command::new).output();
                 output.is_ok_and(|output| {
                     String::from_utf8_lossy(&output.stdout).contains(&self.version)
                 })

@@ -259,6 +259,13 @@ fn node(config: &Config, node: &Node) -> Result<(), Mistake> {
     if node.setup.iter().any(Vec::is_empty) {
         return Err(mistake("node.setup", "a command is empty: name a program"));
     }
+    if node.version_flag.is_some() && !node.version_command.is_empty() {
+        return Err(mistake(
+            "node.version_command",
+            "version_flag does the same: drop one of them",
+        ));
+    }
+    texts("node.version_command", &node.version_command, &["binary"])?;
     texts("node.command", &node.command, known)?;
     texts("node.environment", node.environment.values(), known)?;
     texts("node.files", node.files.keys(), known)?;

@@ -215,6 +215,9 @@ pub struct Node {
     pub ready_interval: Option<Time<0>>,
     /// Flag with which the program prints its version, for the report.
     pub version_flag: Option<String>,
+    /// Command that prints the version, for a program without such a flag.
+    #[serde(default)]
+    pub version_command: Vec<String>,
     /// Flags that `--node-flag` must not set, such as those for addresses.
     #[serde(default)]
     pub fixed_flags: Vec<String>,

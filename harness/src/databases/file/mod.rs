@@ -55,7 +55,7 @@ use crate::cluster::deployment::Deployment;
 
 use crate::databases::isolation::{Isolation, Terms};
 use crate::databases::server_user::ServerUser;
-use crate::databases::{Capabilities, Database, Executable};
+use crate::databases::{Capabilities, Database, Executable, VersionCommand};
 use crate::network::addresses::RunAddresses;
 use crate::store;
 use crate::store::plan::Plan;
@@ -377,17 +377,20 @@ impl Database for Described {
     }
 
     fn executable(&self) -> Executable {
-        if let Some(image) = self.file.image_of(self.file.config.tested()) {
+        let tested = self.file.config.tested();
+        if let Some(image) = self.file.image_of(tested) {
             return Executable {
                 path: Some(image.to_string().into()),
-                version_flag: None,
+                version: None,
                 is_copied: false,
             };
         }
+
+        let by_flag = tested.version_flag.as_deref().map(VersionCommand::of_flag);
         Executable {
-            path: self.file.find(self.file.config.tested().program_name()),
-            version_flag: self.file.config.tested().version_flag.clone(),
-            is_copied: self.file.config.tested().copy_binary,
+            path: self.file.find(tested.program_name()),
+            version: by_flag.or_else(|| VersionCommand::of_words(&tested.version_command)),
+            is_copied: tested.copy_binary,
         }
     }
 

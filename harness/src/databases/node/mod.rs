@@ -27,7 +27,9 @@ use crate::cluster::white_box::WhiteBox;
 use crate::databases::http::http;
 use crate::databases::messages;
 use crate::databases::node::client::InProcess;
-use crate::databases::{Asked, Capabilities, Database, Executable, Features, known_verbs};
+use crate::databases::{
+    Asked, Capabilities, Database, Executable, Features, VersionCommand, known_verbs,
+};
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::store::evidence;
 use crate::store::observation::{FollowerStatus, NodeStatus};
@@ -148,7 +150,7 @@ impl Database for Node {
     fn executable(&self) -> Executable {
         Executable {
             path: None,
-            version_flag: Some("--version".into()),
+            version: Some(VersionCommand::of_flag("--version")),
             is_copied: true,
         }
     }

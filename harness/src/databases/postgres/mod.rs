@@ -34,7 +34,7 @@ use crate::databases::postgres::outcome::after;
 use crate::databases::postgres::state::Reign;
 use crate::databases::postgres::supervisor::Supervisor;
 use crate::databases::postgres::wire::{Answer, Session};
-use crate::databases::{Capabilities, Database, Executable, Varied, known_verbs};
+use crate::databases::{Capabilities, Database, Executable, Varied, VersionCommand, known_verbs};
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::store::observation::NodeStatus;
 use crate::store::plan::Plan;
@@ -106,7 +106,7 @@ impl Database for Postgres {
     fn executable(&self) -> Executable {
         Executable {
             path: install::folder().map(|folder| folder.join("postgres")),
-            version_flag: Some("--version".into()),
+            version: Some(VersionCommand::of_flag("--version")),
             // The program looks for its libraries and messages in folders next to its own.
             is_copied: false,
         }
