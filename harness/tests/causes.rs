@@ -190,6 +190,35 @@ fn a_pause_may_delay_the_exit_that_a_full_disk_causes() {
 }
 
 #[test]
+fn a_node_that_asks_for_a_restart_gets_one_after_a_full_disk() {
+    if fs::File::options().write(true).open("/dev/fuse").is_err() {
+        return left_out("a full disk needs /dev/fuse");
+    }
+    let script = "SERVER & while echo >>{data}/probe; do sleep 0.05; done
+        kill -STOP $!; echo frozen until a restart; exec sleep 600";
+    let schedule = "[[fault]]\nat = '1s'\nfor = '500ms'\nfault = 'disk-full'\n";
+
+    for (pattern, codes) in [("frozen until", [0, 2].as_slice()), ("other words", &[3])] {
+        let folder = tempfile::tempdir().expect("a folder");
+        fs::write(folder.path().join("faults.toml"), schedule).expect("a file");
+        let more = format!("[cluster]\nrecovers_within = 5\n[log]\nneeds_restart = ['{pattern}']");
+
+        let output = run(
+            folder.path(),
+            script,
+            &more,
+            "--schedule faults.toml --time 3",
+        )
+        .output();
+        let output = output.expect("the harness starts");
+        assert!(
+            codes.contains(&output.status.code().unwrap_or(-1)),
+            "{output:?}"
+        );
+    }
+}
+
+#[test]
 fn a_node_that_is_up_and_serves_nobody_fails_the_run() {
     let folder = tempfile::tempdir().expect("a folder");
     let script = |seconds| {

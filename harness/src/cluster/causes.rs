@@ -71,6 +71,16 @@ impl Diagnosis<'_> {
         (log, lines)
     }
 
+    /// Returns true if a program of the node has asked for a restart in its log, since its last start.
+    pub fn needs_restart(self, node: NodeId) -> bool {
+        let patterns = self.0.deployment.log_patterns().needs_restart;
+
+        self.0.programs[&node].iter().any(|program| {
+            let name = program.name.as_deref();
+            log_search::has_line(&self.log_of(node, name), self.span(node, name), &patterns)
+        })
+    }
+
     fn search(self, path: &Path, span: Span, question: Question, reach: Reach) -> Option<LogLine> {
         let log = Log {
             folder: self.0.addresses.folder(),

@@ -221,6 +221,11 @@ impl<'a> Candidates<'a> {
         };
         let passed = passed.iter().filter(|one| one.last >= self.span.late);
         let passed = passed.max_by_key(|one| (one.sign, one.last));
+        // A busy machine can take many seconds to print a stack trace, and other threads answer meanwhile.
+        let panics = survived
+            .iter()
+            .filter(|one| one.sign == Sign::Panic && !one.is_traceback);
+        let early_panic = panics.map(|panic| (panic.last, panic.sign)).max();
         let last = self
             .last
             .filter(|(offset, _)| *offset >= self.span.answered);
@@ -230,6 +235,7 @@ impl<'a> Candidates<'a> {
             .or(recent(Sign::Fatal))
             .or(last.and_then(|(offset, may_be)| may_be.then_some((offset, Sign::LastLine))))
             .or(passed.map(|one| (one.first, one.sign)))
+            .or(early_panic)
             .or(self.last.map(|(offset, _)| (offset, Sign::LastLine)))
     }
 

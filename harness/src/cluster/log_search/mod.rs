@@ -16,6 +16,7 @@ use std::path::Path;
 
 use crate::cluster::log_search::choice::Candidates;
 use crate::store::cause::LogLine;
+use crate::util::pattern::Pattern;
 
 pub use crate::cluster::log_search::signs::Patterns;
 
@@ -124,6 +125,21 @@ pub fn search(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Opt
         function,
         sign,
     })
+}
+
+/// Returns true if a line of the span matches one of the patterns.
+pub fn has_line(log: &Path, span: Span, patterns: &[Pattern]) -> bool {
+    if !patterns.is_empty()
+        && let Ok(mut lines) = Lines::open(log, span.end)
+        && lines.go_to(span.begin).is_ok()
+    {
+        while let Some((_, line)) = lines.next() {
+            if patterns.iter().any(|pattern| pattern.is_match(line)) {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 /// Returns the last lines of a span that are not blank, at most `most` of them, each cut to the

@@ -17,6 +17,8 @@ pub struct Patterns {
     pub causes: Vec<Pattern>,
     /// Lines that never do.
     pub harmless: Vec<Pattern>,
+    /// Lines after which the database documents that the node needs a restart.
+    pub needs_restart: Vec<Pattern>,
 }
 
 /// Compiles alternatives into one expression.
@@ -139,6 +141,9 @@ static ENDING: LazyLock<Regex> = LazyLock::new(|| {
     any(&[r"(?i)\b(?:shut(?:ting)? ?down|abort|exiting|stopping|terminating|closing)"])
 });
 
+/// Frames of a C or C++ stack trace. Their functions have names such as `failed`.
+static FRAME: LazyLock<Regex> = LazyLock::new(|| any(&[r"^#\d+ +0x[0-9a-f]+ "]));
+
 static COLOUR: LazyLock<Regex> = LazyLock::new(|| any(&[r"\x1b\[[0-9;]*[A-Za-z]"]));
 
 /// First line of a Python traceback.
@@ -213,7 +218,7 @@ pub(super) fn meaning(line: &[u8], patterns: &Patterns) -> Meaning {
         return Meaning::Cause(Sign::Pattern);
     }
     // One space may pad a level.
-    if matches!(line, [] | [b'\t', ..] | [b' ', b' ', ..]) {
+    if matches!(line, [] | [b'\t', ..] | [b' ', b' ', ..]) || FRAME.is_match(line) {
         return Meaning::Nothing;
     }
     let (level, end) = level(line).map_or((None, 0), |(level, end)| (Some(level), end));

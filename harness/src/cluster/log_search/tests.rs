@@ -303,11 +303,20 @@ fn a_search_reads_only_the_places_within_its_reach() {
 }
 
 #[test]
+fn a_panic_explains_an_end_although_its_stack_trace_took_seconds() {
+    let log = "{\"s\":\"F\",\"msg\":\"Fatal assertion\"}\n<recent>\n{\"s\":\"I\",\"msg\":\"Connection ended\"}\n<answered>\n\
+        BACKTRACE:\n#7 0x000055967434cf1e in db::fassert_detail::failed(int)\n    at /bin/db\n";
+
+    assert_eq!(of_end(log), "Fatal assertion");
+}
+
+#[test]
 fn a_system_file_adds_causes_and_harmless_lines() {
     let list = |text: &str| vec![Pattern::try_from(text.to_owned()).unwrap()];
     let patterns = Patterns {
         causes: list(r"(?i)took ID \d+"),
         harmless: list("of metrics"),
+        ..Patterns::default()
     };
     let log = "panic: of metrics\nINFO Took ID 7\n<recent>\n<answered>\nINFO on we go\n";
     let line = found(log, Question::Silence, &patterns).unwrap();
@@ -330,7 +339,7 @@ fn a_system_file_adds_causes_and_harmless_lines() {
 fn a_line_after_which_the_program_went_on_explains_no_end() {
     let patterns = Patterns {
         causes: vec![Pattern::try_from("no machines".to_owned()).unwrap()],
-        harmless: Vec::new(),
+        ..Patterns::default()
     };
     let sign = |log: String, question| found(&log, question, &patterns).unwrap().sign;
     let work = "INFO all is well\n".repeat(20);

@@ -8,6 +8,7 @@ use sandbox::disk::{DiskCall, Means, Step, Trap};
 use super::prelude::*;
 use super::traps;
 use super::values::Files;
+use crate::store::observation::Harm;
 
 /// The fault `crash-point`.
 pub const CRASH_POINT: Fault = Fault {
@@ -199,7 +200,8 @@ impl Injector for CrashPoint {
     async fn heal(&self, cluster: &Cluster, fault: &Active, (): ()) -> Healed {
         let sprung = traps::finish(cluster, fault, self.phase.word())?;
         if let (Some(sprung), Means::Error) = (&sprung, self.means) {
-            super::disk_faults::until_it_ends(cluster, NodeId(sprung.disk)).await;
+            cluster.record_harm(fault.id, Harm::DiskError);
+            super::disk_faults::until_it_ends(cluster, fault, NodeId(sprung.disk)).await?;
         }
         if let Some(sprung) = &sprung {
             process_faults::wait_for_successor(cluster, fault, NodeId(sprung.disk)).await;

@@ -196,15 +196,26 @@ const LAST_WORDS: Duration = Duration::from_secs(2);
 
 /// Waits for a node that the fault has hit to end. Without that, an end right after the heal would count as a
 /// failure of the node.
-pub(super) async fn last_words(cluster: &Cluster, fault: &Active, node: NodeId) {
+pub(super) async fn last_words(
+    cluster: &Cluster,
+    fault: &Active,
+    node: NodeId,
+) -> Result<(), String> {
     if cluster.disks().of(node).affected(fault.id) > 0 {
-        until_it_ends(cluster, node).await;
+        until_it_ends(cluster, fault, node).await?;
     }
+    Ok(())
 }
 
 /// Gives a node whose disk has failed the time to end. A server that starts slowly also takes long to print its stack.
 /// A paused node cannot end, so pauses by other faults do not count.
-pub(super) async fn until_it_ends(cluster: &Cluster, node: NodeId) {
+///
+/// A node that runs on although its log asks for a restart is killed, as its operator would do. The heal revives it.
+pub(super) async fn until_it_ends(
+    cluster: &Cluster,
+    fault: &Active,
+    node: NodeId,
+) -> Result<(), String> {
     let paused = || Duration::from_nanos(cluster.processes().tally(node).stopped_ns);
     let (healed, paused_before) = (Instant::now(), paused());
     let limit = LAST_WORDS + cluster.behaviour().restart_time();
@@ -213,6 +224,11 @@ pub(super) async fn until_it_ends(cluster: &Cluster, node: NodeId) {
     {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+
+    if cluster.processes().is_running(node) && cluster.diagnosis().needs_restart(node) {
+        cluster.processes().kill(fault.id, node)?;
+    }
+    Ok(())
 }
 
 #[derive(Serialize, Deserialize)]
@@ -269,7 +285,7 @@ impl<D: OfDisk> Injector for OnDisks<D> {
             }
             cluster.disks().of(node).want(fault.id, None);
             if D::NODES == Nodes::MayEnd {
-                last_words(cluster, fault, node).await;
+                last_words(cluster, fault, node).await?;
             }
             if D::NODES != Nodes::Live {
                 cluster.processes().revive(fault.id, node)?;

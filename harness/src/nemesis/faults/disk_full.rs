@@ -56,7 +56,7 @@ impl Injector for DiskFull {
         });
         if may_end(cluster) {
             for &node in &fault.targets {
-                last_words(cluster, fault, node).await;
+                last_words(cluster, fault, node).await?;
                 cluster.processes().revive(fault.id, node)?;
             }
         }

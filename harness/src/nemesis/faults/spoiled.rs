@@ -179,7 +179,7 @@ impl<S: Spoil> Injector for Spoiled<S> {
                 // A refusal right after the heal would count as a crash.
                 let limit = cluster.deployment().recovers_within();
                 let _ = tokio::time::timeout(limit, victim.starts(cluster)).await;
-                super::disk_faults::until_it_ends(cluster, victim.node).await;
+                super::disk_faults::until_it_ends(cluster, fault, victim.node).await?;
             }
             effects.extend(S::mend(cluster, fault.id, victim)?);
         }
