@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 use workloads::final_reads::FinalReads;
 use workloads::ledger::Ledger;
-use workloads::{Generator, Load, Workload, lasting};
+use workloads::{Generator, Load, Workload, lasting, native_queue};
 
 use crate::cluster::deployment::Reports;
 use crate::cluster::recovery::FailedRecovery;
@@ -30,6 +30,7 @@ use crate::run::stop::{Stop, Stoppable, nothing_judged, when_unwritable};
 use crate::run::watchers::Watchers;
 use crate::run::{early_stop, failed_start, not_tested, online_check, start, ticker, worker};
 use crate::store::calls::CommandLoad;
+use crate::store::cause::{Obstacle, Unrecovered};
 use crate::store::history::Recorder;
 use crate::store::majority::Duty;
 use crate::store::plan::Plan;
@@ -174,7 +175,7 @@ impl<'a> Phases<'a> {
         if ending.not_recovered.is_some() {
             ending.operator_failed = self.cluster.actions().operator_owes().await;
         }
-        if ending.recovery_cut_short {
+        if ending.recovery_cut_short || self.drain_would_mislead(&ending) {
             ending.final_reads_expected = 0;
         } else if !is_certain {
             let ledger = std::mem::take(&mut *lock(&ledger));
@@ -572,6 +573,13 @@ impl<'a> Phases<'a> {
     async fn ask_afresh(&self) {
         self.cluster.deployment().forget_readiness();
         tokio::time::sleep(QUIET).await;
+    }
+
+    /// Returns true if a node that stays behind could call the queue empty. The messages of the others would then look lost.
+    fn drain_would_mislead(&self, ending: &RunEnd) -> bool {
+        let is_behind = |obstacle: &Obstacle| obstacle.state == Unrecovered::Behind;
+
+        self.plan.workload == native_queue::NAME && ending.obstacles.iter().any(is_behind)
     }
 
     /// Does the final reads of all keys in `ledger`. Repeats those that the workload names under each leader.

@@ -22,6 +22,9 @@ pub(crate) use drain::Drain;
 pub use tally::REDELIVERED_WITHIN;
 pub(crate) use tally::Tally;
 
+/// Name of the workload.
+pub const NAME: &str = "native-queue";
+
 /// Name of the queue.
 const QUEUE: &str = "ordeal";
 
@@ -71,7 +74,7 @@ impl Workload for NativeQueue {
     crate::follows_load!();
 
     fn name(&self) -> &'static str {
-        "native-queue"
+        NAME
     }
 
     fn about(&self) -> &'static str {
