@@ -112,7 +112,7 @@ jobs:
           - { system: mongodb-sharded }
           - { system: mysql-group }
           - { system: mysql-single }
-          # The known entry for Debian's version would excuse every lost message.
+          # The known entry for the version of Debian 12 would excuse every lost message.
           - { system: nats, variant: ":safe-stream", binary: /opt/nats-server }
           - { system: patroni }
           - { system: patroni-etcd }
@@ -137,7 +137,7 @@ jobs:
       # Before 2.11, a consumer skips messages: docs/results/findings/nats-consumer.md
       - if: startsWith(matrix.system, 'nats')
         run: >-
-          curl -fsSL https://github.com/nats-io/nats-server/releases/download/v2.11.0/nats-server-v2.11.0-linux-amd64.tar.gz
+          curl -fsSL https://github.com/nats-io/nats-server/releases/download/v2.15.1/nats-server-v2.15.1-linux-amd64.tar.gz
           | tar -xz -C /opt --strip-components 1
       - uses: ./
         with:

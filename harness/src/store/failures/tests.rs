@@ -265,7 +265,7 @@ fn entries_and_journals_of_earlier_releases_still_match() {
 }
 
 /// For each shipped entry: system, exit, line, and a change that makes the line another failure.
-const SHIPPED: [[&str; 5]; 12] = [
+const SHIPPED: [[&str; 5]; 18] = [
     [
         "galera:safe",
         SEGFAULT,
@@ -309,6 +309,13 @@ const SHIPPED: [[&str; 5]; 12] = [
         "KeyError: 1; caused by etcd.",
     ],
     [
+        "postgres",
+        "exited with 1",
+        "FATAL:  lock file \"postmaster.pid\" is empty",
+        "is empty",
+        "already exists",
+    ],
+    [
         "postgres-single",
         "exited with 1",
         "FATAL:  lock file \"postmaster.pid\" is empty",
@@ -350,6 +357,41 @@ const SHIPPED: [[&str; 5]; 12] = [
         "current",
         "accepted",
     ],
+    [
+        "zookeeper",
+        "exited with 1",
+        "Unable to load database on disk: java.io.IOException: Found null in /n2/version-2/currentEpoch.tmp",
+        ".tmp",
+        "",
+    ],
+    [
+        "zookeeper",
+        "exited with 1",
+        "Unable to load database on disk: java.io.EOFException",
+        "EOF",
+        "IO",
+    ],
+    [
+        "zookeeper",
+        "exited with 1",
+        "Unable to load database on disk: java.io.IOException: Transaction log: /n2/log.20000003a has invalid magic number 0 != 1514884167",
+        "number 0",
+        "number 7",
+    ],
+    [
+        "galera:safe",
+        SEGFAULT,
+        "Reversing history: 547 -> 511, this member has applied 36 more events than the primary component.Data loss is possible.",
+        "more",
+        "fewer",
+    ],
+    [
+        "rabbitmq",
+        "",
+        "{failed_to_start_child,ra_log_wal,{badmatch,{error,enospc}}}}",
+        "enospc",
+        "eio",
+    ],
 ];
 
 #[test]
@@ -365,11 +407,16 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
     };
     let mut proved = Vec::new();
     for [system, exit, line, from, to] in SHIPPED {
+        let faults: &[&str] = if line.contains("enospc") {
+            &["disk-full"]
+        } else {
+            &["kill", "power-loss", "term"]
+        };
         let run = Run {
             system,
             exit,
             line,
-            faults: &["kill", "power-loss", "term"],
+            faults,
             ..RUN
         };
         assert!(known.excuses(&run.down()), "{line}");
@@ -405,22 +452,40 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
     );
     proved.extend(nats.with(&lost));
 
-    for (system, class, key, nodes, need) in [
+    let write_error = "Raft encountered write error: sync N.blk: input/output error";
+    for (system, version, class, key, nodes, need) in [
         (
             "etcd",
+            "3.4.23",
             Class::Anomaly,
             "change out of order",
             3,
             "partition",
         ),
-        ("etcd", Class::Anomaly, "lease that ended early", 3, "pause"),
-        ("zookeeper", Class::LostWrite, "", 1, "power-loss"),
-        ("zookeeper", Class::LostWrite, "", 3, "disk-full"),
+        (
+            "etcd",
+            "3.4.23",
+            Class::Anomaly,
+            "lease that ended early",
+            3,
+            "pause",
+        ),
+        (
+            "nats:safe-stream",
+            "2.15.1",
+            Class::Assertion,
+            write_error,
+            3,
+            "disk-error",
+        ),
+        ("zookeeper", "3.8.0", Class::LostWrite, "", 3, "kill"),
+        ("zookeeper", "3.9.3", Class::LostWrite, "", 1, "power-loss"),
+        ("zookeeper", "3.9.3", Class::LostWrite, "", 3, "disk-full"),
     ] {
         let under = |fault: &str| {
             let mut failure = RunFailure::example(class, key);
             failure.circumstances.system = system.into();
-            failure.circumstances.versions = vec!["3.4.23".into()];
+            failure.circumstances.versions = vec![version.into()];
             failure.circumstances.nodes = Some(nodes);
             failure.circumstances.faults = [fault.into()].into();
             [failure]
