@@ -388,9 +388,9 @@ const SHIPPED: [[&str; 5]; 18] = [
     [
         "rabbitmq",
         "",
-        "{failed_to_start_child,ra_log_wal,{badmatch,{error,enospc}}}}",
-        "enospc",
-        "eio",
+        "reason: reached_max_restart_intensity",
+        "reached_max_restart_intensity",
+        "noproc",
     ],
 ];
 
@@ -407,7 +407,7 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
     };
     let mut proved = Vec::new();
     for [system, exit, line, from, to] in SHIPPED {
-        let faults: &[&str] = if line.contains("enospc") {
+        let faults: &[&str] = if line.contains("max_restart") {
             &["disk-full"]
         } else {
             &["kill", "power-loss", "term"]
@@ -477,6 +477,14 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
             write_error,
             3,
             "disk-error",
+        ),
+        (
+            "valkey-cluster",
+            "9.1.0",
+            Class::NoRecovery,
+            "cluster_state is not ok",
+            3,
+            "clock-skew",
         ),
         ("zookeeper", "3.8.0", Class::LostWrite, "", 3, "kill"),
         ("zookeeper", "3.9.3", Class::LostWrite, "", 1, "power-loss"),
