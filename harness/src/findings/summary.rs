@@ -126,13 +126,16 @@ impl<'a> Summary<'a> {
         let systems = BTreeSet::from_iter(self.runs.iter().map(|run| &run.system));
 
         systems.into_iter().any(|system| {
-            // Valid repeats of one small plan must not make up for a search that proved nothing.
-            let is_valid_repeat =
-                |run: &Record| matches!(run.purpose, Purpose::Repeat(_)) && run.failures.is_empty();
+            // A short survey, or repeats of one small plan, must not make up for a search that proved nothing.
+            let says_little = |run: &Record| match run.purpose {
+                Purpose::Survey => run.exit_code == exit::VALID,
+                Purpose::Repeat(_) => run.failures.is_empty(),
+                _ => false,
+            };
             let runs = self
                 .runs
                 .iter()
-                .filter(|run| run.system == *system && !is_valid_repeat(run));
+                .filter(|run| run.system == *system && !says_little(run));
             let unproven = runs
                 .clone()
                 .filter(|run| run.standing(self.known) == Standing::Unproven);

@@ -248,8 +248,11 @@ impl Campaign<'_> {
                 // A healthy run that the budget cuts short would make the night unknown. But one outlier must not end it.
                 let margin = draws.spread().min(slot.worked / 5);
                 let left = self.left(slot).saturating_sub(margin);
+
+                // An episode that fills the rest of the budget has no time to show a failed recovery.
                 let longest = draws
-                    .longest(left)
+                    .longest(left * 3 / 4)
+                    .or(draws.longest(left))
                     .or(draws.after_survey(left).filter(|_| slot.running.is_empty()))?;
                 return Some(draws.job(run.name, run.combination, run.seed, longest));
             }

@@ -89,6 +89,18 @@ fn any_order_and_any_shards_give_the_summary_of_a_naive_count() {
 }
 
 #[test]
+fn a_valid_survey_does_not_make_up_for_an_unknown_episode() {
+    let survey = Record {
+        purpose: Purpose::Survey,
+        ..valid()
+    };
+    let night = Night::default().with([survey, unknown(Shortfall::Chance)]);
+
+    assert_eq!(exit_code(&night), exit::UNKNOWN);
+    assert_eq!(exit_code(&night.with([valid()])), exit::VALID);
+}
+
+#[test]
 fn an_examination_finds_the_fault_the_flag_and_the_needs() {
     let night = Database::broken(1.0, 1).first_night();
     let finding = &night.findings[0];
