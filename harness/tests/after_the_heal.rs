@@ -44,6 +44,16 @@ fn writes_may_come_back_late_and_replicas_that_agree_are_valid() {
 }
 
 #[test]
+fn a_cluster_without_one_shard_has_not_recovered() {
+    expect("lost-shard", 1, "", (3, "no node could read"));
+}
+
+#[test]
+fn a_shard_may_come_back_late() {
+    expect("late-shard", 1, "", (0, "ok kept"));
+}
+
+#[test]
 fn reads_may_not_be_stale_for_ever() {
     expect(
         "apart",

@@ -9,7 +9,7 @@
 //!
 //! A database's own queue cannot be read, so it is drained instead.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use checker::{Event, Kind};
@@ -49,6 +49,19 @@ pub struct FinalReads {
     agreement: Option<Agreement>,
     /// `None` unless clients have used a queue.
     drain: Option<Drain>,
+    /// Keys with an acknowledged write whose first read has failed, each with its last error.
+    errors: BTreeMap<usize, String>,
+    /// Replaces [`PATIENCE`] while some keys answer and others do not.
+    wait_for_keys: Duration,
+}
+
+/// Keys with acknowledged writes that no node has read, although other keys answered.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Unreadable {
+    /// Their number.
+    pub keys: usize,
+    /// The last error of one of them.
+    pub error: String,
 }
 
 enum Task {
@@ -147,6 +160,8 @@ impl FinalReads {
             pause: PAUSES[0],
             begun: 0,
             agreement: None,
+            errors: BTreeMap::new(),
+            wait_for_keys: PATIENCE,
             late: Late {
                 wait,
                 ..Late::default()
@@ -164,6 +179,37 @@ impl FinalReads {
             named: Vec::new(),
         });
         self
+    }
+
+    /// Repeats the reads of [unreadable](FinalReads::unreadable) keys until none has answered for `wait`.
+    #[must_use]
+    pub fn until_keys_answer(mut self, wait: Duration) -> FinalReads {
+        self.wait_for_keys = wait.max(PATIENCE);
+        self
+    }
+
+    /// Returns the keys that are unreadable so far. `None` also if no read works at all, for which the client may be to blame.
+    pub fn unreadable(&self) -> Option<Unreadable> {
+        Some(Unreadable {
+            error: self.errors_of_unreadable().next()?.clone(),
+            keys: self.errors_of_unreadable().count(),
+        })
+    }
+
+    fn errors_of_unreadable(&self) -> impl Iterator<Item = &String> {
+        let reads_work = self.nodes.iter().any(|node| node.answered.is_some());
+
+        self.errors
+            .iter()
+            .filter(move |(key, _)| reads_work && !self.ledger.is_read(**key))
+            .map(|(_, error)| error)
+    }
+
+    fn has_run_out(&self, since: Option<Duration>, now: Duration) -> bool {
+        let waited = now.saturating_sub(since.unwrap_or(now));
+
+        waited > self.wait_for_keys
+            || waited > PATIENCE && self.errors_of_unreadable().next().is_none()
     }
 
     /// Reads every key at every node, and not only at one.
@@ -202,11 +248,12 @@ impl FinalReads {
         if let Some(drain) = &mut self.drain {
             return drain.next_round(&self.ledger.queue, now);
         }
-        if has_run_out(self.answered, now) {
+        if self.has_run_out(self.answered, now) {
             return None;
         }
         let mut later = std::mem::take(&mut self.later);
-        later.retain(|task| self.is_needed(task) && !has_run_out(self.progressed, now));
+        let has_run_out = self.has_run_out(self.progressed, now);
+        later.retain(|task| self.is_needed(task) && !has_run_out);
         self.round = later.into();
         let pause = self.pause;
         self.pause = (pause * 2).min(PAUSES[1]);
@@ -326,10 +373,6 @@ fn everywhere(ledger: &Ledger, key: usize, nodes: usize) -> impl Iterator<Item =
     })
 }
 
-fn has_run_out(since: Option<Duration>, now: Duration) -> bool {
-    since.is_some_and(|since| now > since + PATIENCE)
-}
-
 impl Generator for FinalReads {
     fn next(&mut self, context: &Context) -> Next {
         if let Some(drain) = &mut self.drain {
@@ -343,7 +386,7 @@ impl Generator for FinalReads {
         if self.open_reads() as f64 >= self.window {
             return Next::Pending;
         }
-        if has_run_out(self.answered, now) {
+        if self.has_run_out(self.answered, now) {
             return Next::Done;
         }
         while let Some(task) = self.task(context) {
@@ -383,6 +426,16 @@ impl Generator for FinalReads {
         let Some(asked) = self.open.end(event) else {
             return;
         };
+
+        if let Task::First { key, .. } = asked.task {
+            if event.kind == Kind::Ok {
+                self.errors.remove(&key);
+            } else if self.ledger.is_acknowledged(key) {
+                let error = event.error.as_deref().unwrap_or("no answer");
+                self.errors.insert(key, error.to_owned());
+            }
+        }
+
         let node = asked.node;
         let health = match event.kind {
             Kind::Ok => {

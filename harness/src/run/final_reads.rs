@@ -11,6 +11,7 @@
 //! | keys in which a read missed an acknowledged write | repeatedly at every node, until all nodes have the write or the wait (below) ends |
 //!
 //! - A read times out after 5 s, and is then retried at other nodes. Clients give up after 10 s without a new answer.
+//!   If only some keys fail, they get the time limit of the check `recovery`, which then fails.
 //! - A missing write may only be late, so clients wait for it, up to the time limit of the check `recovery`. The wait
 //!   restarts whenever a write appears or disappears. If the database promises fresh reads, the wait is at most 10 s.
 //!   If nodes report applied indices, clients do not wait, because all nodes have already caught up.
@@ -19,21 +20,25 @@
 //! - The harness keeps about 40 bytes in memory for each write, and 350 for each key.
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use checker::Event;
 use checker::isolation::Model;
 use workloads::allowances::When;
-use workloads::final_reads::FinalReads;
+use workloads::final_reads::{FinalReads, Unreadable};
 use workloads::ledger::Ledger;
 use workloads::{Context, Generator, Next};
 
 use crate::cluster::Cluster;
 use crate::cluster::deployment::Reports;
+use crate::cluster::recovery::Problem;
 use crate::network::addresses::NodeId;
 use crate::run::pacing::Shared;
 use crate::run::progress::Progress;
+use crate::run::stop::Stop;
+use crate::store::cause::{Obstacle, Unrecovered};
 use crate::store::plan::Plan;
+use crate::util::counts::counted;
 use crate::util::sync::lock;
 
 /// Longest time until a node leads that was chosen.
@@ -93,20 +98,59 @@ pub(super) fn comparing(reads: FinalReads, cluster: &Cluster, plan: &Plan) -> Fi
     }
 }
 
-/// Lets `work` do all rounds of `reads`. Returns the number of reads.
+/// Result of all rounds.
+pub(super) struct Done {
+    pub(super) reads: u64,
+    /// `None` unless keys stayed unreadable for their whole time.
+    pub(super) problem: Option<Problem>,
+}
+
+fn problem(Unreadable { keys, error }: Unreadable) -> Problem {
+    let keys = counted(keys, "key");
+    let obstacle = Obstacle {
+        state: Unrecovered::Unreadable,
+        node: None,
+        error: None,
+    };
+
+    Problem {
+        obstacles: vec![obstacle],
+        words: format!("no node could read {keys} any more; the last error: {error}"),
+    }
+}
+
+/// Lets `work` do all rounds of `reads`.
 pub(super) async fn run(
     reads: FinalReads,
-    (cluster, progress): (&Cluster, &Progress),
+    (cluster, progress, stop): (&Cluster, &Progress, &Stop),
     work: impl AsyncFn(Box<dyn Generator>),
-) -> u64 {
+) -> Done {
     let reads = Arc::new(Mutex::new(reads));
     let mut has_waited = false;
+    let mut interrupted = None;
     loop {
         work(Box::new(Shared(reads.clone()))).await;
         let pause = lock(&reads).next_round(cluster.began().elapsed());
+        let unreadable = lock(&reads).unreadable();
+        let reads_begun = lock(&reads).begun();
         let Some(pause) = pause else {
-            return lock(&reads).begun();
+            return Done {
+                reads: reads_begun,
+                problem: unreadable.map(problem),
+            };
         };
+
+        // An interrupted run must end soon, but a key may only have been read at the wrong node so far.
+        if unreadable.is_some()
+            && stop.by_user()
+            && interrupted.get_or_insert_with(Instant::now).elapsed() > SHORT_WAIT
+        {
+            return Done {
+                reads: reads_begun,
+                problem: None,
+            };
+        }
+
         if !has_waited && lock(&reads).waits() {
             has_waited = true;
             progress.say(

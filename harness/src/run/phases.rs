@@ -595,21 +595,35 @@ impl<'a> Phases<'a> {
             self.progress.say(&text);
         }
         let wait = final_reads::wait_for_late_writes(self.cluster, self.plan);
-        let compares = ending.not_recovered.is_none() && final_reads::may_be_stale(self.plan);
+        let has_recovered = ending.not_recovered.is_none();
+        let compares = has_recovered && final_reads::may_be_stale(self.plan);
         ending.compares_replicas = compares;
         let read = async |ledger| {
             let named = workload.final_reads_of(&self.load);
             let mut reads = FinalReads::new(ledger, named, self.load.nodes, wait);
+            if has_recovered {
+                reads = reads.until_keys_answer(self.cluster.deployment().recovers_within());
+            }
             if compares {
                 reads = final_reads::comparing(reads, self.cluster, self.plan);
             }
             let work = async |reads| clients.work(reads, None, (0.0, false), true).await;
-            final_reads::run(reads, (self.cluster, self.progress), work).await
+            final_reads::run(reads, (self.cluster, self.progress, self.stop), work).await
         };
-        let mut reads = read(ledger).await;
+
+        let began = Instant::now();
+        let done = read(ledger).await;
+        // A probe and one write do not reach every shard.
+        if let Some(problem) = done.problem.filter(|_| has_recovered) {
+            let failed = FailedRecovery::of(problem, self.cluster, began).await;
+            failed.write_into(ending);
+            ending.recovered_after_ns = None;
+        }
+
+        let mut reads = done.reads;
         let is_short = ending.final_reads_expected <= MOST_TO_REPEAT;
         if ending.not_recovered.is_none() && is_short && only_read(workload) {
-            let named = async || read(Ledger::default()).await;
+            let named = async || read(Ledger::default()).await.reads;
             reads += final_reads::under_each_leader(self.cluster, named).await;
         }
         ending.final_reads_expected = reads;

@@ -101,6 +101,8 @@ word_enum! {
         DiskFull = "a disk stays full",
         /// Writes fail.
         NoWrites = "writes fail",
+        /// Reads of some keys fail, as when one shard stays away.
+        Unreadable = "some keys cannot be read",
     }
 }
 

@@ -119,6 +119,12 @@ impl Store {
 
     fn read(&self, key: &str) -> io::Result<String> {
         self.show_flaws()?;
+        let is_away =
+            is_on("lost-shard") || is_on("late-shard") && self.began.elapsed().as_secs() < 18;
+        if self.restarts > 0 && is_away && key.ends_with(['1', '3', '7']) {
+            return Err(io::ErrorKind::HostUnreachable.into());
+        }
+
         let text = match fs::read(self.file(key)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             result => result?,

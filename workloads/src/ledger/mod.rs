@@ -242,8 +242,13 @@ impl Ledger {
 
     /// Returns true for the key of a lasting write that was acknowledged.
     pub(crate) fn is_lasting(&self, key: usize) -> bool {
-        let Key { name, writes, .. } = &self.keys[key];
-        crate::lasting::is_key(name) && writes.iter().any(|write| write.is_acknowledged)
+        crate::lasting::is_key(&self.keys[key].name) && self.is_acknowledged(key)
+    }
+
+    /// Returns true if a write of this key was acknowledged.
+    pub(crate) fn is_acknowledged(&self, key: usize) -> bool {
+        let mut writes = self.keys[key].writes.iter();
+        writes.any(|write| write.is_acknowledged)
     }
 
     /// Returns true if a final read of this key got an answer.
