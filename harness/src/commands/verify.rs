@@ -33,7 +33,7 @@ pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Fa
     let rate = finding.examination.reproduced();
     Progress::new(options.shown.style).say(&match rate.passes_needed() {
         Some(needed) => format!(
-            "{} failed in {rate}, so it is gone after {needed} valid repeats",
+            "{} failed in {rate}, so it takes {needed} valid repeats to call it gone",
             finding.id
         ),
         None => format!(

@@ -304,7 +304,14 @@ impl Trials<'_> {
             let shows = format!("the program {name} is killed alone, and the cluster recovers");
             self.with_fault(&format!("kill:one:program={name}"), &shows)?;
         }
+
+        let is_alone = self.layout.size() == 1;
         for name in actions::faults(&can.actions) {
+            if is_alone && name == actions::TRANSFER_LEADER {
+                print_line!("--  {name} needs a second node, so it is not tried");
+                continue;
+            }
+
             let stored = self.with_fault(name, &format!("the action {name} works"))?;
             let is_repair = can.actions[name].when.is_some();
             let own = |one: &&Injection| one.fault == name && one.is_by_operator() == is_repair;
@@ -317,7 +324,10 @@ impl Trials<'_> {
                 None => {}
             }
         }
-        if can.has(Capability::Membership) {
+
+        if can.has(Capability::Membership) && is_alone {
+            print_line!("--  membership needs more nodes, so it is not tried");
+        } else if can.has(Capability::Membership) {
             let shows = "a member is removed and comes back";
             self.with_fault("membership:remove-one", shows)?;
             if can.actions.contains_key(actions::DEMOTE_MEMBER) {
