@@ -20,14 +20,20 @@ pub async fn ask(cluster: Arc<Cluster>, node: NodeId, limits: TimeLimits) {
     loop {
         let began = tokio::time::Instant::now();
         let is_running = cluster.processes().is_running(node);
+        let ends = cluster.processes().tally(node).ends;
+
         // Ask a dead node too. If it answers, the fault has missed its server.
         let status = cluster.deployment().status(node).await;
         if status.is_some() && !is_running {
             cluster.processes().answered(node, began.into_std());
         }
+
+        // A late reply of a killed process would hide a total outage from the operator.
+        let is_same_process = is_running && ends == cluster.processes().tally(node).ends;
         cluster
             .members()
-            .saw_status(node, status.filter(|_| is_running));
+            .saw_status(node, status.filter(|_| is_same_process));
+
         cluster.processes().look_after(node);
         cluster.diagnosis().restart_crashed(node);
         cluster.processes().start_due(node).await;
