@@ -154,7 +154,7 @@ fn a_wrong_setting_is_refused_by_name() {
         ),
         (
             json!({"retry": true}),
-            "retry is unknown: choose from election_timeout_ms, members, ",
+            "retry is unknown: choose from config_server, election_timeout_ms, ",
         ),
     ] {
         let said = refusal(PROGRAM, settings);
