@@ -224,7 +224,7 @@ impl<'a> Candidates<'a> {
         // A busy machine can take many seconds to print a stack trace, and other threads answer meanwhile.
         let panics = survived
             .iter()
-            .filter(|one| one.sign == Sign::Panic && !one.is_traceback);
+            .filter(|line| line.sign == Sign::Panic && !line.is_traceback);
         let early_panic = panics.map(|panic| (panic.last, panic.sign)).max();
         let last = self
             .last
