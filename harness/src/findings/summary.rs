@@ -100,7 +100,21 @@ impl<'a> Summary<'a> {
         let deciding = standings
             .into_iter()
             .filter(|standing| !(is_tolerated && *standing == Standing::Unproven));
-        exit::worst(deciding.map(Standing::exit_code))
+        let untested = self.only_surveyed().map(|_| exit::UNKNOWN);
+        exit::worst(deciding.map(Standing::exit_code).chain(untested))
+    }
+
+    /// Returns a system that had no episode after its survey. The survey has one fault, so it cannot make a night pass.
+    pub fn only_surveyed(&self) -> Option<&'a str> {
+        let systems_with = |purpose| {
+            let runs = self.night.records.iter();
+            let meant = runs.filter(|run| run.purpose == purpose);
+            BTreeSet::from_iter(meant.map(|run| run.system.as_str()))
+        };
+
+        let surveyed = systems_with(Purpose::Survey);
+        let searched = systems_with(Purpose::Search);
+        surveyed.difference(&searched).next().copied()
     }
 
     /// Returns evidence that no other run makes up for: a check that hung, or a command that only ever lacked time.

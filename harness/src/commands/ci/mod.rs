@@ -267,6 +267,10 @@ fn why_unknown(summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> O
         Some(gap.to_string())
     } else if !ending.is_complete || summary.runs.is_empty() {
         Some("runs with a verdict are missing".into())
+    } else if let Some(system) = summary.only_surveyed() {
+        Some(format!(
+            "{system} had only its survey: give it more time or more seeds"
+        ))
     } else {
         (!is_single && summary.proves_too_little()).then(|| "most runs proved nothing".into())
     }

@@ -89,13 +89,15 @@ fn any_order_and_any_shards_give_the_summary_of_a_naive_count() {
 }
 
 #[test]
-fn a_valid_survey_does_not_make_up_for_an_unknown_episode() {
+fn a_valid_survey_does_not_make_up_for_a_missing_or_unknown_episode() {
     let survey = Record {
         purpose: Purpose::Survey,
         ..valid()
     };
-    let night = Night::default().with([survey, unknown(Shortfall::Chance)]);
+    let night = Night::default().with([survey]);
+    assert_eq!(exit_code(&night), exit::UNKNOWN);
 
+    let night = night.with([unknown(Shortfall::Chance)]);
     assert_eq!(exit_code(&night), exit::UNKNOWN);
     assert_eq!(exit_code(&night.with([valid()])), exit::VALID);
 }
