@@ -1,7 +1,7 @@
 //! Operator actions of a system file as faults. All share one record, and each has the name of its table.
 
 use super::prelude::*;
-use crate::cluster::actions::{Action, On, Scope, Trouble};
+use crate::cluster::actions::{Action, On, Scope, TRANSFER_LEADER, Trouble};
 use crate::cluster::deployment::Reports;
 
 /// The record of every action.
@@ -9,8 +9,18 @@ pub static ACTION: Fault = Fault {
     name: "",
     about: "an operator action of the system file",
     swarm: Weights::new(2, 8),
+    admits,
     ..Fault::of::<Act>()
 };
+
+fn admits(settings: &Settings, view: &View) -> Result<(), String> {
+    if settings.name() == TRANSFER_LEADER && view.layout.size() == 1 {
+        return Err(format!(
+            "{TRANSFER_LEADER} makes no sense here: it needs a second node"
+        ));
+    }
+    Ok(())
+}
 
 /// Shape of a repair that is asked for by name: it kills nodes, so that the repair has work.
 const PROVOKED: &str = "provoked";
