@@ -66,6 +66,19 @@ fn a_crash_quotes_its_panic_and_stops_the_run() {
 }
 
 #[test]
+fn a_recovery_waits_for_the_restart_after_a_late_crash() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let schedule = "[[fault]]\nat = '500ms'\nfor = '100ms'\nfault = 'kill'\ntargets = 'n1'\n";
+    fs::write(folder.path().join("kill.toml"), schedule).expect("a file");
+
+    let script = "echo >>starts; [ $(wc -l <starts) = 2 ] || exec SERVER; sleep 6; exit 2";
+    let flags = "--schedule kill.toml --crash-model process --restart-crashed --time 1";
+
+    let (said, _) = failed(run(folder.path(), script, "", flags), 4, "nodes");
+    assert!(said.contains("ok recovery"), "{said}");
+}
+
+#[test]
 fn a_failed_recovery_quotes_the_server_below_a_living_script() {
     let folder = tempfile::tempdir().expect("a folder");
     let schedule = "[[fault]]\nat = '100ms'\nfor = '100ms'\nfault = 'kill'\ntargets = 'n1'\n";

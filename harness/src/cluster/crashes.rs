@@ -55,7 +55,7 @@ impl Diagnosis<'_> {
     /// Records the crash of a node. Does nothing if the node is down because of a crash, which is then the same one,
     /// seen by another fault.
     pub(super) fn crashed(self, node: NodeId, exit: End, was_asked: bool) {
-        if self.stays_down(node) {
+        if self.is_crashed(node) {
             return;
         }
         let how = asked(was_asked, &self.describe_end(node, &exit));
@@ -77,22 +77,29 @@ impl Diagnosis<'_> {
         if rested.is_some() {
             let _ = self.0.processes().start(node);
         }
-        if !self.0.restarts && self.0.deployment.lifecycle(node).restart == Restart::No {
+        if !self.may_restart(node) {
             return;
         }
         {
             let mut crashes = lock(&self.0.crashes);
-            let times = crashes.iter().filter(|crash| crash.node == node).count();
             let last = crashes
                 .iter_mut()
                 .find(|crash| crash.node == node && !crash.is_over);
             match last {
-                Some(crash) if times <= MOST && crash.at.elapsed() >= PAUSE => crash.is_over = true,
+                Some(crash) if crash.at.elapsed() >= PAUSE => crash.is_over = true,
                 _ => return,
             }
         }
         // If a fault holds the node down, the node starts at the heal.
         let _ = self.0.processes().start(node);
+    }
+
+    /// Returns true if the node starts again after its latest crash.
+    fn may_restart(self, node: NodeId) -> bool {
+        let is_wanted = self.0.restarts || self.0.deployment.lifecycle(node).restart != Restart::No;
+        let crashes = lock(&self.0.crashes);
+
+        is_wanted && crashes.iter().filter(|crash| crash.node == node).count() <= MOST
     }
 
     /// Describes the first crash of each node with a clause: `n1 exited with 65: …`.
@@ -141,9 +148,14 @@ impl Diagnosis<'_> {
         crashes.iter().find(lasts).cloned()
     }
 
-    /// Returns true if the node crashed and was not started again.
-    pub fn stays_down(self, node: NodeId) -> bool {
+    /// Returns true if the node crashed and has not been started again yet.
+    pub fn is_crashed(self, node: NodeId) -> bool {
         self.lasting_crash(node).is_some()
+    }
+
+    /// Returns true if the node crashed and will not be started again.
+    pub fn stays_down(self, node: NodeId) -> bool {
+        self.is_crashed(node) && !self.may_restart(node)
     }
 }
 

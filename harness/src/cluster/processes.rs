@@ -60,7 +60,7 @@ impl ProcessControl<'_> {
         self.notice_end(node, &mut member);
         let is_held_down =
             member.has_completed || member.down_by.iter().any(|by| self.aim(*by).is_none());
-        if is_held_down || self.0.is_over.load(Relaxed) || self.0.diagnosis().stays_down(node) {
+        if is_held_down || self.0.is_over.load(Relaxed) || self.0.diagnosis().is_crashed(node) {
             return Ok(());
         }
         let was_running = member.is_running();

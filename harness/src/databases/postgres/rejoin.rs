@@ -198,7 +198,7 @@ impl Rejoin {
     /// Starts or continues the copy of the primary's data to a node. Starts the node when the copy
     /// is complete. The next call repeats a failed copy.
     fn mind_stranger(&mut self, node: NodeId, primary: NodeId) {
-        if self.cluster.diagnosis().stays_down(node) {
+        if self.cluster.diagnosis().is_crashed(node) {
             // The node crashed, and its files are evidence.
             return;
         }

@@ -96,7 +96,7 @@ impl Work {
         cluster.processes().revive(id, node)?;
         replaced.map_err(|error| format!("cannot write the files of {node}: {error}"))?;
         while !has_answered(cluster, node, ended) {
-            if cluster.diagnosis().stays_down(node) {
+            if cluster.diagnosis().is_crashed(node) {
                 return Err(format!("{node} ended by itself"));
             }
             if !self.goes_on().await && !has_answered(cluster, node, ended) {
