@@ -265,7 +265,21 @@ fn entries_and_journals_of_earlier_releases_still_match() {
 }
 
 /// For each shipped entry: system, exit, line, and a change that makes the line another failure.
-const SHIPPED: [[&str; 5]; 18] = [
+const SHIPPED: [[&str; 5]; 20] = [
+    [
+        "galera:safe",
+        "",
+        "2 [ERROR] WSREP: Writeset deserialization failed: Unsupported WS version: 0",
+        "version: 0",
+        "version: 7",
+    ],
+    [
+        "nats:safe-stream",
+        "",
+        "[WRN] RAFT [fjFyEjc1 - S-R3F-Aqk13YkQ] Expected first catchup entry to be a snapshot and peerstate, will retry",
+        "first",
+        "last",
+    ],
     [
         "galera:safe",
         SEGFAULT,
@@ -494,6 +508,15 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
             1,
             "clock-skew",
         ),
+        (
+            "zookeeper",
+            "3.8.0",
+            Class::Anomaly,
+            "stale read",
+            3,
+            "power-loss",
+        ),
+        ("mysql-group", "8.4.2", Class::LostWrite, "", 3, "rejoin"),
         ("zookeeper", "3.8.0", Class::LostWrite, "", 3, "kill"),
         ("zookeeper", "3.9.3", Class::LostWrite, "", 1, "power-loss"),
         ("zookeeper", "3.9.3", Class::LostWrite, "", 3, "disk-full"),
