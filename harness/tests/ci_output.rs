@@ -95,9 +95,13 @@ fn a_campaign_is_green_with_known_failures_and_red_with_a_new_one() {
             node.display()
         );
         let client = "[client]\nprogram = [\"sh\", \"client.sh\"]";
+        // The final reads wait this long for writes that the client never stores.
+        let cluster = "[cluster]\nrecovers_within = 5";
         write(
             "db.toml",
-            &format!("format = 1\n[node]\ncommand = [\"sh\", \"-c\", '{start}']\n{client}\n"),
+            &format!(
+                "format = 1\n[node]\ncommand = [\"sh\", \"-c\", '{start}']\n{client}\n{cluster}\n"
+            ),
         );
     };
     write("client.sh", INVENTS);

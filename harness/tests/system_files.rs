@@ -350,7 +350,9 @@ fn the_node_and_the_position_that_a_client_reports_are_used() {
         let Some(file) = variant(folder.path(), |text| {
             let (before, _) = text.split_once("[leader]").expect("the table");
             let client = "[client]\nprogram = [\"python3\", \"client.py\"]";
-            format!("{before}{client}\nsettings = {{ positions = {positions} }}\n")
+            // This client's followers never catch up.
+            let cluster = "[cluster]\nrecovers_within = 2";
+            format!("{before}{cluster}\n{client}\nsettings = {{ positions = {positions} }}\n")
         }) else {
             return;
         };
