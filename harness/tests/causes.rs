@@ -79,6 +79,27 @@ fn a_recovery_waits_for_the_restart_after_a_late_crash() {
 }
 
 #[test]
+fn a_known_entry_needs_its_clue_in_a_log() {
+    let schedule = "[[fault]]\nat = '500ms'\nfor = '100ms'\nfault = 'kill'\ntargets = 'n1'\n";
+    let script = "[ -e ran ] && exec sleep 600; touch ran; echo INFO gap at 7; exec SERVER";
+    let more = "[cluster]\nrecovers_within = 1\n[log.clues]\ngap = 'gap at \\d'\ntorn = 'is torn'";
+    let flags = "--schedule kill.toml --crash-model process --time 1 --known known.toml";
+
+    // The excused run is unknown, because nobody answers its final reads.
+    for (clue, code, words) in [("gap", 2, "our bug"), ("torn", 3, r#"clues = ["gap"]"#)] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let known = format!(
+            "[[known]]\nclass = 'no-recovery'\nline = 'n1'\nclues = ['{clue}']\nreason = 'our bug'"
+        );
+        fs::write(folder.path().join("known.toml"), known).expect("a file");
+        fs::write(folder.path().join("kill.toml"), schedule).expect("a file");
+
+        let (said, _) = failed(run(folder.path(), script, more, flags), code, "recovery");
+        assert!(said.contains(words), "{said}");
+    }
+}
+
+#[test]
 fn a_failed_recovery_quotes_the_server_below_a_living_script() {
     let folder = tempfile::tempdir().expect("a folder");
     let schedule = "[[fault]]\nat = '100ms'\nfor = '100ms'\nfault = 'kill'\ntargets = 'n1'\n";

@@ -1,5 +1,6 @@
 //! Explains why nodes ended or do not answer: with their logs, and with the step at which they wait.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -79,6 +80,26 @@ impl Diagnosis<'_> {
             let name = program.name.as_deref();
             log_search::has_line(&self.log_of(node, name), self.span(node, name), &patterns)
         })
+    }
+
+    /// Returns the names of the clues that any node has logged, also before its last start.
+    pub fn clues(self) -> BTreeSet<String> {
+        let logs: Vec<PathBuf> = lock(&self.0.log_marks)
+            .values()
+            .flat_map(|marks| marks.keys().cloned())
+            .collect();
+
+        let mut clues = self.0.deployment.log_patterns().clues;
+        clues.retain(|_, pattern| {
+            logs.iter().any(|log| {
+                let whole = Span {
+                    end: length(log),
+                    ..Span::default()
+                };
+                log_search::has_line(log, whole, std::slice::from_ref(pattern))
+            })
+        });
+        clues.into_keys().collect()
     }
 
     fn search(self, path: &Path, span: Span, question: Question, reach: Reach) -> Option<LogLine> {

@@ -40,6 +40,7 @@ impl KnownDeadline<'_> {
 
         let mut ending = RunEnd {
             environment: self.environment.clone(),
+            clues: cluster.diagnosis().clues(),
             ..RunEnd::default()
         };
         failed.clone().write_into(&mut ending);

@@ -1,7 +1,7 @@
 //! End of a run (`ending.json`): everything but the operations of the clients that a later check
 //! needs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
@@ -68,6 +68,9 @@ pub struct RunEnd {
     /// Causes of the crashes, and of a failed recovery.
     #[serde(default)]
     pub causes: Vec<Cause>,
+    /// Names of the system file's clues that a node has logged.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub clues: BTreeSet<String>,
     /// Machine's monotonic clock when the run began, in nanoseconds. The nodes' evidence uses this
     /// clock.
     #[serde(default)]

@@ -1,6 +1,7 @@
 //! Meaning of a single line of a log: its level, and whether it looks like the cause of a failure.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use regex::bytes::Regex;
@@ -19,6 +20,8 @@ pub struct Patterns {
     pub harmless: Vec<Pattern>,
     /// Lines after which the database documents that the node needs a restart.
     pub needs_restart: Vec<Pattern>,
+    /// Lines that tell bugs with the same symptom apart, by the name that known entries use.
+    pub clues: BTreeMap<String, Pattern>,
 }
 
 /// Compiles alternatives into one expression.

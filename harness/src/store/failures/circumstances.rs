@@ -37,6 +37,9 @@ pub struct Circumstances {
     pub faults: BTreeSet<String>,
     /// Only the faults that had a measured effect.
     pub effective: BTreeSet<String>,
+    /// Names of the system file's clues that a node has logged.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub clues: BTreeSet<String>,
 }
 
 impl Circumstances {
@@ -75,6 +78,10 @@ impl Circumstances {
             settings: run.plan.settings.clone(),
             faults,
             effective,
+            clues: run
+                .ending
+                .map(|ending| ending.clues.clone())
+                .unwrap_or_default(),
         }
     }
 

@@ -31,6 +31,8 @@ pub struct Entry {
     needs: Option<BTreeSet<String>>,
     /// Faults of which one must have had an effect, and no other.
     faults: Option<BTreeSet<String>>,
+    /// Clues of the system file that the logs must all have.
+    clues: BTreeSet<String>,
 
     // What a check said.
     check: Option<String>,
@@ -78,6 +80,7 @@ impl Entry {
         self.matches_symptom(&failure.symptom)
             && self.matches_system(&failure.circumstances)
             && self.matches_faults(&failure.circumstances)
+            && self.clues.is_subset(&failure.circumstances.clues)
             && legacy::has_name(
                 report,
                 failure.symptom.class,

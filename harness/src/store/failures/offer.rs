@@ -1,5 +1,7 @@
 //! Writes the entry that a user can paste to accept a failure.
 
+use std::collections::BTreeSet;
+
 use checker::terminal;
 
 use crate::store::failures::{Class, Needs, RunFailure};
@@ -20,7 +22,7 @@ pub fn entry_for(failure: &RunFailure, needs: &Needs) -> String {
     } else {
         &needs.faults
     };
-    let faults: Vec<String> = faults.iter().map(|fault| quoted(fault)).collect();
+    let clues = list(&circumstances.clues).filter(|_| !quotes_cause(failure));
 
     // A version that changes with each build would make the failure new each night, so the user decides.
     let versions = circumstances
@@ -37,10 +39,8 @@ pub fn entry_for(failure: &RunFailure, needs: &Needs) -> String {
         ("what", Some(quoted(&symptom.key))),
         ("exit", common_status(failure).map(quoted)),
         ("nodes", needs.nodes.map(|nodes| nodes.to_string())),
-        (
-            "needs",
-            (!faults.is_empty()).then(|| format!("[{}]", faults.join(", "))),
-        ),
+        ("needs", list(faults)),
+        ("clues", clues),
         ("reason", Some(quoted(""))),
     ];
 
@@ -65,6 +65,12 @@ fn common_status(failure: &RunFailure) -> Option<&str> {
 
     (statuses.all(|status| status == Some(first)) && !failure.symptom.key.starts_with(first))
         .then_some(first)
+}
+
+/// Returns an array of TOML, unless it would be empty.
+fn list(names: &BTreeSet<String>) -> Option<String> {
+    let names: Vec<String> = names.iter().map(|name| quoted(name)).collect();
+    (!names.is_empty()).then(|| format!("[{}]", names.join(", ")))
 }
 
 /// Returns a string of TOML that neither the terminal's escapes nor those of XML change.

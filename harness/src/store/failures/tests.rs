@@ -512,19 +512,10 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
             "zookeeper",
             "3.8.0",
             Class::Anomaly,
-            "stale read",
-            3,
-            "power-loss",
-        ),
-        (
-            "zookeeper",
-            "3.8.0",
-            Class::Anomaly,
             "found nothing though something was in",
             1,
             "power-loss",
         ),
-        ("mysql-group", "8.4.2", Class::LostWrite, "", 3, "rejoin"),
         ("zookeeper", "3.8.0", Class::LostWrite, "", 3, "kill"),
         ("zookeeper", "3.9.3", Class::LostWrite, "", 1, "power-loss"),
         ("zookeeper", "3.9.3", Class::LostWrite, "", 3, "disk-full"),
@@ -541,6 +532,33 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
         assert!(known.excuses(&under(need)), "{system} under {need}");
         assert!(!known.excuses(&under("latency")), "{system}: {key}");
         proved.extend(under(need));
+    }
+
+    for (system, class, key, need, clue) in [
+        (
+            "mysql-group",
+            Class::LostWrite,
+            "",
+            "rejoin",
+            "extra-transactions",
+        ),
+        (
+            "zookeeper",
+            Class::Anomaly,
+            "stale read",
+            "power-loss",
+            "digest-mismatch",
+        ),
+    ] {
+        let mut failure = RunFailure::example(class, key);
+        failure.circumstances.system = system.into();
+        failure.circumstances.versions = vec!["3.8.0".into()];
+        failure.circumstances.faults = [need.into()].into();
+        assert!(known.entry(&failure).is_none(), "{system} without {clue}");
+
+        failure.circumstances.clues = [clue.into()].into();
+        assert!(known.entry(&failure).is_some(), "{system} with {clue}");
+        proved.push(failure);
     }
 
     let unproved = known.unused(proved.iter());
