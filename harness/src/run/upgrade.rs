@@ -40,7 +40,8 @@ mod tests {
             ("db v=9.0.3 sha=1", "db v=9.0.3 sha=2", "db v=9.0.3 sha=2"),
             ("db v=9.0.3", "db v=9.0.3", "new"),
         ] {
-            let version = |path: &Path| Some(if path == "old" { old } else { new }.to_owned());
+            let version =
+                |path: &Path| Some(if path == Path::new("old") { old } else { new }.to_owned());
             assert_eq!(
                 of("old".as_ref(), "new".as_ref(), version).versions.to,
                 name
