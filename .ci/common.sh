@@ -2,7 +2,7 @@
 cd "$(dirname "$0")/.."
 export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 NOTHING_LEFT_OUT=1
 
-# Ignored tests with one of these words in their names belong to .ci/run. The nightly runs all others.
+# Ignored tests with one of these words in their names belong to .ci/run. The nightly runs all others, and `registry::`.
 SHORT_TESTS=(real:: systems:: pages:: compose_resolves)
 
 fail() {
@@ -20,7 +20,7 @@ packages() {
 }
 
 test_images() {
-  packages docker-registry openssl skopeo uidmap
+  packages skopeo uidmap
   # The script downloads packages, and needs the lists even if nothing was missing.
   as_root apt-get update -q
   as_root scripts/test-images
@@ -45,6 +45,13 @@ expect() {
   [[ $code =~ ^($wanted)$ ]] || fail "expected exit code $wanted, got $code: ordeal $*"
 }
 
+clean_up() {
+  if [ $? = 0 ]; then rm -rf "$out"; else echo "the runs are in $out" >&2; fi
+
+  local job
+  for job in $(jobs -pr); do kill -- "-$job" || true; done
+}
+
 # Runs the parts that the arguments name, or all in PARTS.
 main() {
   local part
@@ -58,7 +65,7 @@ main() {
   out=$(mktemp -d)
   # Some servers run as other users.
   chmod 755 "$out"
-  trap 'if [ $? = 0 ]; then rm -rf "$out"; else echo "the runs are in $out" >&2; fi' EXIT
+  trap clean_up EXIT
   packages curl jq procps python3-venv xz-utils
   for part; do
     step "$part"
