@@ -20,7 +20,7 @@ pub struct Patterns {
     pub harmless: Vec<Pattern>,
     /// Lines after which the database documents that the node needs a restart.
     pub needs_restart: Vec<Pattern>,
-    /// Lines that tell bugs with the same symptom apart, by the name that known entries use.
+    /// Named patterns. A known entry can require that a node has logged them.
     pub clues: BTreeMap<String, Pattern>,
 }
 
