@@ -534,9 +534,10 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
         proved.extend(under(need));
     }
 
-    for (system, class, key, need, clue) in [
+    for (system, version, class, key, need, clue) in [
         (
             "mysql-group",
+            "8.4.2",
             Class::LostWrite,
             "",
             "rejoin",
@@ -544,6 +545,7 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
         ),
         (
             "zookeeper",
+            "3.8.0",
             Class::Anomaly,
             "stale read",
             "power-loss",
@@ -552,13 +554,16 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
     ] {
         let mut failure = RunFailure::example(class, key);
         failure.circumstances.system = system.into();
-        failure.circumstances.versions = vec!["3.8.0".into()];
+        failure.circumstances.versions = vec![version.into()];
         failure.circumstances.faults = [need.into()].into();
         assert!(known.entry(&failure).is_none(), "{system} without {clue}");
 
         failure.circumstances.clues = [clue.into()].into();
         assert!(known.entry(&failure).is_some(), "{system} with {clue}");
-        proved.push(failure);
+        proved.push(failure.clone());
+
+        failure.circumstances.faults = ["latency".into()].into();
+        assert!(known.entry(&failure).is_none(), "{system} without {need}");
     }
 
     let unproved = known.unused(proved.iter());
