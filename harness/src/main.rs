@@ -12,7 +12,7 @@ use harness::commands::{
 };
 use harness::os::orphans;
 use harness::scheduler;
-use harness::util::exit::Failure;
+use harness::util::exit::Error;
 use harness::util::{build, servers, stdout};
 
 #[global_allocator]
@@ -49,7 +49,7 @@ const SYSTEM_FILES: build::Carried = system_files![
     "zookeeper.toml",
 ];
 
-fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<u8, Failure> {
+fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<u8, Error> {
     let ci = flags.ci.clone();
     let mut options = args::options(flags, given, in_all_modes)?;
     let mut ci = Ci::new(&ci, None)?;
@@ -104,10 +104,10 @@ fn main() -> ExitCode {
     });
     match done {
         Ok(code) => ExitCode::from(code),
-        Err(failure) => {
-            stdout::complain(&format!("ordeal: {failure}"));
-            outputs.failed(&failure);
-            ExitCode::from(failure.code)
+        Err(error) => {
+            stdout::complain(&format!("ordeal: {error}"));
+            outputs.failed(&error);
+            ExitCode::from(error.code)
         }
     }
 }

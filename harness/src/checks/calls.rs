@@ -8,17 +8,17 @@ use crate::store::calls::{self, Prefix};
 use crate::store::failures::Detection;
 use crate::store::load::StoredRun;
 use crate::util::counts::counted;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Returns the run as its clients saw it, if it has both loads. To their checks, a call would be an unknown operation.
-pub(super) fn hidden(run: &StoredRun) -> Result<Option<StoredRun>, Failure> {
-    if run.plan.commands.is_none() || !run.plan.has_clients() {
+pub(super) fn hidden(run: &StoredRun) -> Result<Option<StoredRun>, Error> {
+    if run.plan.stimulus.commands.is_none() || !run.plan.has_clients() {
         return Ok(None);
     }
     let history = run.history.without(calls::is_call);
     Ok(Some(StoredRun {
         plan: run.plan.clone(),
-        history: history.map_err(|error| Failure::new(exit::DAMAGED, error.to_string()))?,
+        history: history.map_err(|error| Error::new(exit::DAMAGED, error.to_string()))?,
         torn: run.torn,
         injections: run.injections.clone(),
         observations: run.observations.clone(),
@@ -30,7 +30,7 @@ pub(super) fn hidden(run: &StoredRun) -> Result<Option<StoredRun>, Failure> {
 /// Checks that no call failed.
 pub(super) fn commands(on: &Input<'_>) -> Option<Output> {
     let (run, history) = (on.run, on.with_calls);
-    run.plan.commands.as_ref()?;
+    run.plan.stimulus.commands.as_ref()?;
     let prefix = |one: &Operation| Prefix::of(history.columns().verb(one.invoke()));
     let all = Vec::from_iter(
         history
@@ -102,5 +102,5 @@ pub(super) fn checks(on: &Input<'_>) -> Vec<Output> {
         output.verdict.checker.clone_from(name);
         output
     };
-    on.run.plan.checks.iter().map(named).collect()
+    on.run.plan.contract.checks.iter().map(named).collect()
 }

@@ -46,7 +46,7 @@ pub(super) fn of_run(run: &StoredRun, began_ns: u64, margin_ns: u64) -> Vec<Rang
             })
         };
         let mut services = group.nodes.iter().map(|node| layout.service_of(*node));
-        let counts = match &run.plan.promises.service {
+        let counts = match &run.plan.contract.promises.service {
             Some(name) => services.any(|one| one.is_named(name)),
             // A helper without roles would turn every fault into a failover.
             None => {

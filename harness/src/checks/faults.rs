@@ -11,7 +11,8 @@ use crate::store::plan::Plan;
 /// target, the verdict is valid and names them. `None` if there is nothing to say.
 pub(super) fn check(plan: &Plan, injections: &[Injection]) -> Option<Verdict> {
     let is_idle = |one: &Injection| one.effect.is_none() && one.healed_ns.is_some();
-    let is_by_hand = !plan.schedule.is_empty() && plan.repeats.is_none() && !plan.is_aimed();
+    let is_by_hand =
+        !plan.stimulus.schedule.is_empty() && plan.origin.repeats.is_none() && !plan.is_aimed();
     // A random fault may meet a node that is down. In a schedule file, the user asked for exactly this one.
     let has_missed = |one: &Injection| {
         is_by_hand && is_idle(one) && why_no_effect(one) == Some(faults::NOT_RUNNING)

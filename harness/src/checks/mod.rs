@@ -50,7 +50,7 @@ use crate::store::failures::{Detection, Records, RunFailure};
 use crate::store::load;
 use crate::store::obligations::Obligation;
 use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 pub use crate::store::load::{StoredRun, Verdicts, injections, observations, read_history};
 
@@ -113,7 +113,7 @@ impl Input<'_> {
 ///
 /// # Errors
 /// The folder's files are missing or damaged, or it cannot be written to.
-pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Failure> {
+pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
     let earlier = earlier::read(folder);
     let (recorded, (gaps, checked), inside) = beside_evidence(folder, |recorded, inside| {
         let gaps = Gaps::find(folder, recorded, earlier.as_ref());
@@ -154,7 +154,7 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Failure> {
         let is_loss = verdict.valid == Valid::No && verdict.checker == catalogue::KEPT.name;
         let leads = is_loss || verdict.checker == catalogue::PROMISES.name;
         let row = catalogue::named(&verdict.checker).name;
-        let row = if recorded.plan.checks.contains(&verdict.checker) {
+        let row = if recorded.plan.contract.checks.contains(&verdict.checker) {
             catalogue::OWN.name
         } else {
             row
@@ -231,18 +231,18 @@ pub fn failures_of_nodes(run: Records<'_>) -> Vec<RunFailure> {
 /// The folder's files are missing or damaged, or `work` fails.
 pub fn beside_evidence<T>(
     folder: &Path,
-    work: impl FnOnce(&StoredRun, Inside<'_>) -> Result<T, Failure>,
-) -> Result<(StoredRun, T, Option<WhiteboxResult>), Failure> {
+    work: impl FnOnce(&StoredRun, Inside<'_>) -> Result<T, Error>,
+) -> Result<(StoredRun, T, Option<WhiteboxResult>), Error> {
     let (plan, ending) = (load::plan(folder)?, load::ending(folder)?);
     store::scratch::spill_if_long(folder);
-    let (nodes, is_expected) = (plan.nodes, whitebox::is_expected(&plan));
+    let (nodes, is_expected) = (plan.stimulus.nodes, whitebox::is_expected(&plan));
     let (end, result) = (ending.clone(), OnceLock::new());
     let judge = || whitebox::judge(folder, nodes, is_expected, end.as_ref());
     let inside = || result.get_or_init(judge).as_ref();
     let (done, recorded) = std::thread::scope(|scope| {
         scope.spawn(inside);
         let recorded = StoredRun::with(plan, ending, folder)?;
-        Ok::<_, Failure>((work(&recorded, &inside)?, recorded))
+        Ok::<_, Error>((work(&recorded, &inside)?, recorded))
     })?;
     Ok((recorded, done, result.into_inner().flatten()))
 }
@@ -263,12 +263,12 @@ fn run_all(
     gaps: &Gaps,
     budget: u32,
     inside: Inside<'_>,
-) -> Result<Checked, Failure> {
-    let (plan, name) = (&run.plan, &run.plan.workload);
+) -> Result<Checked, Error> {
+    let (plan, name) = (&run.plan, &run.plan.stimulus.workload);
     let unknown = format!("the plan names a workload that is unknown here: {name}");
     let workload = plan
         .has_clients()
-        .then(|| workloads::find(name).ok_or(Failure::new(exit::DAMAGED, unknown)));
+        .then(|| workloads::find(name).ok_or(Error::new(exit::DAMAGED, unknown)));
     let (with_calls, of_clients) = (&run.history, calls::hidden(run)?);
     let run = of_clients.as_ref().unwrap_or(run);
     let allowances = promises::allowances(run);

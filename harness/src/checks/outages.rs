@@ -58,9 +58,11 @@ pub(super) fn check(run: &StoredRun, records: Records<'_>) -> Option<Output> {
     }
     // A database that has never replaced a leader may not be meant to.
     let failover = median(failovers).map(Duration::from_secs_f64);
-    let limit = plan.limits.outage_after(failover.or(plan.limits.outage)?);
+    let limit = plan
+        .limits()
+        .outage_after(failover.or(plan.limits().outage)?);
     // With fewer clients, a node may have none of its own.
-    if plan.concurrency < 2 * nodes - 1 {
+    if plan.stimulus.concurrency < 2 * nodes - 1 {
         return None;
     }
     let recovery = Duration::from_nanos(run.ending.as_ref()?.recovers_within_ns);
@@ -71,7 +73,7 @@ pub(super) fn check(run: &StoredRun, records: Records<'_>) -> Option<Output> {
         samples
             .invoked_in(one.time_ns.start, one.time_ns.end)
             .count()
-            >= plan.concurrency
+            >= plan.stimulus.concurrency
     };
     let longest = all.iter().filter(was_asked).max_by_key(|one| one.length_ns);
     let seconds = |ns: u64| ns as f64 / 1e9;
@@ -84,7 +86,7 @@ pub(super) fn check(run: &StoredRun, records: Records<'_>) -> Option<Output> {
         let summary =
             format!("a connected majority served nobody for at most {longest:.1} s; {allowed}");
         return plan
-            .limits
+            .limits()
             .outage
             .map(|_| verdict(Valid::Yes, summary).into());
     };

@@ -15,7 +15,7 @@ use crate::util::clock::nanos;
 pub(super) fn allowances(run: &StoredRun) -> Allowances {
     let promises = run.plan.promised();
     // No lock with a time limit can stop a holder that is paused.
-    let expired_holders = !run.plan.strict;
+    let expired_holders = !run.plan.contract.strict;
     if !promises.allow_anomalies() {
         return Allowances {
             expired_holders,

@@ -157,7 +157,7 @@ pub(super) fn nodes(run: Records<'_>) -> Option<Output> {
 /// Without this check, a run that was cancelled after one second could pass as valid.
 pub(super) fn interrupted(run: &StoredRun) -> Option<Verdict> {
     let summary = "the run was interrupted, which counts as unknown (--interrupted-is unknown)";
-    let counts = run.ending.as_ref()?.interrupted && run.plan.interrupted_is_unknown;
+    let counts = run.ending.as_ref()?.interrupted && run.plan.contract.interrupted_is_unknown;
     counts.then(|| verdict(Valid::Unknown, summary.into()))
 }
 

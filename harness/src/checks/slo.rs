@@ -12,7 +12,7 @@ use crate::checks::{Input, Output, verdict};
 use crate::metrics::summary::{self, Service};
 use crate::store;
 use crate::store::failures::Detection;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Limits on the service. `None` means that there is no limit.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -35,7 +35,7 @@ pub struct Slo {
 /// # Errors
 /// The file is missing: exit code 66. It is not JSON of this form, has no limit at all, or has a
 /// limit that is not a positive number: exit code 65.
-pub fn read(path: &Path) -> Result<Slo, Failure> {
+pub fn read(path: &Path) -> Result<Slo, Error> {
     let slo: Slo = store::read_json(path)?;
     let limits = slo.limits();
     let damaged = |what: &str| {
@@ -43,7 +43,7 @@ pub fn read(path: &Path) -> Result<Slo, Failure> {
             "{} {what}: give longest_outage_ms, outage_percent, p99_ms or recovery_ms a positive number",
             path.display()
         );
-        Err(Failure::new(exit::DAMAGED, message))
+        Err(Error::new(exit::DAMAGED, message))
     };
     if limits.is_empty() {
         return damaged("has no limit");

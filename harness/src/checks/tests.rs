@@ -12,7 +12,6 @@ use crate::checks::clients::with_budget_hint;
 use crate::checks::{USUAL_BUDGET, judge_folder};
 use crate::report::fixture;
 use crate::store;
-use crate::store::plan::Plan;
 use crate::store::run_end::{self, AppliedLog, RunEnd};
 use crate::store::verdict::VerdictFile;
 
@@ -58,13 +57,12 @@ fn run(wrong: Wrong) -> TempDir {
         let lines: String = lines.iter().map(|line| format!("{line}\n")).collect();
         fs::write(folder.join(name), lines).expect("writable");
     };
-    let plan = Plan {
-        nemesis: vec!["partition".into()],
-        nodes: 2,
-        keys: 1,
-        events: true,
-        ..fixture::calm().plan
-    };
+    let mut plan = fixture::calm().plan;
+    plan.stimulus.nemesis = vec!["partition".into()];
+    plan.stimulus.nodes = 2;
+    plan.stimulus.keys = 1;
+    plan.target.events = true;
+
     store::write_json(&folder.join(store::PLAN), &plan).expect("writable");
     write(store::HISTORY, history(wrong));
     write(store::INJECTIONS, injections());

@@ -10,7 +10,7 @@ use crate::util::counts::counted;
 
 /// Returns the verdict unknown if the upgrade did not finish. `None` if the run had none.
 pub(super) fn check(plan: &Plan, faults: &[Injection]) -> Option<Verdict> {
-    plan.upgrade_to.as_ref()?;
+    plan.target.upgrade_to.as_ref()?;
     let layout = plan.layout();
     let tested = layout.services().iter().filter(|one| one.is_tested);
     let of = match layout.has_several() {

@@ -36,7 +36,8 @@ const NEEDS_ALL: [Invariant; 4] = [
 /// Returns whether the nodes of a run should have recorded evidence. The database must support it,
 /// and the user must not have turned it off.
 pub fn is_expected(plan: &Plan) -> bool {
-    plan.events && databases::built_in_of(plan).is_some_and(|system| system.white_box.is_some())
+    plan.target.events
+        && databases::built_in_of(plan).is_some_and(|system| system.white_box.is_some())
 }
 
 /// Result of the white-box check.

@@ -7,7 +7,7 @@ use sandbox::clock::Clock;
 
 use crate::cluster::Cluster;
 use crate::network::addresses::NodeId;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Clocks of all nodes, or none if they have that of the machine.
 #[derive(Default)]
@@ -35,11 +35,11 @@ impl Cluster {
     ///
     /// # Errors
     /// Exit code 69 if the kernel gives no memory.
-    pub fn with_clocks(mut self, needed: bool) -> Result<Cluster, Failure> {
+    pub fn with_clocks(mut self, needed: bool) -> Result<Cluster, Error> {
         for node in self.addresses.nodes().filter(|_| needed) {
             let clock = Clock::new().map_err(|error| {
                 let text = format!("cannot make a private clock: {error}");
-                Failure::new(exit::UNAVAILABLE, text)
+                Error::new(exit::UNAVAILABLE, text)
             })?;
             self.clocks.0.insert(node, Arc::new(clock));
         }

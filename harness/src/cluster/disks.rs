@@ -16,7 +16,7 @@ use crate::network::addresses::{NodeId, RunAddresses};
 use crate::store;
 use crate::store::not_tested::NotTested;
 use crate::store::observation::{Harm, Observation};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::sync::lock;
 
 /// Disks of all nodes, or none.
@@ -51,10 +51,10 @@ impl Disks {
     ///
     /// # Errors
     /// Exit code 69 if there is no sandbox, or if this machine allows no such file system.
-    pub fn mount(addresses: &RunAddresses, model: DiskModel, seed: u64) -> Result<Disks, Failure> {
+    pub fn mount(addresses: &RunAddresses, model: DiskModel, seed: u64) -> Result<Disks, Error> {
         let unavailable = |problem: String| {
             let text = format!("{problem}; choose another --nemesis, or --crash-model process");
-            Failure::new(exit::UNAVAILABLE, text)
+            Error::new(exit::UNAVAILABLE, text)
         };
         if !isolation::entered() {
             let text = "disks of the harness need the sandbox, see `ordeal doctor`";
@@ -85,7 +85,7 @@ impl Disks {
         mut self,
         addresses: &RunAddresses,
         deployment: &dyn Deployment,
-    ) -> Result<Disks, Failure> {
+    ) -> Result<Disks, Error> {
         for (node, disk) in &self.of {
             if let Some(storage) = deployment.storage(*node) {
                 disk.watch_volumes();
@@ -97,7 +97,7 @@ impl Disks {
         if !self.storage.is_empty() && directory.is_dir() {
             let users: Vec<&Disk> = self.of.values().collect();
             let shared = Disk::mount_shared(&directory, self.model, &users).map_err(|error| {
-                Failure::new(
+                Error::new(
                     exit::UNAVAILABLE,
                     format!("the disk of the shared volumes: {error}"),
                 )
@@ -136,12 +136,12 @@ impl Disks {
     ///
     /// # Errors
     /// A file of a node cannot be copied.
-    pub fn keep_first(&self) -> Result<(), Failure> {
+    pub fn keep_first(&self) -> Result<(), Error> {
         let _ = self.keeps_first.set(());
         for (node, disk) in &self.of {
             disk.keep_first().map_err(|error| {
                 let text = format!("cannot copy the files of {node}: {error}");
-                Failure::new(exit::CANNOT_WRITE, text)
+                Error::new(exit::CANNOT_WRITE, text)
             })?;
         }
         Ok(())

@@ -10,7 +10,7 @@ use crate::cluster::deployment::Deployment;
 use crate::network::addresses::{CLIENTS, NodeId, RunAddresses};
 use crate::store::messages::Batch;
 use crate::store::observation::Harm;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 impl LinkControl<'_> {
     /// Runs a function in the node's network namespace, as if the node did it.
@@ -71,10 +71,7 @@ impl LinkControl<'_> {
 }
 
 /// Starts the links between the nodes, with the technique that the run's addresses are made for.
-pub(super) fn start(
-    addresses: &RunAddresses,
-    deployment: &dyn Deployment,
-) -> Result<Links, Failure> {
+pub(super) fn start(addresses: &RunAddresses, deployment: &dyn Deployment) -> Result<Links, Error> {
     match addresses.way() {
         LinkBackend::Proxies => {}
         LinkBackend::None => return Ok(Links::none()),
@@ -84,7 +81,7 @@ pub(super) fn start(
             ));
             return made.map_err(|error| {
                 let text = format!("packet links cannot be made here: {error}; drop --links");
-                Failure::new(exit::UNAVAILABLE, text)
+                Error::new(exit::UNAVAILABLE, text)
             });
         }
     }
@@ -111,5 +108,5 @@ pub(super) fn start(
         listen: addresses.client_address(to),
         target: addresses.client(to),
     }));
-    Links::start(&routes).map_err(|error| Failure::new(exit::UNAVAILABLE, error.to_string()))
+    Links::start(&routes).map_err(|error| Error::new(exit::UNAVAILABLE, error.to_string()))
 }

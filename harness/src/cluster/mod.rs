@@ -59,7 +59,7 @@ use crate::network::layout::Group;
 use crate::store::observation::{Harm, NodeStatus, Observation};
 use crate::store::{Lines, cannot_write};
 use crate::util::clock::nanos;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::sync::lock;
 
 pub use crate::cluster::crashes::Crash;
@@ -221,18 +221,18 @@ impl Cluster {
         shim: &Path,
         disks: Disks,
         observations: Arc<Lines>,
-    ) -> Result<Cluster, Failure> {
+    ) -> Result<Cluster, Error> {
         let disks = disks.with_containers(&addresses, deployment.as_ref())?;
         let links = links::start(&addresses, deployment.as_ref())?;
         deployment.prepare_networks(&links).map_err(|error| {
-            Failure::new(
+            Error::new(
                 exit::UNAVAILABLE,
                 format!("cannot set up the networks of the containers: {error}"),
             )
         })?;
         deployment.put_clients_into(links.namespace(CLIENTS.0));
         let library =
-            Library::at(shim).map_err(|error| Failure::new(exit::MISSING, error.to_string()))?;
+            Library::at(shim).map_err(|error| Error::new(exit::MISSING, error.to_string()))?;
         let (mut members, mut shims) = (BTreeMap::new(), BTreeMap::new());
         for node in addresses.nodes() {
             let path = addresses.folder().join(format!("nodes/{node}.shim"));

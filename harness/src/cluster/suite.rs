@@ -77,14 +77,20 @@ impl Template {
 
     /// Draws the commands of a run: one `first_`, and either one singleton or all other drivers.
     pub fn cast(&self, load: &CommandLoad, rng: &mut StdRng) -> Vec<TestCommand> {
-        let first = self
-            .allowed(load)
-            .filter(|one| one.prefix == Prefix::First)
-            .choose(rng);
-        let driver = self
-            .allowed(load)
-            .filter(|one| one.prefix.drives())
-            .choose(rng);
+        let mut choose = |is_of_kind: fn(Prefix) -> bool| {
+            let candidates = || self.allowed(load).filter(|one| is_of_kind(one.prefix));
+            let drawn = candidates().choose(rng);
+            let remembered = candidates().find(|one| load.cast.contains(&one.name));
+
+            // Copies of a command on several hosts share its name, so a fitting draw stays.
+            drawn
+                .filter(|one| load.cast.contains(&one.name))
+                .or(remembered)
+                .or(drawn)
+        };
+        let first = choose(|prefix| prefix == Prefix::First);
+        let driver = choose(Prefix::drives);
+
         let singleton = driver.filter(|one| one.prefix == Prefix::Singleton);
         let takes_part = |one: &&TestCommand| match one.prefix {
             Prefix::First => Some(*one) == first,

@@ -8,7 +8,7 @@ use crate::findings::Finding;
 use crate::os::secrets::Secrets;
 use crate::report::{self, CiRun};
 use crate::store::{self, campaign, cannot_write, write_whole};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Files of a run that are copied: the report, its verdict, and what `--replay` needs.
 const FILES: [&str; 4] = [
@@ -32,7 +32,7 @@ pub fn write(
     runs: &[CiRun],
     morning: Option<(&Path, &[&Finding])>,
     secrets: &Secrets,
-) -> Result<(), Failure> {
+) -> Result<(), Error> {
     let mut left = limit_mb * 1_000_000;
     if let Some((out, findings)) = morning {
         copy_findings(out, findings, folder, &mut left)

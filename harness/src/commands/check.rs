@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::run::conclude;
 use crate::run::progress::{Progress, Style};
 use crate::store::{self, keep};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::print_line;
 
 /// Judges the run in `folder` and returns its exit code. If `--keep figures` deleted the history,
@@ -13,7 +13,7 @@ use crate::util::stdout::print_line;
 ///
 /// # Errors
 /// The folder is not a run folder, or one of its files is damaged.
-pub fn check(folder: &Path, budget: u32) -> Result<u8, Failure> {
+pub fn check(folder: &Path, budget: u32) -> Result<u8, Error> {
     if let Some(verdict) = keep::judged_and_deleted(folder) {
         print_line!(
             "{}: the verdict is unchanged. --keep figures deleted the history, so it cannot be checked again",
@@ -29,7 +29,7 @@ pub fn check(folder: &Path, budget: u32) -> Result<u8, Failure> {
 ///
 /// # Errors
 /// The history is missing: exit code 66.
-pub fn check_history(folder: &Path) -> Result<(), Failure> {
+pub fn check_history(folder: &Path) -> Result<(), Error> {
     if folder.join(store::HISTORY).is_file() {
         return Ok(());
     }
@@ -45,5 +45,5 @@ pub fn check_history(folder: &Path) -> Result<(), Failure> {
             store::HISTORY
         )
     };
-    Err(Failure::new(exit::MISSING, message))
+    Err(Error::new(exit::MISSING, message))
 }

@@ -15,7 +15,7 @@ use crate::store;
 use crate::store::load::StoredRun;
 use crate::store::verdict::{LostWrite, VerdictFile};
 use crate::util::clock::nanos;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::program;
 use crate::util::stdout::print_line;
 
@@ -30,9 +30,9 @@ const TRIES: usize = 3;
 ///
 /// # Errors
 /// A run could not begin, or its results could not be read.
-pub fn show(out: &Path) -> Result<u8, Failure> {
+pub fn show(out: &Path) -> Result<u8, Error> {
     let mut scheduler = Scheduler::new(Limits::of_jobs(1))?;
-    let mut run = |flags: &str| -> Result<Outcome, Failure> {
+    let mut run = |flags: &str| -> Result<Outcome, Error> {
         let words = flags.split(' ').map(OsString::from);
         let folder = ["--out".into(), out.as_os_str().to_owned()];
         let mut one = One {
@@ -41,7 +41,7 @@ pub fn show(out: &Path) -> Result<u8, Failure> {
         };
         scheduler.run(&mut one)?;
         let outcome = one.outcome.filter(|outcome| !outcome.interrupted);
-        outcome.ok_or_else(|| Failure::new(exit::UNKNOWN, "interrupted"))
+        outcome.ok_or_else(|| Error::new(exit::UNKNOWN, "interrupted"))
     };
 
     print_line!("Three nodes store data, and 9 clients read and write it for 8 seconds. Meanwhile");
@@ -81,7 +81,7 @@ pub fn show(out: &Path) -> Result<u8, Failure> {
         return Ok(exit::VALID);
     }
     let text = "no write was lost this time, because no cut hit one: run the demo again";
-    Err(Failure::new(exit::UNKNOWN, text))
+    Err(Error::new(exit::UNKNOWN, text))
 }
 
 /// A series of a single run.
@@ -95,7 +95,7 @@ impl Series for One {
         self.options.take()
     }
 
-    fn ended(&mut self, _: u64, outcome: Outcome) -> Result<(), Failure> {
+    fn ended(&mut self, _: u64, outcome: Outcome) -> Result<(), Error> {
         self.outcome = Some(outcome);
         Ok(())
     }
@@ -110,11 +110,11 @@ fn report(outcome: &Outcome) -> String {
 ///
 /// # Errors
 /// The run has none: its process gives the reason.
-fn verdict(outcome: &Outcome) -> Result<VerdictFile, Failure> {
+fn verdict(outcome: &Outcome) -> Result<VerdictFile, Error> {
     let path = outcome.folder.join(store::VERDICT);
     match path.is_file() {
         true => store::read_json(&path),
-        false => Err(Failure::new(outcome.code, outcome.exit.to_string())),
+        false => Err(Error::new(outcome.code, outcome.exit.to_string())),
     }
 }
 
@@ -147,7 +147,7 @@ fn first_lost(verdict: &VerdictFile) -> Option<(u64, LostWrite)> {
 }
 
 /// Describes how a write was lost, one sentence for each line.
-fn explain(folder: &Path, lost: &LostWrite) -> Result<Vec<String>, Failure> {
+fn explain(folder: &Path, lost: &LostWrite) -> Result<Vec<String>, Error> {
     let stored = StoredRun::read(folder)?;
     let seconds = |ns: u64| format!("{:.2} s", ns as f64 / 1e9);
     let end_ns = nanos(

@@ -7,14 +7,14 @@ use crate::nemesis::faults::{self, Fault};
 use crate::nemesis::{needs, schedule, support};
 
 use crate::util::closest::no_such;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::print_line;
 
 /// Prints the list `what`. `name` selects one entry, if the list supports that.
 ///
 /// # Errors
 /// The list or the entry does not exist: exit code 64.
-pub fn print(what: &str, name: Option<&str>) -> Result<u8, Failure> {
+pub fn print(what: &str, name: Option<&str>) -> Result<u8, Error> {
     let bugs = databases::STORE.planted_bugs();
     match (what, name) {
         ("bug-names", None) => bugs.all.iter().for_each(|bug| print_line!("{}", bug.name)),
@@ -35,7 +35,7 @@ pub fn print(what: &str, name: Option<&str>) -> Result<u8, Failure> {
                 .iter()
                 .find(|shown| shown.bugs == name)
                 .ok_or_else(|| {
-                    Failure::new(
+                    Error::new(
                         exit::USAGE,
                         format!("no command is known that shows '{name}': see `list bug-commands`"),
                     )
@@ -50,7 +50,7 @@ pub fn print(what: &str, name: Option<&str>) -> Result<u8, Failure> {
         ("schedules", Some(name)) => {
             let unknown = || no_such("schedule", name, &schedule::names());
             let found = schedule::find(name);
-            let found = found.ok_or_else(|| Failure::new(exit::USAGE, unknown()))?;
+            let found = found.ok_or_else(|| Error::new(exit::USAGE, unknown()))?;
             found.text.lines().for_each(|line| print_line!("{line}"));
         }
         _ => return table(what),
@@ -80,7 +80,7 @@ pub fn those(all: &[Arc<dyn Database>], meets: impl Fn(&dyn Database) -> bool) -
 
 /// Prints a row for each fault: its name, what it needs, the databases it
 /// works with, and what it does.
-fn all_faults() -> Result<(), Failure> {
+fn all_faults() -> Result<(), Error> {
     let all = databases::all()?;
     let row = |cells: [&str; 4]| {
         let [name, needs, systems, about] = cells;
@@ -112,13 +112,13 @@ fn actions(systems: &[Arc<dyn Database>]) {
 }
 
 /// Prints the settings of one fault.
-fn one_fault(name: &str) -> Result<(), Failure> {
+fn one_fault(name: &str) -> Result<(), Error> {
     let systems = databases::all()?;
     let actions: Vec<&str> = systems
         .iter()
         .flat_map(|system| support::actions(&**system))
         .collect();
-    faults::check_name(name, &actions).map_err(|problem| Failure::new(exit::USAGE, problem))?;
+    faults::check_name(name, &actions).map_err(|problem| Error::new(exit::USAGE, problem))?;
     let fault = faults::record(name);
     print_line!("{name}: {}", fault.about);
     print_line!("needs {}", fault.needs);
@@ -141,7 +141,7 @@ fn one_fault(name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-fn table(what: &str) -> Result<u8, Failure> {
+fn table(what: &str) -> Result<u8, Error> {
     let (systems, texts);
     let rows: Vec<(String, &str)> = match what {
         "workloads" => {
@@ -176,7 +176,7 @@ fn table(what: &str) -> Result<u8, Failure> {
         }
         _ => {
             let known = ["faults", "schedules", "workloads", "systems", "bugs"];
-            return Err(Failure::new(exit::USAGE, no_such("list", what, &known)));
+            return Err(Error::new(exit::USAGE, no_such("list", what, &known)));
         }
     };
     let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);

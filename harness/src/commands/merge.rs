@@ -15,7 +15,7 @@ use crate::store::campaign::{self, Description, JOURNAL, Shard};
 use crate::store::cannot_write;
 use crate::store::journal::{self, Recorded};
 use crate::store::record::Record;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Part of a campaign.
 struct Part {
@@ -36,7 +36,7 @@ struct Part {
 /// # Errors
 /// A part is no folder of a campaign or belongs to another one, the new folder is in use, or it cannot be
 /// written.
-pub fn merge(args: &MergeArgs) -> Result<u8, Failure> {
+pub fn merge(args: &MergeArgs) -> Result<u8, Error> {
     let mut parts: Vec<Part> = args
         .parts
         .iter()
@@ -55,7 +55,7 @@ pub fn merge(args: &MergeArgs) -> Result<u8, Failure> {
             "{} is not empty: choose another directory with --out",
             out.display()
         );
-        return Err(Failure::new(exit::USAGE, text));
+        return Err(Error::new(exit::USAGE, text));
     }
 
     let mut night = Night::default();
@@ -113,7 +113,7 @@ fn joined_series(parts: &[Part]) -> (Vec<Recorded<Record>>, Recorded<Record>) {
 ///
 /// # Errors
 /// Exit code 64 if the parts do not belong together.
-fn gaps(parts: &[Part]) -> Result<String, Failure> {
+fn gaps(parts: &[Part]) -> Result<String, Error> {
     let first = &parts[0];
     let mut missing: BTreeSet<u32> = (1..=first.shard.count).collect();
     for part in parts {
@@ -121,13 +121,13 @@ fn gaps(parts: &[Part]) -> Result<String, Failure> {
             let (one, other) = (first.folder.display(), part.folder.display());
             let text =
                 format!("{one} and {other} are no parts of the same campaign: merge them apart");
-            return Err(Failure::new(exit::USAGE, text));
+            return Err(Error::new(exit::USAGE, text));
         }
         if !missing.remove(&part.shard.index) {
             let (shard, folder) = (part.shard, part.folder.display());
             let text =
                 format!("part {shard} is there twice, the second time in {folder}: drop one");
-            return Err(Failure::new(exit::USAGE, text));
+            return Err(Error::new(exit::USAGE, text));
         }
     }
 
@@ -155,7 +155,7 @@ fn listed(numbers: &BTreeSet<u32>) -> String {
 
 impl Part {
     /// Copies its runs, and the directories of the findings whose plans the merged night has taken from it.
-    fn copy_into(&self, out: &Path, merged: &Night) -> Result<(), Failure> {
+    fn copy_into(&self, out: &Path, merged: &Night) -> Result<(), Error> {
         let runs = self
             .night
             .records
@@ -182,14 +182,14 @@ impl Part {
     }
 
     /// Reads the last campaign in a folder.
-    fn read(folder: &Path) -> Result<Part, Failure> {
+    fn read(folder: &Path) -> Result<Part, Error> {
         let path = folder.join(JOURNAL);
         if !path.is_file() {
             let text = format!(
                 "{} is not the directory of a campaign: it has no {JOURNAL}",
                 folder.display()
             );
-            return Err(Failure::new(exit::MISSING, text));
+            return Err(Error::new(exit::MISSING, text));
         }
         let mut earlier = journal::load::<Record>(&path)?;
         let current = earlier.pop();
@@ -199,7 +199,7 @@ impl Part {
         });
         let (current, mut description) = read.ok_or_else(|| {
             let text = format!("{} names no campaign: drop this directory", path.display());
-            Failure::new(exit::DAMAGED, text)
+            Error::new(exit::DAMAGED, text)
         })?;
         let whole = Shard { index: 1, count: 1 };
         Ok(Part {
@@ -216,7 +216,7 @@ impl Part {
 
 /// Copies a folder with its files. Links the files instead, if both places are on one disk. Leaves out
 /// everything that is no file and no folder.
-fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
+fn copy(from: &Path, to: &Path) -> Result<(), Error> {
     let tree = |from: &Path, to: &Path| -> io::Result<()> {
         let mut folders = vec![(from.to_owned(), to.to_owned())];
         while let Some((from, to)) = folders.pop() {

@@ -22,7 +22,7 @@ use crate::store::keep::{self, Keep};
 use crate::store::load::{self, Verdicts};
 use crate::store::modes::{Comparison, Row, lost_in_words, word};
 use crate::store::replication::Replication;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::{self, print_line};
 
 /// File name of the table as JSON.
@@ -35,8 +35,8 @@ pub const PAGE: &str = "modes.html";
 ///
 /// # Errors
 /// A run could not begin, or the results cannot be written.
-pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
-    let system = databases::named(&options.plan.system)?;
+pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Error> {
+    let system = databases::named(&options.plan.target.system)?;
     let all = &system.capabilities().replications;
     let next = |rows: &[Row]| {
         let mode = all[rows.len()];
@@ -74,7 +74,11 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
         exit_code,
     };
     let runs = comparison.rows.iter().map(|row| (&*row.run, row.exit_code));
-    let name = format!("{}-modes-{}", host_info::utc_compact(), options.plan.seed);
+    let name = format!(
+        "{}-modes-{}",
+        host_info::utc_compact(),
+        options.plan.stimulus.seed
+    );
     let folder = options.out.join(name);
     write(&comparison, &folder)?;
     let (table, page) = (folder.join(TABLE), folder.join(PAGE));
@@ -98,7 +102,7 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
     ci.publish_stored(options, runs)
 }
 
-fn write(comparison: &Comparison, folder: &Path) -> Result<(), Failure> {
+fn write(comparison: &Comparison, folder: &Path) -> Result<(), Error> {
     let cannot = |path: &Path, error| store::cannot_write(path, &error);
     std::fs::create_dir_all(folder).map_err(|error| cannot(folder, error))?;
     let table = folder.join(TABLE);

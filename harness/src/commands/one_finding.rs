@@ -6,7 +6,7 @@ use crate::run::progress::Progress;
 use crate::scheduler::Outcome;
 use crate::series::{self, Budget, Job, Retention, Slot, Source};
 use crate::store::record::Record;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 
 /// Runs about one finding, until the agenda wants no more.
 pub struct OneFinding {
@@ -25,21 +25,9 @@ impl OneFinding {
     /// Prepares the runs. `options` replay the finding's plan.
     pub fn new(
         night: Night,
-        mut options: RunOptions,
+        options: RunOptions,
         choose: fn(Agenda<'_>, &Finding) -> Option<FollowUp>,
     ) -> OneFinding {
-        // The options stand for the user's choices, so the swarm's must leave them.
-        if let Some(freedom) = night.findings[0].examination.freedom() {
-            options
-                .plan
-                .node_flags
-                .retain(|flag| !freedom.drawn.contains(flag));
-            options
-                .plan
-                .settings
-                .retain(|name, value| !freedom.drawn.contains(&format!("{name}={value}")));
-        }
-
         OneFinding {
             night,
             choose,
@@ -68,17 +56,16 @@ impl Source for OneFinding {
         let has_room = slot.running.is_empty() || !follow_up.is_alone && slot.has_lull();
         let has_time = self
             .budget
-            .is_none_or(|budget| follow_up.plan.time <= budget.left(slot.worked));
+            .is_none_or(|budget| follow_up.stimulus.time <= budget.left(slot.worked));
+        if !has_room || !has_time {
+            return None;
+        }
+
         let name = follow_up.title.clone();
-        (has_room && has_time).then(|| series::job_of(follow_up, name, 0, &self.options))
+        series::job_of(follow_up, name, 0, &self.options).ok()
     }
 
-    fn ended(
-        &mut self,
-        job: &Job,
-        record: Record,
-        outcome: &Outcome,
-    ) -> Result<Option<()>, Failure> {
+    fn ended(&mut self, job: &Job, record: Record, outcome: &Outcome) -> Result<Option<()>, Error> {
         if !series::is_final(&record, outcome) {
             return Ok(None);
         }
@@ -90,7 +77,7 @@ impl Source for OneFinding {
             .iter()
             .all(|earlier| earlier.worked_s == 0.0);
         if is_first && !record.has_worked() && outcome.cut_short.is_none() {
-            return Err(Failure::new(record.exit_code, record.sentence));
+            return Err(Error::new(record.exit_code, record.sentence));
         }
 
         let answer = match self.finding().answer(&record) {
@@ -107,7 +94,7 @@ impl Source for OneFinding {
         Ok(Some(()))
     }
 
-    fn recorded(&mut self) -> Result<(), Failure> {
+    fn recorded(&mut self) -> Result<(), Error> {
         match &mut self.retention {
             Some(retention) => retention.enforce(&self.night),
             None => Ok(()),

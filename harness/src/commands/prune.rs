@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use crate::store::summary::{self, Summary};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::print_line;
 
 /// Time since the last change during which a run without a verdict may still be in progress.
@@ -16,7 +16,7 @@ const UNDER_WAY: Duration = Duration::from_secs(3600);
 ///
 /// # Errors
 /// The folder cannot be read, or something in it cannot be deleted.
-pub fn prune(folder: &Path, keep: usize, everything: bool, really: bool) -> Result<u8, Failure> {
+pub fn prune(folder: &Path, keep: usize, everything: bool, really: bool) -> Result<u8, Error> {
     let runs = summary::all(folder)?;
     let going = chosen(&runs, keep, everything, |run| {
         lately(&folder.join(&run.name))
@@ -29,7 +29,7 @@ pub fn prune(folder: &Path, keep: usize, everything: bool, really: bool) -> Resu
         if really {
             fs::remove_dir_all(&path).map_err(|error| {
                 let text = format!("cannot delete {}: {error}", path.display());
-                Failure::new(exit::CANNOT_WRITE, text)
+                Error::new(exit::CANNOT_WRITE, text)
             })?;
         }
         print_line!(

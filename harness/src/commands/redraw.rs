@@ -11,14 +11,14 @@ use crate::store;
 use crate::store::keep::judged_and_deleted;
 use crate::store::load;
 use crate::store::verdict::VerdictFile;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::print_line;
 
 /// Reads the history of a run. An incomplete last line is left out.
 ///
 /// # Errors
 /// The history is missing (exit code 66) or damaged (65).
-pub fn history(folder: &Path) -> Result<History, Failure> {
+pub fn history(folder: &Path) -> Result<History, Error> {
     load::read_history(&folder.join(store::HISTORY)).map(|(history, _)| history)
 }
 
@@ -26,7 +26,7 @@ pub fn history(folder: &Path) -> Result<History, Failure> {
 ///
 /// # Errors
 /// A file is missing (exit code 66) or damaged (65), or the report cannot be written (73).
-pub fn redraw(folder: &Path) -> Result<u8, Failure> {
+pub fn redraw(folder: &Path) -> Result<u8, Error> {
     let verdict_path = folder.join(store::VERDICT);
     if !verdict_path.is_file() {
         let text = format!(
@@ -34,7 +34,7 @@ pub fn redraw(folder: &Path) -> Result<u8, Failure> {
             folder.display(),
             store::VERDICT
         );
-        return Err(Failure::new(exit::MISSING, text));
+        return Err(Error::new(exit::MISSING, text));
     }
     if judged_and_deleted(folder).is_some() {
         print_line!(
@@ -50,7 +50,7 @@ pub fn redraw(folder: &Path) -> Result<u8, Failure> {
 }
 
 /// Reads a run with its stored verdict.
-pub(super) fn checked_run(folder: &Path) -> Result<Run, Failure> {
+pub(super) fn checked_run(folder: &Path) -> Result<Run, Error> {
     let verdict: VerdictFile = store::read_json(&folder.join(store::VERDICT))?;
     // Judge the evidence of the nodes again, because the verdict does not contain
     // all that the report shows.

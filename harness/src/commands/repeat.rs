@@ -2,7 +2,7 @@
 //! N`, also together with `--replay`. If the harness was killed, the same command goes on where it
 //! stopped.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::commands::ci::Ci;
-use crate::nemesis::schedule;
 use crate::run;
 use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, Style};
@@ -21,7 +20,7 @@ use crate::store::keep::{self, Keep};
 use crate::store::plan::Plan;
 use crate::store::record::Record;
 use crate::store::repeats::{counted, name};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::{self, print_line};
 
 /// Executes the run as often as the user asked. Later runs inject the same faults as the first one.
@@ -29,7 +28,7 @@ use crate::util::stdout::{self, print_line};
 ///
 /// # Errors
 /// A run could not begin, or its results could not be written.
-pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
+pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Error> {
     if options.repeat <= 1 {
         let (code, folder) = run::run(options)?;
         return ci.publish_stored(options, [(&*folder, code)]);
@@ -45,15 +44,12 @@ pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
         next
     };
     let result = |position: usize, Outcome { folder, code, .. }| {
-        let mut plan = (position == 0).then(|| options.plan.clone());
-        if let Some(plan) = &mut plan {
-            if !plan.nemesis.is_empty() && plan.schedule.is_empty() {
-                plan.schedule = schedule::replay(&folder)?;
-                plan.specs.clear();
-            }
-            plan.repeats = plan.repeats.take().or_else(|| name(&folder));
+        let mut plan = None;
+        if position == 0 {
+            plan = Some(plan_after(&folder, options)?);
             keep::apply(&folder, options.keep, code)?;
         }
+
         Ok(Done {
             folder,
             exit_code: code,
@@ -92,6 +88,29 @@ pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
     )
 }
 
+/// Returns the plan that repeats the run in `first`.
+fn plan_after(first: &Path, options: &RunOptions) -> Result<Box<Plan>, Error> {
+    let planned = &options.plan;
+    let mut stimulus = series::stimulus_of(first, planned)?;
+
+    // A schedule of the user's names roles, and each run elects its own leader.
+    if !planned.stimulus.schedule.is_empty() {
+        stimulus.schedule.clone_from(&planned.stimulus.schedule);
+    }
+
+    let mut plan = series::options_for(&stimulus, options)
+        .map_err(|misfit| {
+            Error::new(
+                exit::UNAVAILABLE,
+                format!("the run cannot be repeated, because {misfit}"),
+            )
+        })?
+        .plan;
+    plan.origin.command.clone_from(&planned.origin.command);
+    plan.origin.repeats = planned.origin.repeats.clone().or_else(|| name(first));
+    Ok(plan)
+}
+
 /// Does one run of the plan for each name, one after another. `what` names the command. `next` makes a run's options
 /// from the results so far. Runs that ended before the harness was killed keep their results.
 ///
@@ -102,8 +121,8 @@ pub fn in_turn<T: Clone + Serialize + DeserializeOwned>(
     what: &str,
     names: Vec<String>,
     next: &dyn Fn(&[T]) -> RunOptions,
-    result: &dyn Fn(usize, Outcome) -> Result<T, Failure>,
-) -> Result<Results<T>, Failure> {
+    result: &dyn Fn(usize, Outcome) -> Result<T, Error>,
+) -> Result<Results<T>, Error> {
     run::check_installed(options)?;
 
     // The seed is a part of the plan. So without `--seed` these are always new runs.
@@ -162,7 +181,7 @@ pub struct Results<T> {
 struct InTurn<'a, T> {
     names: Vec<String>,
     next: &'a dyn Fn(&[T]) -> RunOptions,
-    result: &'a dyn Fn(usize, Outcome) -> Result<T, Failure>,
+    result: &'a dyn Fn(usize, Outcome) -> Result<T, Error>,
     ended: Vec<T>,
     failed: Option<Record>,
 }
@@ -181,12 +200,7 @@ impl<T: Clone + Serialize + DeserializeOwned> Source for InTurn<'_, T> {
         ))
     }
 
-    fn ended(
-        &mut self,
-        job: &Job,
-        record: Record,
-        outcome: &Outcome,
-    ) -> Result<Option<T>, Failure> {
+    fn ended(&mut self, job: &Job, record: Record, outcome: &Outcome) -> Result<Option<T>, Error> {
         if !record.has_worked() {
             self.failed = Some(record);
             return Ok(None);

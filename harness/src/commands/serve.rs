@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use crate::store::{self, summary};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::http_server::{self, Answer, Route};
 use crate::util::stdout::print_line;
 
@@ -16,10 +16,10 @@ const PAGE: &str = include_str!("serve.html");
 ///
 /// # Errors
 /// The folder does not exist, or the address cannot be used.
-pub fn serve(folder: &Path, address: SocketAddr) -> Result<u8, Failure> {
+pub fn serve(folder: &Path, address: SocketAddr) -> Result<u8, Error> {
     summary::all(folder)?;
     let folder = folder.canonicalize().map_err(|error| {
-        Failure::new(
+        Error::new(
             exit::MISSING,
             format!("cannot read {}: {error}", folder.display()),
         )
@@ -29,7 +29,7 @@ pub fn serve(folder: &Path, address: SocketAddr) -> Result<u8, Failure> {
         .worker_threads(1)
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(exit::INTERNAL, format!("cannot start: {error}")))?;
+        .map_err(|error| Error::new(exit::INTERNAL, format!("cannot start: {error}")))?;
     runtime.block_on(async {
         let (listener, address) = http_server::listen(listener)?;
         print_line!("runs in {}: http://{address}/", folder.display());

@@ -15,7 +15,7 @@ use crate::store::failures::Known;
 use crate::store::plan::Plan;
 use crate::store::record::Record;
 use crate::store::{self, cannot_write, load, summary};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::program::{self, quoted_path};
 use crate::util::stdout::{self, print_line};
 
@@ -28,19 +28,21 @@ const GRACE: Duration = Duration::from_secs(60);
 ///
 /// # Errors
 /// The run did not fail (exit code 64), it does not fail again (69), or runs cannot begin.
-pub fn shrink(args: &ShrinkArgs) -> Result<u8, Failure> {
+pub fn shrink(args: &ShrinkArgs) -> Result<u8, Error> {
     let known = args
         .known
         .as_deref()
         .map(Known::read)
         .transpose()?
         .unwrap_or_default();
-    let original = load::plan(&args.run)?;
+    let mut original = load::plan(&args.run)?;
+    series::guess_drawn(&mut original);
     let night = night_of(&args.run, &original, &known)?;
 
     let usual_out = || Path::new("results/shrink").join(summary::name_of(&args.run));
     let out = args.out.clone().unwrap_or_else(usual_out);
     let mut options = args::one_of_many(args.flags(&out))?;
+    series::guess_drawn(&mut options.plan);
     options.known = known;
     options.say_notes();
 
@@ -73,7 +75,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<u8, Failure> {
         if !is_finished {
             text += &format!(" ({why_unfinished}: more --budget gives more tries)");
         }
-        return Err(Failure::new(exit::UNAVAILABLE, text));
+        return Err(Error::new(exit::UNAVAILABLE, text));
     };
     if !is_finished {
         stdout::complain(&format!(
@@ -90,11 +92,16 @@ pub fn shrink(args: &ShrinkArgs) -> Result<u8, Failure> {
 
     let size = |plan: &Plan| {
         let choices = (
-            plan.node_flags.len(),
-            plan.settings.len(),
-            plan.commands.clone(),
+            plan.node_flags().len(),
+            plan.settings().len(),
+            plan.stimulus.commands.clone(),
         );
-        (words::size(plan), plan.keys, plan.concurrency, choices)
+        (
+            words::size(plan),
+            plan.stimulus.keys,
+            plan.stimulus.concurrency,
+            choices,
+        )
     };
     let replayed = source.night.records[0].reproducer.as_ref();
     let is_smaller = replayed.is_some_and(|replayed| size(&replayed.plan) != size(&smallest.plan));
@@ -106,7 +113,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<u8, Failure> {
 }
 
 /// Returns a night with only this run. Its first finding is the gravest one that is not known.
-fn night_of(run: &Path, plan: &Plan, known: &Known) -> Result<Night, Failure> {
+fn night_of(run: &Path, plan: &Plan, known: &Known) -> Result<Night, Error> {
     let exit_code = record::verdict(run).map_or(exit::UNKNOWN, |verdict| verdict.exit_code);
     let failed = record::read(run, plan, exit_code);
     if failed.failures.is_empty() {
@@ -114,7 +121,7 @@ fn night_of(run: &Path, plan: &Plan, known: &Known) -> Result<Night, Failure> {
             "{} did not fail, so there is nothing to shrink: name an invalid run",
             run.display()
         );
-        return Err(Failure::new(exit::USAGE, text));
+        return Err(Error::new(exit::USAGE, text));
     }
 
     let reproducer = Some(Box::new(series::reproducer(run, plan)?));
@@ -145,10 +152,11 @@ fn night_of(run: &Path, plan: &Plan, known: &Known) -> Result<Night, Failure> {
 
 fn print(finding: &Finding, plan: &Plan, out: &Path) {
     print_line!("smallest: {}", words::size(plan));
-    if plan.schedule.is_empty() {
+    if plan.stimulus.schedule.is_empty() {
         print_line!("  it needs no fault");
-    } else if plan.schedule.len() <= MOST_LISTED {
-        plan.schedule
+    } else if plan.stimulus.schedule.len() <= MOST_LISTED {
+        plan.stimulus
+            .schedule
             .iter()
             .for_each(|fault| print_line!("  fault: {}", words::fault(fault)));
     }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 
 use crate::commands::{compare, prune, redraw, serve};
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 use crate::util::values::{address, whole};
 
 /// Command for stored runs.
@@ -56,7 +56,7 @@ pub enum Command {
 ///
 /// # Errors
 /// A folder is missing or damaged, or cannot be written.
-pub fn act(command: &Command) -> Result<u8, Failure> {
+pub fn act(command: &Command) -> Result<u8, Error> {
     match command {
         Command::Serve { folder, address } => serve::serve(folder, *address),
         Command::Report { run } => redraw::redraw(run),

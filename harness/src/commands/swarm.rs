@@ -20,28 +20,28 @@ use crate::store::failures::Known;
 use crate::store::plan::{FaultSpec, Plan};
 use crate::store::record::Record;
 use crate::store::repeats;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::{self, print_line};
 
 /// Does all episodes. Returns the worst exit code. The first violation ends the swarm if the user asked for that.
 ///
 /// # Errors
 /// An episode could not begin, or its results could not be written.
-pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<u8, Failure> {
+pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<u8, Error> {
     run::check_installed(options)?;
     let mut options = options.clone();
     if options.binary.is_none()
-        && let Some(white_box) = databases::named(&options.plan.system)?
+        && let Some(white_box) = databases::named(&options.plan.target.system)?
             .capabilities()
             .white_box
     {
         options.binary = Some(binaries::program(
             white_box.package(),
-            !options.plan.bugs.is_empty(),
+            !options.plan.target.bugs.is_empty(),
         )?);
     }
 
-    let time = options.plan.time;
+    let time = options.plan.stimulus.time;
     let results = Results {
         progress: Progress::new(options.shown.style),
         known: &ci.known,
@@ -76,7 +76,7 @@ impl Observer for Results<'_> {
             None => format!(
                 "{}, {} s: {drawn}",
                 job.name,
-                job.options.plan.time.as_secs()
+                job.options.plan.stimulus.time.as_secs()
             ),
         });
         if !node_flags.is_empty() {
@@ -84,11 +84,11 @@ impl Observer for Results<'_> {
         }
     }
 
-    fn ended(&mut self, job: &Job, record: Record, _: &Outcome) -> Result<(), Failure> {
+    fn ended(&mut self, job: &Job, record: Record, _: &Outcome) -> Result<(), Error> {
         self.note(&format!("{}: {}", job.name, record.result()));
 
         let has_failed = exit::blames_database(record.standing(self.known).exit_code());
-        self.is_satisfied |= has_failed && job.options.plan.stop_on_violation;
+        self.is_satisfied |= has_failed && job.options.plan.stimulus.stop_on_violation;
         self.night.add(record);
         Ok(())
     }
@@ -107,7 +107,7 @@ impl Observer for Results<'_> {
 }
 
 fn announce(episodes: &Episodes<Results<'_>>, swarm: &Swarm) {
-    let seed = episodes.draws.options.plan.seed;
+    let seed = episodes.draws.options.plan.stimulus.seed;
     episodes.observer.note(&match episodes.split {
         Some((count, length)) => format!(
             "{} of {:.0} s each, {} at a time, drawn from seed {seed}",
@@ -148,7 +148,7 @@ fn conclude(
     episodes: &Episodes<Results<'_>>,
     broken: Option<Break>,
     ci: &Ci<'_>,
-) -> Result<u8, Failure> {
+) -> Result<u8, Error> {
     let options = &episodes.draws.options;
     let night = &episodes.observer.night;
     let summary = Summary::of(night, &ci.known);
@@ -275,15 +275,20 @@ pub fn print_gaps<'a>(summary: &Summary<'_>, swarms: impl IntoIterator<Item = &'
 
 /// Describes what the swarm drew, in two lines: the run, and the flags of the nodes.
 pub fn in_words(plan: &Plan) -> [String; 2] {
-    let faults: Vec<String> = plan.specs.iter().map(FaultSpec::to_string).collect();
-    let load = &plan.load;
+    let faults: Vec<String> = plan
+        .stimulus
+        .specs
+        .iter()
+        .map(FaultSpec::to_string)
+        .collect();
+    let load = &plan.stimulus.load;
     let mut words = format!(
         "{}, {} on {} by {}, {} operations a second",
-        counted(plan.nodes, "node"),
-        plan.workload,
-        counted(plan.keys as u64, "key"),
-        counted(plan.concurrency as u64, "client"),
-        plan.rate
+        counted(plan.stimulus.nodes, "node"),
+        plan.stimulus.workload,
+        counted(plan.stimulus.keys as u64, "key"),
+        counted(plan.stimulus.concurrency as u64, "client"),
+        plan.stimulus.rate
     );
     if load.open_loop {
         words += " in an open loop";
@@ -296,9 +301,9 @@ pub fn in_words(plan: &Plan) -> [String; 2] {
     }
     words += &load.shape_flags();
     if !plan.has_clients() {
-        words = counted(plan.nodes, "node");
+        words = counted(plan.stimulus.nodes, "node");
     }
-    if let Some(own) = &plan.commands {
+    if let Some(own) = &plan.commands() {
         let (name, drivers) = (
             own.template.as_deref().unwrap_or_default(),
             counted(own.at_once, "driver"),
@@ -308,17 +313,17 @@ pub fn in_words(plan: &Plan) -> [String; 2] {
             words += &format!(" and without {}", own.skipped.join(", "));
         }
     }
-    let interval = plan.interval.as_secs_f64();
-    words += &match &plan.schedule_name {
+    let interval = plan.stimulus.interval.as_secs_f64();
+    words += &match &plan.stimulus.schedule_name {
         None if faults.is_empty() => "; no faults".into(),
         Some(name) => format!("; the schedule {name} at the interval {interval} s"),
         None => format!("; {} every {interval:.2} s", faults.join(" + ")),
     };
-    words += &format!("; seed {}", plan.seed);
+    words += &format!("; seed {}", plan.stimulus.seed);
     let settings = plan
-        .settings
-        .iter()
+        .settings()
+        .into_iter()
         .map(|(name, value)| format!("{name}={value}"));
-    let drawn: Vec<String> = plan.node_flags.iter().cloned().chain(settings).collect();
+    let drawn: Vec<String> = plan.node_flags().into_iter().chain(settings).collect();
     [words, drawn.join(" ")]
 }

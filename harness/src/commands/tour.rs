@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::print_line;
 
 const PAGE: &str = include_str!("../../../docs/guides/first-run.md");
@@ -33,10 +33,10 @@ enum Part<'a> {
 ///
 /// # Errors
 /// The working directory is no checkout of Ordeal, or no shell can be started.
-pub fn lead(out: &Path) -> Result<u8, Failure> {
+pub fn lead(out: &Path) -> Result<u8, Error> {
     if !Path::new(SCHEDULE).exists() {
         let text = "the tour needs a checkout of Ordeal: clone the repository, and call `ordeal tour` in its directory";
-        return Err(Failure::new(exit::MISSING, text));
+        return Err(Error::new(exit::MISSING, text));
     }
     let parts = parts(PAGE);
     let is_step = |part: &&Part<'_>| matches!(part, Part::Step { .. });
@@ -103,10 +103,9 @@ fn ask() -> Choice {
 }
 
 /// Runs a command of the page. Returns its exit code, or `None` if a signal ended it.
-fn run(command: &str, out: &Path) -> Result<Option<i32>, Failure> {
-    let failed = |error: std::io::Error| {
-        Failure::new(exit::MISSING, format!("cannot start a shell: {error}"))
-    };
+fn run(command: &str, out: &Path) -> Result<Option<i32>, Error> {
+    let failed =
+        |error: std::io::Error| Error::new(exit::MISSING, format!("cannot start a shell: {error}"));
     let this = std::env::current_exe().map_err(failed)?;
     let mut shell = Command::new("sh");
     shell.args(["-c", &for_shell(command)]);

@@ -13,22 +13,15 @@ use crate::run::progress::{Progress, Style};
 use crate::scheduler::{Limits, Scheduler, short_jobs};
 use crate::series;
 use crate::store::{self, cannot_write};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::{self, print_line};
 
 /// Repeats a finding as often as its rate demands. Returns its own exit code if it shows, 0 if it is gone, and else 2.
 ///
 /// # Errors
 /// Its plan does not fit the system (exit code 69), or runs cannot begin.
-pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Failure> {
+pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Error> {
     run::check_installed(options)?;
-    if let Some(misfit) = series::misfit(&options.plan, options) {
-        let text = format!(
-            "the plan of {} no longer fits, because {misfit}: use the system file that it was found with",
-            finding.id
-        );
-        return Err(Failure::new(exit::UNAVAILABLE, text));
-    }
 
     let rate = finding.examination.reproduced();
     Progress::new(options.shown.style).say(&match rate.passes_needed() {
@@ -50,7 +43,7 @@ pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Fa
         },
         &[],
     );
-    night.findings[0].system = options.plan.system.clone();
+    night.findings[0].system = options.plan.target.system.clone();
     night.findings[0].reopen();
 
     let mut source = OneFinding::new(night, options.clone(), |agenda, finding| {
@@ -83,7 +76,7 @@ pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Fa
     Ok(code)
 }
 
-fn print(source: &OneFinding, options: &RunOptions, answer: &str, code: u8) -> Result<(), Failure> {
+fn print(source: &OneFinding, options: &RunOptions, answer: &str, code: u8) -> Result<(), Error> {
     let finding = source.finding();
     let failed = source
         .night

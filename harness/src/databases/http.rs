@@ -4,10 +4,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::cluster::deployment::Error;
-use crate::util::exit::{self, Failure};
+use crate::util::exit;
 
 /// Creates an HTTP client that never repeats a request by itself.
-pub(super) fn http(timeout: Duration) -> Result<reqwest::Client, Failure> {
+pub(super) fn http(timeout: Duration) -> Result<reqwest::Client, exit::Error> {
     http_from(None, timeout)
 }
 
@@ -15,13 +15,13 @@ pub(super) fn http(timeout: Duration) -> Result<reqwest::Client, Failure> {
 pub(super) fn http_from(
     from: Option<IpAddr>,
     timeout: Duration,
-) -> Result<reqwest::Client, Failure> {
+) -> Result<reqwest::Client, exit::Error> {
     clients::builder(from)
         .timeout(timeout)
         .connect_timeout(timeout)
         .build()
         .map_err(|error| {
-            Failure::new(
+            exit::Error::new(
                 exit::INTERNAL,
                 format!("cannot make an HTTP client: {error}"),
             )

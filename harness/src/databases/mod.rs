@@ -15,7 +15,7 @@ use crate::databases::isolation::{Isolation, Terms};
 use crate::network::addresses::RunAddresses;
 use crate::store::plan::Plan;
 use crate::util::closest::no_such;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 mod capabilities;
 pub mod file;
@@ -69,11 +69,11 @@ pub trait Database: Send + Sync {
         &self,
         _binary: Option<&Path>,
         may_kill: &[String],
-    ) -> Result<Option<Arc<dyn Database>>, Failure> {
+    ) -> Result<Option<Arc<dyn Database>>, Error> {
         if may_kill.is_empty() {
             Ok(None)
         } else {
-            Err(Failure::new(
+            Err(Error::new(
                 exit::USAGE,
                 format!("--may-kill: {} has no services: drop the flag", self.name()),
             ))
@@ -83,7 +83,7 @@ pub trait Database: Send + Sync {
     ///
     /// # Errors
     /// As for [`Database::with_roles`].
-    fn guesses(&self, _binary: Option<&Path>) -> Result<Vec<file::Guess>, Failure> {
+    fn guesses(&self, _binary: Option<&Path>) -> Result<Vec<file::Guess>, Error> {
         Ok(Vec::new())
     }
     /// Returns the images of a run with these values of `--binary` and `--upgrade-to`, and fetches none.
@@ -94,13 +94,13 @@ pub trait Database: Send + Sync {
         &self,
         binary: Option<&Path>,
         upgrade: Option<&Path>,
-    ) -> Result<Vec<images::Name>, Failure> {
+    ) -> Result<Vec<images::Name>, Error> {
         match binary
             .into_iter()
             .chain(upgrade)
             .find_map(images::Name::unless_program)
         {
-            Some(name) => Err(Failure::new(
+            Some(name) => Err(Error::new(
                 exit::USAGE,
                 format!("{name} is an image, which only a system file can run: name a program"),
             )),
@@ -139,7 +139,7 @@ pub trait Database: Send + Sync {
     ///
     /// # Errors
     /// Exit code 66 if it could not. The text has the reason and a remedy.
-    fn check_results(&self, _out: &Path, _sandbox: Wanted) -> Result<(), Failure> {
+    fn check_results(&self, _out: &Path, _sandbox: Wanted) -> Result<(), Error> {
         Ok(())
     }
     /// Checks whether the user may add this flag to the nodes' command (`--node-flag`).
@@ -153,7 +153,7 @@ pub trait Database: Send + Sync {
         addresses: Arc<RunAddresses>,
         plan: &Plan,
         binary: PathBuf,
-    ) -> Result<Box<dyn Deployment>, Failure>;
+    ) -> Result<Box<dyn Deployment>, Error>;
 }
 
 /// Databases that need no system file, sorted by name.
@@ -174,14 +174,14 @@ fn find(name: &str) -> Option<&'static Arc<dyn Database>> {
 /// Returns what the database of a plan can do. `None` for one of a system file: a stored run must open without
 /// that file.
 pub fn built_in_of(plan: &Plan) -> Option<&'static Capabilities> {
-    find(&plan.system).map(|database| database.capabilities())
+    find(&plan.target.system).map(|database| database.capabilities())
 }
 
 /// Returns all databases that have a name: the built-in ones, then those with a system file.
 ///
 /// # Errors
 /// A system file that comes with Ordeal is wrong.
-pub fn all() -> Result<Vec<Arc<dyn Database>>, Failure> {
+pub fn all() -> Result<Vec<Arc<dyn Database>>, Error> {
     let described = file::shipped();
     let described = described.iter().map(|(name, path)| file::load(name, path));
     BUILT_IN.iter().cloned().map(Ok).chain(described).collect()
@@ -191,7 +191,7 @@ pub fn all() -> Result<Vec<Arc<dyn Database>>, Failure> {
 ///
 /// # Errors
 /// Exit code 64 if there is no such database, 66 if the file cannot be read, and 65 if it is wrong.
-pub fn named(name: &str) -> Result<Arc<dyn Database>, Failure> {
+pub fn named(name: &str) -> Result<Arc<dyn Database>, Error> {
     if let Some(database) = find(name) {
         return Ok(database.clone());
     }
@@ -201,7 +201,7 @@ pub fn named(name: &str) -> Result<Arc<dyn Database>, Failure> {
     let (plain, _) = file::variants::split(name);
     if find(plain).is_some() {
         let text = format!("{plain} has no variants: write --system {plain}");
-        return Err(Failure::new(exit::USAGE, text));
+        return Err(Error::new(exit::USAGE, text));
     }
     let shipped = file::shipped();
     if let Some(path) = shipped.get(plain) {
@@ -209,19 +209,19 @@ pub fn named(name: &str) -> Result<Arc<dyn Database>, Failure> {
     }
     let built_in = BUILT_IN.iter().map(|known| known.name());
     let known: Vec<&str> = built_in.chain(shipped.keys().map(String::as_str)).collect();
-    Err(Failure::new(exit::USAGE, no_such("system", plain, &known)))
+    Err(Error::new(exit::USAGE, no_such("system", plain, &known)))
 }
 
 /// Does the same, and puts these services under test, if any are named.
 ///
 /// # Errors
 /// As for [`named`]. Exit code 64 if there is no such service.
-pub fn testing(name: &str, services: &[String]) -> Result<Arc<dyn Database>, Failure> {
+pub fn testing(name: &str, services: &[String]) -> Result<Arc<dyn Database>, Error> {
     let database = named(name)?;
     match services {
         [] => Ok(database),
         _ => (database.testing(services))
-            .map_err(|problem| Failure::new(exit::USAGE, format!("--service: {problem}"))),
+            .map_err(|problem| Error::new(exit::USAGE, format!("--service: {problem}"))),
     }
 }
 

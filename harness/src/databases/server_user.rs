@@ -11,7 +11,7 @@ use sandbox::isolation::{self, Wanted};
 
 use crate::network::addresses::RunAddresses;
 use crate::store;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// User that servers run as, because root started the harness.
 #[derive(Clone, Debug)]
@@ -70,12 +70,12 @@ impl ServerUser {
         &self,
         addresses: &RunAddresses,
         programs: &[&Path],
-    ) -> Result<PathBuf, Failure> {
+    ) -> Result<PathBuf, Error> {
         let nodes = addresses.folder().join("nodes");
         if self.enters(&nodes) {
             return Ok(nodes);
         }
-        let refusal = Failure::new(exit::MISSING, self.closed(&nodes));
+        let refusal = Error::new(exit::MISSING, self.closed(&nodes));
         if !isolation::entered() {
             return Err(refusal);
         }
@@ -85,7 +85,7 @@ impl ServerUser {
         let enters = |place: &Path| self.enters(place);
         isolation::second_path(&nodes, programs, &enters).map_err(|problem| {
             let text = format!("{}; in the sandbox {problem}", refusal.message);
-            Failure::new(exit::MISSING, text)
+            Error::new(exit::MISSING, text)
         })
     }
 
@@ -107,7 +107,7 @@ impl ServerUser {
     /// # Errors
     /// Exit code 66 if there is no sandbox and the user may not enter `out`, or could not enter new
     /// folders in it.
-    pub fn check(&self, out: &Path, wanted: Wanted) -> Result<(), Failure> {
+    pub fn check(&self, out: &Path, wanted: Wanted) -> Result<(), Error> {
         let out = std::path::absolute(out).unwrap_or_else(|_| out.to_path_buf());
         let exists = |folder: &&Path| folder.is_dir();
         let existing = out.ancestors().find(exists).unwrap_or(&out);
@@ -132,7 +132,7 @@ impl ServerUser {
                 Some(problem) => format!("make a sandbox possible ({problem})"),
             },
         };
-        Err(Failure::new(exit::MISSING, format!("{problem}, or {or}")))
+        Err(Error::new(exit::MISSING, format!("{problem}, or {or}")))
     }
 
     /// Names the first folder on the path that the user may not enter, and a remedy.

@@ -9,8 +9,8 @@ use crate::findings::finding::{Counts, Finding, State};
 use crate::findings::night::Night;
 use crate::findings::words;
 use crate::store::failures::Known;
-use crate::store::plan::Plan;
-use crate::store::record::{Freedom, Purpose};
+use crate::store::plan::{Plan, Stimulus};
+use crate::store::record::Purpose;
 
 /// Number of gone findings that a night repeats. They take turns.
 const REGRESSIONS: usize = 3;
@@ -26,10 +26,10 @@ pub struct FollowUp {
     pub purpose: Purpose,
     /// The same in words: `lost-write-3f2a again`.
     pub title: String,
-    /// Its plan.
-    pub plan: Plan,
-    /// Parts of the plan that were drawn.
-    pub freedom: Freedom,
+    /// The database, as the campaign names it.
+    pub system: String,
+    /// What happens to it. The target and the contract are today's.
+    pub stimulus: Stimulus,
     /// True if no other run may go on beside it.
     pub is_alone: bool,
 }
@@ -47,10 +47,10 @@ impl Agenda<'_> {
     /// Returns the runs that begin a night: those that lacked time, and one repeat of each open finding.
     pub fn first(self) -> Vec<FollowUp> {
         let retries = self.night.retries.iter().map(|retry| FollowUp {
-            purpose: Purpose::Retry(retry.plan.seed),
-            title: format!("seed {} again", retry.plan.seed),
-            plan: retry.plan.clone(),
-            freedom: retry.freedom.clone(),
+            purpose: Purpose::Retry(retry.plan.stimulus.seed),
+            title: format!("seed {} again", retry.plan.stimulus.seed),
+            system: retry.plan.target.system.clone(),
+            stimulus: retry.plan.stimulus.clone(),
             is_alone: false,
         });
 
@@ -135,12 +135,11 @@ impl Agenda<'_> {
         Some(FollowUp {
             purpose,
             title: format!("{} again", finding.id),
-            plan: extended(
-                finding,
+            system: finding.system.clone(),
+            stimulus: extended(
                 &finding.examination.smallest()?.plan,
                 finding.tonight.inconclusive,
             ),
-            freedom: finding.examination.freedom()?.clone(),
             is_alone: false,
         })
     }
@@ -171,8 +170,8 @@ impl Agenda<'_> {
         Some(FollowUp {
             purpose: purpose(next),
             title: format!("{}, {question}", finding.id),
-            plan: extended(finding, &next.case.plan, next.inconclusive),
-            freedom: finding.examination.freedom()?.clone(),
+            system: finding.system.clone(),
+            stimulus: extended(&next.case.plan, next.inconclusive),
             is_alone: is_alone(next),
         })
     }
@@ -192,10 +191,9 @@ fn nights_untested(finding: &Finding) -> usize {
         .count()
 }
 
-fn extended(finding: &Finding, plan: &Plan, inconclusive: u32) -> Plan {
-    Plan {
-        system: finding.system.clone(),
-        time: plan.time + EXTENSION * inconclusive,
-        ..plan.clone()
+fn extended(plan: &Plan, inconclusive: u32) -> Stimulus {
+    Stimulus {
+        time: plan.stimulus.time + EXTENSION * inconclusive,
+        ..plan.stimulus.clone()
     }
 }

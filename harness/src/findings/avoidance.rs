@@ -31,7 +31,7 @@ impl Finding {
             .filter(|_| needs_fault)
             .map(|case| Needs {
                 nodes: None,
-                faults: case.plan.nemesis.iter().cloned().collect(),
+                faults: case.plan.stimulus.nemesis.iter().cloned().collect(),
             });
 
         let of_entry = self

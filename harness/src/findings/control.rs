@@ -8,7 +8,7 @@ use crate::findings::reduction::{is_by_roles, resized, with_faults};
 use crate::nemesis::faults::{KILL, POWER_LOSS, TERM};
 use crate::nemesis::portable;
 use crate::store::failures::{Circumstances, Needs};
-use crate::store::plan::Plan;
+use crate::store::plan::{Plan, Stimulus};
 use crate::store::record::Freedom;
 
 /// Faults that take unsynced writes.
@@ -45,29 +45,35 @@ impl Control {
         Control::Alone,
     ];
 
-    /// Returns the control's plan. `None` if it does not apply to a plan that failed in these circumstances.
-    pub fn plan(self, plan: &Plan, failed: &Circumstances, freedom: &Freedom) -> Option<Plan> {
+    /// Returns the control's stimulus. `None` if it does not apply to a plan that failed in these circumstances.
+    pub fn stimulus(
+        self,
+        plan: &Plan,
+        failed: &Circumstances,
+        freedom: &Freedom,
+    ) -> Option<Stimulus> {
         let had = |faults: &[&str]| faults.iter().any(|fault| failed.faults.contains(*fault));
+        let can_be_ext4 = freedom.has_disk_model && plan.disk_model() != DiskModel::Ext4;
 
-        let changed = match self {
-            Control::Alone => return Some(plan.clone()),
-            Control::NoFaults => with_faults(plan, Vec::new()),
-            Control::ThreeNodes if plan.layout().size() == 1 => resized(plan, 3, freedom)?,
-            Control::KilledProcess if had(&POWER_LOSSES) => Plan {
-                keeps_unsynced: true,
-                ..plan.clone()
-            },
-            Control::Ext4 if had(&POWER_LOSSES) && freedom.has_disk_model => Plan {
-                disk_model: DiskModel::Ext4,
-                ..plan.clone()
-            },
-            Control::NoCrash if had(&CRASHES) && is_by_roles(plan) => {
-                let paused = plan.schedule.iter().map(portable::without_crash);
-                with_faults(plan, paused.collect::<Option<_>>()?)
+        let original = &plan.stimulus;
+        let mut changed = original.clone();
+        match self {
+            Control::Alone => return Some(changed),
+            Control::NoFaults => changed = with_faults(original, Vec::new()),
+            Control::ThreeNodes if plan.layout().size() == 1 => {
+                changed = resized(original, 3, freedom)?
+            }
+            Control::KilledProcess if had(&POWER_LOSSES) => changed.milder.keeps_unsynced = true,
+            Control::Ext4 if had(&POWER_LOSSES) && can_be_ext4 => {
+                changed.milder.disk_model = Some(DiskModel::Ext4)
+            }
+            Control::NoCrash if had(&CRASHES) && is_by_roles(original) => {
+                let paused = original.schedule.iter().map(portable::without_crash);
+                changed = with_faults(original, paused.collect::<Option<_>>()?);
             }
             _ => return None,
-        };
-        (changed != *plan).then_some(changed)
+        }
+        (changed != *original).then_some(changed)
     }
 
     /// Describes the change: `without faults`.

@@ -6,7 +6,8 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use sandbox::disk::DiskModel;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::findings::control::{Claim, Control};
 use crate::findings::experiment::{
@@ -14,7 +15,7 @@ use crate::findings::experiment::{
 };
 use crate::findings::rate::Rate;
 use crate::findings::reduction::{self, Reduction};
-use crate::store::plan::Plan;
+use crate::store::plan::{Plan, Stimulus};
 use crate::store::record::{Freedom, Reproducer};
 
 /// Most original plans that take turns until one fails again. A failed run gives up to two.
@@ -38,6 +39,7 @@ struct Original {
 
 /// The state of an examination.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Examination {
     /// Plans that may reproduce the finding. Only the best one stays once it is confirmed.
     originals: Vec<Original>,
@@ -60,11 +62,49 @@ pub struct Examination {
     overhead_s: f64,
 }
 
+impl Serialize for Examination {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Examination::serialize(self, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Examination {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Examination, D::Error> {
+        let mut examination = Examination::deserialize(deserializer)?;
+        examination.migrate();
+        Ok(examination)
+    }
+}
+
 impl Examination {
+    /// Sorts the plans of an earlier release by who chose what.
+    fn migrate(&mut self) {
+        let mut all_drawn = None;
+        for original in &mut self.originals {
+            if let Some(drawn) = original.freedom.released_drawn.take() {
+                original.case.plan.migrate(&drawn);
+                all_drawn.get_or_insert_with(Vec::new).extend(drawn);
+            }
+        }
+        let Some(drawn) = all_drawn else {
+            return;
+        };
+
+        for case in &mut self.cases {
+            case.plan.migrate(&drawn);
+        }
+        for Experiment { question, case, .. } in &mut self.open {
+            case.plan.migrate(&drawn);
+            if *question == Question::Control(Control::Ext4) {
+                case.plan.stimulus.milder.disk_model = Some(DiskModel::Ext4);
+            }
+        }
+    }
+
     /// Takes a failed run as one more original, unless the finding is confirmed.
     pub fn offer(&mut self, reproducer: &Reproducer) {
         // An earlier release may have left only a command. Recorded faults are better.
-        let lacks_faults = |plan: &Plan| !plan.specs.is_empty();
+        let lacks_faults = |plan: &Plan| !plan.stimulus.specs.is_empty();
         let is_given_up = self.open.is_empty() && self.cases.is_empty() && self.experiments > 0;
         if is_given_up || self.smallest().is_some_and(|case| lacks_faults(&case.plan)) {
             self.restart();
@@ -75,11 +115,12 @@ impl Examination {
 
         let mut plans = vec![reproducer.plan.clone()];
         if !lacks_faults(&reproducer.plan) {
-            let by_roles = reduction::with_faults(&reproducer.plan, reproducer.by_roles.clone());
+            let by_roles =
+                reduction::with_faults(&reproducer.plan.stimulus, reproducer.by_roles.clone());
             let end = reproducer
                 .failed_by
                 .map_or(by_roles.time, |moment| moment + AFTER_FAILURE);
-            plans.insert(0, reduction::until(&by_roles, end));
+            plans.insert(0, reproducer.plan.with(reduction::until(&by_roles, end)));
             plans.dedup();
         }
 
@@ -175,7 +216,7 @@ impl Examination {
 
         let experiment = &mut self.open[position];
         self.overhead_s +=
-            (took_s - experiment.case.plan.time.as_secs_f64() - USUAL_OVERHEAD_S).max(0.0);
+            (took_s - experiment.case.plan.stimulus.time.as_secs_f64() - USUAL_OVERHEAD_S).max(0.0);
         experiment.count(answer);
         if let Question::Confirm(original) = experiment.question
             && let Some(original) = self.originals.get_mut(original)
@@ -219,7 +260,7 @@ impl Examination {
                         !matches!(rejected, Reduction::DropFaults(_) | Reduction::IdleTime)
                     });
                 }
-                if case.plan.schedule.is_empty() {
+                if case.plan.stimulus.schedule.is_empty() {
                     // The controls were about faults that the failure does not need.
                     self.claims
                         .iter_mut()
@@ -306,7 +347,7 @@ impl Examination {
     }
 
     fn can_triple(&self, plan: &Plan) -> bool {
-        !self.has_tripled && plan.schedule.len() == 1
+        !self.has_tripled && plan.stimulus.schedule.len() == 1
     }
 
     /// Opens the next experiments, unless some still need runs.
@@ -321,28 +362,40 @@ impl Examination {
 
         // The controls say more than the last reductions, so a short budget goes to them first.
         let reduction = self
-            .next_reduction(&smallest.plan, &freedom)
+            .next_reduction(&smallest.plan.stimulus, &freedom)
             .filter(|(reduction, _)| {
                 self.claims.is_some()
                     || !reduction.is_detail() && self.overhead_s < CONTROLS_AFTER_S
             });
         let is_rare = self.is_measured && self.measured.share() < CONVENIENT;
-        let tripled = reduction::tripled(&smallest.plan).filter(|_| is_rare && !self.has_tripled);
+        let tripled =
+            reduction::tripled(&smallest.plan.stimulus).filter(|_| is_rare && !self.has_tripled);
+        let case_of = |stimulus| Case::from(smallest.plan.with(stimulus));
 
-        if let Some(plan) = tripled {
+        if let Some(stimulus) = tripled {
             self.has_tripled = true;
-            self.ask(Question::Triple, plan.into(), self.measured);
-        } else if let Some((reduction, plan)) = reduction {
-            self.ask(Question::Reduce(reduction), plan.into(), self.measured);
+            self.ask(Question::Triple, case_of(stimulus), self.measured);
+        } else if let Some((reduction, stimulus)) = reduction {
+            self.ask(
+                Question::Reduce(reduction),
+                case_of(stimulus),
+                self.measured,
+            );
         } else if !self.is_measured {
-            self.ask(Question::Measure, smallest.plan.into(), self.measured);
+            self.ask(
+                Question::Measure,
+                smallest.plan.clone().into(),
+                self.measured,
+            );
         } else if self.claims.is_none()
             && let Some(failure) = &smallest.failure
         {
             self.claims = Some(Vec::new());
             for control in Control::ALL {
-                if let Some(plan) = control.plan(&smallest.plan, &failure.circumstances, &freedom) {
-                    self.ask(Question::Control(control), plan.into(), self.measured);
+                if let Some(stimulus) =
+                    control.stimulus(&smallest.plan, &failure.circumstances, &freedom)
+                {
+                    self.ask(Question::Control(control), case_of(stimulus), self.measured);
                 }
             }
         }
@@ -360,6 +413,7 @@ impl Examination {
             let tries_per_failure = 1000 * (case.rate.tries + 2) / (case.rate.failed + 1);
             let crashes = case
                 .plan
+                .stimulus
                 .schedule
                 .iter()
                 .filter(|fault| fault.spec.row().ends_nodes)
@@ -367,7 +421,7 @@ impl Examination {
             (
                 tries_per_failure,
                 case.rate.failed == 0,
-                !reduction::is_by_roles(&case.plan),
+                !reduction::is_by_roles(&case.plan.stimulus),
                 Reverse(crashes),
             )
         });
@@ -377,13 +431,17 @@ impl Examination {
         }
     }
 
-    fn next_reduction(&self, plan: &Plan, freedom: &Freedom) -> Option<(Reduction, Plan)> {
-        Reduction::all(plan, freedom)
+    fn next_reduction(
+        &self,
+        stimulus: &Stimulus,
+        freedom: &Freedom,
+    ) -> Option<(Reduction, Stimulus)> {
+        Reduction::all(stimulus, freedom)
             .into_iter()
             .filter(|reduction| !self.rejected.contains(reduction))
             .filter(|reduction| !(self.has_tripled && reduction.selects_faults()))
             .find_map(|reduction| {
-                let smaller = reduction.apply(plan, freedom)?;
+                let smaller = reduction.apply(stimulus, freedom)?;
                 Some((reduction, smaller))
             })
     }

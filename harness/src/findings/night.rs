@@ -58,7 +58,7 @@ impl Night {
             follow_move(&mut finding.system, systems);
         }
         for retry in &mut retries {
-            follow_move(&mut retry.plan.system, systems);
+            follow_move(&mut retry.plan.target.system, systems);
         }
 
         let tried = tried.into_iter().map(|(mut system, mut tried)| {
@@ -123,7 +123,9 @@ impl Night {
                 .entry(record.system.clone())
                 .or_default()
                 .add(&record.tried),
-            Purpose::Retry(seed) => self.retries.retain(|retry| retry.plan.seed != seed),
+            Purpose::Retry(seed) => self
+                .retries
+                .retain(|retry| retry.plan.stimulus.seed != seed),
             Purpose::Repeat(id) => {
                 repeated = self.findings.iter().position(|finding| finding.id == id);
                 if let Some(repeated) = repeated {
@@ -265,7 +267,7 @@ fn join_findings(ours: &mut Finding, mut theirs: Finding) {
         let faults = finding
             .examination
             .smallest()
-            .map(|case| Reverse(case.plan.schedule.len()));
+            .map(|case| Reverse(case.plan.stimulus.schedule.len()));
         let progress = (
             finding.examination.claims().len(),
             finding.passes_missing().is_some(),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::nemesis::{portable, schedule};
-use crate::store::plan::{MaxDown, Plan, ScheduledFault};
+use crate::store::plan::{MaxDown, ScheduledFault, Stimulus};
 use crate::store::record::Freedom;
 use crate::util::clock::whole_seconds;
 
@@ -52,8 +52,8 @@ pub enum Reduction {
 
 impl Reduction {
     /// Returns the reductions of a plan. Those that gain most come first.
-    pub fn all(plan: &Plan, freedom: &Freedom) -> Vec<Reduction> {
-        let faults = plan.schedule.len();
+    pub fn all(stimulus: &Stimulus, freedom: &Freedom) -> Vec<Reduction> {
+        let faults = stimulus.schedule.len();
         let mut all = vec![Reduction::OnlyCrashes];
 
         // A plan ends soon after its failure, so its last faults are the likely cause.
@@ -71,19 +71,21 @@ impl Reduction {
         // A cluster of two nodes stops with either of them, so three come first.
         let sizes = [1, 3, 2]
             .into_iter()
-            .filter(|size| *size < plan.layout().size());
+            .filter(|size| *size < stimulus.layout().size());
         all.extend(sizes.map(Reduction::Nodes));
         all.extend([Reduction::NoFaults, Reduction::HalfTime]);
 
-        all.push(Reduction::DropSettings(freedom.drawn.clone()));
-        let settings = freedom.drawn.iter().cloned();
+        all.push(Reduction::DropSettings(stimulus.drawn()));
+        let settings = stimulus.drawn().into_iter();
         all.extend(settings.map(|setting| Reduction::DropSettings(vec![setting])));
         all.extend(freedom.drivers.iter().cloned().map(Reduction::DropDriver));
         all.push(Reduction::SerialDrivers);
 
-        if plan.has_clients() {
+        if stimulus.has_clients() {
             all.push(Reduction::OneKey);
-            all.push(Reduction::Clients(2 * usize::from(plan.layout().serving())));
+            all.push(Reduction::Clients(
+                2 * usize::from(stimulus.layout().serving()),
+            ));
         }
         all
     }
@@ -102,40 +104,35 @@ impl Reduction {
     }
 
     /// Returns the smaller plan. `None` if nothing changes, or if the system does not allow it.
-    pub fn apply(&self, plan: &Plan, freedom: &Freedom) -> Option<Plan> {
-        let mut smaller = plan.clone();
-        let mut faults = plan.schedule.clone();
+    pub fn apply(&self, stimulus: &Stimulus, freedom: &Freedom) -> Option<Stimulus> {
+        let mut smaller = stimulus.clone();
+        let mut faults = stimulus.schedule.clone();
 
         match self {
-            Reduction::NoFaults => smaller = with_faults(plan, Vec::new()),
+            Reduction::NoFaults => smaller = with_faults(stimulus, Vec::new()),
             Reduction::OnlyCrashes => {
                 faults.retain(|fault| fault.spec.row().ends_nodes);
-                smaller = (!faults.is_empty()).then(|| with_faults(plan, faults))?;
+                smaller = (!faults.is_empty()).then(|| with_faults(stimulus, faults))?;
             }
             Reduction::LastFaults(count) => {
                 let last = faults.split_off(faults.len().checked_sub(*count)?);
-                smaller = without_idle_time(&with_faults(plan, last))?;
+                smaller = without_idle_time(&with_faults(stimulus, last))?;
             }
             Reduction::DropFaults(positions) => {
                 faults.get(positions.clone())?;
                 faults.drain(positions.clone());
-                smaller = with_faults(plan, faults);
+                smaller = with_faults(stimulus, faults);
             }
             Reduction::IdleTime => {
-                let is_worth_it = |short: &Plan| short.time + SHORTEST <= plan.time;
-                smaller = without_idle_time(plan).filter(is_worth_it)?;
+                let is_worth_it = |short: &Stimulus| short.time + SHORTEST <= stimulus.time;
+                smaller = without_idle_time(stimulus).filter(is_worth_it)?;
             }
-            Reduction::Nodes(size) => smaller = resized(plan, *size, freedom)?,
+            Reduction::Nodes(size) => smaller = resized(stimulus, *size, freedom)?,
             Reduction::HalfTime => {
-                let keeps_faults = |half: &Plan| half.schedule.len() == faults.len();
-                smaller = Some(until(plan, plan.time / 2)).filter(keeps_faults)?;
+                let keeps_faults = |half: &Stimulus| half.schedule.len() == faults.len();
+                smaller = Some(until(stimulus, stimulus.time / 2)).filter(keeps_faults)?;
             }
-            Reduction::DropSettings(drawn) => {
-                smaller.node_flags.retain(|flag| !drawn.contains(flag));
-                smaller
-                    .settings
-                    .retain(|name, value| !drawn.contains(&format!("{name}={value}")));
-            }
+            Reduction::DropSettings(drawn) => smaller.drop_drawn(drawn),
             Reduction::DropDriver(name) => {
                 let skipped = &mut smaller.commands.as_mut()?.skipped;
                 let running = freedom
@@ -148,49 +145,49 @@ impl Reduction {
             }
             Reduction::SerialDrivers => smaller.commands.as_mut()?.at_once = 1,
             Reduction::OneKey => smaller.keys = 1,
-            Reduction::Clients(count) => smaller.concurrency = plan.concurrency.min(*count),
+            Reduction::Clients(count) => smaller.concurrency = stimulus.concurrency.min(*count),
         }
 
-        (smaller != *plan).then_some(smaller)
+        (smaller != *stimulus).then_some(smaller)
     }
 }
 
 /// Returns the plan with exactly these faults.
-pub fn with_faults(plan: &Plan, faults: Vec<ScheduledFault>) -> Plan {
-    Plan {
+pub fn with_faults(stimulus: &Stimulus, faults: Vec<ScheduledFault>) -> Stimulus {
+    Stimulus {
         nemesis: schedule::kinds(&faults),
         specs: Vec::new(),
         schedule: faults,
         schedule_name: None,
         most_down: MaxDown::All,
-        ..plan.clone()
+        ..stimulus.clone()
     }
 }
 
 /// Returns the plan with an earlier end, and without the faults that would begin later.
-pub fn until(plan: &Plan, end: Duration) -> Plan {
-    let time = whole_seconds(end).max(SHORTEST).min(plan.time);
-    let faults = plan.schedule.iter().filter(|fault| fault.at <= time);
+pub fn until(stimulus: &Stimulus, end: Duration) -> Stimulus {
+    let time = whole_seconds(end).max(SHORTEST).min(stimulus.time);
+    let faults = stimulus.schedule.iter().filter(|fault| fault.at <= time);
 
-    Plan {
+    Stimulus {
         time,
-        ..with_faults(plan, faults.cloned().collect())
+        ..with_faults(stimulus, faults.cloned().collect())
     }
 }
 
 /// Returns true if the plan's faults name roles, so that a schedule file or another cluster can have them.
-pub fn is_by_roles(plan: &Plan) -> bool {
-    plan.schedule.iter().all(|fault| fault.drawn.is_none())
+pub fn is_by_roles(stimulus: &Stimulus) -> bool {
+    stimulus.schedule.iter().all(|fault| fault.drawn.is_none())
 }
 
 /// Returns the plan for another cluster size. `None` if the system or the faults do not allow that size.
-pub fn resized(plan: &Plan, size: u16, freedom: &Freedom) -> Option<Plan> {
-    if !freedom.sizes.as_ref()?.contains(&size) || !is_by_roles(plan) {
+pub fn resized(stimulus: &Stimulus, size: u16, freedom: &Freedom) -> Option<Stimulus> {
+    if !freedom.sizes.as_ref()?.contains(&size) || !is_by_roles(stimulus) {
         return None;
     }
 
-    let layout = plan.layout().resized(size);
-    let faults: Vec<ScheduledFault> = plan
+    let layout = stimulus.layout().resized(size);
+    let faults: Vec<ScheduledFault> = stimulus
         .schedule
         .iter()
         .filter(|fault| {
@@ -202,49 +199,49 @@ pub fn resized(plan: &Plan, size: u16, freedom: &Freedom) -> Option<Plan> {
         })
         .filter_map(|fault| portable::in_smaller_cluster(fault, &layout))
         .collect();
-    if faults.is_empty() && !plan.schedule.is_empty() {
+    if faults.is_empty() && !stimulus.schedule.is_empty() {
         return None;
     }
 
-    let mut resized = with_faults(plan, faults);
+    let mut resized = with_faults(stimulus, faults);
     resized.resize(size);
     Some(resized)
 }
 
 /// Returns a plan that gives a single fault three chances. `None` if the plan has another number of faults.
-pub fn tripled(plan: &Plan) -> Option<Plan> {
-    let [fault] = &plan.schedule[..] else {
+pub fn tripled(stimulus: &Stimulus) -> Option<Stimulus> {
+    let [fault] = &stimulus.schedule[..] else {
         return None;
     };
 
-    let period = whole_seconds(plan.time.saturating_sub(fault.at)) + MARGIN;
+    let period = whole_seconds(stimulus.time.saturating_sub(fault.at)) + MARGIN;
     let faults = (0..TRIPLE).map(|round| ScheduledFault {
         at: fault.at + period * round,
         ..fault.clone()
     });
 
-    Some(Plan {
-        time: plan.time + period * (TRIPLE - 1),
-        ..with_faults(plan, faults.collect())
+    Some(Stimulus {
+        time: stimulus.time + period * (TRIPLE - 1),
+        ..with_faults(stimulus, faults.collect())
     })
 }
 
 /// Returns `None` for a plan without faults.
-fn without_idle_time(plan: &Plan) -> Option<Plan> {
-    let first_start = plan.schedule.iter().map(|fault| fault.at).min()?;
-    let last_end = plan
+fn without_idle_time(stimulus: &Stimulus) -> Option<Stimulus> {
+    let first_start = stimulus.schedule.iter().map(|fault| fault.at).min()?;
+    let last_end = stimulus
         .schedule
         .iter()
         .map(|fault| fault.at + fault.lasts)
         .max()?;
     let idle = first_start.saturating_sub(MARGIN);
 
-    let mut early = plan.clone();
+    let mut early = stimulus.clone();
     for fault in &mut early.schedule {
         fault.at -= idle;
     }
     Some(until(
         &early,
-        plan.time.min(last_end + MARGIN).saturating_sub(idle),
+        stimulus.time.min(last_end + MARGIN).saturating_sub(idle),
     ))
 }

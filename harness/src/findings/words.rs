@@ -18,11 +18,14 @@ const MOST_LISTED: usize = 3;
 
 /// Describes the size of a plan: `1 fault, 3 nodes, 4 s`.
 pub fn size(plan: &Plan) -> String {
-    let faults = counted(plan.schedule.len().max(plan.specs.len()), "fault");
+    let faults = counted(
+        plan.stimulus.schedule.len().max(plan.stimulus.specs.len()),
+        "fault",
+    );
     format!(
         "{faults}, {}, {:.0} s",
-        counted(plan.nodes, "node"),
-        plan.time.as_secs_f64().ceil()
+        counted(plan.stimulus.nodes, "node"),
+        plan.stimulus.time.as_secs_f64().ceil()
     )
 }
 
@@ -108,8 +111,8 @@ impl Finding {
         }
 
         let mut sentence = format!("Smallest run: {}; fails in {rate}.", size(plan));
-        if (1..=MOST_LISTED).contains(&plan.schedule.len()) {
-            let mut faults = Vec::from_iter(plan.schedule.iter().map(fault));
+        if (1..=MOST_LISTED).contains(&plan.stimulus.schedule.len()) {
+            let mut faults = Vec::from_iter(plan.stimulus.schedule.iter().map(fault));
             faults.dedup();
             sentence += &format!(" Faults: {}", faults.join("; "));
         }

@@ -36,13 +36,13 @@ impl Lane {
         specs: Vec<Settings>,
         rng: StdRng,
     ) -> Lane {
-        let workload = workloads::find(&plan.workload).filter(|_| plan.is_aimed());
+        let workload = workloads::find(&plan.stimulus.workload).filter(|_| plan.is_aimed());
         Lane {
             nemesis,
             deck: Deck::new(specs),
             rng,
-            interval: plan.interval,
-            time: plan.time,
+            interval: plan.stimulus.interval,
+            time: plan.stimulus.time,
             needed: workload.map_or(0, |workload| workload.least()),
         }
     }

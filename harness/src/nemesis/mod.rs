@@ -39,7 +39,7 @@ use crate::store::Lines;
 use crate::store::injection::{Injection, LEFT_OUT};
 use crate::store::plan::{CrashModel, FaultPlan, FaultSpec, Plan, ScheduledFault, TimeLimits};
 use crate::store::promises::Promises;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 use crate::util::sync::lock;
 
 /// Factors for the plan's interval. Each fault, and each pause before a fault, lasts the interval
@@ -91,9 +91,9 @@ impl Nemesis {
         Nemesis {
             leader_aware: plan.is_fast(),
             is_aimed: plan.is_aimed(),
-            kill_is_power_loss: plan.crash_model == CrashModel::PowerLoss,
-            is_scheduled: !plan.schedule.is_empty(),
-            limits: plan.limits,
+            kill_is_power_loss: plan.crash_model() == CrashModel::PowerLoss,
+            is_scheduled: !plan.stimulus.schedule.is_empty(),
+            limits: plan.limits(),
             has_clients: plan.has_clients(),
             serves_with_majority: plan.serves_with_majority(),
             promises: plan.promised(),
@@ -102,7 +102,7 @@ impl Nemesis {
             lines,
             notes,
             next_id: AtomicU64::new(0),
-            budget: Budget::new(plan.most_down, &plan.layout()),
+            budget: Budget::new(plan.stimulus.most_down, &plan.layout()),
             pacing: Pacing::new(plan),
             gate: tokio::sync::RwLock::new(()),
             healed: AtomicU64::new(0),
@@ -156,7 +156,7 @@ impl Nemesis {
     ///
     /// # Errors
     /// Returns an error if a line could not be written.
-    pub fn check(&self) -> Result<(), Failure> {
+    pub fn check(&self) -> Result<(), Error> {
         self.lines.check()
     }
 
@@ -168,20 +168,24 @@ impl Nemesis {
     /// same type never do, because they may share a mechanism.
     pub async fn run(self: Arc<Self>, plan: &Plan, until: Instant, stop: watch::Receiver<bool>) {
         let mut tasks = Vec::new();
-        let seed = |number: usize| plan.seed.wrapping_add(0x6e65_6d00 + number as u64);
+        let seed = |number: usize| plan.stimulus.seed.wrapping_add(0x6e65_6d00 + number as u64);
         let began = Instant::now();
-        for (number, entry) in plan.schedule.iter().cloned().enumerate() {
+        for (number, entry) in plan.stimulus.schedule.iter().cloned().enumerate() {
             let rng = StdRng::seed_from_u64(seed(number));
             let scheduled = self.clone().follow(entry, rng, began, until, stop.clone());
             tasks.push(tokio::spawn(scheduled));
         }
         let mut lanes = vec![Vec::new(); if plan.is_fast() { FAST_LANES } else { LANES }];
         let count = lanes.len();
-        let specs = plan.specs();
-        let drawn = specs.iter().filter(|_| plan.schedule.is_empty());
+        let specs = plan.stimulus.specs();
+        let drawn = specs.iter().filter(|_| plan.stimulus.schedule.is_empty());
         let drawn = drawn.filter_map(|spec| self.settings(spec));
         for spec in drawn {
-            let position = plan.nemesis.iter().position(|name| name == spec.name());
+            let position = plan
+                .stimulus
+                .nemesis
+                .iter()
+                .position(|name| name == spec.name());
             lanes[position.unwrap_or(0) % count].push(spec);
         }
         for (number, specs) in lanes.into_iter().enumerate() {

@@ -44,8 +44,8 @@ impl Pacing {
             // Aimed lanes follow the work of the clients themselves.
             is_on: !(plan.has_clients() && plan.is_aimed()),
             has_clients: plan.has_clients(),
-            interval: plan.interval,
-            longest_rest: plan.time / 3,
+            interval: plan.stimulus.interval,
+            longest_rest: plan.stimulus.time / 3,
             succeeded: AtomicU64::new(0),
             streak: Mutex::default(),
         }

@@ -4,14 +4,16 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::nemesis::faults::{Kind, PAUSE, PROGRAM, SERVICE, Setting, View};
+use crate::nemesis::faults::{
+    KILL, Kind, PAUSE, POWER_LOSS, PROGRAM, Power, SERVICE, Setting, View,
+};
 use crate::network::addresses::{self, NodeId};
 use crate::network::layout::Layout;
 use crate::store::fault_spec::Chosen;
 use crate::store::injection::Injection;
-use crate::store::plan::{FaultSpec, ScheduledFault};
+use crate::store::plan::{CrashModel, FaultSpec, ScheduledFault};
 
 /// Shapes that choose the same roles each time.
 const FIXED_SHAPES: [&str; 5] = [
@@ -164,6 +166,31 @@ pub fn in_smaller_cluster(entry: &ScheduledFault, layout: &Layout) -> Option<Sch
     // A cut between groups may have lost a whole group.
     entry.spec = entry.spec.check().ok()?.spec;
     fits(&entry.spec).then_some(entry)
+}
+
+/// Makes the kills of a fault end only the process. A fault that is a power loss by its name stays one.
+pub fn keep_power(entry: &mut ScheduledFault) {
+    if entry.spec.row().power != Power::AsKill {
+        return;
+    }
+
+    if entry.spec.text("then") == Some(POWER_LOSS.name) {
+        entry.spec = entry.spec.clone().with("then", Chosen::word(KILL.name));
+    }
+    if let Some(drawn) = &mut entry.drawn {
+        keep_power_in(&mut drawn.parameters);
+        drawn.description = drawn.description.replace("lost power", "crashed");
+    }
+}
+
+fn keep_power_in(parameters: &mut Value) {
+    for (name, value) in parameters.as_object_mut().into_iter().flatten() {
+        match name.as_str() {
+            "means" if *value == POWER_LOSS.name => *value = json!(CrashModel::Process),
+            "then" if *value == POWER_LOSS.name => *value = json!(KILL.name),
+            _ => keep_power_in(value),
+        }
+    }
 }
 
 /// Returns the fault with a pause in place of its crash. `None` if it does more than to end nodes.

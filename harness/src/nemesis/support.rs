@@ -78,7 +78,7 @@ pub fn kills(plan: &Plan) -> bool {
 /// Returns the crashes that the run must be able to simulate. Power losses cost time, so only a fault brings them.
 pub fn crash_model(plan: &Plan) -> CrashModel {
     match kills(plan) {
-        true => plan.crash_model,
+        true => plan.crash_model(),
         false => CrashModel::Process,
     }
 }
@@ -95,8 +95,9 @@ pub fn sets_traps(plan: &Plan) -> bool {
 
 /// Returns whether a fault of the run changes the members.
 pub fn changes_members(plan: &Plan) -> bool {
-    let scheduled = plan.schedule.iter();
+    let scheduled = plan.stimulus.schedule.iter();
     let specs = plan
+        .stimulus
         .specs
         .iter()
         .chain(scheduled.clone().map(|fault| &fault.spec));
@@ -113,7 +114,10 @@ pub fn needs(plan: &Plan, need: Capability) -> bool {
 }
 
 fn faults_of(plan: &Plan) -> impl Iterator<Item = &'static Fault> {
-    plan.nemesis.iter().filter_map(|name| faults::find(name))
+    plan.stimulus
+        .nemesis
+        .iter()
+        .filter_map(|name| faults::find(name))
 }
 
 fn is_by_disk(way: Way) -> bool {

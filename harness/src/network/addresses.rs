@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::network::layout::Layout;
 use crate::os::environment::{self, Variables};
 use crate::os::orphans;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Ports for runs. They lie below the ports that the system uses for outgoing connections.
 const PORTS: std::ops::Range<u16> = 20_000..32_000;
@@ -63,7 +63,7 @@ impl RunAddresses {
     ///
     /// # Errors
     /// All of 1000 random subnets are taken.
-    pub fn allocate(nodes: u16, folder: &Path, way: LinkBackend) -> Result<RunAddresses, Failure> {
+    pub fn allocate(nodes: u16, folder: &Path, way: LinkBackend) -> Result<RunAddresses, Error> {
         if way == LinkBackend::Packets {
             // The sandbox contains no other run.
             return Ok(RunAddresses {
@@ -98,7 +98,7 @@ impl RunAddresses {
                 });
             }
         }
-        Err(Failure::new(
+        Err(Error::new(
             exit::UNAVAILABLE,
             "no free loopback addresses among 127.64-127.x.y: stop other runs, or check that 127.0.0.0/8 is up",
         ))

@@ -10,7 +10,7 @@ use std::path::Path;
 use clap::Args;
 
 use crate::os::secrets::Secrets;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// The flags that add variables to the environment of nodes and helper programs.
 #[derive(Clone, Debug, Default, Args)]
@@ -55,8 +55,8 @@ impl Variables {
     /// # Errors
     /// Code 64 in these cases: a name is empty, contains `=` or a zero byte, or has the prefix
     /// `ORDEAL_`; or a variable of `--pass-env` is not set.
-    pub fn read(args: &EnvArgs) -> Result<Variables, Failure> {
-        let usage = |text: String| Failure::new(exit::USAGE, text);
+    pub fn read(args: &EnvArgs) -> Result<Variables, Error> {
+        let usage = |text: String| Error::new(exit::USAGE, text);
         let own = |flag: &str, name: &OsStr| {
             let name = name.to_string_lossy();
             name.starts_with(OWN_PREFIX).then(|| {
@@ -144,7 +144,7 @@ impl Variables {
 mod tests {
     use super::*;
 
-    fn read(set: &[&str], pass: &[&str]) -> Result<Variables, Failure> {
+    fn read(set: &[&str], pass: &[&str]) -> Result<Variables, Error> {
         let texts = |texts: &[&str]| texts.iter().map(OsString::from).collect();
         Variables::read(&EnvArgs {
             set: texts(set),

@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::print_line;
 
 /// The variable that identifies the harness. Its value has the harness's process ID, its start
@@ -59,13 +59,13 @@ fn started(pid: u32) -> Option<u64> {
 ///
 /// # Errors
 /// Code 69 if /proc cannot be read.
-pub fn kill_orphans() -> Result<u8, Failure> {
+pub fn kill_orphans() -> Result<u8, Error> {
     let Found {
         left,
         alive,
         elsewhere,
     } = find()
-        .map_err(|error| Failure::new(exit::UNAVAILABLE, format!("cannot read /proc: {error}")))?;
+        .map_err(|error| Error::new(exit::UNAVAILABLE, format!("cannot read /proc: {error}")))?;
     for pid in &left {
         // An error means that the process has ended by itself.
         let _ = kill(Pid::from_raw(*pid as i32), Signal::SIGKILL);

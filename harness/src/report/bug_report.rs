@@ -96,7 +96,7 @@ fn setup(finding: &Finding, plan: Option<&Plan>) -> String {
         ("Settings", settings.join(", ")),
         (
             "Extra flags",
-            plan.map(|plan| plan.node_flags.join(" "))
+            plan.map(|plan| plan.node_flags().join(" "))
                 .unwrap_or_default(),
         ),
         ("First seen", finding.first.to_string()),
@@ -109,7 +109,8 @@ fn setup(finding: &Finding, plan: Option<&Plan>) -> String {
         ),
         (
             "Ordeal",
-            plan.map(|plan| plan.version.clone()).unwrap_or_default(),
+            plan.map(|plan| plan.origin.version.clone())
+                .unwrap_or_default(),
         ),
     ];
 
@@ -148,15 +149,15 @@ fn steps(finding: &Finding, plan: &Plan) -> String {
 }
 
 fn load(plan: &Plan) -> String {
-    let start = format!("Start {}, and run", counted(plan.nodes, "node"));
-    let seconds = plan.time.as_secs_f64().ceil();
+    let start = format!("Start {}, and run", counted(plan.stimulus.nodes, "node"));
+    let seconds = plan.stimulus.time.as_secs_f64().ceil();
 
-    match workloads::find(&plan.workload) {
+    match workloads::find(&plan.stimulus.workload) {
         Some(workload) => format!(
             "{start} {} on {} for {seconds} s. The workload is {}: {}.\n",
-            counted(plan.concurrency, "client"),
-            counted(plan.keys, "key"),
-            code(&plan.workload),
+            counted(plan.stimulus.concurrency, "client"),
+            counted(plan.stimulus.keys, "key"),
+            code(&plan.stimulus.workload),
             cell(workload.about())
         ),
         None => format!("{start} the test commands for {seconds} s.\n"),
@@ -164,18 +165,18 @@ fn load(plan: &Plan) -> String {
 }
 
 fn faults(plan: &Plan) -> String {
-    if plan.schedule.is_empty() && plan.specs.is_empty() {
+    if plan.stimulus.schedule.is_empty() && plan.stimulus.specs.is_empty() {
         return "Inject no faults.\n".into();
     }
-    if plan.schedule.is_empty() {
+    if plan.stimulus.schedule.is_empty() {
         return format!(
             "Inject these faults at random: {}.\n",
-            cell(&plan.nemesis.join(", "))
+            cell(&plan.stimulus.nemesis.join(", "))
         );
     }
 
     let mut table = "| after the load began | for | fault |\n|--:|--:|---|\n".to_owned();
-    for fault in plan.schedule.iter().take(MOST_FAULTS) {
+    for fault in plan.stimulus.schedule.iter().take(MOST_FAULTS) {
         table += &format!(
             "| {:.2} s | {:.2} s | {} |\n",
             fault.at.as_secs_f64(),
@@ -183,14 +184,14 @@ fn faults(plan: &Plan) -> String {
             cell(&words::fault(fault))
         );
     }
-    if plan.schedule.len() > MOST_FAULTS {
+    if plan.stimulus.schedule.len() > MOST_FAULTS {
         table += &format!(
             "| | | and {} more, in `finding.json` |\n",
-            plan.schedule.len() - MOST_FAULTS
+            plan.stimulus.schedule.len() - MOST_FAULTS
         );
     }
 
-    format!("{table}\n{}", meanings(&plan.schedule))
+    format!("{table}\n{}", meanings(&plan.stimulus.schedule))
 }
 
 /// Explains each kind of fault in a schedule, and the settings that it has there.

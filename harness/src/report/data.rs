@@ -75,7 +75,7 @@ impl<'a> Data<'a> {
             leaders: Leaders::new(&run.observations, &run.node_events, end_ns),
             rollbacks: Rollbacks::new(&run.history, &run.observations),
             incidents: incident::all(run),
-            nodes: (1..=run.plan.nodes)
+            nodes: (1..=run.plan.stimulus.nodes)
                 .map(|node| format!("n{node}"))
                 .collect(),
             names: run.names(),
@@ -136,7 +136,7 @@ impl<'a> Data<'a> {
     /// Returns the kinds of faults that were planned or injected, each once. The planned ones come
     /// first, in the order of the plan.
     pub fn faults(&self) -> Vec<&'a str> {
-        let planned = self.run.plan.nemesis.iter().map(String::as_str);
+        let planned = self.run.plan.stimulus.nemesis.iter().map(String::as_str);
         let inflicted = self
             .run
             .injections

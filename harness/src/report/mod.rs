@@ -35,7 +35,7 @@ mod tests;
 use std::path::Path;
 
 use crate::store;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 
 pub use artifacts::{artifacts, with_local_commands};
 pub use bug_report::bug_report;
@@ -62,7 +62,7 @@ pub fn render(run: &Run) -> String {
 ///
 /// # Errors
 /// Exit code 73 if a file cannot be written.
-pub fn draw(run: &Run, folder: &Path) -> Result<(), Failure> {
+pub fn draw(run: &Run, folder: &Path) -> Result<(), Error> {
     let write = |path: &Path, content: &str| {
         store::write_whole(path, content.as_bytes())
             .map_err(|error| store::cannot_write(path, &error))

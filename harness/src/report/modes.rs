@@ -9,19 +9,19 @@ use crate::store::modes::{Comparison, Row, lost_in_words, word};
 /// Returns the whole page. It loads nothing.
 pub fn modes(comparison: &Comparison) -> String {
     let plan = &comparison.plan;
-    let faults = match plan.nemesis.as_slice() {
+    let faults = match plan.stimulus.nemesis.as_slice() {
         [] => "none".to_string(),
         faults => faults.join(", "),
     };
     let about = format!(
         "The same plan in every mode: {} of {}, {}, {} for {}, faults: {}, seed {}.",
-        units::counted(plan.nodes, "node"),
-        text(&plan.system),
-        text(&plan.workload),
-        units::counted(plan.concurrency as u64, "client"),
-        units::duration(u64::try_from(plan.time.as_nanos()).unwrap_or(u64::MAX)),
+        units::counted(plan.stimulus.nodes, "node"),
+        text(&plan.target.system),
+        text(&plan.stimulus.workload),
+        units::counted(plan.stimulus.concurrency as u64, "client"),
+        units::duration(u64::try_from(plan.stimulus.time.as_nanos()).unwrap_or(u64::MAX)),
         text(faults),
-        plan.seed,
+        plan.stimulus.seed,
     );
     let mut out = table(&comparison.rows);
     for row in &comparison.rows {

@@ -131,7 +131,7 @@ fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Html, Vec<String>)) -> 
     out.push_str(&sections::left_out(&left_out).to_string());
     out.push_str(&format!(
         "</main>\n<footer>Made by Ordeal {} from the files of this run's directory.</footer>\n{embedded}<script>(() => {{\n'use strict';\n{}}})();</script>\n</body>\n</html>\n",
-        text(&data.run.plan.version),
+        text(&data.run.plan.origin.version),
         SCRIPT.concat(),
     ));
     out
@@ -139,15 +139,15 @@ fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Html, Vec<String>)) -> 
 
 fn title(data: &Data<'_>) -> String {
     let plan = &data.run.plan;
-    let faults = match plan.nemesis.join(",") {
+    let faults = match plan.stimulus.nemesis.join(",") {
         faults if faults.is_empty() => "none".to_string(),
         faults => faults,
     };
     format!(
         "{}: {} {} {faults} seed {}",
         sections::headline(data),
-        plan.system,
-        plan.workload,
-        plan.seed
+        plan.target.system,
+        plan.stimulus.workload,
+        plan.stimulus.seed
     )
 }

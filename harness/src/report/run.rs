@@ -18,7 +18,7 @@ use crate::store::observation::Observation;
 use crate::store::plan::Plan;
 use crate::store::verdict::{Evidence, VerdictFile};
 use crate::store::{self, repeats};
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 
 /// Input of a report. All of it comes from the run's folder, so the report can be drawn again
 /// later.
@@ -73,7 +73,7 @@ impl Run {
             let turns = inside.as_ref().and_then(|inside| inside.turns.as_ref());
             match turns {
                 Some(turns) if stretches.is_empty() => node_events::of_turns(turns, began_ns),
-                _ => node_events::read(folder, recorded.plan.nodes, began_ns, &stretches),
+                _ => node_events::read(folder, recorded.plan.stimulus.nodes, began_ns, &stretches),
             }
         });
         let judgement = inside.map(|judged| judged.judgement);
@@ -104,7 +104,7 @@ impl Run {
     ///
     /// # Errors
     /// The plan or the verdict is missing (exit code 66), or a file is damaged (65).
-    pub fn of_failed_start(folder: &Path) -> Result<Run, Failure> {
+    pub fn of_failed_start(folder: &Path) -> Result<Run, Error> {
         let file: VerdictFile = store::read_json(&folder.join(store::VERDICT))?;
         Ok(Run {
             plan: load::plan(folder)?,
@@ -177,16 +177,17 @@ fn notes(recorded: &StoredRun, folder: &Path, evidence: &Evidence) -> Vec<String
         Some(ending) if ending.interrupted => notes.push(format!(
             "The run was interrupted after {:.1} s of {} s. The checks cover that part.",
             ending.main_phase_ended_ns as f64 / 1e9,
-            recorded.plan.time.as_secs_f64()
+            recorded.plan.stimulus.time.as_secs_f64()
         )),
         Some(ending)
-            if recorded.plan.stop_on_violation
-                && u128::from(ending.main_phase_ended_ns) < recorded.plan.time.as_nanos() =>
+            if recorded.plan.stimulus.stop_on_violation
+                && u128::from(ending.main_phase_ended_ns)
+                    < recorded.plan.stimulus.time.as_nanos() =>
         {
             notes.push(format!(
                 "The run ended after {:.1} s of {} s, as soon as a violation was certain or a node had crashed.",
                 ending.main_phase_ended_ns as f64 / 1e9,
-                recorded.plan.time.as_secs_f64()
+                recorded.plan.stimulus.time.as_secs_f64()
             ));
         }
         Some(_) => {}

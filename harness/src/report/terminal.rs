@@ -43,7 +43,7 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
     for note in &run.notes {
         line(out, &format!("  {note}"))?;
     }
-    if !run.plan.bugs.is_empty() {
+    if !run.plan.target.bugs.is_empty() {
         let valid = run
             .verdicts
             .iter()
@@ -107,7 +107,7 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         None => program::quoted_path(&report),
     };
     line(out, &format!("  report: {report}"))?;
-    line(out, &format!("  repeat: {}", run.plan.command))
+    line(out, &format!("  repeat: {}", run.plan.origin.command))
 }
 
 /// Prints a line. It can contain keys, names and errors from outside, so it is made safe for

@@ -241,9 +241,9 @@ fn an_acknowledged_entry_that_was_rolled_back_is_told_loudly() {
 fn what_comes_from_outside_is_never_markup() {
     const HOSTILE: &str = "</code></pre><script>alert('x')</script>\" onload=\"x";
     let mut run = fixture::invalid();
-    run.plan.command = HOSTILE.into();
-    run.plan.system = HOSTILE.into();
-    run.plan.bugs = vec![HOSTILE.into()];
+    run.plan.origin.command = HOSTILE.into();
+    run.plan.target.system = HOSTILE.into();
+    run.plan.target.bugs = vec![HOSTILE.into()];
     run.environment = vec![(HOSTILE.into(), HOSTILE.into())];
     for injection in &mut run.injections {
         injection.fault = HOSTILE.into();

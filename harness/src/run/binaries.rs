@@ -11,7 +11,7 @@ use sandbox::shim::Library;
 
 use crate::store;
 use crate::util::build;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Files that a run needs to start its nodes.
 pub struct Binaries {
@@ -56,9 +56,9 @@ struct Workshop {
 }
 
 impl Workshop {
-    fn find() -> Result<Workshop, Failure> {
+    fn find() -> Result<Workshop, Error> {
         let lost = |what: &str| {
-            Failure::new(
+            Error::new(
                 exit::MISSING,
                 format!(
                     "{what}: run the harness by `cargo run -p harness` in its workspace, or install it"
@@ -87,7 +87,7 @@ impl Workshop {
     }
 
     /// Builds the program of a package, and returns its path.
-    fn build(&self, package: &str, build: Build) -> Result<PathBuf, Failure> {
+    fn build(&self, package: &str, build: Build) -> Result<PathBuf, Error> {
         let (mut target, mut folder) = (self.target.clone(), self.folder.as_str());
         let mut command = build::cargo();
         command.current_dir(&self.workspace).arg("build");
@@ -123,13 +123,13 @@ impl Workshop {
         }
         die_with_us(&mut command);
         let status = command.status().map_err(|error| {
-            Failure::new(
+            Error::new(
                 exit::MISSING,
                 format!("cannot run cargo to build {package}: {error}"),
             )
         })?;
         if !status.success() {
-            return Err(Failure::new(
+            return Err(Error::new(
                 exit::MISSING,
                 format!("cargo could not build {package}: see its messages above"),
             ));
@@ -142,7 +142,7 @@ impl Workshop {
 ///
 /// # Errors
 /// It is missing or cannot be built: exit code 66.
-pub fn fastest_node(say: &dyn Fn(&str)) -> Result<PathBuf, Failure> {
+pub fn fastest_node(say: &dyn Fn(&str)) -> Result<PathBuf, Error> {
     const NODE: &str = "node";
     if let Some(folder) = build::programs() {
         return installed(&folder, NODE, false);
@@ -160,7 +160,7 @@ fn is_built_here(program: &Path) -> bool {
 ///
 /// # Errors
 /// As for [`prepare`].
-pub fn program(package: &str, bugs: bool) -> Result<PathBuf, Failure> {
+pub fn program(package: &str, bugs: bool) -> Result<PathBuf, Error> {
     match build::programs() {
         Some(folder) => installed(&folder, package, bugs),
         None => Workshop::find()?.build(package, Build::with(bugs)),
@@ -187,7 +187,7 @@ pub fn prepare(
     copied: bool,
     folder: &Path,
     say: &dyn Fn(&str),
-) -> Result<Binaries, Failure> {
+) -> Result<Binaries, Error> {
     let began = Instant::now();
     let installed = build::programs();
     let system = match (named, package, &installed) {
@@ -206,7 +206,7 @@ pub fn prepare(
         }
         (None, None, _) => {
             let text = "this system is not built here: name its binary with --binary";
-            return Err(Failure::new(exit::MISSING, text));
+            return Err(Error::new(exit::MISSING, text));
         }
     };
     let bin = folder.join("bin");
@@ -242,7 +242,7 @@ pub fn prepare(
 ///
 /// # Errors
 /// It is missing: exit code 66.
-pub fn installed(folder: &Path, package: &str, bugs: bool) -> Result<PathBuf, Failure> {
+pub fn installed(folder: &Path, package: &str, bugs: bool) -> Result<PathBuf, Error> {
     let path = match bugs {
         true => folder.join(format!("{package}-planted-bugs")),
         false => folder.join(format!("ordeal-{package}")),
@@ -263,7 +263,7 @@ pub fn installed(folder: &Path, package: &str, bugs: bool) -> Result<PathBuf, Fa
         ),
         false => format!("{path} is missing: install Ordeal again, or copy the file there"),
     };
-    Err(Failure::new(exit::MISSING, text))
+    Err(Error::new(exit::MISSING, text))
 }
 
 /// Hard-links a file that cargo built. Copies any other file, and also copies if the link fails,
@@ -275,11 +275,11 @@ fn link_or_copy(from: &Path, to: &Path, by_cargo: bool) -> std::io::Result<()> {
     fs::copy(from, to).map(drop)
 }
 
-fn store_failure(from: &Path, to: &Path, error: &std::io::Error) -> Failure {
+fn store_failure(from: &Path, to: &Path, error: &std::io::Error) -> Error {
     if from.is_file() {
         store::cannot_write(to, error)
     } else {
-        Failure::new(
+        Error::new(
             exit::MISSING,
             format!("{} is missing: put it there", from.display()),
         )
@@ -303,9 +303,9 @@ fn die_with_us(command: &mut Command) {
 ///
 /// # Errors
 /// It is not: exit code 66.
-pub fn check_executable(flag: &str, path: &Path) -> Result<(), Failure> {
+pub fn check_executable(flag: &str, path: &Path) -> Result<(), Error> {
     let wrong = |reason: &str| {
-        Failure::new(
+        Error::new(
             exit::MISSING,
             format!(
                 "{flag} {} {reason}: name an executable file",

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::report::{self, Run};
 use crate::run::progress::{Progress, Style};
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 use crate::{checks, store};
 
 /// Judges the run in `folder` and writes `verdict.json` and `report.html` there. Prints the verdict
@@ -15,7 +15,7 @@ use crate::{checks, store};
 ///
 /// # Errors
 /// The folder's files are missing or damaged, or it cannot be written to.
-pub fn conclude(folder: &Path, progress: &Progress, budget: u32) -> Result<u8, Failure> {
+pub fn conclude(folder: &Path, progress: &Progress, budget: u32) -> Result<u8, Error> {
     let judged = checks::judge_folder(folder, budget)?;
     let interrupted = judged.file.interrupted;
     let run = Run::new(judged, folder);

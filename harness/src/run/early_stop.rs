@@ -21,7 +21,7 @@ pub(super) async fn at_new_failure(
     online: Option<Arc<OnlineFindings>>,
     (progress, stop): (&Progress, &Stop),
 ) {
-    if !plan.stop_on_violation {
+    if !plan.stimulus.stop_on_violation {
         return pending().await;
     }
 
@@ -43,7 +43,7 @@ pub(super) async fn at_new_failure(
 
 fn crash(plan: &Plan, cluster: &Cluster, stop: &Stop) -> Option<String> {
     // The user who lets crashed nodes start again wants to see what they have lost.
-    if plan.restart_crashed || stop.known.may_cover(catalogue::NODES.name, None) {
+    if plan.stimulus.restart_crashed || stop.known.may_cover(catalogue::NODES.name, None) {
         return None;
     }
 

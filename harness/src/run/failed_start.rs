@@ -12,7 +12,7 @@ use crate::store::assertions::Assertions;
 use crate::store::cause::{self, Kind};
 use crate::store::node_names::NodeNames;
 use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Number of last log lines that the verdict quotes.
 const LINES: usize = 20;
@@ -21,12 +21,12 @@ const LINES: usize = 20;
 /// programs. Returns the failure with its cause added.
 pub async fn record(
     cluster: &Cluster,
-    failure: Failure,
+    error: Error,
     interrupted: bool,
     progress: &Progress,
-) -> Failure {
+) -> Error {
     let folder = cluster.addresses().folder();
-    let (mut message, mut details) = (failure.message, json!({}));
+    let (mut message, mut details) = (error.message, json!({}));
     if !interrupted && !cluster.deployment().is_obstacle_the_cause() {
         let mut causes = cluster
             .diagnosis()
@@ -51,7 +51,7 @@ pub async fn record(
         details = json!({"node": node.to_string(), "log_end": end, "causes": causes});
     }
     cluster.processes().end();
-    let (valid, checker) = match failure.code {
+    let (valid, checker) = match error.code {
         exit::UNKNOWN => (Valid::Unknown, catalogue::MINIMUM_WORK.name),
         _ => (Valid::No, catalogue::NODES.name),
     };
@@ -63,7 +63,7 @@ pub async fn record(
         details,
     };
     message = NodeNames::new(cluster.addresses().layout()).in_summary(&verdict);
-    let (mut verdicts, mut code, mut valid) = (vec![verdict], failure.code, valid);
+    let (mut verdicts, mut code, mut valid) = (vec![verdict], error.code, valid);
     // A server may break an assertion and then end.
     let found = cluster
         .sdk()
@@ -97,5 +97,5 @@ pub async fn record(
         "verdicts": [{"checker": checker, "valid": valid, "summary": message}],
         "folder": folder.to_string_lossy(),
     }));
-    Failure::new(code, message)
+    Error::new(code, message)
 }

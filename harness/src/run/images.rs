@@ -11,7 +11,7 @@ use crate::databases::file::images::{check_sandbox, get};
 use crate::network::addresses::NodeId;
 use crate::run::options::RunOptions;
 use crate::store;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 
 const FILE: &str = "images.json";
 
@@ -20,14 +20,14 @@ pub(super) fn is_one(binary: &Path) -> bool {
     Name::unless_program(binary).is_some()
 }
 
-fn names(options: &RunOptions, database: &dyn Database) -> Result<Vec<Name>, Failure> {
+fn names(options: &RunOptions, database: &dyn Database) -> Result<Vec<Name>, Error> {
     database.images(
         options.binary.as_deref(),
-        options.plan.upgrade_to.as_deref(),
+        options.plan.target.upgrade_to.as_deref(),
     )
 }
 
-pub(super) fn fetch(options: &RunOptions, database: &dyn Database) -> Result<(), Failure> {
+pub(super) fn fetch(options: &RunOptions, database: &dyn Database) -> Result<(), Error> {
     let names = names(options, database)?;
     if !names.is_empty() {
         check_sandbox(options.sandbox)?;
@@ -40,13 +40,13 @@ pub(super) fn place_layers(
     options: &RunOptions,
     database: &dyn Database,
     directory: &Path,
-) -> Result<Option<InMemory>, Failure> {
+) -> Result<Option<InMemory>, Error> {
     if names(options, database)?.is_empty() {
         return Ok(None);
     }
 
     let parent = directory.join("nodes");
-    let nodes = (1..=options.plan.nodes).map(|number| NodeId(number).to_string());
+    let nodes = (1..=options.plan.stimulus.nodes).map(|number| NodeId(number).to_string());
     InMemory::if_on_overlay(&parent, nodes.chain([VOLUMES.into()]).collect())
         .map_err(|error| store::cannot_write(&parent, &error))
 }
@@ -56,7 +56,7 @@ pub(super) fn record(
     options: &RunOptions,
     database: &dyn Database,
     directory: &Path,
-) -> Result<Vec<(String, String)>, Failure> {
+) -> Result<Vec<(String, String)>, Error> {
     let (mut records, mut facts) = (Vec::new(), Vec::new());
     for name in names(options, database)? {
         let image = get(&name)?;

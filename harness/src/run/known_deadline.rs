@@ -33,7 +33,7 @@ impl KnownDeadline<'_> {
     async fn stuck(&self, cluster: &Cluster) -> Option<(FailedRecovery, Vec<RunFailure>)> {
         let began = Instant::now();
         let patience =
-            STUCK_FOR + 2 * cluster.behaviour().restart_time() + self.plan.limits.failover();
+            STUCK_FOR + 2 * cluster.behaviour().restart_time() + self.plan.limits().failover();
         let problem = recovery::wait(cluster, patience).await.err()?;
 
         let failed = FailedRecovery::of(problem, cluster, began).await;

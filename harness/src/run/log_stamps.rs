@@ -14,7 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 use crate::store::logs::{Log, Source, Stamp};
 use crate::store::plan::Plan;
 use crate::util::clock::nanos;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Interval at which the stamper looks at the logs. A line's time is late by at most this much, on
 /// a machine that runs the harness.
@@ -33,11 +33,11 @@ impl Stamper {
     ///
     /// # Errors
     /// The thread cannot be started: exit code 70.
-    pub fn start(folder: &Path, began: Instant, plan: &Plan) -> Result<Stamper, Failure> {
+    pub fn start(folder: &Path, began: Instant, plan: &Plan) -> Result<Stamper, Error> {
         let interval = if plan.is_aimed() {
             IN_EPISODE
         } else {
-            plan.limits.stretched(EVERY)
+            plan.limits().stretched(EVERY)
         };
 
         let mut logs = Logs::new(folder, began);
@@ -50,7 +50,7 @@ impl Stamper {
         };
         let thread = thread::Builder::new().name("log stamps".into());
         let thread = thread.spawn(watch).map_err(|error| {
-            Failure::new(exit::INTERNAL, format!("cannot start a thread: {error}"))
+            Error::new(exit::INTERNAL, format!("cannot start a thread: {error}"))
         })?;
         Ok(Stamper {
             stop,

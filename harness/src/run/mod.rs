@@ -56,7 +56,7 @@ use crate::store::run_end::{self, RunEnd};
 use crate::store::{self, Lines, keep, seen};
 use crate::util::clock::nanos;
 use crate::util::debug_log;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::{http_server, panics};
 use known_deadline::KnownDeadline;
 use phases::Phases;
@@ -69,7 +69,7 @@ const VERSION_WITHIN: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// The run could not begin, or its results could not be written.
-pub fn run(options: &RunOptions) -> Result<(u8, PathBuf), Failure> {
+pub fn run(options: &RunOptions) -> Result<(u8, PathBuf), Error> {
     let RunOptions {
         plan,
         binary,
@@ -96,7 +96,7 @@ pub fn run(options: &RunOptions) -> Result<(u8, PathBuf), Failure> {
             .white_box
             .map(|known| known.package()),
         binary.or(installed.path.as_deref()),
-        !plan.bugs.is_empty(),
+        !plan.target.bugs.is_empty(),
         installed.is_copied && !binary.is_some_and(images::is_one),
         fresh.path(),
         &say,
@@ -128,7 +128,7 @@ pub fn run(options: &RunOptions) -> Result<(u8, PathBuf), Failure> {
         say(&format!("{problem}. {lost}"));
     };
     let code = isolation::act(options.sandbox, &warn, &rest)
-        .map_err(|problem| Failure::new(exit::UNAVAILABLE, problem))??;
+        .map_err(|problem| Error::new(exit::UNAVAILABLE, problem))??;
     Ok((code, folder))
 }
 
@@ -136,30 +136,31 @@ pub fn run(options: &RunOptions) -> Result<(u8, PathBuf), Failure> {
 ///
 /// # Errors
 /// Something is missing: exit code 66. The plan names an unknown database: exit code 65.
-pub fn check_installed(options: &RunOptions) -> Result<Arc<dyn databases::Database>, Failure> {
+pub fn check_installed(options: &RunOptions) -> Result<Arc<dyn databases::Database>, Error> {
     if let Some(binary) = &options.binary
         && !images::is_one(binary)
     {
         binaries::check_executable("--binary", binary)?;
     }
     let plan = &options.plan;
-    if let Some(binary) = &plan.upgrade_to
+    if let Some(binary) = &plan.target.upgrade_to
         && !images::is_one(binary)
     {
         binaries::check_executable("--upgrade-to", binary)?;
     }
-    let database =
-        databases::testing(&plan.system, &plan.tested).map_err(|failure| match failure.code {
+    let database = databases::testing(&plan.target.system, &plan.target.tested).map_err(
+        |error| match error.code {
             // A replayed plan may come from another version of Ordeal, which had other databases.
             exit::USAGE => {
-                let system = &plan.system;
+                let system = &plan.target.system;
                 let text = format!("the plan names a system that is unknown here: {system}");
-                Failure::new(exit::DAMAGED, text)
+                Error::new(exit::DAMAGED, text)
             }
-            _ => failure,
-        })?;
+            _ => error,
+        },
+    )?;
     if let Some(problem) = database.missing().filter(|_| options.binary.is_none()) {
-        return Err(Failure::new(exit::MISSING, problem));
+        return Err(Error::new(exit::MISSING, problem));
     }
     images::fetch(options, &*database)?;
     Ok(database)
@@ -174,21 +175,21 @@ fn run_in_sandbox(
     folder: &Path,
     progress: &Arc<Progress>,
     live: Option<&TcpListener>,
-) -> Result<u8, Failure> {
+) -> Result<u8, Error> {
     let plan = &*options.plan;
-    if plan.links == LinkBackend::Packets && !isolation::entered() {
+    if plan.target.links == LinkBackend::Packets && !isolation::entered() {
         let text = "packet links need the sandbox: drop --links packets or --sandbox off, or run `ordeal doctor`";
-        return Err(Failure::new(exit::UNAVAILABLE, text));
+        return Err(Error::new(exit::UNAVAILABLE, text));
     }
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(exit::INTERNAL, format!("cannot start: {error}")))?;
+        .map_err(|error| Error::new(exit::INTERNAL, format!("cannot start: {error}")))?;
     if let Some(listener) = live {
         let again = listener
             .try_clone()
-            .map_err(|error| Failure::new(exit::INTERNAL, format!("the live page: {error}")))?;
+            .map_err(|error| Error::new(exit::INTERNAL, format!("the live page: {error}")))?;
         let _here = runtime.enter();
         live_page::start(again, progress.clone())?;
     }
@@ -201,15 +202,15 @@ fn run_in_sandbox(
             folder.to_path_buf(),
         ));
         let began = Instant::now();
-        let addresses = RunAddresses::allocate(plan.nodes, folder, plan.links)?.with_layout(plan.layout());
+        let addresses = RunAddresses::allocate(plan.stimulus.nodes, folder, plan.target.links)?.with_layout(plan.layout());
         let earlier = options.earlier.clone().unwrap_or_default();
         let addresses = addresses.with_variables(options.variables.clone()).with_prepared(earlier.prepared);
         let addresses = Arc::new(addresses.with_client_links(support::needs(plan, Capability::Clients)));
         let mut disks = match support::needs_disks(plan, database) {
-            true => Disks::mount(&addresses, plan.disk_model, plan.seed)?,
+            true => Disks::mount(&addresses, plan.disk_model(), plan.stimulus.seed)?,
             false => Disks::default(),
         };
-        disks.keeps_unsynced = plan.keeps_unsynced;
+        disks.keeps_unsynced = plan.stimulus.milder.keeps_unsynced;
         if options.earlier.is_some() {
             disks.sync_alone();
         }
@@ -221,12 +222,10 @@ fn run_in_sandbox(
                  writes that a database synced that way: {problem}"
             ));
         }
-        let needed = Plan {
-            crash_model: support::crash_model(plan),
-            ..plan.clone()
-        };
+        let mut needed = Plan::clone(plan);
+        needed.contract.crash_model = support::crash_model(plan);
         let is_described = databases::built_in_of(plan).is_none();
-        let sdk = is_described.then(|| Sdk::install(folder, plan.seed)).transpose()?;
+        let sdk = is_described.then(|| Sdk::install(folder, plan.stimulus.seed)).transpose()?;
         let digests = images::record(options, database, folder)?;
         let deployment = database.deploy(addresses.clone(), &needed, binaries.system.clone())?;
         if support::sets_traps(plan) {
@@ -242,7 +241,7 @@ fn run_in_sandbox(
             let command = command.of_binary(binary, |program| programs.command(program));
             first_line(command, &folder.join("version"))
         };
-        let upgrade = (plan.upgrade_to.as_ref()).map(|new| upgrade::of(&binaries.system, new, version));
+        let upgrade = (plan.target.upgrade_to.as_ref()).map(|new| upgrade::of(&binaries.system, new, version));
         let is_search = options.earlier.is_some() && !earlier.is_repeat;
         let known_deadline = (is_search && !options.known.entries.is_empty()).then(|| KnownDeadline {
             known: &options.known,
@@ -260,7 +259,7 @@ fn run_in_sandbox(
                 observations.clone(),
             )?
             .with_clocks(support::needs(plan, Capability::Clocks))?
-            .with_restarts(plan.restart_crashed)
+            .with_restarts(plan.stimulus.restart_crashed)
             .with_sdk(sdk)
             .after_episodes(earlier.kinds),
         );
@@ -275,7 +274,7 @@ fn run_in_sandbox(
         let ending = panics::forbid(phases.run()).await;
         cluster.processes().end_for_good();
         drop(stamper);
-        let (mut ending, failure) = ending?;
+        let (mut ending, error) = ending?;
         observations.check()?;
         if options.earlier.is_some() || support::sets_traps(plan) || support::needs(plan, Capability::Tracing) {
             let path = folder.join(seen::FILE);
@@ -284,7 +283,7 @@ fn run_in_sandbox(
         ending.environment = host_info::facts(version(&binaries.system));
         ending.environment.extend(digests);
         // The new program of an upgrade reads the files of both.
-        let newest = plan.upgrade_to.as_ref().unwrap_or(&binaries.system);
+        let newest = plan.target.upgrade_to.as_ref().unwrap_or(&binaries.system);
         verify(&cluster, newest, &mut ending);
         for node in cluster.nodes() {
             // Not through the mount: a process that is killed while it waits for its own file system never ends.
@@ -293,30 +292,30 @@ fn run_in_sandbox(
         ending.machine.failed_kill = cluster.processes().failed_kill();
 
         let write = |ending: &mut RunEnd| {
-            ending.files = run_end::sizes(folder, plan.nodes);
+            ending.files = run_end::sizes(folder, plan.stimulus.nodes);
             ending.machine.disk_full_ns = results_disk.full_at().map(|at| nanos(at - cluster.began()));
             let path = folder.join(store::ENDING);
             store::write_json(&path, ending).map_err(|error| store::cannot_write(&path, &error))
         };
         if let Some(sdk) = cluster.sdk() {
-            if let Some(suite) = cluster.deployment().suite().filter(|_| !plan.checks.is_empty() && ending.has_all_calls()) {
+            if let Some(suite) = cluster.deployment().suite().filter(|_| !plan.contract.checks.is_empty() && ending.has_all_calls()) {
                 write(&mut ending)?;
                 ending.checks = calls::checks::run_all(suite, sdk, plan, folder, progress);
             }
             sdk.finish()?;
         }
         write(&mut ending)?;
-        failure.map_or(Ok(()), Err)
+        error.map_or(Ok(()), Err)
     });
     drop(layers);
     if isolation::ids::is_borrowed_root() {
         sandbox::container::tidy(folder);
     }
-    if let Err(failure) = code {
+    if let Err(error) = code {
         conclude::report_failed_start(folder, progress);
         // A setup command may wait for ever for the nodes, which are dead now.
         runtime.shutdown_background();
-        return Err(failure);
+        return Err(error);
     }
     progress.say("checking");
     // Keep the runtime until the run is judged, because it handles interrupts.

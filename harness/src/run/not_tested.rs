@@ -13,7 +13,7 @@ pub(super) fn of(plan: &Plan, cluster: &Cluster, injections: &[Injection]) -> Ve
     let mut untested = deployment.not_tested();
 
     // The user who asks for no faults misses none. A swarm's episode may have none because all nodes are spared.
-    if plan.nemesis.is_empty() && !plan.is_aimed() {
+    if plan.stimulus.nemesis.is_empty() && !plan.is_aimed() {
         return untested;
     }
 

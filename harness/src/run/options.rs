@@ -78,8 +78,8 @@ impl RunOptions {
             }
             options.earlier = Some(swarm.earlier);
         }
-        options.plan.seed = seed;
-        options.plan.command = options.command.of_run(&options.plan);
+        options.plan.stimulus.seed = seed;
+        options.plan.origin.command = options.command.of_run(&options.plan);
         options
     }
 
@@ -124,8 +124,8 @@ impl RunOptions {
     /// Returns the same options with another replication mode.
     pub fn in_mode(&self, replication: Replication) -> RunOptions {
         let mut options = self.clone();
-        options.plan.replication = replication;
-        options.plan.command = match self.command.replay {
+        options.plan.target.replication = replication;
+        options.plan.origin.command = match self.command.replay {
             None => self.command.of_run(&options.plan),
             // `--replay` always uses the mode of the earlier run. So only the command for all
             // modes can repeat this run.

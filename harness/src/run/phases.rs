@@ -38,7 +38,7 @@ use crate::store::run_end::{AppliedLog, RunEnd};
 use crate::store::{self, Lines};
 use crate::util::clock::nanos;
 use crate::util::counts::counted;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::sync::lock;
 
 /// Time that clients continue after the last heal. The history then shows the recovery from it too.
@@ -121,12 +121,12 @@ impl<'a> Phases<'a> {
         stop: &'a Stop,
         upgrade: Option<Upgrade>,
         known_deadline: Option<KnownDeadline<'a>>,
-    ) -> Result<Phases<'a>, Failure> {
-        let workload = workloads::find(&plan.workload);
+    ) -> Result<Phases<'a>, Error> {
+        let workload = workloads::find(&plan.stimulus.workload);
         if workload.is_none() && plan.has_clients() {
-            return Err(Failure::new(
+            return Err(Error::new(
                 exit::INTERNAL,
-                format!("{} was checked before", plan.workload),
+                format!("{} was checked before", plan.stimulus.workload),
             ));
         }
         Ok(Phases {
@@ -147,14 +147,14 @@ impl<'a> Phases<'a> {
     ///
     /// # Errors
     /// The cluster did not start, or a file of the run could not be written.
-    pub async fn run(&self) -> Result<(RunEnd, Option<Failure>), Failure> {
+    pub async fn run(&self) -> Result<(RunEnd, Option<Error>), Error> {
         if self.stop.by_user() {
             let text = "interrupted before any node was started";
             self.progress.verdict(&nothing_judged());
-            return Err(Failure::new(exit::UNKNOWN, text));
+            return Err(Error::new(exit::UNKNOWN, text));
         }
         store::begin(self.folder, self.plan)?;
-        let watchers = Watchers::start(self.cluster, self.folder, self.plan.limits)?;
+        let watchers = Watchers::start(self.cluster, self.folder, self.plan.limits())?;
         // Dropping this set aborts its task, so that no node is restarted after the run.
         let mut supervisor = JoinSet::new();
         self.start_cluster(&mut supervisor).await?;
@@ -197,7 +197,7 @@ impl<'a> Phases<'a> {
         ));
         drop(phases);
         let recorder = interpreter.await.map_err(|error| {
-            Failure::new(exit::INTERNAL, format!("the interpreter failed: {error}"))
+            Error::new(exit::INTERNAL, format!("the interpreter failed: {error}"))
         })?;
         supervisor.shutdown().await;
         self.cluster.processes().end_for_good();
@@ -207,30 +207,29 @@ impl<'a> Phases<'a> {
         ending.clues = self.cluster.diagnosis().clues();
         ending.unnoticed = self.cluster.disks().unnoticed();
         watchers.finish().await?;
-        let failure = recorder.finish().err();
+        let error = recorder.finish().err();
         nemesis.check()?;
         ending.interrupted = self.stop.by_user();
-        Ok((ending, failure))
+        Ok((ending, error))
     }
 
     /// Starts all nodes and waits for the first leader.
-    async fn start_cluster(&self, supervisor: &mut JoinSet<()>) -> Result<(), Failure> {
+    async fn start_cluster(&self, supervisor: &mut JoinSet<()>) -> Result<(), Error> {
         let (plan, cluster) = (self.plan, self.cluster);
         if plan.layout().has_several() {
             self.progress
                 .say(&format!("the services are {}", plan.layout()));
         }
         let stopped = self.stop.sender.subscribe();
-        let within = plan.limits.start();
+        let within = plan.limits().start();
         // A power loss must not take the files with which the nodes begin.
         for node in cluster.nodes() {
             cluster.disks().settle(node);
         }
-        if let Err(failure) =
-            start::start(cluster, supervisor, stopped, self.progress, within).await
+        if let Err(error) = start::start(cluster, supervisor, stopped, self.progress, within).await
         {
             let interrupted = self.stop.by_user();
-            return Err(failed_start::record(cluster, failure, interrupted, self.progress).await);
+            return Err(failed_start::record(cluster, error, interrupted, self.progress).await);
         }
         let took = cluster.began().elapsed().as_secs_f64();
         cluster.behaviour().note(|seen| seen.start_s += took);
@@ -244,23 +243,27 @@ impl<'a> Phases<'a> {
         };
         self.progress.say(&format!(
             "{} of {} {} up, {}; run directory {}",
-            counted(plan.nodes, "node"),
-            plan.system,
-            if plan.nodes == 1 { "is" } else { "are" },
+            counted(plan.stimulus.nodes, "node"),
+            plan.target.system,
+            if plan.stimulus.nodes == 1 {
+                "is"
+            } else {
+                "are"
+            },
             leader.map_or(unknown.into(), |leader| format!("{leader} leads")),
             self.folder.display()
         ));
         Ok(())
     }
 
-    async fn start_clients(&self) -> Result<Clients, Failure> {
+    async fn start_clients(&self) -> Result<Clients, Error> {
         let (notes, notes_in) = mpsc::unbounded_channel();
         let (phases, phases_in) = mpsc::unbounded_channel();
         let (done, done_in) = mpsc::unbounded_channel();
         let totals = Arc::new(Totals::default());
         let deployment = self.cluster.deployment();
-        let timeout = self.plan.limits.operation();
-        let pinnings: Vec<_> = (0..self.plan.concurrency)
+        let timeout = self.plan.limits().operation();
+        let pinnings: Vec<_> = (0..self.plan.stimulus.concurrency)
             .filter(|_| self.plan.has_clients())
             .map(|number| worker::pinning(number, self.load.nodes))
             .collect();
@@ -287,7 +290,12 @@ impl<'a> Phases<'a> {
         }
         let recorder = Recorder::create(self.folder)?;
         let (calls, calls_in) = mpsc::unbounded_channel();
-        let slots = self.plan.commands.as_ref().map_or(0, CommandLoad::slots);
+        let slots = self
+            .plan
+            .stimulus
+            .commands
+            .as_ref()
+            .map_or(0, CommandLoad::slots);
         let interpreter = Interpreter::new(
             self.cluster.began(),
             recorder,
@@ -315,14 +323,14 @@ impl<'a> Phases<'a> {
         &self,
         clients: &Clients,
         ledger: &Arc<Mutex<Ledger>>,
-    ) -> Result<(Arc<Nemesis>, AtWork, bool), Failure> {
+    ) -> Result<(Arc<Nemesis>, AtWork, bool), Error> {
         let (plan, cluster, progress) = (self.plan, self.cluster, self.progress);
         let stopped = self.stop.sender.subscribe();
         // A mode that may lose writes, or a database with such promises, shows violations that count only sometimes.
         let is_checked = plan.promise().keeps()
             && plan.has_clients()
             && !plan.promised().allow_anomalies()
-            && (plan.stop_on_violation || progress.is_watched());
+            && (plan.stimulus.stop_on_violation || progress.is_watched());
         let found = is_checked
             .then(|| online_check::listen(self.folder, plan, self.stop, progress.clone()));
         let totals = clients.totals.clone();
@@ -339,7 +347,7 @@ impl<'a> Phases<'a> {
             std::iter::once(0..u64::MAX),
         );
         cluster.serving().set_duty(Duty::of(plan, recovery, cuts));
-        let until = Instant::now() + plan.time;
+        let until = Instant::now() + plan.stimulus.time;
         let shown = tokio::spawn(ticker::show(
             progress.clone(),
             cluster.clone(),
@@ -358,7 +366,7 @@ impl<'a> Phases<'a> {
                 return;
             };
             let mut inner = workload.generator_of(&self.load);
-            if plan.load.lasting_writes {
+            if plan.stimulus.load.lasting_writes {
                 inner = lasting::beside(inner, &self.load);
             }
             let generator = Box::new(UnlessQuiet {
@@ -378,15 +386,15 @@ impl<'a> Phases<'a> {
                 stopped: stopped.clone(),
             }));
             clients.load.get_or_init(|| generator.clone());
-            let (mut end, mut is_open) = (until + TAIL, plan.load.open_loop);
+            let (mut end, mut is_open) = (until + TAIL, plan.stimulus.load.open_loop);
             loop {
                 let generator = Box::new(Shared(generator.clone()));
                 clients
-                    .work(generator, Some(end), (plan.rate, is_open), false)
+                    .work(generator, Some(end), (plan.stimulus.rate, is_open), false)
                     .await;
                 // Some more seconds cost less than an episode without a verdict. A fifth of the work must be done by now.
                 let is_nearly_enough = plan.is_aimed()
-                    && Instant::now() < until + (2 * plan.time).min(LONGEST_TAIL)
+                    && Instant::now() < until + (2 * plan.stimulus.time).min(LONGEST_TAIL)
                     && (workload.least() / 5..workload.least())
                         .contains(&cluster.serving().succeeded());
                 if !(cluster.serving().is_awaited() || is_nearly_enough) || *stopped.borrow() {
@@ -509,7 +517,7 @@ impl<'a> Phases<'a> {
                     .work(
                         Box::new(Shared(load.clone())),
                         Some(end),
-                        (self.plan.rate, false),
+                        (self.plan.stimulus.rate, false),
                         false,
                     )
                     .await;
@@ -580,7 +588,7 @@ impl<'a> Phases<'a> {
     fn drain_would_mislead(&self, ending: &RunEnd) -> bool {
         let is_behind = |obstacle: &Obstacle| obstacle.state == Unrecovered::Behind;
 
-        self.plan.workload == native_queue::NAME && ending.obstacles.iter().any(is_behind)
+        self.plan.stimulus.workload == native_queue::NAME && ending.obstacles.iter().any(is_behind)
     }
 
     /// Does the final reads of all keys in `ledger`. Repeats those that the workload names under each leader.

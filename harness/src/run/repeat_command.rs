@@ -9,7 +9,7 @@ use sandbox::links::LinkBackend;
 use crate::databases;
 use crate::nemesis::support;
 use crate::store::keep::Keep;
-use crate::store::plan::{FaultSpec, MaxDown, Plan};
+use crate::store::plan::{Contract, FaultSpec, MaxDown, Plan, Stimulus, Target};
 use crate::util::program::{self, quoted, quoted_path};
 
 /// Parts of the command that do not follow from the run's plan.
@@ -40,114 +40,112 @@ impl RepeatCommand {
     /// Returns the command that repeats a run of this plan. It begins with the
     /// program as the user started it.
     pub fn of_run(&self, plan: &Plan) -> String {
-        let flags = match &self.replay {
-            Some(run) => format!(" --replay {}", quoted_path(run)),
-            None => self.of_plan(plan, &format!(" --replication {}", plan.replication)),
-        };
-        format!("{}{flags}{}", program::name(), self.others(plan))
+        format!(
+            "{}{}{}",
+            program::name(),
+            self.of_plan(plan, true),
+            self.others(plan)
+        )
     }
 
     /// Returns the command that runs this plan in every replication mode.
     pub fn of_all_modes(&self, plan: &Plan) -> String {
-        let flags = match &self.replay {
-            Some(run) => format!(" --replay {}", quoted_path(run)),
-            None => self.of_plan(plan, ""),
-        };
-        format!("{} modes{flags}{}", program::name(), self.others(plan))
+        format!(
+            "{} modes{}{}",
+            program::name(),
+            self.of_plan(plan, false),
+            self.others(plan)
+        )
     }
 
     /// Returns the flags that produce this plan. Flags without an effect are left out, because the
     /// harness refuses some of them.
-    fn of_plan(&self, plan: &Plan, replication: &str) -> String {
-        let system = quoted(plan.system.as_ref());
-        let mut flags = format!(" --system {system} --workload {}", plan.workload);
-        if let Some(name) = &plan.schedule_name {
-            let interval = plan.interval.as_secs_f64();
+    fn of_plan(&self, plan: &Plan, has_mode: bool) -> String {
+        if let Some(run) = &self.replay {
+            return format!(" --replay {}", quoted_path(run));
+        }
+
+        let system = quoted(plan.target.system.as_ref());
+        format!(
+            " --system {system}{}{}{}",
+            self.of_stimulus(plan),
+            of_contract(plan),
+            of_target(plan, has_mode)
+        )
+    }
+
+    // Here and below no pattern has `..`, so that the compiler reports a field without a flag.
+    fn of_stimulus(&self, plan: &Plan) -> String {
+        let Stimulus {
+            seed,
+            time,
+            workload,
+            concurrency,
+            rate,
+            keys,
+            load,
+            nemesis,
+            specs,
+            schedule_name,
+            cadence,
+            interval,
+            most_down,
+            restart_crashed,
+            stop_on_violation,
+            // Methods of the plan give these.
+            nodes: _,
+            services: _,
+            commands: _,
+            needs_each_fault: _,
+            // These share their flags with the target or the contract.
+            drawn_flags: _,
+            drawn_settings: _,
+            fitted_limits: _,
+            milder: _,
+            // A file or a name stands for it.
+            schedule: _,
+            // Only a swarm sets it, and it changes no verdict.
+            stop_on_evidence: _,
+        } = &plan.stimulus;
+
+        let mut flags = format!(" --workload {workload}");
+        let interval = interval.as_secs_f64();
+        if let Some(name) = schedule_name {
             flags += &format!(" --schedule {name} --interval {interval}");
         } else if let Some(file) = &self.schedule {
             flags += &format!(" --schedule {}", quoted_path(file));
-        } else if plan.specs.is_empty() {
+        } else if specs.is_empty() {
             flags += " --nemesis none";
         } else {
-            let specs: Vec<String> = plan.specs.iter().map(FaultSpec::to_string).collect();
-            flags += &format!(
-                " --nemesis {} --cadence {} --interval {}",
-                quoted(specs.join(",").as_ref()),
-                plan.cadence,
-                plan.interval.as_secs_f64()
-            );
+            let specs = Vec::from_iter(specs.iter().map(FaultSpec::to_string));
+            let specs = quoted(specs.join(",").as_ref());
+            flags += &format!(" --nemesis {specs} --cadence {cadence} --interval {interval}");
         }
-        if plan.takes_any_effect() && !plan.nemesis.is_empty() {
+        if plan.takes_any_effect() && !nemesis.is_empty() {
             flags += " --any-effect";
         }
-        if !plan.tested.is_empty() {
-            flags += &format!(" --service {}", quoted(plan.tested.join(",").as_ref()));
+
+        // Only a system file can ask for more nodes.
+        flags += &format!(" --time {}", time.as_secs_f64());
+        if let size @ ..=9 = plan.layout().size() {
+            flags += &format!(" --nodes {size}");
         }
-        if !plan.may_kill.is_empty() {
-            flags += &format!(" --may-kill {}", quoted(plan.may_kill.join(",").as_ref()));
-        }
-        let nodes = match plan.layout().size() {
-            size @ ..=9 => format!(" --nodes {size}"),
-            // Only a system file can ask for so many.
-            _ => String::new(),
-        };
-        flags += &format!(" --time {}{nodes}", plan.time.as_secs_f64());
+
         if plan.has_clients() {
-            flags += &format!(
-                " --concurrency {} --rate {} --keys {}{replication}",
-                plan.concurrency, plan.rate, plan.keys
-            );
+            flags += &format!(" --concurrency {concurrency} --rate {rate} --keys {keys}");
         } else {
-            flags += &format!(" --rate {}", plan.rate);
+            flags += &format!(" --rate {rate}");
         }
-        flags += &format!(" --seed {}", plan.seed);
-        flags += &plan.load.flags();
-        flags.extend(plan.commands.as_ref().map(|load| load.flags()));
-        flags += &plan.limits.flags();
-        if support::kills(plan) {
-            flags += &format!(" --crash-model {}", plan.crash_model);
-        }
-        // An episode of a swarm may have no power loss, and the flag would then be refused.
-        let is_idle = || {
-            databases::named(&plan.system)
-                .is_ok_and(|system| !support::disks_lose_power(plan, &*system))
-        };
-        if !plan.disk_model.is_default() && !is_idle() {
-            flags += &format!(" --disk-model {}", plan.disk_model);
-        }
-        if !plan.bugs.is_empty() {
-            flags += &format!(" --bug {}", plan.bugs.join(","));
-        }
-        match plan.most_down {
+        flags += &format!(" --seed {seed}{}", load.flags());
+        flags.extend(plan.commands().map(|load| load.flags()));
+
+        match most_down {
             MaxDown::Nodes(most) => flags += &format!(" --max-down {most}"),
             MaxDown::All if self.allow_quorum_loss => flags += " --allow-quorum-loss",
             MaxDown::All | MaxDown::Minority => {}
         }
-        if plan.strict {
-            flags += " --strict";
-        }
-        // System files have another default, which depends on the machine.
-        if plan.links != LinkBackend::Proxies || databases::built_in_of(plan).is_none() {
-            flags += &format!(" --links {}", plan.links.name());
-        }
-        if plan.stop_on_violation {
-            flags += " --stop-on-violation";
-        }
-        if let Some(binary) = &plan.upgrade_to {
-            flags += &format!(" --upgrade-to {}", quoted_path(binary));
-        }
-        if plan.restart_crashed {
-            flags += " --restart-crashed";
-        }
-        for flag in &plan.node_flags {
-            flags += &format!(" --node-flag={}", quoted(flag.as_ref()));
-        }
-        for (name, value) in &plan.settings {
-            flags += &format!(" --setting {}", quoted(format!("{name}={value}").as_ref()));
-        }
-        if !plan.events {
-            flags += " --no-events";
-        }
+        flags.extend(stop_on_violation.then_some(" --stop-on-violation"));
+        flags.extend(restart_crashed.then_some(" --restart-crashed"));
         flags
     }
 
@@ -169,7 +167,7 @@ impl RepeatCommand {
         if let Some(keep) = self.keep {
             flags += &format!(" --keep {}", keep.name());
         }
-        if plan.interrupted_is_unknown {
+        if plan.contract.interrupted_is_unknown {
             flags += " --interrupted-is unknown";
         }
         for name in &self.variables {
@@ -177,6 +175,106 @@ impl RepeatCommand {
         }
         flags
     }
+}
+
+fn of_contract(plan: &Plan) -> String {
+    let Contract {
+        strict,
+        isolation,
+        reads_anywhere,
+        consistency_model,
+        // Methods of the plan give the values that act.
+        crash_model: _,
+        disk_model: _,
+        limits: _,
+        skipped_commands: _,
+        // The system file has these.
+        promises: _,
+        documented_model: _,
+        checks: _,
+        // A replay has this flag too.
+        interrupted_is_unknown: _,
+    } = &plan.contract;
+
+    let mut flags = plan.limits().flags();
+    flags.extend(
+        isolation
+            .as_ref()
+            .map(|level| format!(" --isolation {level}")),
+    );
+    flags.extend(
+        consistency_model
+            .as_ref()
+            .map(|model| format!(" --consistency-model {model}")),
+    );
+    flags.extend(reads_anywhere.then_some(" --read-from any"));
+    flags.extend(strict.then_some(" --strict"));
+
+    if support::kills(plan) {
+        flags += &format!(" --crash-model {}", plan.crash_model());
+    }
+
+    // An episode of a swarm may have no power loss, and the flag would then be refused.
+    let is_idle = || {
+        databases::named(&plan.target.system)
+            .is_ok_and(|system| !support::disks_lose_power(plan, &*system))
+    };
+    if !plan.disk_model().is_default() && !is_idle() {
+        flags += &format!(" --disk-model {}", plan.disk_model());
+    }
+    flags
+}
+
+fn of_target(plan: &Plan, has_mode: bool) -> String {
+    let Target {
+        upgrade_to,
+        bugs,
+        replication,
+        tested,
+        may_kill,
+        links,
+        events,
+        // It begins the command.
+        system: _,
+        // Methods of the plan add the drawn ones.
+        node_flags: _,
+        settings: _,
+        // The system file has them.
+        verbs: _,
+        // A replay has these flags too.
+        binary: _,
+        environment: _,
+    } = &plan.target;
+
+    let mut flags = String::new();
+    if has_mode && plan.has_clients() {
+        flags += &format!(" --replication {replication}");
+    }
+    if !bugs.is_empty() {
+        flags += &format!(" --bug {}", bugs.join(","));
+    }
+    for (flag, services) in [("service", tested), ("may-kill", may_kill)] {
+        if !services.is_empty() {
+            flags += &format!(" --{flag} {}", quoted(services.join(",").as_ref()));
+        }
+    }
+
+    // System files have another default, which depends on the machine.
+    if *links != LinkBackend::Proxies || databases::built_in_of(plan).is_none() {
+        flags += &format!(" --links {}", links.name());
+    }
+    if let Some(binary) = upgrade_to {
+        flags += &format!(" --upgrade-to {}", quoted_path(binary));
+    }
+
+    for flag in plan.node_flags() {
+        flags += &format!(" --node-flag={}", quoted(flag.as_ref()));
+    }
+    for (name, value) in plan.settings() {
+        flags += &format!(" --setting {}", quoted(format!("{name}={value}").as_ref()));
+    }
+    flags.extend((!events).then_some(" --no-events"));
+    flags
 }
 
 #[cfg(test)]
@@ -196,7 +294,7 @@ mod tests {
     #[test]
     fn each_mode_is_repeated_by_its_own_flag_and_all_by_none() {
         let mut plan = fixture::valid().plan;
-        plan.replication = Replication::Async;
+        plan.target.replication = Replication::Async;
         let one = command().of_run(&plan);
         assert!(one.contains(" --replication async "), "{one}");
         let all = command().of_all_modes(&plan);

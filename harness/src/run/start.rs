@@ -10,7 +10,7 @@ use crate::cluster::deployment::Reports;
 use crate::cluster::{Cluster, recovery};
 use crate::network::layout::Group;
 use crate::run::progress::Progress;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Time between two looks at the steps at which nodes wait.
 const LOOK_EVERY: Duration = Duration::from_secs(3);
@@ -27,13 +27,13 @@ pub(super) async fn start(
     mut stopped: watch::Receiver<bool>,
     progress: &Progress,
     within: Duration,
-) -> Result<(), Failure> {
+) -> Result<(), Error> {
     let is_due = |node: &_| !cluster.deployment().lifecycle(*node).waits;
     for node in cluster.nodes().into_iter().filter(is_due) {
         cluster
             .processes()
             .start(node)
-            .map_err(|problem| Failure::new(exit::NODE_FAILED, problem))?;
+            .map_err(|problem| Error::new(exit::NODE_FAILED, problem))?;
     }
     if let Some(supervise) = cluster.deployment().supervise(cluster.clone()) {
         supervisor.spawn(supervise);
@@ -42,14 +42,14 @@ pub(super) async fn start(
         ready = until_ready(cluster, within) => ready,
         never = say_waits(cluster, progress) => never,
         _ = stopped.wait_for(|stop| *stop) => {
-            Err(Failure::new(exit::UNKNOWN, "interrupted before anything happened: nothing to check"))
+            Err(Error::new(exit::UNKNOWN, "interrupted before anything happened: nothing to check"))
         }
     }
 }
 
-async fn until_ready(cluster: &Cluster, within: Duration) -> Result<(), Failure> {
+async fn until_ready(cluster: &Cluster, within: Duration) -> Result<(), Error> {
     let (began, deployment) = (Instant::now(), cluster.deployment());
-    let failed = |text: String| Err(Failure::new(deployment.code_of_failed_start(), text));
+    let failed = |text: String| Err(Error::new(deployment.code_of_failed_start(), text));
     let is_ready = |group: &Group| match deployment.reports_of(group.nodes[0]) {
         // A primary leads long before its standbys have their first copy of the data.
         reports @ (Reports::Nothing | Reports::Leader | Reports::Position) => {
@@ -91,7 +91,7 @@ async fn until_ready(cluster: &Cluster, within: Duration) -> Result<(), Failure>
             .processes()
             .runs_expected(node, "--binary", || began.elapsed() > within);
         runs.await
-            .map_err(|problem| Failure::new(exit::UNKNOWN, problem))?;
+            .map_err(|problem| Error::new(exit::UNKNOWN, problem))?;
     }
     cluster.processes().started_all();
     Ok(())
@@ -119,7 +119,7 @@ fn for_leader_of(cluster: &Cluster, Group { nodes, .. }: &Group) -> Option<Strin
 }
 
 /// Names the steps at which the start waits, whenever they change. Never returns.
-async fn say_waits(cluster: &Cluster, progress: &Progress) -> Result<(), Failure> {
+async fn say_waits(cluster: &Cluster, progress: &Progress) -> Result<(), Error> {
     let began = Instant::now();
     let mut said = (String::new(), began);
     loop {

@@ -14,7 +14,7 @@ use crate::store::observation::Observation;
 use crate::store::plan::TimeLimits;
 use crate::store::{self, Lines};
 use crate::util::clock::nanos;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Tasks that watch a run. They end when this is dropped.
 pub struct Watchers {
@@ -33,7 +33,7 @@ impl Watchers {
         cluster: &Arc<Cluster>,
         folder: &Path,
         limits: TimeLimits,
-    ) -> Result<Watchers, Failure> {
+    ) -> Result<Watchers, Error> {
         let messages = Arc::new(Lines::create(folder.join(store::MESSAGES))?);
         Ok(Watchers {
             of_nodes: (watch_cluster(cluster, limits).into_iter())
@@ -50,7 +50,7 @@ impl Watchers {
     ///
     /// # Errors
     /// A message could not be recorded: exit code 73.
-    pub async fn finish(self) -> Result<(), Failure> {
+    pub async fn finish(self) -> Result<(), Error> {
         tokio::time::sleep(3 * monitor::READ_EVERY).await;
         self.messages.check()
     }
@@ -88,7 +88,7 @@ fn watch_cluster(cluster: &Arc<Cluster>, limits: TimeLimits) -> Vec<tokio::task:
 }
 
 /// Records when the harness itself was not scheduled, or had no file descriptor left.
-fn watch_stalls(cluster: &Arc<Cluster>) -> Result<scheduling_gaps::Watch, Failure> {
+fn watch_stalls(cluster: &Arc<Cluster>) -> Result<scheduling_gaps::Watch, Error> {
     // Use a weak reference, so that the thread does not keep the cluster alive after the run.
     let cluster = Arc::downgrade(cluster);
     let tell = move |trouble: Trouble| {
@@ -112,5 +112,5 @@ fn watch_stalls(cluster: &Arc<Cluster>) -> Result<scheduling_gaps::Watch, Failur
         });
     };
     scheduling_gaps::Watch::start(scheduling_gaps::WORTH_REPORTING, tell)
-        .map_err(|error| Failure::new(exit::INTERNAL, format!("cannot start a thread: {error}")))
+        .map_err(|error| Error::new(exit::INTERNAL, format!("cannot start a thread: {error}")))
 }

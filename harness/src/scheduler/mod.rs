@@ -25,7 +25,7 @@ use crate::os::host_info;
 use crate::run::options::RunOptions;
 use crate::store::journal;
 use crate::store::{self, Fresh};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::signals::Interrupts;
 use crate::util::stdout;
 
@@ -52,7 +52,7 @@ pub trait Series {
         _number: u64,
         _folder: &Path,
         _options: &mut RunOptions,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         Ok(())
     }
 
@@ -60,7 +60,7 @@ pub trait Series {
     ///
     /// # Errors
     /// As for [`Series::begins`].
-    fn ended(&mut self, number: u64, outcome: Outcome) -> Result<(), Failure>;
+    fn ended(&mut self, number: u64, outcome: Outcome) -> Result<(), Error>;
 
     /// Is called once a second. Returns the end of the time for all runs, if there is one.
     fn tick(&mut self) -> Option<Deadline> {
@@ -127,7 +127,7 @@ impl Scheduler {
     ///
     /// # Errors
     /// Exit code 70 if the kernel refuses.
-    pub fn new(limits: Limits) -> Result<Scheduler, Failure> {
+    pub fn new(limits: Limits) -> Result<Scheduler, Error> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -151,7 +151,7 @@ impl Scheduler {
     ///
     /// # Errors
     /// As for [`Scheduler::new`].
-    pub fn with_output() -> Result<Scheduler, Failure> {
+    pub fn with_output() -> Result<Scheduler, Error> {
         let limits = Limits::of_jobs(1);
         let shown = true;
         Ok(Scheduler {
@@ -177,7 +177,7 @@ impl Scheduler {
     ///
     /// # Errors
     /// The series cannot go on, or a run cannot start. All current runs are killed.
-    pub fn run(&mut self, series: &mut dyn Series) -> Result<(), Failure> {
+    pub fn run(&mut self, series: &mut dyn Series) -> Result<(), Error> {
         let Scheduler {
             limits,
             shown,
@@ -210,7 +210,7 @@ impl Scheduler {
                         process: process.clone(),
                         began: Instant::now(),
                         most: limits::longest(
-                            options.plan.time + options.plan.time_for_last_commands(),
+                            options.plan.stimulus.time + options.plan.time_for_last_commands(),
                         ),
                         cut_short: None,
                         usage: Usage::default(),
@@ -310,7 +310,7 @@ impl Going {
     }
 
     /// Kills the run and deletes its folder.
-    fn give_up(self) -> Result<(), Failure> {
+    fn give_up(self) -> Result<(), Error> {
         self.process.kill().map_err(internal)?;
         journal::broken_off::remove(self.fresh.path())
     }
@@ -337,7 +337,7 @@ impl Going {
     }
 }
 
-fn internal(error: io::Error) -> Failure {
+fn internal(error: io::Error) -> Error {
     let text = format!("cannot start the runs: {error}");
-    Failure::new(exit::INTERNAL, text)
+    Error::new(exit::INTERNAL, text)
 }

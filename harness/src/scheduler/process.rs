@@ -25,7 +25,7 @@ use crate::store::failures::Known;
 use crate::store::keep::Keep;
 use crate::store::plan::Plan;
 use crate::store::seen::Earlier;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::{debug_log, program};
 
 /// Hidden subcommand of the harness that does a run of the scheduler.
@@ -61,7 +61,7 @@ pub fn start(
     options: &RunOptions,
     folder: &Path,
     log: Option<&Path>,
-) -> Result<Process, Failure> {
+) -> Result<Process, Error> {
     let handed = Handed {
         plan: (*options.plan).clone(),
         folder: folder.into(),
@@ -91,7 +91,7 @@ pub fn start(
     };
     start().map_err(|error| {
         let text = format!("cannot start the run in {}: {error}", folder.display());
-        Failure::new(exit::INTERNAL, text)
+        Error::new(exit::INTERNAL, text)
     })
 }
 
@@ -99,10 +99,10 @@ pub fn start(
 ///
 /// # Errors
 /// As for [`run::run`]. Exit code 64 if standard input has no run.
-pub fn execute() -> Result<u8, Failure> {
+pub fn execute() -> Result<u8, Error> {
     let handed: Handed = serde_json::from_reader(io::stdin().lock()).map_err(|_| {
         let text = format!("{COMMAND} is for the harness itself: use `ordeal run`");
-        Failure::new(exit::USAGE, text)
+        Error::new(exit::USAGE, text)
     })?;
     program::inherit_name(handed.program);
     if handed.is_verbose {

@@ -37,9 +37,9 @@ impl Equal {
 }
 
 impl Series for Equal {
-    fn begins(&mut self, _: u64, _: &Path, _: &mut RunOptions) -> Result<(), Failure> {
+    fn begins(&mut self, _: u64, _: &Path, _: &mut RunOptions) -> Result<(), Error> {
         if self.fails_at == Some(self.left + 1) {
-            return Err(Failure::new(exit::CANNOT_WRITE, "the series is over"));
+            return Err(Error::new(exit::CANNOT_WRITE, "the series is over"));
         }
         Ok(())
     }
@@ -80,7 +80,7 @@ impl Series for Equal {
         Some(options)
     }
 
-    fn ended(&mut self, _: u64, outcome: Outcome) -> Result<(), Failure> {
+    fn ended(&mut self, _: u64, outcome: Outcome) -> Result<(), Error> {
         self.going -= 1;
         self.outcomes.push(outcome);
         Ok(())
@@ -103,7 +103,7 @@ fn runs_go_on_side_by_side_and_each_has_its_plan_code_and_log() {
     let mut scheduler = scheduler(folder.path(), script, Limits::of_jobs(3));
     scheduler.run(&mut series).unwrap();
     assert_eq!((series.most, series.outcomes.len()), (3, 5));
-    let seed = format!("\"seed\":{}", fixture::valid().plan.seed);
+    let seed = format!("\"seed\":{}", fixture::valid().plan.stimulus.seed);
     for outcome in &series.outcomes {
         assert_eq!((outcome.code, &outcome.cut_short), (1, &None));
         let log = fs::read_to_string(outcome.folder.join(LOG)).unwrap();

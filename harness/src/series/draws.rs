@@ -96,7 +96,7 @@ impl Draws {
 
     /// Returns a time for the first episode after the survey, whose overhead may have been that of a first start.
     pub fn after_survey(&self, left: Duration) -> Option<Duration> {
-        let time = Duration::from_secs(left.as_secs() / 4).min(self.options.plan.time);
+        let time = Duration::from_secs(left.as_secs() / 4).min(self.options.plan.stimulus.time);
         let is_first = self.fitted_swarm().is_some() && self.around.is_some() && !self.has_searched;
 
         (is_first && time >= AROUND).then_some(time)
@@ -104,14 +104,14 @@ impl Draws {
 
     /// Returns the shortest plan that can give a verdict.
     pub fn shortest(&self) -> Duration {
-        let time = self.options.plan.time;
+        let time = self.options.plan.stimulus.time;
         self.fitted_swarm()
             .map_or(time, |swarm| swarm.profile.least().min(time))
     }
 
     /// Returns the longest plan that is likely to end within `left`. `None` if that is too short for a verdict.
     pub fn longest(&self, left: Duration) -> Option<Duration> {
-        let time = self.options.plan.time;
+        let time = self.options.plan.stimulus.time;
 
         match self.fitted_swarm() {
             Some(swarm) if swarm.given.contains("time") => Some(swarm.fit(left)?.min(time)),
@@ -123,7 +123,7 @@ impl Draws {
     /// Returns the run of a seed, whose plan lasts at most `longest`.
     pub fn job(&self, name: String, position: usize, seed: u64, longest: Duration) -> Job {
         let mut options = self.options.clone();
-        options.plan.time = longest;
+        options.plan.stimulus.time = longest;
 
         let mut avoids = Vec::new();
         for Avoidance { id, needs } in &self.avoids {
@@ -161,7 +161,7 @@ impl Draws {
         record.tried = self.options.learn(&outcome.folder, outcome.usage)?;
 
         if record.has_worked() {
-            let around = outcome.took.saturating_sub(job.options.plan.time);
+            let around = outcome.took.saturating_sub(job.options.plan.stimulus.time);
             if record.exit_code == exit::VALID && self.around.is_some() {
                 self.slowest = self.slowest.max(around);
             }

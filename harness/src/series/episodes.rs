@@ -9,7 +9,7 @@ use crate::run::options::RunOptions;
 use crate::scheduler::Outcome;
 use crate::series::{Budget, Draws, Job, Slot, Source};
 use crate::store::record::{Purpose, Record};
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 
 /// Takes the episodes of a swarm, and may end it.
 pub trait Observer {
@@ -20,7 +20,7 @@ pub trait Observer {
     ///
     /// # Errors
     /// The swarm cannot go on.
-    fn ended(&mut self, job: &Job, record: Record, outcome: &Outcome) -> Result<(), Failure>;
+    fn ended(&mut self, job: &Job, record: Record, outcome: &Outcome) -> Result<(), Error>;
 
     /// Returns the findings of a system that further episodes should meet less often.
     fn to_avoid(&self, _system: &str) -> Vec<Avoidance> {
@@ -59,11 +59,11 @@ impl<O: Observer> Episodes<O> {
     ///
     /// # Errors
     /// The system file cannot be read.
-    pub fn new(options: RunOptions, time: Duration, observer: O) -> Result<Episodes<O>, Failure> {
+    pub fn new(options: RunOptions, time: Duration, observer: O) -> Result<Episodes<O>, Error> {
         // A stuck cluster and a last command must get their whole time, or their failures would count as unknown.
         let plan = &options.plan;
         let mut grace = 2 * slack(&options)
-            + databases::named(&plan.system)?
+            + databases::named(&plan.target.system)?
                 .capabilities()
                 .recovers_within;
         grace += plan.time_for_last_commands();
@@ -95,14 +95,14 @@ impl<O: Observer> Episodes<O> {
         if let Some((count, length)) = self.split {
             let is_in_time =
                 worked.as_secs() == 0 || worked + length <= self.budget.planned + slack;
-            return (self.begun < count && is_in_time).then_some(options.plan.time);
+            return (self.begun < count && is_in_time).then_some(options.plan.stimulus.time);
         }
 
         // One run with a verdict begins in any case.
         let is_owed = self.begun <= u32::from(!self.is_punctual);
         self.draws
             .longest(left)
-            .or(is_owed.then(|| options.plan.time.min(left + slack)))
+            .or(is_owed.then(|| options.plan.stimulus.time.min(left + slack)))
     }
 
     /// Leaves the other episodes at least half of the time, however long the survey took.
@@ -124,7 +124,7 @@ impl<O: Observer> Episodes<O> {
 
 /// Returns the time by which the plan of an episode may pass the planned end.
 fn slack(options: &RunOptions) -> Duration {
-    Duration::from_secs(15) + options.plan.limits.failover().mul_f64(1.5)
+    Duration::from_secs(15) + options.plan.limits().failover().mul_f64(1.5)
 }
 
 impl<O: Observer> Source for Episodes<O> {
@@ -136,7 +136,7 @@ impl<O: Observer> Source for Episodes<O> {
         }
 
         let longest = self.longest(slot.worked)?;
-        let seed = swarm::seed(self.draws.options.plan.seed, self.begun);
+        let seed = swarm::seed(self.draws.options.plan.stimulus.seed, self.begun);
         self.begun += 1;
         self.running += 1;
 
@@ -147,12 +147,7 @@ impl<O: Observer> Source for Episodes<O> {
         Some(job)
     }
 
-    fn ended(
-        &mut self,
-        job: &Job,
-        record: Record,
-        outcome: &Outcome,
-    ) -> Result<Option<()>, Failure> {
+    fn ended(&mut self, job: &Job, record: Record, outcome: &Outcome) -> Result<Option<()>, Error> {
         self.running -= 1;
         let Some(record) = self.draws.learn(job, record, outcome) else {
             self.observer.note(&format!(
@@ -168,7 +163,7 @@ impl<O: Observer> Source for Episodes<O> {
 
         let worked = Duration::from_secs_f64(record.worked_s);
         self.observer.ended(job, record, outcome)?;
-        self.draws.avoids = self.observer.to_avoid(&job.options.plan.system);
+        self.draws.avoids = self.observer.to_avoid(&job.options.plan.target.system);
 
         if job.purpose == Purpose::Survey
             && let Some(swarm) = self

@@ -3,6 +3,7 @@
 //! The loop keeps the time, watches the machine, turns each ended run into a [`Record`], and writes the journal. A
 //! [`Source`] only says what to run next, and what to keep of a result.
 
+mod again;
 mod budget;
 mod draws;
 mod episodes;
@@ -23,13 +24,14 @@ use crate::run::options::RunOptions;
 use crate::scheduler::{Deadline, Outcome, Scheduler, Series};
 use crate::store::journal::Journal;
 use crate::store::record::{Purpose, Record};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
+pub use again::{Misfit, again, system_of};
 pub use budget::Budget;
 pub use draws::{Draws, are_dead};
 pub use episodes::{Episodes, Observer};
-pub use follow_up::{job_of, misfit};
-pub use reproducer::{freedom, reproducer};
+pub use follow_up::{job_of, misfit, options_for};
+pub use reproducer::{freedom, guess_drawn, reproducer, stimulus_of};
 pub use retention::Retention;
 
 /// Number of seconds after a crowded one in which the machine still counts as crowded.
@@ -105,13 +107,13 @@ pub trait Source {
         job: &Job,
         record: Record,
         outcome: &Outcome,
-    ) -> Result<Option<Self::Entry>, Failure>;
+    ) -> Result<Option<Self::Entry>, Error>;
 
     /// Is called once the journal has the entry. Only then may the source delete or publish files.
     ///
     /// # Errors
     /// As for [`Source::ended`].
-    fn recorded(&mut self) -> Result<(), Failure> {
+    fn recorded(&mut self) -> Result<(), Error> {
         Ok(())
     }
 
@@ -159,7 +161,7 @@ pub fn run<S: Source>(
     journal: Option<&mut Journal<S::Entry>>,
     scheduler: &mut Scheduler,
     worked: Duration,
-) -> Result<Option<Break>, Failure> {
+) -> Result<Option<Break>, Error> {
     let now = Instant::now();
     let mut series = Loop {
         source,
@@ -255,13 +257,17 @@ impl<S: Source> Series for Loop<'_, S> {
         number: u64,
         directory: &Path,
         options: &mut RunOptions,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         let Some(Running { job, .. }) = self.running.get_mut(&number) else {
             return Ok(());
         };
         if !matches!(job.purpose, Purpose::Search | Purpose::Survey) {
-            options.plan.command = follow_up::command(options, directory);
-            job.options.plan.command.clone_from(&options.plan.command);
+            options.plan.origin.command = follow_up::command(options, directory);
+            job.options
+                .plan
+                .origin
+                .command
+                .clone_from(&options.plan.origin.command);
         }
 
         match &mut self.journal {
@@ -270,7 +276,7 @@ impl<S: Source> Series for Loop<'_, S> {
         }
     }
 
-    fn ended(&mut self, number: u64, mut outcome: Outcome) -> Result<(), Failure> {
+    fn ended(&mut self, number: u64, mut outcome: Outcome) -> Result<(), Error> {
         self.share_time();
         let Some(Running {
             job,

@@ -30,20 +30,20 @@ const SMALL_HISTORY_BYTES: u64 = 20 << 20;
 /// Reads the run in `directory`, which had this plan and exit code. Missing files leave gaps in the record.
 pub fn read(directory: &Path, plan: &Plan, exit_code: u8) -> Record {
     let record = Record {
-        system: plan.system.clone(),
-        workload: plan.workload.clone(),
-        drawn_workload: plan.workload.clone(),
-        faults: if plan.nemesis.is_empty() {
+        system: plan.target.system.clone(),
+        workload: plan.stimulus.workload.clone(),
+        drawn_workload: plan.stimulus.workload.clone(),
+        faults: if plan.stimulus.nemesis.is_empty() {
             "none".into()
         } else {
-            plan.nemesis.join(",")
+            plan.stimulus.nemesis.join(",")
         },
-        seed: plan.seed,
+        seed: plan.stimulus.seed,
         exit_code,
         sentence: "the run was not checked".into(),
         run: repeats::name(directory).filter(|_| store::has_begun(directory)),
-        command: plan.command.clone(),
-        labels: plan.labels.clone(),
+        command: plan.origin.command.clone(),
+        labels: plan.origin.labels.clone(),
         ended_utc: Some(humantime::format_rfc3339_seconds(SystemTime::now()).to_string()),
         ..Record::default()
     };
@@ -128,7 +128,7 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome, starved_s: u32) -> Record {
         .as_mut()
         .filter(|_| record.failures.is_empty())
     {
-        retry.plan.time = plan.time;
+        retry.plan.stimulus.time = plan.stimulus.time;
     }
 
     without_secrets(record, &job.options)

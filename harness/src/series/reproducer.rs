@@ -5,23 +5,50 @@ use std::time::Duration;
 
 use checker::{Valid, Verdict, Violation};
 
-use crate::databases;
 use crate::findings::with_faults;
 use crate::metrics::leaders::{Leaders, Role};
 use crate::nemesis::{portable, schedule};
 use crate::network::addresses::{self, NodeId};
+use crate::series::system_of;
 use crate::store::injection::Injection;
-use crate::store::plan::{Plan, ScheduledFault};
+use crate::store::plan::{Plan, ScheduledFault, Stimulus};
 use crate::store::record::{Freedom, Reproducer};
 use crate::store::verdict::VerdictFile;
 use crate::store::{self, load};
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
+
+/// Returns the stimulus of the run in `directory`, with what its seed chose: the faults, the template and the commands.
+///
+/// # Errors
+/// Exit code 66 if its files are missing, and 65 if they are damaged.
+pub fn stimulus_of(directory: &Path, plan: &Plan) -> Result<Stimulus, Error> {
+    let mut stimulus = plan.stimulus.clone();
+
+    if !stimulus.nemesis.is_empty() {
+        stimulus.schedule = schedule::replay(directory)?;
+    }
+    stimulus.specs.clear();
+
+    remember_commands(directory, &mut stimulus)?;
+    Ok(stimulus)
+}
+
+fn remember_commands(directory: &Path, stimulus: &mut Stimulus) -> Result<(), Error> {
+    if let Some(commands) = &mut stimulus.commands
+        && let Some(ending) = load::ending(directory)?
+        && !ending.commands.is_empty()
+    {
+        commands.template = ending.template.or(commands.template.take());
+        commands.cast = ending.commands;
+    }
+    Ok(())
+}
 
 /// Reads the run in `directory`, which had this plan.
 ///
 /// # Errors
 /// Exit code 66 if its files are missing, and 65 if they are damaged.
-pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Failure> {
+pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Error> {
     let mut injections = load::injections(directory)?;
     injections.retain(Injection::was_drawn);
 
@@ -30,9 +57,10 @@ pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Failure> 
     } else {
         schedule::replay(directory)?
     };
-    let mut exact = with_faults(plan, faults);
-    exact.command.clear();
-    exact.repeats = None;
+    let mut exact = plan.with(with_faults(&plan.stimulus, faults));
+    remember_commands(directory, &mut exact.stimulus)?;
+    exact.origin.command.clear();
+    exact.origin.repeats = None;
 
     // A run that stopped early has no later faults, so its planned time would only use up the budget.
     let faults_began_ns = injections
@@ -41,7 +69,7 @@ pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Failure> 
     let since_faults = |time_ns: u64| Duration::from_nanos(time_ns.saturating_sub(faults_began_ns));
     if let Some(ending) = load::ending(directory)? {
         let ran = Duration::from_secs(since_faults(ending.main_phase_ended_ns).as_secs() + 2);
-        exact.time = plan.time.min(ran);
+        exact.stimulus.time = plan.stimulus.time.min(ran);
     }
 
     let verdict: Option<VerdictFile> = store::read_json(&directory.join(store::VERDICT)).ok();
@@ -55,29 +83,29 @@ pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Failure> 
     })
 }
 
-/// Returns what experiments may change in a plan. That is nothing if its system file cannot be read.
-pub fn freedom(plan: &Plan) -> Freedom {
-    let Ok(system) = databases::testing(&plan.system, &plan.tested) else {
-        return Freedom::default();
+/// Marks the flags and settings that the swarm can draw as drawn. A plan from a command does not say who chose them.
+pub fn guess_drawn(plan: &mut Plan) {
+    let Ok(system) = system_of(&plan.target) else {
+        return;
     };
-    let complete = system
-        .with_roles(plan.binary.as_deref(), &[])
-        .ok()
-        .flatten();
-    let can = complete.as_deref().unwrap_or(&*system).capabilities();
+    let can = system.capabilities();
 
     let varied = can.varied.flags.iter().chain(&can.varied.settings);
     let drawable = Vec::from_iter(
         varied.flat_map(|(name, values)| values.iter().map(move |value| format!("{name}={value}"))),
     );
-    let settings = plan
-        .settings
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"));
-    let chosen = plan.node_flags.iter().cloned().chain(settings);
+    plan.mark_as_drawn(|choice| can.white_box.is_some() || drawable.contains(choice));
+}
+
+/// Returns what experiments may change in a plan. That is nothing if its system file cannot be read.
+pub fn freedom(plan: &Plan) -> Freedom {
+    let Ok(system) = system_of(&plan.target) else {
+        return Freedom::default();
+    };
+    let can = system.capabilities();
 
     let mut drivers = Vec::new();
-    if let Some(load) = &plan.commands {
+    if let Some(load) = &plan.commands() {
         let templates = can
             .templates
             .iter()
@@ -93,25 +121,27 @@ pub fn freedom(plan: &Plan) -> Freedom {
     }
 
     // Commands may count on the nodes that the file names.
-    let is_fixed =
-        !plan.layout().is_resizable() || plan.commands.is_some() && can.usual_nodes.is_some();
+    let is_fixed = !plan.layout().is_resizable()
+        || plan.stimulus.commands.is_some() && can.usual_nodes.is_some();
     Freedom {
         sizes: (!is_fixed).then_some(can.min_nodes..=can.max_nodes),
-        drawn: chosen
-            .filter(|choice| can.white_box.is_some() || drawable.contains(choice))
-            .collect(),
         drivers,
         has_disk_model: !can.loses_power,
+        ..Freedom::default()
     }
 }
 
 /// Returns the faults of a run as a schedule of roles.
 fn by_roles(directory: &Path, plan: &Plan, injections: &[Injection]) -> Vec<ScheduledFault> {
     // A schedule of the user's has its roles already.
-    let is_users =
-        plan.schedule_name.is_none() && plan.schedule.iter().all(|fault| fault.drawn.is_none());
-    if is_users && !plan.schedule.is_empty() {
-        return plan.schedule.clone();
+    let is_users = plan.stimulus.schedule_name.is_none()
+        && plan
+            .stimulus
+            .schedule
+            .iter()
+            .all(|fault| fault.drawn.is_none());
+    if is_users && !plan.stimulus.schedule.is_empty() {
+        return plan.stimulus.schedule.clone();
     }
 
     let leaders = Leaders::seen(&load::observations(directory).unwrap_or_default(), u64::MAX);

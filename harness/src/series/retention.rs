@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use crate::findings::{Night, words};
 use crate::store::record::Purpose;
 use crate::store::{self, cannot_write, keep};
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 use crate::util::files;
 
 /// File that lets a campaign thin out its run.
@@ -95,7 +95,7 @@ impl Retention {
     ///
     /// # Errors
     /// Exit code 73 if its marker cannot be written.
-    pub fn add(&mut self, name: &str) -> Result<(), Failure> {
+    pub fn add(&mut self, name: &str) -> Result<(), Error> {
         let directory = self.out.join(name);
         fs::write(directory.join(MARKER), "").map_err(|error| cannot_write(&directory, &error))?;
 
@@ -115,7 +115,7 @@ impl Retention {
     ///
     /// # Errors
     /// Exit code 73 if a file cannot be deleted.
-    pub fn enforce(&mut self, night: &Night) -> Result<(), Failure> {
+    pub fn enforce(&mut self, night: &Night) -> Result<(), Error> {
         let worths = worths(night);
         for (name, worth) in &worths {
             match worth {
@@ -156,7 +156,7 @@ impl Retention {
         Ok(())
     }
 
-    fn thin(&mut self, name: &str, extent: Extent) -> Result<(), Failure> {
+    fn thin(&mut self, name: &str, extent: Extent) -> Result<(), Error> {
         if self.runs.get(name).is_none_or(|run| run.extent >= extent) {
             return Ok(());
         }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::store;
 use crate::util::counts::counted;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 use crate::util::word::word_enum;
 
 word_enum! {
@@ -169,7 +169,7 @@ impl Assertions {
     ///
     /// # Errors
     /// Exit code 65 if it is damaged.
-    pub fn read(run: &Path) -> Result<Assertions, Failure> {
+    pub fn read(run: &Path) -> Result<Assertions, Error> {
         let (path, mut malformed) = (run.join(store::ASSERTIONS), Malformed::default());
         let mut latest = BTreeMap::new();
         let mut lost = None;

@@ -80,6 +80,10 @@ pub struct CommandLoad {
     pub skipped: Vec<String>,
     /// Number of parallel drivers at the same time.
     pub at_once: u8,
+    /// Names of the commands that the seed chose in the run that this one repeats. With other files, the same seed
+    /// would choose others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cast: Vec<String>,
 }
 
 impl CommandLoad {
@@ -90,10 +94,18 @@ impl CommandLoad {
 
     /// Returns the flags for these choices, each with a space before it.
     pub fn flags(&self) -> String {
-        let template = self.template.iter().map(|name| ("template", name));
-        let named = template.chain(self.skipped.iter().map(|name| ("skip-command", name)));
+        let CommandLoad {
+            template,
+            skipped,
+            at_once,
+            // Only `--replay` can name it.
+            cast: _,
+        } = self;
+
+        let template = template.iter().map(|name| ("template", name));
+        let named = template.chain(skipped.iter().map(|name| ("skip-command", name)));
         let named = named.map(|(flag, name)| format!(" --{flag}={}", quoted(name.as_ref())));
-        format!(" --drivers {}{}", self.at_once, String::from_iter(named))
+        format!(" --drivers {at_once}{}", String::from_iter(named))
     }
 }
 

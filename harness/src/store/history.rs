@@ -12,7 +12,7 @@ use checker::Event;
 use checker::history::jsonl::Writer;
 
 use crate::store;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 
 /// Shortest time between two flushes. A killed harness loses about this much of the history.
 const FLUSH_EVERY: Duration = Duration::from_millis(20);
@@ -38,7 +38,7 @@ impl Recorder {
     ///
     /// # Errors
     /// Exit code 73 if the file cannot be created.
-    pub fn create(folder: &Path) -> Result<Recorder, Failure> {
+    pub fn create(folder: &Path) -> Result<Recorder, Error> {
         let path = folder.join(store::HISTORY);
         let file = File::create(&path).map_err(|error| store::cannot_write(&path, &error))?;
         let file = Writer::new(BufWriter::with_capacity(1 << 16, file));
@@ -91,7 +91,7 @@ impl Recorder {
     /// # Errors
     /// Exit code 73 if an event could not be written. The file then holds all events before that
     /// one.
-    pub fn finish(mut self) -> Result<(), Failure> {
+    pub fn finish(mut self) -> Result<(), Error> {
         self.flush();
         let failed = self.failed.take();
         failed.map_or(Ok(()), |error| Err(store::cannot_write(&self.path, &error)))

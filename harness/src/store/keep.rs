@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use crate::store::verdict::VerdictFile;
 use crate::store::{self, logs, seen};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::files;
 
 /// Files that `--keep figures` keeps.
@@ -53,7 +53,7 @@ impl Keep {
 /// # Errors
 /// - Exit code 65 or 66 if the verdict cannot be read.
 /// - Exit code 73 if the verdict cannot be written, or a file cannot be deleted.
-pub fn apply(folder: &Path, keep: Keep, code: u8) -> Result<(), Failure> {
+pub fn apply(folder: &Path, keep: Keep, code: u8) -> Result<(), Error> {
     match keep == Keep::All || code != exit::VALID {
         true => Ok(()),
         false => trim(folder, keep),
@@ -64,7 +64,7 @@ pub fn apply(folder: &Path, keep: Keep, code: u8) -> Result<(), Failure> {
 ///
 /// # Errors
 /// As for [`apply`].
-pub fn trim(folder: &Path, keep: Keep) -> Result<(), Failure> {
+pub fn trim(folder: &Path, keep: Keep) -> Result<(), Error> {
     let going = going(folder, keep).map_err(|error| cannot_delete(folder, &error))?;
     delete(folder, going)
 }
@@ -73,13 +73,13 @@ pub fn trim(folder: &Path, keep: Keep) -> Result<(), Failure> {
 ///
 /// # Errors
 /// As for [`apply`].
-pub fn only(folder: &Path, kept: &[&str]) -> Result<(), Failure> {
+pub fn only(folder: &Path, kept: &[&str]) -> Result<(), Error> {
     let mut going = names(folder, "").map_err(|error| cannot_delete(folder, &error))?;
     going.retain(|name| !kept.contains(&name.as_str()));
     delete(folder, going)
 }
 
-fn delete(folder: &Path, going: Vec<String>) -> Result<(), Failure> {
+fn delete(folder: &Path, going: Vec<String>) -> Result<(), Error> {
     // Write the verdict before deleting anything. If the harness is stopped in between, some
     // evidence is left over, but every verdict can still be explained.
     let path = folder.join(store::VERDICT);
@@ -117,12 +117,12 @@ fn going(folder: &Path, keep: Keep) -> io::Result<Vec<String>> {
     Ok(all)
 }
 
-fn cannot_delete(path: &Path, error: &io::Error) -> Failure {
+fn cannot_delete(path: &Path, error: &io::Error) -> Error {
     let text = format!(
         "cannot delete {}, which --keep asks for: {error}",
         path.display()
     );
-    Failure::new(exit::CANNOT_WRITE, text)
+    Error::new(exit::CANNOT_WRITE, text)
 }
 
 /// Returns the verdict if `--keep figures` deleted the history of the run after the checks.

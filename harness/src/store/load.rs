@@ -14,7 +14,7 @@ use crate::store::messages::Messages;
 use crate::store::observation::Observation;
 use crate::store::plan::{MOST_KEYS, Plan};
 use crate::store::run_end::RunEnd;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Everything that a run recorded.
 pub struct StoredRun {
@@ -40,7 +40,7 @@ impl StoredRun {
     /// # Errors
     /// - Exit code 66 if the plan or the history is missing.
     /// - Exit code 65 if a file is damaged.
-    pub fn read(folder: &Path) -> Result<StoredRun, Failure> {
+    pub fn read(folder: &Path) -> Result<StoredRun, Error> {
         StoredRun::with(plan(folder)?, ending(folder)?, folder)
     }
 
@@ -48,7 +48,7 @@ impl StoredRun {
     ///
     /// # Errors
     /// As [`StoredRun::read`].
-    pub fn with(plan: Plan, ending: Option<RunEnd>, folder: &Path) -> Result<StoredRun, Failure> {
+    pub fn with(plan: Plan, ending: Option<RunEnd>, folder: &Path) -> Result<StoredRun, Error> {
         let (history, torn) = read_history(&folder.join(store::HISTORY))?;
         let messages = Messages::open(folder)?;
         Ok(StoredRun {
@@ -67,14 +67,14 @@ impl StoredRun {
 ///
 /// # Errors
 /// Exit code 66 if it is missing, and 65 if it is damaged.
-pub fn plan(folder: &Path) -> Result<Plan, Failure> {
+pub fn plan(folder: &Path) -> Result<Plan, Error> {
     let path = folder.join(store::PLAN);
     let plan: Plan = store::read_json(&path)?;
     let layout = plan.layout();
-    let has_nodes = layout.total() == plan.nodes && layout.serving() > 0;
-    if !has_nodes || plan.nodes > MOST_NODES || plan.keys > MOST_KEYS {
+    let has_nodes = layout.total() == plan.stimulus.nodes && layout.serving() > 0;
+    if !has_nodes || plan.stimulus.nodes > MOST_NODES || plan.stimulus.keys > MOST_KEYS {
         let message = format!("{} is damaged: no run has such a plan", path.display());
-        return Err(Failure::new(exit::DAMAGED, message));
+        return Err(Error::new(exit::DAMAGED, message));
     }
     Ok(plan)
 }
@@ -83,7 +83,7 @@ pub fn plan(folder: &Path) -> Result<Plan, Failure> {
 ///
 /// # Errors
 /// Exit code 65 if the file is damaged.
-pub fn ending(folder: &Path) -> Result<Option<RunEnd>, Failure> {
+pub fn ending(folder: &Path) -> Result<Option<RunEnd>, Error> {
     let path = folder.join(store::ENDING);
     path.exists().then(|| store::read_json(&path)).transpose()
 }
@@ -100,13 +100,11 @@ pub struct Verdicts {
 /// # Errors
 /// - Exit code 66 if the file is missing.
 /// - Exit code 65 if the file is damaged.
-pub fn read_history(path: &Path) -> Result<(History, bool), Failure> {
+pub fn read_history(path: &Path) -> Result<(History, bool), Error> {
     match jsonl::open(path) {
         Ok(read) => Ok((read.history, read.truncated)),
-        Err(error @ ReadError::Damaged { .. }) => {
-            Err(Failure::new(exit::DAMAGED, error.to_string()))
-        }
-        Err(error) => Err(Failure::new(exit::MISSING, error.to_string())),
+        Err(error @ ReadError::Damaged { .. }) => Err(Error::new(exit::DAMAGED, error.to_string())),
+        Err(error) => Err(Error::new(exit::MISSING, error.to_string())),
     }
 }
 
@@ -118,7 +116,7 @@ pub fn read_history(path: &Path) -> Result<(History, bool), Failure> {
 ///
 /// # Errors
 /// Exit code 65 if the file is damaged.
-pub fn injections(folder: &Path) -> Result<Vec<Injection>, Failure> {
+pub fn injections(folder: &Path) -> Result<Vec<Injection>, Error> {
     let lines: Vec<Injection> = lines_of(&folder.join(store::INJECTIONS))?;
     let by_id: BTreeMap<u64, Injection> = lines
         .into_iter()
@@ -136,12 +134,12 @@ pub fn injections(folder: &Path) -> Result<Vec<Injection>, Failure> {
 ///
 /// # Errors
 /// Exit code 65 if the file is damaged.
-pub fn observations(folder: &Path) -> Result<Vec<Observation>, Failure> {
+pub fn observations(folder: &Path) -> Result<Vec<Observation>, Error> {
     lines_of(&folder.join(store::OBSERVATIONS))
 }
 
 /// Reads a file of JSON lines that the checks can do without. Returns no lines if it is missing.
-fn lines_of<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, Failure> {
+fn lines_of<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, Error> {
     if path.exists() {
         store::read_lines(path)
     } else {

@@ -40,7 +40,7 @@ impl Duty {
     pub fn of(plan: &Plan, recovery: Duration, cuts_ns: impl Iterator<Item = Range<u64>>) -> Duty {
         let layout = plan.layout();
         let groups = layout.groups().into_iter().map(|group| {
-            let needs = match plan.replication {
+            let needs = match plan.target.replication {
                 Replication::Majority => {
                     plan.promised()
                         .of(layout.service_of(group.nodes[0]))
@@ -55,7 +55,7 @@ impl Duty {
             recovery,
             // Proxies reset the connections that they have cut.
             cuts_ns: cuts_ns
-                .filter(|_| plan.links == LinkBackend::Packets)
+                .filter(|_| plan.target.links == LinkBackend::Packets)
                 .collect(),
         }
     }

@@ -9,7 +9,7 @@ use crate::network::frames::kind_name;
 use serde::{Deserialize, Serialize};
 
 use crate::store;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 
 /// One message between two nodes. Times are microseconds since the run began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -169,7 +169,7 @@ impl Messages {
     ///
     /// # Errors
     /// Exit code 65 if the file is damaged.
-    pub fn open(folder: &Path) -> Result<Messages, Failure> {
+    pub fn open(folder: &Path) -> Result<Messages, Error> {
         let path = folder.join(store::MESSAGES);
         let mut messages = Messages::default();
         if path.exists() {

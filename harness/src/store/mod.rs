@@ -51,7 +51,7 @@ use serde::de::DeserializeOwned;
 
 use crate::store::plan::Plan;
 use crate::store::replication::Replication;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::sync::lock;
 
 /// Names of the evidence files, in which nodes record their own events.
@@ -128,7 +128,7 @@ impl Fresh {
     ///
     /// # Errors
     /// Exit code 73 if `out` cannot be written to, or if its disk is almost full.
-    pub fn new(out: &Path) -> Result<Fresh, Failure> {
+    pub fn new(out: &Path) -> Result<Fresh, Error> {
         let out = std::path::absolute(out).map_err(|error| no_results(out, &error))?;
         let made = missing_folders(&out);
         check_writable(&out, &made)?;
@@ -162,7 +162,7 @@ impl Fresh {
         &mut self,
         plan: &Plan,
         utc: &str,
-    ) -> Result<impl Fn(PathBuf) -> PathBuf + use<>, Failure> {
+    ) -> Result<impl Fn(PathBuf) -> PathBuf + use<>, Error> {
         let before = self.folder.clone();
         let out = before.parent().unwrap_or(Path::new("/")).to_path_buf();
         let name = folder_name(plan, utc);
@@ -213,7 +213,7 @@ pub fn has_begun(folder: &Path) -> bool {
 ///
 /// # Errors
 /// Exit code 73 if the plan or the link cannot be written.
-pub fn begin(folder: &Path, plan: &Plan) -> Result<(), Failure> {
+pub fn begin(folder: &Path, plan: &Plan) -> Result<(), Error> {
     let out = folder.parent().unwrap_or(folder);
     let written = write_json(&folder.join(PLAN), plan).and_then(|()| make_latest(folder));
     written.map_err(|error| no_results(out, &error))
@@ -233,22 +233,22 @@ pub fn make_latest(folder: &Path) -> io::Result<()> {
 }
 
 fn folder_name(plan: &Plan, utc: &str) -> String {
-    let nemesis = if plan.nemesis.is_empty() {
+    let nemesis = if plan.stimulus.nemesis.is_empty() {
         "none".into()
-    } else if plan.nemesis.len() > MOST_NAMES {
-        format!("{}-faults", plan.nemesis.len())
+    } else if plan.stimulus.nemesis.len() > MOST_NAMES {
+        format!("{}-faults", plan.stimulus.nemesis.len())
     } else {
-        plan.nemesis.join("+")
+        plan.stimulus.nemesis.join("+")
     };
-    let mode = match plan.replication {
+    let mode = match plan.target.replication {
         Replication::Majority => String::new(),
         other => format!("-{other}"),
     };
     format!(
         "{utc}-{}-{}-{nemesis}{mode}-{}",
-        short_name(&plan.system),
-        plan.workload,
-        plan.seed
+        short_name(&plan.target.system),
+        plan.stimulus.workload,
+        plan.stimulus.seed
     )
 }
 
@@ -281,7 +281,7 @@ fn remove_empty(folders: &[PathBuf]) {
 
 /// Checks that results can be written, before the harness builds anything for the run. Leaves no
 /// files behind.
-fn check_writable(out: &Path, made: &[PathBuf]) -> Result<(), Failure> {
+fn check_writable(out: &Path, made: &[PathBuf]) -> Result<(), Error> {
     let trial = out.join(format!("{TRIAL}{:08x}", rand::random::<u32>()));
     let tried = make_folder(&trial)
         .map_err(|error| no_results(out, &error))
@@ -312,12 +312,12 @@ fn make_folder(folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder).or_else(|_| fs::create_dir_all(folder))
 }
 
-fn no_results(out: &Path, error: &io::Error) -> Failure {
+fn no_results(out: &Path, error: &io::Error) -> Error {
     let text = format!(
         "cannot write results to {}: {error}; choose another directory with --out",
         out.display()
     );
-    Failure::new(exit::CANNOT_WRITE, text)
+    Error::new(exit::CANNOT_WRITE, text)
 }
 
 /// Free disk space in bytes that a run needs: for programs, a few log segments of each node, and
@@ -325,7 +325,7 @@ fn no_results(out: &Path, error: &io::Error) -> Failure {
 const LEAST_SPACE: u64 = 64 << 20;
 
 /// Refuses a run if the disk is almost full. The nodes' data is on the same disk.
-fn check_space(folder: &Path) -> Result<(), Failure> {
+fn check_space(folder: &Path) -> Result<(), Error> {
     let facts = nix::sys::statvfs::statvfs(folder)
         .map_err(|error| cannot_write(folder, &io::Error::from(error)))?;
     let free = facts.blocks_available() as u64 * facts.fragment_size() as u64;
@@ -338,7 +338,7 @@ fn check_space(folder: &Path) -> Result<(), Failure> {
         folder.display(),
         LEAST_SPACE >> 20
     );
-    Err(Failure::new(exit::CANNOT_WRITE, message))
+    Err(Error::new(exit::CANNOT_WRITE, message))
 }
 
 /// Writes a value as JSON. Readers see either the old file or the complete new one.
@@ -361,9 +361,9 @@ pub fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// # Errors
 /// - Exit code 66 if the file is missing.
 /// - Exit code 65 if the file does not have the expected content.
-pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, Failure> {
+pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
     let damaged = |error: &dyn std::fmt::Display| {
-        Failure::new(
+        Error::new(
             exit::DAMAGED,
             format!("{} is damaged: {error}", path.display()),
         )
@@ -382,7 +382,7 @@ pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, Failure> {
 /// # Errors
 /// - Exit code 66 if the file is missing.
 /// - Exit code 65 if a line is damaged. The message contains the line's number.
-pub fn read_lines<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, Failure> {
+pub fn read_lines<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, Error> {
     let mut values = Vec::new();
     each_line(path, |value| values.push(value))?;
     Ok(values)
@@ -392,7 +392,7 @@ pub fn read_lines<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, Failure> {
 ///
 /// # Errors
 /// As [`read_lines`].
-pub fn each_line<T: DeserializeOwned>(path: &Path, mut take: impl FnMut(T)) -> Result<(), Failure> {
+pub fn each_line<T: DeserializeOwned>(path: &Path, mut take: impl FnMut(T)) -> Result<(), Error> {
     let file = File::open(path).map_err(|error| missing(path, &error))?;
     let mut reader = BufReader::new(file);
     let mut line = Vec::new();
@@ -411,15 +411,15 @@ pub fn each_line<T: DeserializeOwned>(path: &Path, mut take: impl FnMut(T)) -> R
             Err(_) if !whole => {}
             Err(error) => {
                 let message = format!("{}:{number}: {error}", path.display());
-                return Err(Failure::new(exit::DAMAGED, message));
+                return Err(Error::new(exit::DAMAGED, message));
             }
         }
     }
     Ok(())
 }
 
-fn missing(path: &Path, error: &io::Error) -> Failure {
-    Failure::new(
+fn missing(path: &Path, error: &io::Error) -> Error {
+    Error::new(
         exit::MISSING,
         format!("cannot read {}: {error}", path.display()),
     )
@@ -441,7 +441,7 @@ impl Lines {
     ///
     /// # Errors
     /// Exit code 73 if the file cannot be created.
-    pub fn create(path: PathBuf) -> Result<Lines, Failure> {
+    pub fn create(path: PathBuf) -> Result<Lines, Error> {
         let file = File::create(&path).map_err(|error| cannot_write(&path, &error))?;
         Ok(Lines {
             path,
@@ -473,7 +473,7 @@ impl Lines {
     ///
     /// # Errors
     /// Exit code 73 if a line could not be written.
-    pub fn check(&self) -> Result<(), Failure> {
+    pub fn check(&self) -> Result<(), Error> {
         let inner = lock(&self.inner);
         match &inner.failed {
             Some(error) => Err(cannot_write(&self.path, error)),
@@ -483,7 +483,7 @@ impl Lines {
 }
 
 /// Returns the failure for a results file that cannot be written.
-pub fn cannot_write(path: &Path, error: &io::Error) -> Failure {
+pub fn cannot_write(path: &Path, error: &io::Error) -> Error {
     // The text does not mention `--out`, because commands that check or draw a run again do not
     // have it.
     let advice = match error.kind() {
@@ -491,14 +491,14 @@ pub fn cannot_write(path: &Path, error: &io::Error) -> Failure {
         _ => "make its directory writable",
     };
     let text = format!("cannot write {}: {error}; {advice}", path.display());
-    Failure::new(exit::CANNOT_WRITE, text)
+    Error::new(exit::CANNOT_WRITE, text)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn read(text: &str) -> Result<Vec<u64>, Failure> {
+    fn read(text: &str) -> Result<Vec<u64>, Error> {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("numbers.jsonl");
         fs::write(&path, text).unwrap();
@@ -545,9 +545,9 @@ mod tests {
     #[test]
     fn damage_before_the_last_line_is_refused_with_its_number() {
         assert_eq!(read("1\noops\n").unwrap_err().code, exit::DAMAGED);
-        let failure = read("1\noops\n3\n").unwrap_err();
-        assert_eq!(failure.code, exit::DAMAGED);
-        assert!(failure.message.contains(":2:"), "{failure}");
+        let error = read("1\noops\n3\n").unwrap_err();
+        assert_eq!(error.code, exit::DAMAGED);
+        assert!(error.message.contains(":2:"), "{error}");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::store::assertions::Assertion;
 use crate::store::failures::{Known, RunFailure};
@@ -111,6 +111,7 @@ pub enum Purpose {
 
 /// A run's plan and the faults that it injected. It needs none of the run's files.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Reproducer {
     /// The plan. Its schedule has the same faults on the same nodes at the same times.
     pub plan: Plan,
@@ -122,13 +123,31 @@ pub struct Reproducer {
     pub freedom: Freedom,
 }
 
+impl Serialize for Reproducer {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Reproducer::serialize(self, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Reproducer {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Reproducer, D::Error> {
+        let mut reproducer = Reproducer::deserialize(deserializer)?;
+
+        if let Some(drawn) = reproducer.freedom.released_drawn.take() {
+            reproducer.plan.migrate(&drawn);
+        }
+        Ok(reproducer)
+    }
+}
+
 /// Parts of a plan that an experiment may change, beside its faults and its load.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Freedom {
     /// Cluster sizes that the system allows. `None` if the size is fixed.
     pub sizes: Option<RangeInclusive<u16>>,
-    /// Flags of the nodes, and settings as `NAME=VALUE`, that the swarm can draw.
-    pub drawn: Vec<String>,
+    /// Drawn flags and settings, in a file of a release whose plans did not say who chose what. See [`Plan::migrate`].
+    #[serde(default, rename = "drawn", skip_serializing)]
+    pub released_drawn: Option<Vec<String>>,
     /// Names of the user's drivers that ran.
     pub drivers: Vec<String>,
     /// True if the harness's disks simulate the power losses, so that `--disk-model` applies.

@@ -20,7 +20,7 @@ pub fn name(run: &Path) -> Option<String> {
 /// `None` if fewer than two of these runs have a verdict.
 pub fn verdicts_of_plan(folder: &Path, plan: &Plan) -> Option<String> {
     let own = name(folder)?;
-    let first = plan.repeats.clone().unwrap_or_else(|| own.clone());
+    let first = plan.origin.repeats.clone().unwrap_or_else(|| own.clone());
     let folders = folder.canonicalize().ok()?;
     let mut codes = Vec::new();
     for entry in std::fs::read_dir(folders.parent()?).ok()?.flatten() {
@@ -32,7 +32,9 @@ pub fn verdicts_of_plan(folder: &Path, plan: &Plan) -> Option<String> {
         let Ok(other) = read else { continue };
         let is_first = entry.file_name().to_str() == Some(&first);
         // A control run on a fixed release says nothing about how often a failure repeats.
-        if (is_first || other.repeats.as_ref() == Some(&first)) && other.binary == plan.binary {
+        if (is_first || other.origin.repeats.as_ref() == Some(&first))
+            && other.target.binary == plan.target.binary
+        {
             let verdict = store::read_json::<VerdictFile>(&entry.path().join(store::VERDICT));
             codes.extend(verdict.map(|verdict| verdict.exit_code));
         }
@@ -81,7 +83,7 @@ mod tests {
         let mut store = |name: &str, repeats: Option<&str>, code: u8| {
             let folder = out.path().join(name);
             std::fs::create_dir(&folder).unwrap();
-            plan.repeats = repeats.map(String::from);
+            plan.origin.repeats = repeats.map(String::from);
             store::write_json(&folder.join(store::PLAN), &plan).unwrap();
             let verdict = verdict::VerdictFile {
                 format: verdict::FORMAT,
@@ -107,7 +109,7 @@ mod tests {
         );
         let said = store("third", Some("first"), exit::INVALID).unwrap();
         assert!(said.contains("3 times: 2 invalid, 1 valid"), "{said}");
-        plan.binary = Some("fixed-release".into());
+        plan.target.binary = Some("fixed-release".into());
         assert_eq!(verdicts_of_plan(&out.path().join("third"), &plan), None);
     }
 }

@@ -101,6 +101,9 @@ pub struct RunEnd {
     /// What the run has left out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_tested: Vec<NotTested>,
+    /// Name of the template that ran.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<String>,
     /// Names of the commands that the seed chose for this run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commands: Vec<String>,

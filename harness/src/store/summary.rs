@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::store;
 use crate::store::node_names::NodeNames;
 use crate::store::verdict::{Figures, VerdictFile};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Summary of a stored run.
 #[derive(Clone, Debug, Serialize)]
@@ -49,13 +49,13 @@ pub struct Summary {
 ///
 /// # Errors
 /// Exit code 66 if the folder cannot be read.
-pub fn all(folder: &Path) -> Result<Vec<Summary>, Failure> {
+pub fn all(folder: &Path) -> Result<Vec<Summary>, Error> {
     let entries = fs::read_dir(folder).map_err(|error| {
         let text = format!(
             "cannot read {}: {error}; name the directory given to --out",
             folder.display()
         );
-        Failure::new(exit::MISSING, text)
+        Error::new(exit::MISSING, text)
     })?;
     let mut runs: Vec<Summary> = entries
         .flatten()

@@ -28,22 +28,15 @@ pub struct Tried {
 /// because those of the user may be secrets.
 pub fn combinations(plan: &Plan, is_drawn: impl Fn(&str) -> bool) -> BTreeSet<String> {
     let faults = plan
+        .stimulus
         .schedule_name
         .as_ref()
-        .map_or(&plan.nemesis[..], std::slice::from_ref);
+        .map_or(&plan.stimulus.nemesis[..], std::slice::from_ref);
 
-    let flags = plan
-        .node_flags
-        .iter()
-        .filter_map(|flag| flag.split_once('='));
-    let settings = plan
-        .settings
-        .iter()
-        .map(|(name, value)| (name.as_str(), value.as_str()));
-    let drawn = flags.chain(settings).filter(|(name, _)| is_drawn(name));
+    let drawn = plan.values().filter(|(name, _)| is_drawn(name));
 
     let mut partners = vec![
-        plan.workload.clone(),
+        plan.stimulus.workload.clone(),
         format!("{} nodes", plan.layout().size()),
     ];
     partners.extend(drawn.map(|(name, value)| format!("{name}={value}")));

@@ -85,30 +85,30 @@ pub fn rank(code: u8) -> usize {
 
 /// An error that ends the harness: a sentence with the remedy, and the exit code.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Failure {
+pub struct Error {
     /// One of this module's exit codes.
     pub code: u8,
     /// The sentence that the user reads.
     pub message: String,
 }
 
-impl Failure {
-    /// Creates a failure from an exit code and a message.
-    pub fn new(code: u8, message: impl Into<String>) -> Failure {
-        Failure {
+impl Error {
+    /// Creates an error from an exit code and a message.
+    pub fn new(code: u8, message: impl Into<String>) -> Error {
+        Error {
             code,
             message: message.into(),
         }
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
     }
 }
 
-impl std::error::Error for Failure {}
+impl std::error::Error for Error {}
 
 #[cfg(test)]
 mod tests {

@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Pages contain text from the systems under test. This policy allows inline scripts and requests to this server, and
 /// nothing else.
@@ -47,16 +47,16 @@ pub type Route = Arc<dyn Fn(&str) -> Answer + Send + Sync>;
 /// # Errors
 /// Code 69 if the address cannot be bound. Code 64 if it is not a loopback address, because the
 /// server has no password.
-pub fn bind(address: SocketAddr) -> Result<std::net::TcpListener, Failure> {
+pub fn bind(address: SocketAddr) -> Result<std::net::TcpListener, Error> {
     if !address.ip().is_loopback() {
         let text = format!(
             "{address} can be reached from outside, and there is no password: choose an address such as 127.0.0.1:8080"
         );
-        return Err(Failure::new(exit::USAGE, text));
+        return Err(Error::new(exit::USAGE, text));
     }
     std::net::TcpListener::bind(address).map_err(|error| {
         let text = format!("cannot listen on {address}: {error}; choose another port");
-        Failure::new(exit::UNAVAILABLE, text)
+        Error::new(exit::UNAVAILABLE, text)
     })
 }
 
@@ -64,14 +64,14 @@ pub fn bind(address: SocketAddr) -> Result<std::net::TcpListener, Failure> {
 ///
 /// # Errors
 /// Code 69 if the kernel refuses.
-pub fn listen(listener: std::net::TcpListener) -> Result<(TcpListener, SocketAddr), Failure> {
+pub fn listen(listener: std::net::TcpListener) -> Result<(TcpListener, SocketAddr), Error> {
     let listen = || {
         let address = listener.local_addr()?;
         listener.set_nonblocking(true)?;
         Ok((TcpListener::from_std(listener)?, address))
     };
     listen().map_err(|error: std::io::Error| {
-        Failure::new(exit::UNAVAILABLE, format!("cannot listen: {error}"))
+        Error::new(exit::UNAVAILABLE, format!("cannot listen: {error}"))
     })
 }
 
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn an_address_for_others_is_refused() {
-        let failure = bind("0.0.0.0:0".parse().unwrap()).unwrap_err();
-        assert_eq!(failure.code, exit::USAGE);
+        let error = bind("0.0.0.0:0".parse().unwrap()).unwrap_err();
+        assert_eq!(error.code, exit::USAGE);
     }
 }

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use tokio::sync::watch;
 
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Message of the latest panic. Its first use installs the hook that fills it.
 static LATEST: LazyLock<watch::Sender<String>> = LazyLock::new(|| {
@@ -25,7 +25,7 @@ static LATEST: LazyLock<watch::Sender<String>> = LazyLock::new(|| {
 ///
 /// # Errors
 /// The work fails, or something panics: exit code 70.
-pub async fn forbid<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+pub async fn forbid<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     let mut latest = LATEST.subscribe();
     let done = tokio::select! {
         biased;
@@ -40,7 +40,7 @@ pub async fn forbid<T>(work: impl Future<Output = Result<T, Failure>>) -> Result
                 "a bug in the harness ended the run without a verdict: it {}",
                 *panic
             );
-            Err(Failure::new(exit::INTERNAL, text))
+            Err(Error::new(exit::INTERNAL, text))
         }
     }
 }
@@ -53,7 +53,7 @@ mod tests {
     async fn a_panic_of_a_task_that_nobody_joins_ends_the_work() {
         let work = async {
             drop(tokio::spawn(async { panic!("a fault broke") }));
-            std::future::pending::<Result<(), Failure>>().await
+            std::future::pending::<Result<(), Error>>().await
         };
         assert_eq!(forbid(work).await.unwrap_err().code, exit::INTERNAL);
     }

@@ -35,7 +35,7 @@ fn only_in(allowed: &[&str], pattern: &str, example: &str) {
 #[test]
 fn only_the_module_databases_asks_for_the_name_of_a_database() {
     let compared = r#"(system|database)(\.name\(\)|\.as_str\(\))?[ \n]*((==|!=) *"|\.(starts_with|contains)\("|\{[ \n]*")"#;
-    only_in(&["databases"], compared, r#"plan.system == "node""#);
+    only_in(&["databases"], compared, r#"plan.target.system == "node""#);
     let named = [
         "databases",
         // These find the programs of a database, or compare the store's speed with etcd's.

@@ -41,7 +41,7 @@ fn work(input: &Input<'_>) -> (WorkDone, Minimum) {
 
     let minimum = Minimum {
         ok_operations: input.workload.map_or(0, Workload::least),
-        faults_that_acted: u64::from(!run.plan.nemesis.is_empty()),
+        faults_that_acted: u64::from(!run.plan.stimulus.nemesis.is_empty()),
         final_reads: if reads_every_key(run) { 0.0 } else { 1.0 },
     };
     (done, minimum)

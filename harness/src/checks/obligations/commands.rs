@@ -12,7 +12,7 @@ use crate::store::obligations::{Obligation, Shortfall, Subject};
 use crate::util::counts::counted;
 
 pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
-    if input.run.plan.commands.is_none() {
+    if input.run.plan.stimulus.commands.is_none() {
         return Vec::new();
     }
 

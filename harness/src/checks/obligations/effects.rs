@@ -23,11 +23,12 @@ impl Demand<'_> {
             return Vec::new();
         }
 
-        let anywhere = plan.nemesis.iter().map(|fault| (fault, None));
+        let anywhere = plan.stimulus.nemesis.iter().map(|fault| (fault, None));
         let specs = plan
+            .stimulus
             .specs
             .iter()
-            .chain(plan.schedule.iter().map(|entry| &entry.spec));
+            .chain(plan.stimulus.schedule.iter().map(|entry| &entry.spec));
         let aimed = specs.filter_map(|spec| Some((&spec.fault, Some(spec.text(SERVICE.name)?))));
 
         let mut demands = Vec::new();
@@ -91,13 +92,13 @@ impl Demand<'_> {
     /// A longer run only helps if the fault was never injected.
     fn advice(&self, plan: &Plan, was_injected: bool) -> &'static str {
         let needs_links = find(self.fault).is_some_and(|fault| fault.needs == Capability::Links);
-        if !plan.schedule.is_empty() && plan.repeats.is_some() {
+        if !plan.stimulus.schedule.is_empty() && plan.origin.repeats.is_some() {
             "replay another run, or do a new one"
-        } else if !plan.schedule.is_empty() {
+        } else if !plan.stimulus.schedule.is_empty() {
             "choose other nodes, links or times in the schedule"
         } else if !was_injected {
             "give the run more --time or a shorter --interval"
-        } else if needs_links && plan.links == LinkBackend::Proxies {
+        } else if needs_links && plan.target.links == LinkBackend::Proxies {
             "choose other settings of the fault, or a longer --interval; nodes that advertise their own addresses need --links packets"
         } else {
             "choose other settings of the fault, or a longer --interval, so that it lasts longer"
@@ -113,7 +114,7 @@ pub(super) fn demanded(plan: &Plan) -> Vec<String> {
 }
 
 pub(super) fn answers(plan: &Plan, injections: &[Injection]) -> Vec<Obligation> {
-    if plan.nemesis.is_empty() {
+    if plan.stimulus.nemesis.is_empty() {
         return Vec::new();
     }
 

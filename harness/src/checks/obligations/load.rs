@@ -18,7 +18,7 @@ use crate::util::counts::counted;
 
 pub(super) fn met_faults(input: &Input<'_>) -> Option<Obligation> {
     let run = input.run;
-    if run.plan.nemesis.is_empty() {
+    if run.plan.stimulus.nemesis.is_empty() {
         return None;
     }
     let unmet = |reason| Some(Subject::LoadMetFaults.unmet(Shortfall::Chance, reason));
@@ -89,7 +89,7 @@ pub(super) fn of_entry_point(input: &Input<'_>) -> Option<Obligation> {
 }
 
 fn is_in_entry_point(run: &StoredRun) -> bool {
-    !run.plan.has_clients() && run.plan.commands.is_none()
+    !run.plan.has_clients() && run.plan.stimulus.commands.is_none()
 }
 
 /// Returns when such a load was last seen running. It counts as one long call.

@@ -42,11 +42,11 @@ fn required(plan: &Plan, cast: &[String]) -> Vec<Subject> {
             check(catalogue::WORKLOAD.name),
         ]);
     }
-    if !plan.nemesis.is_empty() {
+    if !plan.stimulus.nemesis.is_empty() {
         subjects.extend([Subject::AnyEffect, Subject::LoadMetFaults]);
     }
 
-    if plan.commands.is_some() {
+    if plan.stimulus.commands.is_some() {
         subjects.extend([Subject::Drivers, Subject::Calls]);
     } else if !plan.has_clients() {
         subjects.push(Subject::EntryPoint);
@@ -56,11 +56,12 @@ fn required(plan: &Plan, cast: &[String]) -> Vec<Subject> {
 
     subjects.extend([Subject::Recovery, check(catalogue::NODES.name)]);
     subjects.extend(
-        plan.upgrade_to
+        plan.target
+            .upgrade_to
             .iter()
             .map(|_| check(catalogue::UPGRADE.name)),
     );
-    subjects.extend(plan.checks.iter().map(|name| check(name)));
+    subjects.extend(plan.contract.checks.iter().map(|name| check(name)));
     subjects
 }
 
@@ -130,7 +131,7 @@ pub(super) fn decide(
         .as_ref()
         .is_some_and(|ending| ending.recovery_cut_short);
     if verdicts.iter().any(is_failed_recovery) {
-        attribute(&mut obligations, &run.plan, Shortfall::Failure);
+        attribute(&mut obligations, &run.plan, Shortfall::Error);
     } else if is_cut_short {
         attribute(&mut obligations, &run.plan, Shortfall::Interrupted);
     }
@@ -186,7 +187,7 @@ fn resolve(mut subjects: Vec<Subject>, answers: Vec<Obligation>) -> Vec<Obligati
 /// Turns the result of a check into an answer. A check that found a failure has decided, too.
 fn of_check(run: &StoredRun, verdict: &Verdict) -> Option<Obligation> {
     let row = catalogue::named(&verdict.checker).name;
-    let is_own = run.plan.checks.contains(&verdict.checker);
+    let is_own = run.plan.contract.checks.contains(&verdict.checker);
     let subject = match row {
         _ if is_own => Subject::Check(verdict.checker.clone()),
         _ if row == catalogue::RECOVERY.name => Subject::Recovery,
@@ -219,7 +220,9 @@ fn attribute(obligations: &mut [Obligation], plan: &Plan, cause: Shortfall) {
         let needs_recovery = match subject {
             Subject::LoadMetFaults | Subject::FinalReads | Subject::Calls => true,
             Subject::Command(name) => Prefix::of(name).is_some_and(Prefix::is_last),
-            Subject::Check(name) => plan.checks.contains(name) || catalogue::needs_recovery(name),
+            Subject::Check(name) => {
+                plan.contract.checks.contains(name) || catalogue::needs_recovery(name)
+            }
             _ => false,
         };
         if needs_recovery && let Answer::Unmet { shortfall, .. } = answer {

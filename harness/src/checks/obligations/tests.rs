@@ -9,12 +9,12 @@ use crate::report::fixture;
 use crate::store::run_end::RunEnd;
 
 fn run() -> StoredRun {
+    let mut plan = fixture::calm().plan;
+    plan.stimulus.nemesis = vec!["kill".into(), "pause".into()];
+    plan.contract.checks = vec!["ledger".into()];
+
     StoredRun {
-        plan: Plan {
-            nemesis: vec!["kill".into(), "pause".into()],
-            checks: vec!["ledger".into()],
-            ..fixture::calm().plan
-        },
+        plan,
         history: Default::default(),
         torn: false,
         injections: Vec::new(),

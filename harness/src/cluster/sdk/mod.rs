@@ -25,7 +25,7 @@ use crate::network::addresses::NodeId;
 use crate::store::assertions::{Assertion, Origin};
 use crate::store::{self, Lines, calls};
 use crate::util::clock::nanos;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 use crate::util::sync::lock;
 use inbox::Inbox;
 use scripts::ScriptOutput;
@@ -102,7 +102,7 @@ impl Sdk {
     ///
     /// # Errors
     /// Exit code 73 if a file cannot be written.
-    pub fn install(run: &Path, seed: u64) -> Result<Arc<Sdk>, Failure> {
+    pub fn install(run: &Path, seed: u64) -> Result<Arc<Sdk>, Error> {
         let [(library, _), (directory, _)] = binds(run);
         let write = || {
             for name in ["", "lib", "lib/ordeal", "inboxes"] {
@@ -263,7 +263,7 @@ impl Sdk {
     ///
     /// # Errors
     /// Exit code 73 if a record could not be stored.
-    pub fn finish(&self) -> Result<(), Failure> {
+    pub fn finish(&self) -> Result<(), Error> {
         let State {
             began,
             tally,

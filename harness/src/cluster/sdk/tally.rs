@@ -12,7 +12,7 @@ use crate::cluster::sdk::examples::Examples;
 use crate::store::Lines;
 use crate::store::assertions::{Assertion, Claim, Counterexample, Line, Malformed, Origin};
 use crate::util::excerpt::excerpt;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 
 /// Largest number of different assertions in a run.
 const MOST_ASSERTIONS: usize = 10_000;
@@ -222,7 +222,7 @@ impl Tally {
     }
 
     /// Writes the last counts.
-    pub(super) fn finish(&self) -> Result<(), Failure> {
+    pub(super) fn finish(&self) -> Result<(), Error> {
         let changed = self
             .assertions
             .values()

@@ -7,7 +7,7 @@ use crate::commands::args::{RunArgs, usage};
 use crate::databases::Database;
 use crate::store::calls::{self, CommandLoad, MOST_AT_ONCE};
 use crate::util::closest::no_such;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::values::whole;
 
 /// Number of parallel drivers without a flag.
@@ -39,7 +39,7 @@ pub struct CallArgs {
 ///
 /// # Errors
 /// A flag names something that the system lacks: exit code 64.
-pub fn of(args: &RunArgs, system: &dyn Database) -> Result<Option<CommandLoad>, Failure> {
+pub fn of(args: &RunArgs, system: &dyn Database) -> Result<Option<CommandLoad>, Error> {
     let CallArgs {
         template,
         skipped,
@@ -76,31 +76,43 @@ pub fn of(args: &RunArgs, system: &dyn Database) -> Result<Option<CommandLoad>, 
     if let Some(name) = template.as_deref().filter(|name| !known.contains(name)) {
         return Err(usage(no_such("template", name, &known)));
     }
-    let known = Vec::from_iter(
-        templates
-            .iter()
-            .flat_map(|one| &one.commands)
-            .map(|one| one.name.as_str()),
-    );
-    if let Some(name) = skipped.iter().find(|name| !known.contains(&name.as_str())) {
-        return Err(usage(no_such("command", name, &known)));
-    }
+
     let clients = args
         .concurrency
         .filter(|_| is_alone)
         .map(|count| count.min(MOST_AT_ONCE.into()) as u8);
     Ok(Some(CommandLoad {
         template,
-        skipped,
+        skipped: Vec::new(),
         at_once: drivers.or(clients).unwrap_or(USUAL_AT_ONCE),
+        cast: Vec::new(),
     }))
+}
+
+/// Returns the commands that the user skips.
+///
+/// # Errors
+/// The system has no such command: exit code 64.
+pub fn skipped(args: &CallArgs, system: &dyn Database) -> Result<Vec<String>, Error> {
+    let templates = system.capabilities().templates.iter();
+    let commands = templates.flat_map(|template| &template.commands);
+    let known = Vec::from_iter(commands.map(|command| command.name.as_str()));
+
+    match args
+        .skipped
+        .iter()
+        .find(|name| !known.contains(&name.as_str()))
+    {
+        Some(name) => Err(usage(no_such("command", name, &known))),
+        None => Ok(args.skipped.clone()),
+    }
 }
 
 /// Returns the names of the system's own checks.
 ///
 /// # Errors
 /// Ordeal has a check of the same name in this run: exit code 65.
-pub fn checks(system: &dyn Database) -> Result<Vec<String>, Failure> {
+pub fn checks(system: &dyn Database) -> Result<Vec<String>, Error> {
     let can = system.capabilities();
     let is_taken = |name: &&String| {
         let of_workloads = can
@@ -115,7 +127,7 @@ pub fn checks(system: &dyn Database) -> Result<Vec<String>, Failure> {
     };
     match can.checks.iter().find(is_taken) {
         None => Ok(can.checks.clone()),
-        Some(name) => Err(Failure::new(
+        Some(name) => Err(Error::new(
             exit::DAMAGED,
             format!(
                 "{}: checks.{name}: Ordeal has a check of this name: choose another",

@@ -18,7 +18,7 @@ use crate::nemesis::support;
 use crate::network::addresses::NodeId;
 use crate::store::plan::{Cadence, FaultSpec, Plan};
 use crate::util::counts::counted;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 use crate::util::word::Word as _;
 
 /// Flags that have an effect together with `--replay`. All others follow from the
@@ -44,6 +44,25 @@ const WITH_REPLAY: &[&str] = &[
     "github",
     "unknown-is",
     "help",
+];
+
+/// Flags that also have an effect on the replay of a finding. They change its target or its contract.
+const WITH_FINDING: &[&str] = &[
+    "system",
+    "upgrade-to",
+    "node-flag",
+    "setting",
+    "strict",
+    "crash-model",
+    "disk-model",
+    "isolation",
+    "consistency-model",
+    "skip-command",
+    "operation-timeout",
+    "starts-within",
+    "fails-over-within",
+    "serves-within",
+    "command-timeout",
 ];
 
 /// Long names, without dashes, of the flags that the user gave.
@@ -73,22 +92,21 @@ impl Given {
     ///
     /// # Errors
     /// Such a flag was given: exit code 64.
-    pub fn check_replay(&self, replayed: &Plan, is_finding: bool) -> Result<(), Failure> {
+    pub fn check_replay(&self, replayed: &Plan, is_finding: bool) -> Result<(), Error> {
         if let Some(flag) = self
             .0
             .iter()
-            // On another machine the system file of a finding may have another path.
-            .filter(|flag| !is_finding || *flag != "system")
+            .filter(|flag| !is_finding || !WITH_FINDING.contains(&flag.as_str()))
             .find(|flag| !WITH_REPLAY.contains(&flag.as_str()))
         {
             return Err(usage(format!(
                 "--{flag} has no effect with --replay, which follows the plan of the earlier run: drop it"
             )));
         }
-        if self.has("binary") && !replayed.bugs.is_empty() {
+        if self.has("binary") && !replayed.target.bugs.is_empty() {
             return Err(usage(format!(
                 "the run of --replay had planted bugs ({}), which --binary does not have: drop --binary",
-                replayed.bugs.join(", ")
+                replayed.target.bugs.join(", ")
             )));
         }
         Ok(())
@@ -114,7 +132,7 @@ pub fn idle(
     plan: &Plan,
     system: &dyn Database,
     (in_all_modes, is_swarm): (bool, bool),
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<String>, Error> {
     let mut found = of_system(args, plan, system, in_all_modes);
     // A drawn fault may need any of these flags.
     if !is_swarm {
@@ -124,7 +142,7 @@ pub fn idle(
         found.extend(of_disks(args, plan, system, is_swarm));
     }
     if !is_swarm || given.has("workload") {
-        found.extend(of_workload(&plan.workload));
+        found.extend(of_workload(&plan.stimulus.workload));
         found.extend(plan.why_no_lasting_writes().map(|why| Idle {
             flag: "lasting-writes",
             why: why.into(),
@@ -188,22 +206,27 @@ fn of_system(args: &RunArgs, plan: &Plan, system: &dyn Database, in_all_modes: b
         let why = "bugs are planted in a build of Ordeal's own, not in --binary";
         add("bug", why.into(), true);
     }
-    if !["append", "wr", "mix"].contains(&plan.workload.as_str()) {
-        let why = format!("{} has no isolation level to check", plan.workload);
+    if !["append", "wr", "mix"].contains(&plan.stimulus.workload.as_str()) {
+        let why = format!("{} has no isolation level to check", plan.stimulus.workload);
         add("consistency-model", why, false);
     }
-    if !plan.promises.is_empty() {
+    if !plan.contract.promises.is_empty() {
         if plan.promised().allow_anomalies() {
             let why = "only the whole run shows what the promises allow; --strict ignores them";
             add("stop-on-violation", why.into(), false);
         }
-    } else if plan.workload == "native-lock" {
+    } else if plan.stimulus.workload == "native-lock" {
         // --strict makes the holder of an expired lock a violation.
     } else if let [only] = &system.capabilities().replications[..] {
         let why = format!("{name} has no replication mode but {only}, which keeps its promises");
         add("strict", why, true);
-    } else if !in_all_modes && plan.replication.keeps_what_is_acknowledged(plan.nodes) {
-        let (mode, nodes) = (plan.replication, plan.nodes);
+    } else if !in_all_modes
+        && plan
+            .target
+            .replication
+            .keeps_what_is_acknowledged(plan.stimulus.nodes)
+    {
+        let (mode, nodes) = (plan.target.replication, plan.stimulus.nodes);
         let why = format!(
             "{mode} with {} keeps every acknowledged write anyway",
             counted(nodes, "node")
@@ -230,7 +253,7 @@ fn of_faults(args: &RunArgs, plan: &Plan, system: &dyn Database) -> Vec<Idle> {
             is_claimed,
         });
     };
-    let is_scheduled = !plan.schedule.is_empty();
+    let is_scheduled = !plan.stimulus.schedule.is_empty();
     add("episode", "only --nemesis swarm has episodes", false);
     add("jobs", "only --nemesis swarm has episodes", false);
     if is_scheduled {
@@ -240,18 +263,18 @@ fn of_faults(args: &RunArgs, plan: &Plan, system: &dyn Database) -> Vec<Idle> {
         add("cadence", why, args.cadence != Cadence::Classic.word());
         let other = |interval: Duration| interval != Duration::from_secs(1);
         // It stretches the times of a named schedule.
-        if plan.schedule_name.is_none() {
+        if plan.stimulus.schedule_name.is_none() {
             add("interval", why, args.interval.is_some_and(other));
         }
         add("max-down", why, true);
         add("allow-quorum-loss", why, false);
-    } else if plan.nemesis.is_empty() {
+    } else if plan.stimulus.nemesis.is_empty() {
         let why = "the run has no faults";
         add("cadence", why, false);
         add("interval", why, false);
         add("max-down", why, false);
         add("allow-quorum-loss", why, false);
-    } else if !plan.specs.iter().any(takes_nodes_down) {
+    } else if !plan.stimulus.specs.iter().any(takes_nodes_down) {
         let why = "no fault of this run takes nodes down";
         add("max-down", why, false);
         add("allow-quorum-loss", why, false);
@@ -283,7 +306,7 @@ fn of_disks(args: &RunArgs, plan: &Plan, system: &dyn Database, is_swarm: bool) 
     Some(Idle {
         flag: "disk-model",
         why,
-        is_claimed: !plan.disk_model.is_default(),
+        is_claimed: !plan.disk_model().is_default(),
     })
 }
 

@@ -9,7 +9,7 @@ use crate::databases;
 use crate::os::environment::{FIXED, HOME, Variables};
 use crate::os::orphans;
 use crate::store::plan::Plan;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Records in the plan which variables the programs of the run get. Variables that the user set are
 /// recorded by name only, because their values may be secrets.
@@ -19,14 +19,15 @@ pub fn note(variables: &Variables, plan: &mut Plan) {
     let preloads =
         databases::built_in_of(plan).is_some_and(|system| system.has(Capability::Preload));
     let preloaded = shim::VARIABLES.into_iter().filter(|_| preloads);
-    plan.environment = fixed
+    plan.target.environment = fixed
         .into_iter()
         .chain(others)
         .chain(preloaded.map(|name| (name, None)))
         .map(|(name, value)| (name.to_string(), value.map(String::from)))
         .collect();
     for name in variables.names() {
-        plan.environment
+        plan.target
+            .environment
             .insert(name.to_string_lossy().into_owned(), None);
     }
 }
@@ -36,14 +37,14 @@ pub fn note(variables: &Variables, plan: &mut Plan) {
 ///
 /// # Errors
 /// A variable is missing: exit code 64.
-pub fn check_replay(variables: &Variables, replayed: &Plan) -> Result<(), Failure> {
+pub fn check_replay(variables: &Variables, replayed: &Plan) -> Result<(), Error> {
     let own = [&["PATH", orphans::MARK], &shim::VARIABLES[..]].concat();
-    let missing = replayed.environment.iter().find(|(name, value)| {
+    let missing = replayed.target.environment.iter().find(|(name, value)| {
         let given = variables.names().any(|given| given == OsStr::new(name));
         value.is_none() && !given && !own.contains(&name.as_str())
     });
     match missing {
-        Some((name, _)) => Err(Failure::new(
+        Some((name, _)) => Err(Error::new(
             exit::USAGE,
             format!(
                 "the run of --replay had the variable {name} from you: give it again, with --pass-env {name} or --env {name}=VALUE"
@@ -70,7 +71,7 @@ mod tests {
         note(&variables, &mut plan);
         let text = serde_json::to_string(&plan).unwrap();
         assert!(!text.contains("secret") && !format!("{variables:?}").contains("secret"));
-        let names: Vec<&str> = plan.environment.keys().map(String::as_str).collect();
+        let names: Vec<&str> = plan.target.environment.keys().map(String::as_str).collect();
         let own = ["ORDEAL_HARNESS", "ORDEAL_SHIM_DIR", "ORDEAL_SHIM_PAGE"];
         let all = [
             &["HOME", "LANG", "LD_PRELOAD"],
@@ -78,10 +79,10 @@ mod tests {
             &["PATH", "TOKEN", "TZ"],
         ];
         assert_eq!(names, all.concat());
-        assert_eq!(plan.environment["LANG"], None);
+        assert_eq!(plan.target.environment["LANG"], None);
         assert!(check_replay(&variables, &plan).is_ok());
         let refused = check_replay(&given(&["LANG=C"]), &plan);
         assert!(refused.unwrap_err().to_string().contains("TOKEN"));
-        assert_eq!(plan.environment["TZ"].as_deref(), Some("UTC"));
+        assert_eq!(plan.target.environment["TZ"].as_deref(), Some("UTC"));
     }
 }

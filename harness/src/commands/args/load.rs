@@ -9,7 +9,8 @@ use crate::commands::args::{plan, usage};
 use crate::databases::Database;
 use crate::databases::isolation::Isolation;
 use crate::store::client_load::ClientLoad;
-use crate::util::exit::{self, Failure};
+use crate::store::plan::Contract;
+use crate::util::exit::{self, Error};
 use crate::util::values::{time, whole};
 
 /// Flags about the load.
@@ -89,32 +90,17 @@ pub fn choose_level(args: &mut LoadArgs, workload: &str, system: &dyn Database) 
 ///
 /// # Errors
 /// Exit code 64 if the database or another flag rules a flag out.
-pub fn of(args: &LoadArgs, rate: f64, system: &dyn Database) -> Result<ClientLoad, Failure> {
+pub fn of(args: &LoadArgs, rate: f64, system: &dyn Database) -> Result<ClientLoad, Error> {
     if args.open_loop && rate == 0.0 {
         let text = "--open-loop needs the times at which operations begin: give a --rate above 0";
         return Err(usage(text));
     }
     check_features(args, system)?;
-    let nodes = [("primary", false), ("any", true)];
-    let reads_anywhere = plan::named("--read-from", &args.read_from, &nodes)?;
-    let isolation = args.isolation.as_deref();
-    let level = isolation.map(|level| {
-        let levels = Isolation::NAMED.map(|level| (level.name(), level));
-        plan::named("isolation level", level, &levels)
-    });
-    let terms = system.isolation(level.transpose()?, reads_anywhere);
-    let terms = terms.map_err(|problem| Failure::new(exit::UNAVAILABLE, problem))?;
-    let verbs = workloads::VERBS.into_iter();
-    let verbs = verbs.filter(|verb| system.capabilities().speaks(verb));
+
     Ok(ClientLoad {
-        verbs: verbs.map(String::from).collect(),
         open_loop: args.open_loop,
         skew: args.skew,
         reads: args.reads,
-        isolation: terms.level.map(|level| level.name().into()),
-        reads_anywhere,
-        promise: terms.promise.map(String::from),
-        consistency_model: args.consistency_model.map(|model| model.name().into()),
         value_size: args.value_size.unwrap_or(0),
         txn_length: args.txn_length,
         writes_per_key: args.writes_per_key,
@@ -126,8 +112,42 @@ pub fn of(args: &LoadArgs, rate: f64, system: &dyn Database) -> Result<ClientLoa
     })
 }
 
+/// Puts the isolation level and the consistency models into a contract. It keeps the choices that no flag replaces.
+///
+/// # Errors
+/// Exit code 64 for an unknown word, and 69 if the database has no such level.
+pub fn set_isolation(
+    args: &LoadArgs,
+    system: &dyn Database,
+    contract: &mut Contract,
+) -> Result<(), Error> {
+    let nodes = [("primary", false), ("any", true)];
+    contract.reads_anywhere |= plan::named("--read-from", &args.read_from, &nodes)?;
+
+    let levels = Isolation::NAMED.map(|level| (level.name(), level));
+    let level = args.isolation.as_ref().or(contract.isolation.as_ref());
+    let level = level.map(|level| plan::named("isolation level", level, &levels));
+    let terms = system
+        .isolation(level.transpose()?, contract.reads_anywhere)
+        .map_err(|problem| Error::new(exit::UNAVAILABLE, problem))?;
+
+    contract.isolation = terms.level.map(|level| level.name().into());
+    contract.documented_model = terms.promise.map(String::from);
+    if let Some(model) = args.consistency_model {
+        contract.consistency_model = Some(model.name().into());
+    }
+    Ok(())
+}
+
+/// Returns the verbs that the clients of a database speak.
+pub fn verbs(system: &dyn Database) -> Vec<String> {
+    let all = workloads::VERBS.into_iter();
+    let spoken = all.filter(|verb| system.capabilities().speaks(verb));
+    spoken.map(String::from).collect()
+}
+
 /// Refuses a flag that the clients of the database would ignore.
-fn check_features(args: &LoadArgs, system: &dyn Database) -> Result<(), Failure> {
+fn check_features(args: &LoadArgs, system: &dyn Database) -> Result<(), Error> {
     let can = *system.capabilities().features;
     let (tables, new_tables) = (args.tables.is_some(), args.keys_per_table.is_some());
     let flags = [

@@ -11,6 +11,7 @@ mod load;
 pub mod paths;
 pub mod plan;
 mod refusal;
+mod replay;
 mod swarm;
 
 use std::ffi::OsString;
@@ -25,23 +26,21 @@ use sandbox::links::LinkBackend;
 use crate::checks::slo;
 use crate::checks::{MAX_BUDGET, USUAL_BUDGET};
 use crate::commands::check_system::CheckSystemArgs;
-use crate::commands::morning::directory;
 use crate::commands::stored_runs;
 use crate::databases;
-use crate::findings::Finding;
-use crate::nemesis::schedule;
 use crate::nemesis::support;
+use crate::nemesis::swarm::Swarm;
 use crate::network::layout::FaultClass;
 use crate::os::environment::Variables;
 use crate::run;
 use crate::run::options::{OutputOptions, RunOptions};
 use crate::run::progress::Style;
 use crate::run::repeat_command::RepeatCommand;
+use crate::store;
 use crate::store::keep::Keep;
 use crate::store::plan::Plan;
-use crate::store::{self, repeats};
 use crate::util::debug_log;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::{self, print_line};
 use crate::util::{build, program};
 
@@ -143,7 +142,7 @@ pub enum UserCommand {
 ///
 /// # Errors
 /// Exit code 64 if a flag is unknown or invalid.
-pub fn read(arguments: impl Iterator<Item = OsString>) -> Result<(UserCommand, Given), Failure> {
+pub fn read(arguments: impl Iterator<Item = OsString>) -> Result<(UserCommand, Given), Error> {
     let mut command = with_overview();
     let read = command.try_get_matches_from_mut(arguments);
     let read = read.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
@@ -170,7 +169,7 @@ pub fn read(arguments: impl Iterator<Item = OsString>) -> Result<(UserCommand, G
 ///
 /// # Errors
 /// As for [`read`] and [`options`].
-pub fn read_run(flags: impl IntoIterator<Item = OsString>) -> Result<RunOptions, Failure> {
+pub fn read_run(flags: impl IntoIterator<Item = OsString>) -> Result<RunOptions, Error> {
     match read(std::iter::once("ordeal".into()).chain(flags))? {
         (UserCommand::Run(args), given) => options(*args, &given, false),
         _ => Err(usage("the flags of a run are no run")),
@@ -182,94 +181,14 @@ pub fn read_run(flags: impl IntoIterator<Item = OsString>) -> Result<RunOptions,
 ///
 /// # Errors
 /// As for [`read_run`]. Exit code 66 if something is not installed.
-pub fn one_of_many(flags: impl IntoIterator<Item = OsString>) -> Result<RunOptions, Failure> {
+pub fn one_of_many(flags: impl IntoIterator<Item = OsString>) -> Result<RunOptions, Error> {
     let options = read_run(flags)?;
     run::check_installed(&options)?;
     Ok(options)
 }
 
-fn usage(message: impl Into<String>) -> Failure {
-    Failure::new(exit::USAGE, message)
-}
-
-/// Reads the plan of an earlier run, with the faults that were injected then.
-fn replayed(run: &Path) -> Result<Plan, Failure> {
-    let mut plan: Plan = store::read_json(&run.join(store::PLAN))?;
-    if !plan.nemesis.is_empty() {
-        plan.schedule = schedule::replay(run)?;
-    }
-    plan.specs = Vec::new();
-    // A repeated run already names the first run of its series.
-    plan.repeats = plan.repeats.or_else(|| repeats::name(run));
-    Ok(plan)
-}
-
-/// Returns the smallest plan of the finding in `run`. Its binary and its limits become the defaults of their flags.
-fn plan_of(
-    finding: &Finding,
-    run: &Path,
-    args: &mut RunArgs,
-    given: &Given,
-) -> Result<Plan, Failure> {
-    let Some(smallest) = finding.examination.smallest() else {
-        let text = format!(
-            "{} has no plan, because its run is gone: wait for its next sighting",
-            finding.id
-        );
-        return Err(Failure::new(exit::MISSING, text));
-    };
-
-    let mut plan = smallest.plan.clone();
-    plan.system.clone_from(if given.has("system") {
-        &args.system
-    } else {
-        &finding.system
-    });
-    if databases::file::path_in(&plan.system).is_some_and(|file| !file.exists()) {
-        let text = format!(
-            "{} was found with {}, which is not here: name it with --system",
-            finding.id, plan.system
-        );
-        return Err(Failure::new(exit::MISSING, text));
-    }
-
-    if args.binary.is_none()
-        && let Some(binary) = plan.binary.as_ref().filter(|binary| binary.exists())
-    {
-        stdout::complain(&format!(
-            "testing {}, as the finding did; --binary names another",
-            binary.display()
-        ));
-        args.binary = Some(binary.clone());
-    }
-    args.slo = args
-        .slo
-        .take()
-        .or(Some(run.join(store::SLO)).filter(|slo| slo.exists()));
-    args.keep.get_or_insert(Keep::Failed);
-    Ok(plan)
-}
-
-/// Says what a replay tests that the earlier run did not. An upgrade begins with the same program again, because
-/// it would otherwise often begin with the one that it ends with.
-fn differences(run: &Path, plan: &Plan, binary: &mut Option<PathBuf>) -> Vec<String> {
-    let mut notes = Vec::new();
-    match &plan.binary {
-        Some(_) if binary.is_some() => {}
-        Some(earlier) if plan.upgrade_to.is_some() => *binary = Some(earlier.clone()),
-        Some(earlier) => notes.push(format!(
-            "the earlier run had --binary {}, and this one tests the usual program: add that flag to test the same",
-            earlier.display()
-        )),
-        None => {}
-    }
-    if let Some(copy) = databases::file::outdated_copy(&plan.system, run) {
-        notes.push(format!(
-            "the system file has changed since the earlier run, whose copy is {}: the nodes follow the new file, and the verdict the old promises",
-            copy.display()
-        ));
-    }
-    notes
+fn usage(message: impl Into<String>) -> Error {
+    Error::new(exit::USAGE, message)
 }
 
 /// Returns the folder behind a link such as `results/latest`, which soon points to another run.
@@ -284,11 +203,7 @@ fn run_behind(run: &Path) -> PathBuf {
 ///
 /// # Errors
 /// Exit code 64 if a flag is invalid, and 69 if a fault cannot act on this cluster.
-pub fn options(
-    mut args: RunArgs,
-    given: &Given,
-    in_all_modes: bool,
-) -> Result<RunOptions, Failure> {
+pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<RunOptions, Error> {
     if args.verbose {
         debug_log::start();
     }
@@ -302,59 +217,22 @@ pub fn options(
         live: args.live,
     };
     let sandbox = plan::named("--sandbox", &args.sandbox, &Wanted::NAMED)?;
-    let mut warnings = Vec::new();
-    let (mut plan, notes, swarm) = match &args.replay.clone() {
-        Some(run) => {
-            let finding = directory::read(run)?;
-            let plan = match &finding {
-                Some(finding) => plan_of(finding, run, &mut args, given)?,
-                None => replayed(run)?,
-            };
-            given.check_replay(&plan, finding.is_some())?;
-            environment::check_replay(&variables, &plan)?;
-            let notes = differences(run, &plan, &mut args.binary);
-            (plan, notes, None)
-        }
-        None => {
-            let system = &*databases::testing(&args.system, &args.service)?;
-            let complete = system.with_roles(args.binary.as_deref(), &args.calls.may_kill)?;
-            let system = complete.as_deref().unwrap_or(system);
-            args.nodes = nodes(args.nodes, given.has("nodes"), system)?;
-            let is_single = system.capabilities().max_nodes == 1
-                && system.capabilities().services.len() < 2
-                || is_only_container(system, args.nodes);
-            let lacks_links = || support::usual_links(system, sandbox) == LinkBackend::None;
-            if !given.has("nemesis") && (is_single || lacks_links()) {
-                // The usual fault needs links. A single server has none, and neither has etcd in a default container.
-                args.nemesis = "kill".into();
-                if !is_single && let Some(problem) = &*system.capabilities().problem_with_proxies {
-                    stdout::complain(&format!("the fault is kill, not partition: {problem}"));
-                }
-            }
-            if !given.has("workload") {
-                // A client that has only a queue or locks cannot run the usual workload.
-                let mut spoken = system.capabilities().workloads();
-                let first = spoken.next().filter(|one| !workloads::uses_keys(*one));
-                args.workload = first.map_or(args.workload, |one| one.name().into());
-                if system.capabilities().verbs.is_empty() && system.capabilities().has_own_load() {
-                    args.workload = crate::store::calls::WORKLOAD.into();
-                }
-            }
-            load::choose_level(&mut args.load, &args.workload, system);
-            let plan = plan::of(&args, system, sandbox)?;
-            let swarm = swarm::of(&args, given, &plan, system, sandbox, in_all_modes)?;
-            let kind = (in_all_modes, swarm.is_some());
-            let notes = effect::idle(given, &args, &plan, system, kind)?;
-            warnings = system.remarks().warnings;
-            (plan, [system.remarks().notes, notes].concat(), swarm)
-        }
+    let Planned {
+        mut plan,
+        notes,
+        warnings,
+        swarm,
+    } = match args.replay.clone() {
+        Some(run) => replay::plan(&run, &mut args, given, &variables, sandbox)?,
+        None => fresh_plan(&mut args, given, sandbox, in_all_modes)?,
     };
-    plan.interrupted_is_unknown = args.interrupted_is == InterruptedIs::Unknown;
-    plan.binary = args
+
+    plan.contract.interrupted_is_unknown = args.interrupted_is == InterruptedIs::Unknown;
+    plan.target.binary = args
         .binary
         .as_deref()
         .map(databases::file::images::absolute);
-    plan.labels = args.labels.given.into_iter().collect();
+    plan.origin.labels = args.labels.given.into_iter().collect();
     environment::note(&variables, &mut plan);
     let command = RepeatCommand {
         replay: args.replay.as_deref().map(run_behind),
@@ -367,7 +245,14 @@ pub fn options(
         keep: args.keep,
         variables: variables.names().map(ToOwned::to_owned).collect(),
     };
-    plan.command = command.of_run(&plan);
+    plan.origin.command = command.of_run(&plan);
+
+    let has_many_runs = args.repeat > 1 || in_all_modes || swarm.is_some();
+    let usual_keep = if has_many_runs {
+        Keep::Failed
+    } else {
+        Keep::All
+    };
     let slo = args.slo.as_deref().map(slo::read).transpose()?;
     Ok(RunOptions {
         plan: Box::new(plan),
@@ -379,18 +264,70 @@ pub fn options(
         sandbox,
         repeat: args.repeat,
         variables,
-        keep: args
-            .keep
-            .unwrap_or(match args.repeat > 1 || in_all_modes || swarm.is_some() {
-                true => Keep::Failed,
-                false => Keep::All,
-            }),
+        keep: args.keep.unwrap_or(usual_keep),
         command,
         notes,
         warnings,
         swarm,
         earlier: None,
         known: Default::default(),
+    })
+}
+
+/// A plan, and what else its flags have asked for.
+struct Planned {
+    plan: Plan,
+    notes: Vec<String>,
+    warnings: Vec<String>,
+    swarm: Option<Swarm>,
+}
+
+/// Plans a run that repeats no other. Fits the defaults in `args` to the database.
+fn fresh_plan(
+    args: &mut RunArgs,
+    given: &Given,
+    sandbox: Wanted,
+    in_all_modes: bool,
+) -> Result<Planned, Error> {
+    let system = &*databases::testing(&args.system, &args.service)?;
+    let complete = system.with_roles(args.binary.as_deref(), &args.calls.may_kill)?;
+    let system = complete.as_deref().unwrap_or(system);
+    let can = system.capabilities();
+    args.nodes = nodes(args.nodes, given.has("nodes"), system)?;
+
+    // The usual fault needs links. A single server has none, and neither has etcd in a default container.
+    let is_single =
+        can.max_nodes == 1 && can.services.len() < 2 || is_only_container(system, args.nodes);
+    let lacks_links = || support::usual_links(system, sandbox) == LinkBackend::None;
+    if !given.has("nemesis") && (is_single || lacks_links()) {
+        args.nemesis = "kill".into();
+        if !is_single && let Some(problem) = &*can.problem_with_proxies {
+            stdout::complain(&format!("the fault is kill, not partition: {problem}"));
+        }
+    }
+
+    // A client that has only a queue or locks cannot run the usual workload.
+    if !given.has("workload") {
+        if can.verbs.is_empty() && can.has_own_load() {
+            args.workload = store::calls::WORKLOAD.into();
+        } else if let Some(first) = can.workloads().next()
+            && !workloads::uses_keys(first)
+        {
+            args.workload = first.name().into();
+        }
+    }
+    load::choose_level(&mut args.load, &args.workload, system);
+
+    let plan = plan::of(args, system, sandbox)?;
+    let swarm = swarm::of(args, given, &plan, system, sandbox, in_all_modes)?;
+    let idle = effect::idle(given, args, &plan, system, (in_all_modes, swarm.is_some()))?;
+
+    let remarks = system.remarks();
+    Ok(Planned {
+        plan,
+        notes: [remarks.notes, idle].concat(),
+        warnings: remarks.warnings,
+        swarm,
     })
 }
 
@@ -412,7 +349,7 @@ fn search_budget(text: &str) -> Result<u32, String> {
 ///
 /// # Errors
 /// The user gave more than the database can have: exit code 64.
-fn nodes(asked: u16, is_given: bool, system: &dyn databases::Database) -> Result<u16, Failure> {
+fn nodes(asked: u16, is_given: bool, system: &dyn databases::Database) -> Result<u16, Error> {
     let (usual, most) = (
         system.capabilities().usual_nodes,
         system.capabilities().max_nodes,

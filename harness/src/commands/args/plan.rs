@@ -1,5 +1,6 @@
 //! Turns the flags of a run into a [`Plan`].
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -8,16 +9,18 @@ use sandbox::isolation::Wanted;
 use sandbox::links::LinkBackend;
 
 use super::flags::RunArgs;
-use super::{load, swarm, usage};
+use super::{calls, load, swarm, usage};
 use crate::databases::{Database, STORE};
 use crate::nemesis::faults::Move;
 use crate::nemesis::support::{self, Unsupported};
 use crate::nemesis::{faults, schedule};
-use crate::store::plan::{Cadence, CrashModel, FaultSpec, MaxDown, Plan};
+use crate::store::plan::{
+    Cadence, Contract, CrashModel, FaultSpec, MaxDown, Origin, Plan, Stimulus, Target,
+};
 use crate::store::replication::Replication;
 use crate::store::upgrade;
 use crate::util::closest::no_such;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::word::Word;
 
 /// Returns the plan that the flags describe.
@@ -25,123 +28,186 @@ use crate::util::word::Word;
 /// # Errors
 /// A name is unknown or a value is invalid: exit code 64. The database does not support a choice:
 /// exit code 69. The schedule cannot be read: exit code 66.
-pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan, Failure> {
+pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan, Error> {
     let links = links(args, system, sandbox)?;
     if args.workload != crate::store::calls::WORKLOAD {
         check_workload(&args.workload, system)?;
     }
+
     let crash_model = crash_model(args, system, sandbox)?;
-    let disk_models = DiskModel::ALL.map(|model| (model.name(), model));
-    let cadence = word("cadence", &args.cadence)?;
-    let usual_interval = match cadence {
-        Cadence::Classic => 1.0,
-        Cadence::Fast | Cadence::Aimed => 0.25,
-    };
-    let interval = (args.interval).unwrap_or(Duration::from_secs_f64(usual_interval));
-    let schedule_name = args.schedule.as_deref().and_then(schedule::named_by);
-    let is_aimed = schedule_name.is_some() || cadence == Cadence::Aimed;
-    if args.any_effect && !is_aimed {
-        return Err(usage(
-            "--any-effect works only with aimed faults: add --cadence aimed, or drop it".to_owned(),
-        ));
-    }
-    let replication = replication(args, system)?;
-    let actions = actions(system)?;
     let view = faults::View {
         keeps_power: crash_model == CrashModel::Process,
         ..faults::View::of(system.capabilities(), args.nodes)
     };
-    let (specs, schedule) = match &args.schedule {
-        Some(file) => {
-            let scale = interval.as_secs_f64();
-            let schedule = schedule::read(file, &view, args.time, scale)?;
-            (Vec::new(), schedule)
-        }
-        None if swarm::is_wanted(&args.nemesis)? => (Vec::new(), Vec::new()),
-        None => (specs(args, &actions)?, Vec::new()),
+    let target = target(args, system, links)?;
+    let stimulus = stimulus(args, system, &view)?;
+
+    for name in &stimulus.nemesis {
+        check_fault(name, args, system, links, sandbox)?;
+    }
+    check_settings(&stimulus, args, system, &view)?;
+
+    Ok(Plan {
+        target,
+        contract: contract(args, system, crash_model)?,
+        stimulus,
+        origin: Origin::new(),
+    })
+}
+
+fn target(args: &RunArgs, system: &dyn Database, links: LinkBackend) -> Result<Target, Error> {
+    Ok(Target {
+        system: args.system.clone(),
+        replication: replication(args, system)?,
+        upgrade_to: upgrade_to(args, system)?,
+        bugs: planted(args)?,
+        node_flags: node_flags(args, system)?,
+        settings: settings(args, system)?,
+        tested: args.service.clone(),
+        may_kill: args.calls.may_kill.clone(),
+        verbs: load::verbs(system),
+        links,
+        events: !args.no_events,
+        // A replay has these flags too, so the caller sets them.
+        binary: None,
+        environment: BTreeMap::new(),
+    })
+}
+
+fn contract(
+    args: &RunArgs,
+    system: &dyn Database,
+    crash_model: CrashModel,
+) -> Result<Contract, Error> {
+    let mut contract = Contract {
+        promises: system.capabilities().promises.clone(),
+        strict: args.strict,
+        crash_model,
+        disk_model: disk_model(args)?,
+        skipped_commands: calls::skipped(&args.calls, system)?,
+        checks: calls::checks(system)?,
+        limits: args.limits.given().or(system.capabilities().limits),
+        ..Contract::default()
     };
-    // A run has either of them.
+
+    load::set_isolation(&args.load, system, &mut contract)?;
+    Ok(contract)
+}
+
+fn stimulus(args: &RunArgs, system: &dyn Database, view: &faults::View) -> Result<Stimulus, Error> {
+    let cadence = word("cadence", &args.cadence)?;
+    let usual_interval = match cadence {
+        Cadence::Classic => Duration::from_secs(1),
+        Cadence::Fast | Cadence::Aimed => Duration::from_millis(250),
+    };
+    let interval = args.interval.unwrap_or(usual_interval);
+
+    let schedule_name = args.schedule.as_deref().and_then(schedule::named_by);
+    let is_aimed = schedule_name.is_some() || cadence == Cadence::Aimed;
+    if args.any_effect && !is_aimed {
+        return Err(usage(
+            "--any-effect works only with aimed faults: add --cadence aimed, or drop it",
+        ));
+    }
+
+    // A run has either a schedule or faults to draw from.
+    let actions = actions(system)?;
+    let mut schedule = Vec::new();
+    let mut drawn_from = Vec::new();
+    if let Some(file) = &args.schedule {
+        schedule = schedule::read(file, view, args.time, interval.as_secs_f64())?;
+    } else if !swarm::is_wanted(&args.nemesis)? {
+        drawn_from = specs(args, &actions)?;
+    }
+
     let mut nemesis = schedule::kinds(&schedule);
-    for spec in &specs {
+    for spec in &drawn_from {
         if !nemesis.contains(&spec.fault) {
             nemesis.push(spec.fault.clone());
         }
     }
-    for name in &nemesis {
-        check_fault(name, args, system, links, sandbox)?;
-    }
-    let scheduled = schedule.iter().map(|entry| &entry.spec);
-    check_promises(args, system, specs.iter().chain(scheduled.clone()))?;
-    for spec in specs.iter().chain(scheduled.clone()) {
-        check_program(spec, system)?;
-    }
-    for spec in specs.iter().chain(scheduled.clone()) {
-        check_learners(spec, system)?;
-    }
-    for spec in &specs {
-        let views = spec.check().and_then(|settings| settings.views(&view));
-        views.map_err(|problem| usage(format!("--nemesis {spec}: {problem}")))?;
-    }
-    let added = specs.iter().chain(scheduled).flat_map(added_flags);
-    for flag in args.node_flags.iter().map(String::as_str).chain(added) {
-        system.check_flag(flag).map_err(usage)?;
-    }
+
     let layout = system.capabilities().layout(args.nodes);
-    Ok(Plan {
-        version: env!("CARGO_PKG_VERSION").into(),
-        system: args.system.clone(),
+    let has_services = !system.capabilities().services.is_empty();
+    let usual_clients = 3 * usize::from(layout.serving()).max(layout.led().len());
+
+    Ok(Stimulus {
+        seed: args.seed.unwrap_or_else(|| rand::random::<u32>().into()),
+        time: args.time,
+        nodes: layout.total(),
+        services: if has_services {
+            layout.services().into()
+        } else {
+            Vec::new()
+        },
+
         workload: args.workload.clone(),
+        concurrency: args.concurrency.unwrap_or(usual_clients),
+        rate: args.rate,
+        keys: args.keys,
+        load: load::of(&args.load, args.rate, system)?,
+        commands: calls::of(args, system)?,
+
         needs_each_fault: !nemesis.is_empty() && is_aimed && !args.any_effect,
         nemesis,
-        specs,
+        specs: drawn_from,
         schedule,
         schedule_name: schedule_name.map(|schedule| schedule.name.into()),
         // The faults of named schedules are aimed, and clients read everywhere after each heal.
         cadence: schedule_name.map_or(cadence, |_| Cadence::Aimed),
-        nodes: layout.total(),
-        services: match system.capabilities().services.is_empty() {
-            true => Vec::new(),
-            false => layout.services().into(),
-        },
-        tested: args.service.clone(),
-        may_kill: args.calls.may_kill.clone(),
-        concurrency: args
-            .concurrency
-            .unwrap_or(3 * usize::from(layout.serving()).max(layout.led().len())),
-        rate: args.rate,
-        keys: args.keys,
-        time: args.time,
         interval,
-        seed: (args.seed).unwrap_or_else(|| u64::from(rand::random::<u32>())),
-        crash_model,
-        disk_model: named("disk model", &args.disk_model, &disk_models)?,
-        replication,
-        keeps_unsynced: false,
-        strict: args.strict,
-        promises: system.capabilities().promises.clone(),
-        repeats: None,
         most_down: most_down(args),
-        environment: Default::default(),
-        bugs: planted(args)?,
-        node_flags: args.node_flags.clone(),
-        settings: (args.settings.iter())
-            .map(|text| setting(text, system))
-            .collect::<Result<_, _>>()?,
-        interrupted_is_unknown: false,
-        events: !args.no_events,
-        stop_on_violation: args.stop_on_violation,
-        stop_on_evidence: false,
+
         restart_crashed: args.restart_crashed,
-        binary: None,
-        upgrade_to: upgrade_to(args, system)?,
-        links,
-        labels: Default::default(),
-        load: load::of(&args.load, args.rate, system)?,
-        limits: args.limits.given().or(system.capabilities().limits),
-        commands: super::calls::of(args, system)?,
-        checks: super::calls::checks(system)?,
-        command: String::new(),
+        stop_on_violation: args.stop_on_violation,
+        ..Stimulus::default()
     })
+}
+
+/// Refuses settings of faults that do not fit the database.
+fn check_settings(
+    stimulus: &Stimulus,
+    args: &RunArgs,
+    system: &dyn Database,
+    view: &faults::View,
+) -> Result<(), Error> {
+    let scheduled = stimulus.schedule.iter().map(|entry| &entry.spec);
+    let all = stimulus.specs.iter().chain(scheduled);
+    check_promises(args, system, all.clone())?;
+
+    for spec in all.clone() {
+        check_program(spec, system)?;
+        check_learners(spec, system)?;
+    }
+    for spec in &stimulus.specs {
+        let views = spec.check().and_then(|settings| settings.views(view));
+        views.map_err(|problem| usage(format!("--nemesis {spec}: {problem}")))?;
+    }
+
+    all.flat_map(added_flags)
+        .try_for_each(|flag| system.check_flag(flag).map_err(usage))
+}
+
+pub(super) fn node_flags(args: &RunArgs, system: &dyn Database) -> Result<Vec<String>, Error> {
+    for flag in &args.node_flags {
+        system.check_flag(flag).map_err(usage)?;
+    }
+    Ok(args.node_flags.clone())
+}
+
+pub(super) fn settings(
+    args: &RunArgs,
+    system: &dyn Database,
+) -> Result<BTreeMap<String, String>, Error> {
+    args.settings
+        .iter()
+        .map(|text| setting(text, system))
+        .collect()
+}
+
+pub(super) fn disk_model(args: &RunArgs) -> Result<DiskModel, Error> {
+    let models = DiskModel::ALL.map(|model| (model.name(), model));
+    named("disk model", &args.disk_model, &models)
 }
 
 /// Returns what a kill simulates if `--crash-model` is not given: a power loss, if the database can
@@ -154,7 +220,7 @@ pub fn usual_kill(system: &dyn Database, sandbox: Wanted) -> CrashModel {
 }
 
 /// Parses a word. `what` describes it in the error message.
-fn word<W: Word>(what: &str, text: &str) -> Result<W, Failure> {
+fn word<W: Word>(what: &str, text: &str) -> Result<W, Error> {
     W::named(text).ok_or_else(|| usage(no_such(what, text, W::WORDS)))
 }
 
@@ -163,7 +229,7 @@ fn word<W: Word>(what: &str, text: &str) -> Result<W, Failure> {
 ///
 /// # Errors
 /// The name is not in the list: exit code 64.
-pub fn named<T: Copy>(what: &str, name: &str, known: &[(&str, T)]) -> Result<T, Failure> {
+pub fn named<T: Copy>(what: &str, name: &str, known: &[(&str, T)]) -> Result<T, Error> {
     let found = known.iter().find(|(known, _)| *known == name);
     found.map(|(_, value)| *value).ok_or_else(|| {
         let known: Vec<&str> = known.iter().map(|(known, _)| *known).collect();
@@ -172,7 +238,7 @@ pub fn named<T: Copy>(what: &str, name: &str, known: &[(&str, T)]) -> Result<T, 
 }
 
 /// Returns the names of the operator actions that are faults of the database.
-fn actions(system: &dyn Database) -> Result<Vec<&str>, Failure> {
+fn actions(system: &dyn Database) -> Result<Vec<&str>, Error> {
     let is_taken = |name: &str| {
         faults::find(name).is_some()
             || ["none", "all", crate::nemesis::swarm::NAME, upgrade::NAME].contains(&name)
@@ -187,7 +253,7 @@ fn actions(system: &dyn Database) -> Result<Vec<&str>, Failure> {
 }
 
 /// Refuses a change of members that the database lacks.
-fn check_learners(spec: &FaultSpec, system: &dyn Database) -> Result<(), Failure> {
+fn check_learners(spec: &FaultSpec, system: &dyn Database) -> Result<(), Error> {
     let chosen = |name: &str| spec.text(name).unwrap_or_default();
     let demotes = spec.row().changes_members
         && (Move::named(chosen("shape")).is_some_and(Move::demotes)
@@ -201,7 +267,7 @@ fn check_learners(spec: &FaultSpec, system: &dyn Database) -> Result<(), Failure
     }
 }
 
-fn upgrade_to(args: &RunArgs, system: &dyn Database) -> Result<Option<PathBuf>, Failure> {
+pub(super) fn upgrade_to(args: &RunArgs, system: &dyn Database) -> Result<Option<PathBuf>, Error> {
     let Some(binary) = &args.upgrade_to else {
         return Ok(None);
     };
@@ -215,11 +281,11 @@ fn upgrade_to(args: &RunArgs, system: &dyn Database) -> Result<Option<PathBuf>, 
     Ok(Some(crate::databases::file::images::absolute(binary)))
 }
 
-fn unavailable(text: String) -> Failure {
-    Failure::new(exit::UNAVAILABLE, text)
+fn unavailable(text: String) -> Error {
+    Error::new(exit::UNAVAILABLE, text)
 }
 
-fn links(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<LinkBackend, Failure> {
+fn links(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<LinkBackend, Error> {
     let links = match &args.links {
         Some(links) => named("--links", links, &LinkBackend::NAMED)?,
         None => support::usual_links(system, sandbox),
@@ -243,7 +309,7 @@ fn links(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<LinkB
     Ok(links)
 }
 
-fn check_workload(name: &str, system: &dyn Database) -> Result<(), Failure> {
+fn check_workload(name: &str, system: &dyn Database) -> Result<(), Error> {
     let Some(workload) = workloads::find(name) else {
         let known: Vec<&str> = workloads::WORKLOADS.iter().map(|w| w.name()).collect();
         return Err(usage(no_such("workload", name, &known)));
@@ -269,11 +335,11 @@ fn check_workload(name: &str, system: &dyn Database) -> Result<(), Failure> {
     )))
 }
 
-fn crash_model(
+pub(super) fn crash_model(
     args: &RunArgs,
     system: &dyn Database,
     sandbox: Wanted,
-) -> Result<CrashModel, Failure> {
+) -> Result<CrashModel, Error> {
     let Some(kind) = args.crash_model.as_deref() else {
         return Ok(usual_kill(system, sandbox));
     };
@@ -290,7 +356,7 @@ fn crash_model(
     Ok(kind)
 }
 
-fn replication(args: &RunArgs, system: &dyn Database) -> Result<Replication, Failure> {
+fn replication(args: &RunArgs, system: &dyn Database) -> Result<Replication, Error> {
     let modes = Replication::NAMED.map(|mode| (mode.name(), mode));
     let mode = named("replication mode", &args.replication, &modes)?;
     let offered = &system.capabilities().replications[..];
@@ -306,7 +372,7 @@ fn replication(args: &RunArgs, system: &dyn Database) -> Result<Replication, Fai
 }
 
 /// Reads the value of one `--setting`.
-fn setting(text: &str, system: &dyn Database) -> Result<(String, String), Failure> {
+fn setting(text: &str, system: &dyn Database) -> Result<(String, String), Error> {
     let known: Vec<&str> = system
         .capabilities()
         .settings
@@ -330,7 +396,7 @@ fn check_promises<'a>(
     args: &RunArgs,
     system: &dyn Database,
     specs: impl Iterator<Item = &'a FaultSpec>,
-) -> Result<(), Failure> {
+) -> Result<(), Error> {
     let promises = &system.capabilities().promises;
     let may_end = (promises.may_end_under.iter()).map(|name| ("may_end_under".to_owned(), name));
     let void = promises
@@ -374,7 +440,7 @@ fn added_flags(spec: &FaultSpec) -> impl Iterator<Item = &str> {
 }
 
 /// Refuses a fault that is aimed at a program which the nodes do not have.
-fn check_program(spec: &FaultSpec, system: &dyn Database) -> Result<(), Failure> {
+fn check_program(spec: &FaultSpec, system: &dyn Database) -> Result<(), Error> {
     let known = &system.capabilities().programs;
     let known: Vec<&str> = known.iter().map(String::as_str).collect();
     let problem = match spec.text(faults::PROGRAM.name) {
@@ -398,7 +464,7 @@ fn names(list: &str) -> Vec<String> {
 }
 
 /// Returns the bugs of `--bug`.
-fn planted(args: &RunArgs) -> Result<Vec<String>, Failure> {
+fn planted(args: &RunArgs) -> Result<Vec<String>, Error> {
     let bugs = args.bug.as_deref().map(names).unwrap_or_default();
     if args.bug.is_some() && bugs.is_empty() {
         return Err(usage("--bug names no bug: drop the flag if none is meant"));
@@ -412,7 +478,7 @@ fn planted(args: &RunArgs) -> Result<Vec<String>, Failure> {
 }
 
 /// Returns the faults of `--nemesis`, after checking each one.
-fn specs(args: &RunArgs, actions: &[&str]) -> Result<Vec<FaultSpec>, Failure> {
+fn specs(args: &RunArgs, actions: &[&str]) -> Result<Vec<FaultSpec>, Error> {
     let mut texts = names(&args.nemesis);
     if texts.is_empty() {
         return Err(usage(
@@ -454,7 +520,7 @@ fn check_fault(
     system: &dyn Database,
     links: LinkBackend,
     sandbox: Wanted,
-) -> Result<(), Failure> {
+) -> Result<(), Error> {
     let Some(fault) = faults::find(name) else {
         return Ok(());
     };
@@ -472,6 +538,6 @@ fn check_fault(
             Some(flag) => format!(" or {flag}"),
             None => " (`ordeal list faults`)".into(),
         };
-        Failure::new(exit::UNAVAILABLE, format!("{what}: {reason}; {other}{or}"))
+        Error::new(exit::UNAVAILABLE, format!("{what}: {reason}; {other}{or}"))
     })
 }

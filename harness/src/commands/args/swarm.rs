@@ -13,7 +13,7 @@ use crate::nemesis::support;
 use crate::nemesis::swarm::{self, Swarm};
 use crate::scheduler::short_jobs;
 use crate::store::plan::Plan;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 
 /// Length of an episode of the built-in store, which starts in less than a second.
 const EPISODE: Duration = Duration::from_secs(8);
@@ -24,7 +24,7 @@ const SIZES: [u16; 7] = [3, 3, 3, 3, 4, 5, 1];
 ///
 /// # Errors
 /// Other faults stand beside it: exit code 64.
-pub fn is_wanted(nemesis: &str) -> Result<bool, Failure> {
+pub fn is_wanted(nemesis: &str) -> Result<bool, Error> {
     let mut names = nemesis.split(',').map(str::trim);
     match names.any(|name| name == swarm::NAME) {
         true if nemesis.contains(',') => Err(usage(
@@ -45,7 +45,7 @@ pub fn of(
     system: &dyn Database,
     sandbox: Wanted,
     in_all_modes: bool,
-) -> Result<Option<Swarm>, Failure> {
+) -> Result<Option<Swarm>, Error> {
     if args.schedule.is_some() || !is_wanted(&args.nemesis)? {
         return Ok(None);
     }
@@ -69,7 +69,7 @@ pub fn of(
         (true, ..) => vec![args.nodes],
         (false, Some(white_box), _) => white_box.sizes(),
         // Commands may count on the nodes that the file names.
-        (false, None, Some(_)) if plan.commands.is_some() => vec![args.nodes],
+        (false, None, Some(_)) if plan.stimulus.commands.is_some() => vec![args.nodes],
         (false, None, Some(_)) => vec![args.nodes, 1],
         (false, None, None) => SIZES.map(|size| size.min(can.max_nodes)).into(),
     };
@@ -82,7 +82,7 @@ pub fn of(
     let acts = |name: &&str| {
         let fault = crate::nemesis::faults::find(name);
         fault.is_some_and(|fault| {
-            support::check(fault, system, largest, plan.links, sandbox).is_ok()
+            support::check(fault, system, largest, plan.target.links, sandbox).is_ok()
         })
     };
     let faults = survivable().map(|fault| fault.name).filter(acts);

@@ -18,7 +18,7 @@ use crate::commands::bench::wire::{Grpc, Http1, Wire};
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::os::memory;
 use crate::store;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 const NODES: u16 = 3;
 /// Longest time that a cluster may take to elect a leader.
@@ -53,7 +53,7 @@ impl Contender {
         kind: Kind,
         binary: &Path,
         folder: &Path,
-    ) -> Result<Contender, Failure> {
+    ) -> Result<Contender, Error> {
         let addresses = RunAddresses::allocate(NODES, folder, LinkBackend::None)?;
         // The nodes start in their own folders, and a bare name would be looked up in the PATH.
         let binary = &std::path::absolute(binary).unwrap_or_else(|_| binary.into());
@@ -68,7 +68,7 @@ impl Contender {
             }
             let process = Process::spawn(command, &addresses.log(node));
             processes.push(process.map_err(|error| {
-                Failure::new(exit::MISSING, format!("{name} does not start: {error}"))
+                Error::new(exit::MISSING, format!("{name} does not start: {error}"))
             })?);
         }
         let http = reqwest::Client::builder()
@@ -76,7 +76,7 @@ impl Contender {
             .timeout(Duration::from_secs(1));
         let http = http
             .build()
-            .map_err(|error| Failure::new(exit::INTERNAL, error.to_string()))?;
+            .map_err(|error| Error::new(exit::INTERNAL, error.to_string()))?;
         Ok(Contender {
             name,
             kind,
@@ -90,8 +90,8 @@ impl Contender {
     ///
     /// # Errors
     /// A node has ended, or none leads after half a minute.
-    pub async fn leader(&self) -> Result<SocketAddr, Failure> {
-        let failed = |why: String| Failure::new(exit::NODE_FAILED, format!("{}: {why}", self.name));
+    pub async fn leader(&self) -> Result<SocketAddr, Error> {
+        let failed = |why: String| Error::new(exit::NODE_FAILED, format!("{}: {why}", self.name));
         let end = Instant::now() + PATIENCE;
         while Instant::now() < end {
             for node in self.addresses.nodes() {

@@ -26,7 +26,7 @@ use crate::databases;
 use crate::os::host_info;
 use crate::run::binaries;
 use crate::store;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::print_line;
 
 /// Number of keys for all loads.
@@ -44,7 +44,7 @@ const TRIES: usize = 3;
 ///
 /// # Errors
 /// A program is missing, a node does not start, or the results cannot be written.
-pub fn compare(args: &BenchArgs) -> Result<u8, Failure> {
+pub fn compare(args: &BenchArgs) -> Result<u8, Error> {
     let (kind, other) = rival(args)?;
     let own = match &args.binary {
         Some(binary) => {
@@ -76,7 +76,7 @@ pub fn compare(args: &BenchArgs) -> Result<u8, Failure> {
     let syncs = || {
         let time = machine::three_syncs(&data.0);
         let time = time.map_err(|error| store::cannot_write(&data.0, &error))?;
-        Ok::<f64, Failure>(time.as_secs_f64() * 1e3)
+        Ok::<f64, Error>(time.as_secs_f64() * 1e3)
     };
     let before = syncs()?;
     let rows = bench.rows()?;
@@ -95,32 +95,32 @@ pub fn compare(args: &BenchArgs) -> Result<u8, Failure> {
 }
 
 /// Finds the program of the other cluster.
-fn rival(args: &BenchArgs) -> Result<(Kind, PathBuf), Failure> {
+fn rival(args: &BenchArgs) -> Result<(Kind, PathBuf), Error> {
     if args.against != Path::new("etcd") {
         binaries::check_executable("--against", &args.against)?;
         return Ok((Kind::Node, args.against.clone()));
     }
     let etcd = databases::named("etcd")?.executable().path;
     let missing = "etcd is not installed: scripts/install-databases installs it";
-    let etcd = etcd.ok_or_else(|| Failure::new(exit::MISSING, missing))?;
+    let etcd = etcd.ok_or_else(|| Error::new(exit::MISSING, missing))?;
     Ok((Kind::Etcd, etcd))
 }
 
-fn runtime() -> Result<Runtime, Failure> {
+fn runtime() -> Result<Runtime, Error> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
-    runtime.map_err(|error| Failure::new(exit::INTERNAL, error.to_string()))
+    runtime.map_err(|error| Error::new(exit::INTERNAL, error.to_string()))
 }
 
-fn write(figures: &Figures, folder: &Path) -> Result<(), Failure> {
+fn write(figures: &Figures, folder: &Path) -> Result<(), Error> {
     let table = table::markdown(figures);
     let [json, text, plot] = ["bench.json", "bench.md", "bench.svg"].map(|name| folder.join(name));
     store::write_json(&json, figures).map_err(|error| store::cannot_write(&json, &error))?;
     fs::write(&text, &table).map_err(|error| store::cannot_write(&text, &error))?;
     plot::draw(figures, &plot).map_err(|error| {
         let text = format!("cannot draw {}: {error}", plot.display());
-        Failure::new(exit::CANNOT_WRITE, text)
+        Error::new(exit::CANNOT_WRITE, text)
     })?;
     print_line!("");
     table.lines().for_each(|line| print_line!("{line}"));
@@ -147,7 +147,7 @@ struct Bench<'a> {
 
 impl Bench<'_> {
     /// Measures all loads with all numbers of clients.
-    fn rows(&self) -> Result<Vec<Row>, Failure> {
+    fn rows(&self) -> Result<Vec<Row>, Error> {
         for contender in &self.both {
             self.fill(contender, KEYS)?;
         }
@@ -174,7 +174,7 @@ impl Bench<'_> {
     }
 
     /// Measures puts while all nodes of the first cluster take a snapshot, and without that.
-    fn snapshot(&self) -> Result<Option<Snapshot>, Failure> {
+    fn snapshot(&self) -> Result<Option<Snapshot>, Error> {
         let bytes = self.args.state as u64 * 1_000_000;
         if bytes == 0 {
             return Ok(None);
@@ -206,7 +206,7 @@ impl Bench<'_> {
     }
 
     /// Writes the first `keys` keys.
-    fn fill(&self, contender: &Contender, keys: u64) -> Result<(), Failure> {
+    fn fill(&self, contender: &Contender, keys: u64) -> Result<(), Error> {
         self.runtime.block_on(async {
             let target = contender.target(contender.leader().await?, self.args.per_connection);
             let work = Work {
@@ -226,7 +226,7 @@ impl Bench<'_> {
         contender: &Contender,
         load: Load,
         clients: usize,
-    ) -> Result<Measured, Failure> {
+    ) -> Result<Measured, Error> {
         let mut tries = 1;
         loop {
             let measured = self.measured(contender, load, clients, self.args.time);
@@ -270,6 +270,6 @@ impl Bench<'_> {
     }
 }
 
-fn failed(why: String) -> Failure {
-    Failure::new(exit::NODE_FAILED, why)
+fn failed(why: String) -> Error {
+    Error::new(exit::NODE_FAILED, why)
 }

@@ -14,7 +14,7 @@ use crate::nemesis::faults::survivable;
 use crate::nemesis::support;
 use crate::store::plan::FaultSpec;
 use crate::util::closest::no_such;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::values::{time, whole};
 
 /// Version of the format that this harness reads.
@@ -80,7 +80,7 @@ pub struct CampaignFile {
 ///
 /// # Errors
 /// As for [`Mistakes::refuse`].
-pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, Failure> {
+pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, Error> {
     let mut reader = Reader {
         text,
         systems: Vec::new(),
@@ -151,31 +151,31 @@ struct Reader<'a> {
 impl Reader<'_> {
     /// Adds a mistake at this byte of the file.
     fn mistake(&mut self, at: usize, problem: impl Into<String>) {
-        self.refused(at, Failure::new(exit::DAMAGED, problem));
+        self.refused(at, Error::new(exit::DAMAGED, problem));
     }
 
-    fn refused(&mut self, at: usize, failure: Failure) {
+    fn refused(&mut self, at: usize, error: Error) {
         let line = 1 + self.text[..at].matches('\n').count();
-        self.mistakes.add(line, failure);
+        self.mistakes.add(line, error);
     }
 
     /// Checks a flag of a run by itself. Whether it works with each database is checked later.
     fn check(&mut self, at: usize, flag: &str) {
         let refusal = |flags: &[&str]| {
-            let failure = args::read_run(flags.iter().map(OsString::from)).err();
-            failure.filter(|failure| failure.code != exit::UNAVAILABLE)
+            let error = args::read_run(flags.iter().map(OsString::from)).err();
+            error.filter(|error| error.code != exit::UNAVAILABLE)
         };
 
         // The defaults of a run, the built-in store under partitions, may be all that is wrong.
         let quiet = "--nemesis=none";
-        if let Some(failure) = refusal(&[flag])
+        if let Some(error) = refusal(&[flag])
             && refusal(&[flag, quiet]).is_some()
             && self
                 .systems
                 .iter()
                 .all(|system| refusal(&[flag, quiet, "--system", system]).is_some())
         {
-            self.refused(at, failure);
+            self.refused(at, error);
         }
     }
 
@@ -370,7 +370,7 @@ mod tests {
         reader.flags(&table);
         let found = reader.mistakes.found.iter();
         let found: Vec<(usize, bool)> = found
-            .map(|(line, failure)| (*line, failure.message.contains("did you mean")))
+            .map(|(line, error)| (*line, error.message.contains("did you mean")))
             .collect();
         assert_eq!(
             found,

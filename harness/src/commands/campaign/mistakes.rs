@@ -1,6 +1,6 @@
 //! Mistakes in a campaign file. All of them are named at once.
 
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout;
 
 /// Mistakes in a campaign file, each with its line. Line 0 stands for the file as a whole.
@@ -8,7 +8,7 @@ pub struct Mistakes<'a> {
     /// Path of the file, as the user gave it.
     pub file: &'a str,
     /// Line and text of each mistake, in the order in which they were found.
-    pub found: Vec<(usize, Failure)>,
+    pub found: Vec<(usize, Error)>,
 }
 
 impl<'a> Mistakes<'a> {
@@ -19,10 +19,10 @@ impl<'a> Mistakes<'a> {
     }
 
     /// Adds a mistake, unless the list has it already.
-    pub fn add(&mut self, line: usize, failure: Failure) {
-        let is_known = |(_, known): &(usize, Failure)| known.message == failure.message;
+    pub fn add(&mut self, line: usize, error: Error) {
+        let is_known = |(_, known): &(usize, Error)| known.message == error.message;
         if !self.found.iter().any(is_known) {
-            self.found.push((line, failure));
+            self.found.push((line, error));
         }
     }
 
@@ -30,7 +30,7 @@ impl<'a> Mistakes<'a> {
     ///
     /// # Errors
     /// Exit code 66 if something is only missing, and 65 for all other mistakes.
-    pub fn refuse(mut self) -> Result<(), Failure> {
+    pub fn refuse(mut self) -> Result<(), Error> {
         self.found.sort_by_key(|(line, _)| *line);
         let are_missing = self.found.iter().all(|(_, f)| f.code == exit::MISSING);
         let code = match are_missing {
@@ -38,17 +38,17 @@ impl<'a> Mistakes<'a> {
             false => exit::DAMAGED,
         };
         let file = self.file;
-        let lines = self.found.iter().map(|(line, failure)| match line {
-            0 => format!("{file}: {failure}"),
-            line => format!("{file}:{line}: {failure}"),
+        let lines = self.found.iter().map(|(line, error)| match line {
+            0 => format!("{file}: {error}"),
+            line => format!("{file}:{line}: {error}"),
         });
         match &lines.collect::<Vec<String>>()[..] {
             [] => Ok(()),
-            [only] => Err(Failure::new(code, only)),
+            [only] => Err(Error::new(code, only)),
             all => {
                 all.iter().for_each(|line| stdout::complain(line));
                 let text = format!("{file} has these {} mistakes: no run has begun", all.len());
-                Err(Failure::new(code, text))
+                Err(Error::new(code, text))
             }
         }
     }

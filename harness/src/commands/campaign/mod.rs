@@ -26,7 +26,7 @@ use crate::store::campaign::Description;
 use crate::store::journal::Journal;
 use crate::store::keep::Keep;
 use crate::store::record::Record;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::{self, print_line};
 use file::CampaignFile;
 use plan::{Combination, Combinations};
@@ -48,7 +48,7 @@ const PRESETS: [(&str, &str); 3] = [
 ///
 /// # Errors
 /// The campaign file has mistakes, something is not installed, or another process works in the folder.
-pub fn run(args: &CampaignArgs) -> Result<u8, Failure> {
+pub fn run(args: &CampaignArgs) -> Result<u8, Error> {
     let began = Instant::now();
     let source = Source::of(args)?;
     let beside = args
@@ -78,6 +78,7 @@ pub fn run(args: &CampaignArgs) -> Result<u8, Failure> {
         draws
             .options
             .plan
+            .origin
             .labels
             .extend(args.labels.given.iter().cloned());
         draws.options.known = ci.known.clone();
@@ -116,11 +117,11 @@ pub fn run(args: &CampaignArgs) -> Result<u8, Failure> {
         .map_or(Some("it broke off"), |broken| broken.map(Break::reason));
     let concluded = conclude(&mut campaign, &journal, stopped, &ci);
     match ended.and(concluded) {
-        Err(failure)
+        Err(error)
             if Summary::of(&campaign.night, &ci.known).exit_code(Tolerance::None)
                 == exit::INVALID =>
         {
-            stdout::complain(&format!("ordeal: {failure}"));
+            stdout::complain(&format!("ordeal: {error}"));
             Ok(exit::INVALID)
         }
         concluded => concluded,
@@ -128,7 +129,7 @@ pub fn run(args: &CampaignArgs) -> Result<u8, Failure> {
 }
 
 /// Reads the campaign. The flags override its fields.
-fn read(args: &CampaignArgs, source: &Source) -> Result<CampaignFile, Failure> {
+fn read(args: &CampaignArgs, source: &Source) -> Result<CampaignFile, Error> {
     for system in &args.system {
         databases::named(system)?;
     }
@@ -157,7 +158,7 @@ fn conclude(
     journal: &Journal<Record>,
     stopped: Option<&str>,
     ci: &Ci<'_>,
-) -> Result<u8, Failure> {
+) -> Result<u8, Error> {
     let why_over = stopped.or(campaign.why_over());
     let summary = Summary::of(&campaign.night, &ci.known);
 
@@ -219,7 +220,7 @@ pub fn publish(
     state: &str,
     is_complete: bool,
     ci: &Ci<'_>,
-) -> Result<u8, Failure> {
+) -> Result<u8, Error> {
     // CI gets the findings even if the disk has no room for the page.
     let page = morning.write(summary, state);
     let ending = Ending {
@@ -246,7 +247,7 @@ struct Source {
 
 impl Source {
     /// Reads the campaign file, or finds the preset.
-    fn of(args: &CampaignArgs) -> Result<Source, Failure> {
+    fn of(args: &CampaignArgs) -> Result<Source, Error> {
         if let Some(preset) = args.preset {
             let (name, text) = PRESETS[preset as usize];
             return Ok(Source {
@@ -259,7 +260,7 @@ impl Source {
         let place = path.display().to_string();
         let text = checker::history::read_text(path).map_err(|error| {
             let text = format!("cannot read the campaign {place}: {error}");
-            Failure::new(exit::MISSING, text)
+            Error::new(exit::MISSING, text)
         })?;
         let name = path.file_stem().unwrap_or_default();
         let name = name.to_string_lossy().into_owned();
@@ -268,7 +269,7 @@ impl Source {
 }
 
 /// Refuses a campaign that could not do a single run.
-fn check(combinations: &Combinations, budget: Option<Duration>) -> Result<(), Failure> {
+fn check(combinations: &Combinations, budget: Option<Duration>) -> Result<(), Error> {
     let times = combinations
         .all
         .iter()
@@ -277,7 +278,7 @@ fn check(combinations: &Combinations, budget: Option<Duration>) -> Result<(), Fa
         let reasons = &combinations.left_out;
         let (name, reason) = reasons.first().cloned().unwrap_or_default();
         let text = format!("no run of this campaign can work here; the first is {name}: {reason}");
-        return Err(Failure::new(exit::UNAVAILABLE, text));
+        return Err(Error::new(exit::UNAVAILABLE, text));
     };
     let least = shortest + AROUND;
     match budget {
@@ -286,7 +287,7 @@ fn check(combinations: &Combinations, budget: Option<Duration>) -> Result<(), Fa
             let text = format!(
                 "a budget of {budget} s is too short for a single run, which needs about {least} s: give more --budget, or less time in [run]"
             );
-            Err(Failure::new(exit::USAGE, text))
+            Err(Error::new(exit::USAGE, text))
         }
         _ => Ok(()),
     }

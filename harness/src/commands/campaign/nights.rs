@@ -9,7 +9,7 @@ use crate::store::campaign::{Description, JOURNAL};
 use crate::store::journal::{self, Journal, Recorded};
 use crate::store::record::{Purpose, Record};
 use crate::store::verdict::Figures;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::median::median;
 
 /// Number of earlier nights whose medians stay, for the trends on the page.
@@ -19,7 +19,7 @@ const TREND_NIGHTS: usize = 9;
 ///
 /// # Errors
 /// As for [`Journal::open`].
-pub fn open(out: &Path, series: &str) -> Result<Journal<Record>, Failure> {
+pub fn open(out: &Path, series: &str) -> Result<Journal<Record>, Error> {
     let path = out.join(JOURNAL);
     for stored in journal::load::<serde::de::IgnoredAny>(&path).unwrap_or_default() {
         stored_memory(&stored, out)?;
@@ -35,7 +35,7 @@ pub fn read(
     earlier: &[Recorded<Record>],
     current: &Recorded<Record>,
     out: &Path,
-) -> Result<Night, Failure> {
+) -> Result<Night, Error> {
     let (summed_up, rest) = earlier.split_at(summed_up(earlier));
     let mut memory = summed_up
         .last()
@@ -75,7 +75,7 @@ pub fn save(
     current: &Recorded<Record>,
     night: &Night,
     out: &Path,
-) -> Result<(), Failure> {
+) -> Result<(), Error> {
     let summed_up = summed_up(earlier);
     let mut kept = Vec::new();
 
@@ -107,7 +107,7 @@ fn summed_up(all: &[Recorded<Record>]) -> usize {
         .map_or(0, |last| last + 1)
 }
 
-fn stored_memory<T>(series: &Recorded<T>, out: &Path) -> Result<Memory, Failure> {
+fn stored_memory<T>(series: &Recorded<T>, out: &Path) -> Result<Memory, Error> {
     let Some(memory) = &series.memory else {
         return Ok(Memory::default());
     };
@@ -118,7 +118,7 @@ fn stored_memory<T>(series: &Recorded<T>, out: &Path) -> Result<Memory, Failure>
             "{}: its findings are damaged ({error}); delete the file to begin anew",
             path.display()
         );
-        Failure::new(exit::DAMAGED, text)
+        Error::new(exit::DAMAGED, text)
     })
 }
 

@@ -1,6 +1,5 @@
 //! Combines the databases, workloads and faults of a campaign.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -16,8 +15,8 @@ use crate::series::Draws;
 use crate::store::calls;
 use crate::store::keep::Keep;
 use crate::store::plan::FaultSpec;
-use crate::store::plan::Plan;
-use crate::util::exit::{self, Failure};
+use crate::store::plan::{Origin, Plan};
+use crate::util::exit::{self, Error};
 use std::sync::Arc;
 
 /// A database, a workload and faults that are tested together.
@@ -64,7 +63,7 @@ pub fn combine(
     out: &Path,
     keep: Keep,
     jobs: usize,
-) -> Result<Combinations, Failure> {
+) -> Result<Combinations, Error> {
     let mut found = Combinations::default();
     let mut mistakes = Mistakes::new(name);
     for system in &file.systems {
@@ -87,13 +86,13 @@ pub fn combine(
 
             let first = spoken.first().copied().unwrap_or(DRAWN);
             let plan = options(first, "none", None)?.plan;
-            spoken.extend(plan.commands.map(|_| calls::WORKLOAD));
-            Ok((spoken, plan.links.name()))
+            spoken.extend(plan.stimulus.commands.map(|_| calls::WORKLOAD));
+            Ok((spoken, plan.target.links.name()))
         });
         let (spoken, links) = match usual {
             Ok(usual) => usual,
-            Err(failure) => {
-                mistakes.add(0, failure);
+            Err(error) => {
+                mistakes.add(0, error);
                 continue;
             }
         };
@@ -134,11 +133,11 @@ pub fn combine(
                         setting: setting(&options.plan, jobs),
                         draws: Draws::new(options),
                     }),
-                    Err(failure) if failure.code == exit::UNAVAILABLE => {
+                    Err(error) if error.code == exit::UNAVAILABLE => {
                         let name = format!("{system} {workload} {faults}");
-                        found.left_out.push((name, failure.message));
+                        found.left_out.push((name, error.message));
                     }
-                    Err(failure) => mistakes.add(0, failure),
+                    Err(error) => mistakes.add(0, error),
                 }
             }
         }
@@ -156,21 +155,18 @@ fn lacks_action(system: &str, name: &str) -> bool {
 
 /// Makes each run of a swarm a single episode, because each run of a campaign has a seed of its own.
 fn one_episode(mut options: RunOptions) -> RunOptions {
-    let split = (options.swarm.as_ref()).and_then(|swarm| swarm.split(options.plan.time));
-    options.plan.time = split.map_or(options.plan.time, |(_, each)| each);
+    let split = (options.swarm.as_ref()).and_then(|swarm| swarm.split(options.plan.stimulus.time));
+    options.plan.stimulus.time = split.map_or(options.plan.stimulus.time, |(_, each)| each);
     options
 }
 
 /// Returns a number that runs share if their figures can be compared.
 fn setting(plan: &Plan, jobs: usize) -> u32 {
-    let same = Plan {
-        seed: 0,
-        version: String::new(),
-        command: String::new(),
-        labels: BTreeMap::new(),
-        binary: None,
-        ..plan.clone()
-    };
+    let mut same = plan.clone();
+    same.stimulus.seed = 0;
+    same.target.binary = None;
+    same.origin = Origin::default();
+
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let text = serde_json::to_string(&same).unwrap_or_default();
     crc32c::crc32c(format!("{cores} {jobs} {text}").as_bytes())

@@ -7,6 +7,7 @@ use std::path::Path;
 use crate::commands::args;
 use crate::series::{self, record};
 use crate::store::load;
+use crate::store::plan::Plan;
 use crate::store::record::{Record, Reproducer};
 
 /// Flags of a stored command that are about its machine. Each has a value.
@@ -33,8 +34,10 @@ pub fn complete(records: &mut [Record], out: &Path) {
 
         let symptoms = Vec::from_iter(old.failures.iter().map(|failure| failure.symptom.clone()));
         if planned.insert((old.combination(), symptoms)) {
-            let exact =
-                stored.and_then(|(plan, directory)| series::reproducer(&directory, &plan).ok());
+            let exact = stored.and_then(|(mut plan, directory)| {
+                as_remembered(&mut plan);
+                series::reproducer(&directory, &plan).ok()
+            });
             old.reproducer = exact.or_else(|| from_command(&old.command)).map(Box::new);
         }
     }
@@ -58,11 +61,18 @@ fn from_command(command: &str) -> Option<Reproducer> {
         return None;
     }
 
-    let plan = *args::read_run(flags).ok()?.plan;
+    let mut plan = *args::read_run(flags).ok()?.plan;
+    as_remembered(&mut plan);
     Some(Reproducer {
-        by_roles: plan.schedule.clone(),
+        by_roles: plan.stimulus.schedule.clone(),
         failed_by: None,
         freedom: series::freedom(&plan),
         plan,
     })
+}
+
+/// Moves all that the swarm may have chosen into the stimulus.
+fn as_remembered(plan: &mut Plan) {
+    series::guess_drawn(plan);
+    plan.migrate(&[]);
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::iter::Peekable;
 use std::time::Duration;
 
+use workloads::bank;
+
 use crate::commands::campaign::plan::Combination;
 use crate::commands::campaign::queue::Queue;
 use crate::commands::morning::Morning;
@@ -12,8 +14,9 @@ use crate::scheduler::{Outcome, short_jobs, usual_jobs};
 use crate::series::{self, Budget, Job, Retention, Slot, Source};
 use crate::store::assertions::Reach;
 use crate::store::failures::Known;
+use crate::store::plan::{Plan, Stimulus};
 use crate::store::record::{Purpose, Record};
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 use crate::util::stdout;
 
 /// Repeats may use this share of the budget, and so may experiments.
@@ -57,13 +60,10 @@ pub struct Campaign<'a> {
 impl Campaign<'_> {
     /// Marks the findings whose plans cannot run tonight, and drops such retries.
     pub fn note_misfits(&mut self) {
-        let misfit = |system: &str, plan| match self
-            .combinations
-            .iter()
-            .find(|combination| combination.system == system)
+        let misfit = |system: &str, plan: &Plan| match self.combination_for(system, &plan.stimulus)
         {
-            Some(combination) => series::misfit(plan, &combination.draws.options),
-            None => Some(format!("this campaign does not test {system}")),
+            Ok(position) => series::misfit(plan, &self.combinations[position].draws.options),
+            Err(reason) => Some(reason),
         };
 
         let findings = self.night.findings.iter();
@@ -78,11 +78,27 @@ impl Campaign<'_> {
             .night
             .retries
             .iter()
-            .filter(|retry| misfit(&retry.plan.system, &retry.plan).is_none());
+            .filter(|retry| misfit(&retry.plan.target.system, &retry.plan).is_none());
 
         self.night.retries = retries.cloned().collect();
         for (finding, misfit) in self.night.findings.iter_mut().zip(misfits) {
             finding.misfit = misfit;
+        }
+    }
+
+    /// Returns the position of the combination whose target and contract a follow-up takes, or says why there is none.
+    fn combination_for(&self, system: &str, stimulus: &Stimulus) -> Result<usize, String> {
+        let all = self.combinations.iter().enumerate();
+        let own = all.filter(|(_, combination)| combination.system == system);
+        let is_same = |combination: &Combination| combination.workload == stimulus.workload;
+
+        // A bank runs at another isolation level than other workloads, and may fail at theirs.
+        match own.min_by_key(|(_, combination)| !is_same(combination)) {
+            None => Err(format!("this campaign does not test {system}")),
+            Some((_, combination)) if stimulus.workload == bank::NAME && !is_same(combination) => {
+                Err(format!("this campaign does not run {}", bank::NAME))
+            }
+            Some((position, _)) => Ok(position),
         }
     }
 
@@ -220,13 +236,10 @@ impl Campaign<'_> {
 
     /// Returns the run of a follow-up. `None` if it does not fit into the budget.
     fn job_of(&self, follow_up: FollowUp, slot: &Slot) -> Option<Job> {
-        let system = &follow_up.plan.system;
-        let position = self
-            .combinations
-            .iter()
-            .position(|combination| combination.system == *system)?;
+        let system = &follow_up.system;
+        let position = self.combination_for(system, &follow_up.stimulus).ok()?;
         let draws = &self.combinations[position].draws;
-        if self.is_dead(system) || !draws.fits(follow_up.plan.time, self.left(slot)) {
+        if self.is_dead(system) || !draws.fits(follow_up.stimulus.time, self.left(slot)) {
             return None;
         }
 
@@ -235,7 +248,7 @@ impl Campaign<'_> {
             .into_iter()
             .chain(numbered)
             .find(|name| !self.names.contains(name))?;
-        Some(series::job_of(follow_up, name, position, &draws.options))
+        series::job_of(follow_up, name, position, &draws.options).ok()
     }
 
     /// Returns the next run of the queue, which stays there until its name is taken.
@@ -292,7 +305,7 @@ impl Source for Campaign<'_> {
         job: &Job,
         mut record: Record,
         outcome: &Outcome,
-    ) -> Result<Option<Record>, Failure> {
+    ) -> Result<Option<Record>, Error> {
         if !series::is_final(&record, outcome) {
             return Ok(None);
         }
@@ -330,7 +343,7 @@ impl Source for Campaign<'_> {
         Ok(Some(record))
     }
 
-    fn recorded(&mut self) -> Result<(), Failure> {
+    fn recorded(&mut self) -> Result<(), Error> {
         self.morning.write(
             &Summary::of(&self.night, self.known),
             "The campaign goes on.",

@@ -23,7 +23,7 @@ use crate::store::load::{StoredRun, Verdicts};
 use crate::store::node_names::NodeNames;
 use crate::store::observation::Observation;
 use crate::util::debug_log;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::print_line;
 use crate::{checks, databases, store};
 
@@ -105,7 +105,7 @@ struct Trials<'a> {
 ///
 /// # Errors
 /// The file is missing or wrong, a program is missing, or the cluster does not start.
-pub fn check(args: &CheckSystemArgs) -> Result<u8, Failure> {
+pub fn check(args: &CheckSystemArgs) -> Result<u8, Error> {
     if args.verbose {
         debug_log::start();
     }
@@ -126,7 +126,7 @@ pub fn check(args: &CheckSystemArgs) -> Result<u8, Failure> {
         print_line!("      {}", checker::terminal::one_line(line));
     }
     if let Some(problem) = system.missing().filter(|_| args.binary.is_none()) {
-        return Err(Failure::new(exit::MISSING, problem));
+        return Err(Error::new(exit::MISSING, problem));
     }
     print_guesses(&system.guesses(args.binary.as_deref())?, &args.file);
     let system = system
@@ -229,12 +229,12 @@ fn print_guesses(guesses: &[Guess], file: &Path) {
 }
 
 impl Trials<'_> {
-    fn with_fault(&mut self, nemesis: &str, shows: &str) -> Result<StoredRun, Failure> {
+    fn with_fault(&mut self, nemesis: &str, shows: &str) -> Result<StoredRun, Error> {
         self.step(self.workload, nemesis, shows)
     }
 
     /// Does a short run, or a longer one if that decides nothing, and prints the result.
-    fn step(&mut self, workload: &str, nemesis: &str, shows: &str) -> Result<StoredRun, Failure> {
+    fn step(&mut self, workload: &str, nemesis: &str, shows: &str) -> Result<StoredRun, Error> {
         let run = |pace| {
             let done = self.run(workload, nemesis, pace);
             done.inspect_err(|_| print_line!("XX  {shows}"))
@@ -259,7 +259,7 @@ impl Trials<'_> {
     }
 
     /// Runs a workload for each verb that the steps have not used yet.
-    fn further_verbs(&mut self, usable: &[&dyn Workload]) -> Result<(), Failure> {
+    fn further_verbs(&mut self, usable: &[&dyn Workload]) -> Result<(), Error> {
         let mut tried = BTreeSet::from(["read", "write", "cas"]);
         for workload in usable {
             let verbs = workload.verbs().iter().copied();
@@ -277,7 +277,7 @@ impl Trials<'_> {
     }
 
     /// Kills a node of each service that has lasted through the run without faults.
-    fn services(&mut self, calm: &StoredRun) -> Result<(), Failure> {
+    fn services(&mut self, calm: &StoredRun) -> Result<(), Error> {
         let layout = calm.plan.layout();
         for group in layout.groups().iter().filter(|_| layout.has_several()) {
             let (service, first) = (
@@ -299,7 +299,7 @@ impl Trials<'_> {
         Ok(())
     }
 
-    fn programs_and_actions(&mut self, can: &Capabilities) -> Result<(), Failure> {
+    fn programs_and_actions(&mut self, can: &Capabilities) -> Result<(), Error> {
         for name in &can.programs {
             let shows = format!("the program {name} is killed alone, and the cluster recovers");
             self.with_fault(&format!("kill:one:program={name}"), &shows)?;
@@ -381,7 +381,7 @@ fn verbs(stored: &StoredRun) -> Vec<u8> {
     let count = |verb: &&str| succeeded.get(*verb).copied().unwrap_or(0);
     (["read", "write", "cas"].iter())
         .map(|verb| match count(verb) {
-            0 if *verb == "cas" && !stored.plan.load.verbs.iter().any(|known| known == verb) => {
+            0 if *verb == "cas" && !stored.plan.target.verbs.iter().any(|known| known == verb) => {
                 print_line!("--  the client has no cas, which counter, queue and lock need");
                 exit::VALID
             }
@@ -409,9 +409,9 @@ fn leader(stored: &StoredRun) {
 
 impl Trials<'_> {
     /// Runs the harness once, as a process of its own, and reads what it reports.
-    fn run(&self, workload: &str, nemesis: &str, pace: Pace) -> Result<Done, Failure> {
+    fn run(&self, workload: &str, nemesis: &str, pace: Pace) -> Result<Done, Error> {
         let cannot = |error: std::io::Error| {
-            Failure::new(exit::INTERNAL, format!("cannot start a run: {error}"))
+            Error::new(exit::INTERNAL, format!("cannot start a run: {error}"))
         };
         let mut command = Command::new(std::env::current_exe().map_err(cannot)?);
         command
@@ -446,7 +446,7 @@ impl Trials<'_> {
                 ),
                 errors => errors.into(),
             };
-            return Err(Failure::new(code, text));
+            return Err(Error::new(code, text));
         };
         let judged: Verdicts = store::read_json(&folder.join(store::VERDICT))?;
         let failed = judged.verdicts.iter();

@@ -9,7 +9,7 @@ use checker::terminal;
 use crate::report::{CiFinding, CiJob, CiRun};
 use crate::store::assertions::Unreached;
 use crate::store::cannot_write;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::markdown;
 use crate::util::stdout::print_line;
 
@@ -24,7 +24,7 @@ const MOST_ANNOTATIONS: usize = 10;
 ///
 /// # Errors
 /// Exit code 73 if the summary cannot be written.
-pub(super) fn publish(job: &CiJob<'_>) -> Result<(), Failure> {
+pub(super) fn publish(job: &CiJob<'_>) -> Result<(), Error> {
     let never_held = job.unreached.as_ref().map(|found| {
         let level = if job.fails_unreached {
             "error"

@@ -16,7 +16,7 @@ use crate::store::assertions::Reach;
 use crate::store::failures::Known;
 use crate::store::record::Record;
 use crate::store::{cannot_write, load, write_whole};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::complain;
 
 pub use unfinished::Outputs;
@@ -47,7 +47,7 @@ impl<'a> Ci<'a> {
     ///
     /// # Errors
     /// As for [`Known::read`].
-    pub fn new(args: &'a CiArgs, usual: Option<&Path>) -> Result<Ci<'a>, Failure> {
+    pub fn new(args: &'a CiArgs, usual: Option<&Path>) -> Result<Ci<'a>, Error> {
         let known = match (&args.known, usual) {
             (Some(path), _) => Known::read(path)?,
             (None, Some(path)) => Known::read_if_there(path)?,
@@ -68,7 +68,7 @@ impl<'a> Ci<'a> {
         &self,
         options: &RunOptions,
         runs: impl IntoIterator<Item = (&'r Path, u8)>,
-    ) -> Result<u8, Failure> {
+    ) -> Result<u8, Error> {
         let records = runs.into_iter().map(|(directory, code)| {
             let plan = load::plan(directory).ok();
             let stored = record::read(directory, plan.as_ref().unwrap_or(&options.plan), code);
@@ -81,7 +81,7 @@ impl<'a> Ci<'a> {
     ///
     /// # Errors
     /// As for [`Ci::publish`].
-    pub fn publish_records(&self, out: &Path, records: Vec<Record>) -> Result<u8, Failure> {
+    pub fn publish_records(&self, out: &Path, records: Vec<Record>) -> Result<u8, Error> {
         let ending = Ending {
             out,
             tolerance: Tolerance::None,
@@ -98,7 +98,7 @@ impl<'a> Ci<'a> {
     ///
     /// # Errors
     /// Exit code 73 if a file cannot be written.
-    pub fn publish(&self, summary: &Summary<'_>, ending: &Ending<'_>) -> Result<u8, Failure> {
+    pub fn publish(&self, summary: &Summary<'_>, ending: &Ending<'_>) -> Result<u8, Error> {
         let args = self.args;
         let is_single = summary.night.records.len() == 1 && !ending.has_page;
         let code = self.exit_code(summary, ending, is_single);

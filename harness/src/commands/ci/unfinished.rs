@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::commands::ci::github;
 use crate::report::{CiJob, CiRun, junit};
 use crate::store::write_whole;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::program;
 
 /// Outputs that a command line asks for.
@@ -40,24 +40,24 @@ impl Outputs {
     /// Replaces the JUnit file by a failure, which stays if the harness is killed.
     pub fn begin(&self) {
         let text = "the harness has not written its result: it still runs, or it was killed";
-        self.write(&Failure::new(exit::INTERNAL, text), false);
+        self.write(&Error::new(exit::INTERNAL, text), false);
     }
 
     /// Writes that the command has failed.
-    pub fn failed(&self, failure: &Failure) {
+    pub fn failed(&self, error: &Error) {
         if let Some(folder) = self.junit.as_deref().and_then(Path::parent) {
             let _ = std::fs::create_dir_all(folder);
         }
-        self.write(failure, self.github);
+        self.write(error, self.github);
     }
 
     /// Ignores errors, because they would hide the failure.
-    fn write(&self, failure: &Failure, to_github: bool) {
+    fn write(&self, error: &Error, to_github: bool) {
         let run = CiRun {
             name: "harness".into(),
 
-            exit_code: failure.code,
-            sentence: failure.message.clone(),
+            exit_code: error.code,
+            sentence: error.message.clone(),
             command: self.command.clone(),
             ..CiRun::default()
         };

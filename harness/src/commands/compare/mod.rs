@@ -14,7 +14,7 @@ use crate::metrics::summary::{EachInjection, PerSecond};
 use crate::store::summary::{self, Summary};
 use crate::store::verdict::Figures;
 use crate::store::{keep, load};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::median::median;
 use crate::util::stdout::print_line;
 
@@ -39,8 +39,8 @@ struct Row {
 ///
 /// # Errors
 /// A run is missing or damaged.
-pub fn compare(folders: &[PathBuf], fail_if_slower: bool) -> Result<u8, Failure> {
-    let runs: Result<Vec<Compared>, Failure> = folders.iter().map(|folder| read(folder)).collect();
+pub fn compare(folders: &[PathBuf], fail_if_slower: bool) -> Result<u8, Error> {
+    let runs: Result<Vec<Compared>, Error> = folders.iter().map(|folder| read(folder)).collect();
     // Ignore an error: the reader of the output may have closed it.
     let runs = runs?;
     let _ = std::io::Write::write_all(&mut std::io::stdout(), table(&runs).as_bytes());
@@ -55,13 +55,13 @@ pub fn compare(folders: &[PathBuf], fail_if_slower: bool) -> Result<u8, Failure>
     Ok(code)
 }
 
-fn read(folder: &Path) -> Result<Compared, Failure> {
+fn read(folder: &Path) -> Result<Compared, Error> {
     let summary = summary::of(folder).ok_or_else(|| {
         let text = format!(
             "{} is not a run directory: it has no plan.json",
             folder.display()
         );
-        Failure::new(exit::MISSING, text)
+        Error::new(exit::MISSING, text)
     })?;
     if let Some(verdict) = keep::judged_and_deleted(folder) {
         return Ok(Compared {

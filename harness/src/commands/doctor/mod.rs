@@ -22,7 +22,7 @@ use crate::nemesis::needs::{Facility, ways};
 use crate::nemesis::support;
 use crate::run::binaries;
 use crate::util::build;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::print_line;
 use crate::{databases, store};
 
@@ -40,7 +40,7 @@ struct Finding {
 ///
 /// # Errors
 /// The folder for the trials cannot be created.
-pub fn examine() -> Result<u8, Failure> {
+pub fn examine() -> Result<u8, Error> {
     let folder = std::env::temp_dir().join(format!("ordeal-doctor-{}", std::process::id()));
     std::fs::create_dir_all(&folder).map_err(|error| store::cannot_write(&folder, &error))?;
     // Do this first, because it forks and so must run before any thread starts.
@@ -256,7 +256,7 @@ fn cargo() -> Option<String> {
 /// Returns which program of an installed harness is missing; `None` if all are there.
 fn lacking(folder: &Path) -> Option<String> {
     let node = binaries::installed(folder, "node", false);
-    node.err().map(|failure| failure.to_string())
+    node.err().map(|error| error.to_string())
 }
 
 /// Runs a command without showing its output. Returns whether it succeeded.

@@ -11,7 +11,7 @@ use crate::nemesis::faults::{self, FAULTS, survivable};
 use crate::nemesis::support;
 use crate::run::options::RunOptions;
 
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::{databases, store};
 
 /// One fault on one database.
@@ -44,22 +44,23 @@ fn folder(system: &str, fault: &str) -> PathBuf {
 ///
 /// # Errors
 /// A flag is wrong: exit code 64. A database is not installed: exit code 66.
-pub fn of(args: &TableArgs) -> Result<Vec<Cell>, Failure> {
+pub fn of(args: &TableArgs) -> Result<Vec<Cell>, Error> {
     let faults = wanted(args)?;
     if args.binary.is_some() && args.system.len() > 1 {
         let text = "--binary is the program of one system: name a single --system with it";
-        return Err(Failure::new(exit::USAGE, text));
+        return Err(Error::new(exit::USAGE, text));
     }
     let mut cells = Vec::new();
     for (at, name) in args.system.iter().enumerate() {
         if args.system[..at].contains(name) {
             let text = format!("--system names {name} twice: once is enough");
-            return Err(Failure::new(exit::USAGE, text));
+            return Err(Error::new(exit::USAGE, text));
         }
         let system = &*databases::named(name)?;
         // A run without faults finds the usual links of this database.
         let links = options(args, name, "none", args.links.as_deref())?
             .plan
+            .target
             .links;
         let sandbox = named("--sandbox", &args.sandbox, &Wanted::NAMED)?;
         let nodes = args.nodes.min(system.capabilities().max_nodes);
@@ -87,7 +88,7 @@ pub fn of(args: &TableArgs) -> Result<Vec<Cell>, Failure> {
 }
 
 /// Returns the faults that the user chose, in the order of the list of all faults.
-fn wanted(args: &TableArgs) -> Result<Vec<String>, Failure> {
+fn wanted(args: &TableArgs) -> Result<Vec<String>, Error> {
     let systems = args.system.iter().map(|name| databases::named(name));
     let systems = systems.collect::<Result<Vec<_>, _>>()?;
     let mut actions: Vec<&str> = systems
@@ -97,7 +98,7 @@ fn wanted(args: &TableArgs) -> Result<Vec<String>, Failure> {
     actions.sort_unstable();
     actions.dedup();
     for name in &args.nemesis {
-        faults::check_name(name, &actions).map_err(|text| Failure::new(exit::USAGE, text))?;
+        faults::check_name(name, &actions).map_err(|text| Error::new(exit::USAGE, text))?;
     }
     let built_in: Vec<&str> = match args.nemesis.is_empty() {
         true => survivable().map(|fault| fault.name).collect(),
@@ -115,7 +116,7 @@ fn options(
     system: &str,
     fault: &str,
     links: Option<&str>,
-) -> Result<RunOptions, Failure> {
+) -> Result<RunOptions, Error> {
     let most = databases::named(system)?.capabilities().max_nodes;
     let (time, nodes, rate) = (
         args.time.as_secs_f64().to_string(),

@@ -19,7 +19,7 @@ use crate::store::journal::{self, Journal};
 use crate::store::record::Record;
 use crate::store::{cannot_write, write_whole};
 use crate::util::counts::counted;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout::{self, print_line};
 use cells::Cell;
 use trial::{Measured, Trial};
@@ -30,11 +30,11 @@ use trial::{Measured, Trial};
 ///
 /// # Errors
 /// A run cannot begin: a database or a fault is unknown, or something is not installed.
-pub fn print(args: &TableArgs) -> Result<u8, Failure> {
+pub fn print(args: &TableArgs) -> Result<u8, Error> {
     let cells = cells::of(args)?;
     if cells.iter().all(|cell| cell.run.is_err()) {
         let text = "no fault that was asked for can act here: choose others (`ordeal list faults`), or other --links";
-        return Err(Failure::new(exit::UNAVAILABLE, text));
+        return Err(Error::new(exit::UNAVAILABLE, text));
     }
     let series = series(args);
     let path = journal::path(&args.out, &series);
@@ -142,7 +142,7 @@ impl Source for Table<'_> {
         job: &Job,
         record: Record,
         outcome: &Outcome,
-    ) -> Result<Option<Trial>, Failure> {
+    ) -> Result<Option<Trial>, Error> {
         let cell = &self.cells[job.position];
         let trial = Trial {
             exit_code: Some(record.exit_code),
@@ -180,7 +180,7 @@ impl Table<'_> {
 
     /// Prints the table and returns the worst exit code. If all runs have ended, also writes the
     /// file and deletes the journal.
-    fn print(self, journal: Journal<Trial>, broken: Option<Break>) -> Result<u8, Failure> {
+    fn print(self, journal: Journal<Trial>, broken: Option<Break>) -> Result<u8, Error> {
         let trials = self.trials(broken);
         markdown::HEAD
             .lines()
@@ -201,7 +201,7 @@ impl Table<'_> {
 }
 
 /// Writes the table to a file beside the runs.
-fn write(args: &TableArgs, trials: &[Trial]) -> Result<(), Failure> {
+fn write(args: &TableArgs, trials: &[Trial]) -> Result<(), Error> {
     let systems: Vec<&str> = args.system.iter().map(String::as_str).collect();
     // The trials are sorted by system, and each system has the same faults.
     let faults = trials.len() / systems.len();

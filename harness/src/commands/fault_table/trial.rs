@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::store;
 use crate::store::injection::Injection;
 use crate::store::run_end::RunEnd;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// One fault on one database, a cell of the table.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -55,7 +55,7 @@ impl Measured {
     ///
     /// # Errors
     /// Exit code 66 if the run's files are missing, 65 if they are damaged.
-    pub fn of(folder: &Path) -> Result<Measured, Failure> {
+    pub fn of(folder: &Path) -> Result<Measured, Error> {
         let injections = store::load::injections(folder)?;
         let ending: RunEnd = store::read_json(&folder.join(store::ENDING))?;
         let count =

@@ -13,7 +13,7 @@ use crate::report;
 use crate::store::campaign::BUG_REPORT;
 use crate::store::plan::Plan;
 use crate::store::{self, cannot_write, logs};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::files;
 
 /// File with the finding itself, which `--replay` reads.
@@ -37,7 +37,7 @@ struct Stored<T> {
 ///
 /// # Errors
 /// Exit code 65 if the file is damaged or of another format.
-pub fn read(directory: &Path) -> Result<Option<Finding>, Failure> {
+pub fn read(directory: &Path) -> Result<Option<Finding>, Error> {
     let path = directory.join(FINDING);
     let Ok(metadata) = path.metadata() else {
         return Ok(None);
@@ -48,7 +48,7 @@ pub fn read(directory: &Path) -> Result<Option<Finding>, Failure> {
             "{}: {problem}; copy the finding from its campaign again",
             path.display()
         );
-        Failure::new(exit::DAMAGED, text)
+        Error::new(exit::DAMAGED, text)
     };
     if metadata.len() > LARGEST_FILE_BYTES {
         return Err(damaged(&"a finding has at most 32 MiB"));
@@ -68,7 +68,7 @@ pub fn read(directory: &Path) -> Result<Option<Finding>, Failure> {
 ///
 /// # Errors
 /// Exit code 73 if a file cannot be written.
-pub fn describe(finding: &Finding, directory: &Path) -> Result<(), Failure> {
+pub fn describe(finding: &Finding, directory: &Path) -> Result<(), Error> {
     let unwritable = |error: io::Error| cannot_write(directory, &error);
     fs::create_dir_all(directory).map_err(unwritable)?;
     store::write_json(
@@ -82,7 +82,7 @@ pub fn describe(finding: &Finding, directory: &Path) -> Result<(), Failure> {
     write(&directory.join(BUG_REPORT), &report::bug_report(finding))?;
 
     let plan = finding.examination.smallest().map(|case| &case.plan);
-    match plan.filter(|plan| !plan.schedule.is_empty() && is_by_roles(plan)) {
+    match plan.filter(|plan| !plan.stimulus.schedule.is_empty() && is_by_roles(&plan.stimulus)) {
         Some(plan) => {
             let about = format!(
                 "The faults of {}, which fails in {}.",
@@ -91,7 +91,7 @@ pub fn describe(finding: &Finding, directory: &Path) -> Result<(), Failure> {
             );
             write(
                 &directory.join(SCHEDULE),
-                &portable::file(&plan.schedule, &about),
+                &portable::file(&plan.stimulus.schedule, &about),
             )
         }
         None => files::remove(&directory.join(SCHEDULE)).map_err(unwritable),
@@ -105,7 +105,7 @@ pub(super) fn has_copy(directory: &Path, run: &Path) -> bool {
 }
 
 /// Replaces the directory's content by a run's own files and its logs. The nodes' data may hold anything, and stays out.
-pub(super) fn copy_run(run: &Path, directory: &Path, secrets: &Secrets) -> Result<(), Failure> {
+pub(super) fn copy_run(run: &Path, directory: &Path, secrets: &Secrets) -> Result<(), Error> {
     let copy = || -> io::Result<()> {
         files::remove(directory)?;
         fs::create_dir_all(directory.join("nodes"))?;

@@ -16,7 +16,7 @@ use crate::store::campaign::{self, Shard};
 use crate::store::journal::Recorded;
 use crate::store::record::Record;
 use crate::store::{self, cannot_write};
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 
 /// Version of the format of `findings.json`.
 const FORMAT: u32 = 1;
@@ -69,8 +69,9 @@ impl Morning {
                     .extend(swarm.drawn_workloads().into_iter().map(String::from));
             }
             None => {
-                self.faults.extend(options.plan.nemesis.iter().cloned());
-                self.workloads.push(options.plan.workload.clone());
+                self.faults
+                    .extend(options.plan.stimulus.nemesis.iter().cloned());
+                self.workloads.push(options.plan.stimulus.workload.clone());
             }
         }
 
@@ -84,7 +85,7 @@ impl Morning {
     ///
     /// # Errors
     /// Exit code 73 if a file cannot be written.
-    pub fn write(&mut self, summary: &Summary<'_>, state: &str) -> Result<PathBuf, Failure> {
+    pub fn write(&mut self, summary: &Summary<'_>, state: &str) -> Result<PathBuf, Error> {
         fs::create_dir_all(&self.out).map_err(|error| cannot_write(&self.out, &error))?;
         for finding in &summary.findings {
             self.write_directory(finding, summary)?;
@@ -125,7 +126,7 @@ impl Morning {
     ///
     /// # Errors
     /// Exit code 73 if the link cannot be written.
-    pub fn link_latest(&self, summary: &Summary<'_>, code: u8) -> Result<(), Failure> {
+    pub fn link_latest(&self, summary: &Summary<'_>, code: u8) -> Result<(), Error> {
         let records = summary
             .deciding_run(code)
             .into_iter()
@@ -144,7 +145,7 @@ impl Morning {
         has(campaign::INDEX) && (has(campaign::JOURNAL) || !has(campaign::FINDINGS))
     }
 
-    fn write_directory(&mut self, finding: &Finding, summary: &Summary<'_>) -> Result<(), Failure> {
+    fn write_directory(&mut self, finding: &Finding, summary: &Summary<'_>) -> Result<(), Error> {
         let directory = self.out.join(finding.directory());
         let smallest = finding
             .examination
@@ -181,7 +182,7 @@ fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
         json!({"control": claim.control, "failed": claim.rate.failed, "tries": claim.rate.tries, "shows_need": claim.shows_need()})
     });
     let smallest = finding.examination.smallest().map(|case| {
-        json!({"faults": case.plan.schedule.len(), "nodes": case.plan.nodes, "seconds": case.plan.time.as_secs_f64()})
+        json!({"faults": case.plan.stimulus.schedule.len(), "nodes": case.plan.stimulus.nodes, "seconds": case.plan.stimulus.time.as_secs_f64()})
     });
 
     json!({
@@ -205,6 +206,6 @@ fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
     })
 }
 
-fn write(path: &Path, text: &str) -> Result<(), Failure> {
+fn write(path: &Path, text: &str) -> Result<(), Error> {
     store::write_whole(path, text.as_bytes()).map_err(|error| cannot_write(path, &error))
 }

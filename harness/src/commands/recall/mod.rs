@@ -17,7 +17,7 @@ use crate::run::options::RunOptions;
 use crate::store::journal::Journal;
 use crate::store::recall::Try;
 use crate::store::{cannot_write, write_whole};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::markdown::code;
 use crate::util::stdout::{self, print_line};
 use tries::{Hunt, Tries};
@@ -32,7 +32,7 @@ const TABLE: &str = "recall.md";
 ///
 /// # Errors
 /// There is no such bug, the node cannot be built, or the results cannot be written.
-pub fn run(args: &RecallArgs) -> Result<u8, Failure> {
+pub fn run(args: &RecallArgs) -> Result<u8, Error> {
     let (table, is_accused, is_partial) = match &args.published {
         Some(folder) => {
             let bugs = published::read(folder, &args.bugs)?;
@@ -64,7 +64,7 @@ pub fn run(args: &RecallArgs) -> Result<u8, Failure> {
 }
 
 /// Does the tries that the journal lacks. Returns all, and whether some are still missing.
-fn hunt(hunts: Vec<Hunt>, args: &RecallArgs) -> Result<(Vec<Try>, bool), Failure> {
+fn hunt(hunts: Vec<Hunt>, args: &RecallArgs) -> Result<(Vec<Try>, bool), Error> {
     // Tries of other builds, other budgets or with less of the machine cannot be compared.
     let mut build = vec![checksum(Path::new("/proc/self/exe"))];
     if args.published.is_none() {
@@ -98,7 +98,7 @@ fn budget(args: &RecallArgs) -> Duration {
 }
 
 /// Returns the options of runs with these flags. With `is_blind` the swarm draws everything else.
-fn options(flags: &[String], is_blind: bool, args: &RecallArgs) -> Result<RunOptions, Failure> {
+fn options(flags: &[String], is_blind: bool, args: &RecallArgs) -> Result<RunOptions, Error> {
     let mut all: Vec<OsString> = flags.iter().map(Into::into).collect();
     all.extend([
         "--stop-on-violation".into(),

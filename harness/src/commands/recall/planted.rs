@@ -8,16 +8,16 @@ use crate::databases::STORE;
 use crate::run::binaries;
 use crate::store::recall::{HEALTHY, Try};
 use crate::util::closest::no_such;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Builds or finds the healthy node and the one with planted bugs. No try should pay for that.
-pub(super) fn programs() -> Result<[PathBuf; 2], Failure> {
+pub(super) fn programs() -> Result<[PathBuf; 2], Error> {
     let program = |bugs| binaries::program(STORE.package(), bugs);
     Ok([program(false)?, program(true)?])
 }
 
 /// Returns one hunt for each bug that the user named, or for all and the healthy node.
-pub(super) fn hunts(args: &RecallArgs) -> Result<Vec<Hunt>, Failure> {
+pub(super) fn hunts(args: &RecallArgs) -> Result<Vec<Hunt>, Error> {
     let bugs = chosen(&args.bugs)?;
     let [healthy, planted] = programs()?;
     let hunt = |name: String| {
@@ -52,7 +52,7 @@ pub(super) fn hunts(args: &RecallArgs) -> Result<Vec<Hunt>, Failure> {
     bugs.into_iter().map(hunt).collect()
 }
 
-fn chosen(given: &[String]) -> Result<Vec<String>, Failure> {
+fn chosen(given: &[String]) -> Result<Vec<String>, Error> {
     if given.is_empty() {
         let all = STORE.planted_bugs().names();
         return Ok([HEALTHY].into_iter().chain(all).map(String::from).collect());
@@ -61,7 +61,7 @@ fn chosen(given: &[String]) -> Result<Vec<String>, Failure> {
     for name in given.iter().map(|name| name.trim()) {
         if name != HEALTHY && STORE.planted_bugs().find(name).is_none() {
             let known: Vec<&str> = STORE.planted_bugs().names().chain([HEALTHY]).collect();
-            return Err(Failure::new(exit::USAGE, no_such("bug", name, &known)));
+            return Err(Error::new(exit::USAGE, no_such("bug", name, &known)));
         }
         if !bugs.iter().any(|other| other == name) {
             bugs.push(name.into());

@@ -13,7 +13,7 @@ use crate::databases;
 use crate::store::failures::{Entry, RunFailure};
 use crate::store::recall::Finding;
 use crate::util::closest::no_such;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::{servers, stdout};
 
 /// Largest file in bytes.
@@ -133,7 +133,7 @@ impl Target {
     }
 
     /// Returns the flags of its runs. `None` if this version is not installed.
-    fn installed(&self) -> Result<Option<Vec<String>>, Failure> {
+    fn installed(&self) -> Result<Option<Vec<String>>, Error> {
         let system = databases::named(&self.system)?;
         let program = system.executable();
         let mut flags = [&[format!("--system={}", self.system)], &self.flags[..]].concat();
@@ -164,7 +164,7 @@ impl Target {
 ///
 /// # Errors
 /// Exit code 66 if there are none, 65 if a file is wrong, and 64 if a name is unknown.
-pub(super) fn read(folder: &Path, names: &[String]) -> Result<Vec<Bug>, Failure> {
+pub(super) fn read(folder: &Path, names: &[String]) -> Result<Vec<Bug>, Error> {
     let files = folder
         .read_dir()
         .into_iter()
@@ -184,19 +184,18 @@ pub(super) fn read(folder: &Path, names: &[String]) -> Result<Vec<Bug>, Failure>
             "{} has no files NAME.toml: name the directory `bugs` of Ordeal's sources",
             folder.display()
         );
-        return Err(Failure::new(exit::MISSING, text));
+        return Err(Error::new(exit::MISSING, text));
     }
     let known: Vec<&str> = bugs.iter().map(|bug| bug.name.as_str()).collect();
     if let Some(name) = names.iter().find(|name| !known.contains(&name.as_str())) {
-        return Err(Failure::new(exit::USAGE, no_such("bug", name, &known)));
+        return Err(Error::new(exit::USAGE, no_such("bug", name, &known)));
     }
     bugs.retain(|bug| names.is_empty() || names.contains(&bug.name));
     Ok(bugs)
 }
 
-fn one(path: &Path) -> Result<Bug, Failure> {
-    let wrong =
-        |problem: String| Failure::new(exit::DAMAGED, format!("{}{problem}", path.display()));
+fn one(path: &Path) -> Result<Bug, Error> {
+    let wrong = |problem: String| Error::new(exit::DAMAGED, format!("{}{problem}", path.display()));
     if path.metadata().is_ok_and(|file| file.len() > MAX_BYTES) {
         return Err(wrong(" is too large: a bug has at most 64 KiB".into()));
     }
@@ -221,7 +220,7 @@ fn one(path: &Path) -> Result<Bug, Failure> {
 }
 
 /// Returns the hunts: one blind swarm for each version, however many bugs it has, and then the aimed runs.
-pub(super) fn hunts(bugs: &[Bug], args: &RecallArgs) -> Result<Vec<Hunt>, Failure> {
+pub(super) fn hunts(bugs: &[Bug], args: &RecallArgs) -> Result<Vec<Hunt>, Error> {
     let affected = bugs.iter().map(|bug| (&bug.affected, Some(bug)));
     let controls = bugs
         .iter()

@@ -20,7 +20,7 @@ use crate::store::journal::{self, Journal};
 use crate::store::keep::{self, Keep};
 use crate::store::recall::{self, Finding, Try};
 use crate::store::record::Record;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 use crate::util::sync::lock;
 use crate::util::{files, stdout};
 
@@ -107,7 +107,7 @@ impl<'a> Tries<'a> {
     }
 
     /// Does the tries, `together` at a time. Each swarm sees the load of the others, and gives way.
-    pub(super) fn run(&self, together: u16) -> Result<(), Failure> {
+    pub(super) fn run(&self, together: u16) -> Result<(), Error> {
         let work = || {
             let mut scheduler = Scheduler::new(Limits::for_source(together.into()))?;
             let next = || lock(&self.waiting).pop_front();
@@ -135,10 +135,10 @@ impl<'a> Tries<'a> {
         so_far: Try,
         together: u16,
         scheduler: &mut Scheduler,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         let name = name(&so_far);
         let mut options = hunt.options.clone();
-        options.plan.seed =
+        options.plan.stimulus.seed =
             crc32c::crc32c(format!("{} {name}", lock(&self.journal).current().seed).as_bytes())
                 .into();
         options.keep = Keep::All;
@@ -189,10 +189,10 @@ struct Search<'a> {
 impl Observer for Search<'_> {
     fn begins(&mut self, job: &mut Job) {
         // Once the evidence has shown the bug, episodes go on to learn whether clients see it, too.
-        job.options.plan.stop_on_evidence = self.so_far.inside_s.is_none();
+        job.options.plan.stimulus.stop_on_evidence = self.so_far.inside_s.is_none();
     }
 
-    fn ended(&mut self, job: &Job, record: Record, outcome: &Outcome) -> Result<(), Failure> {
+    fn ended(&mut self, job: &Job, record: Record, outcome: &Outcome) -> Result<(), Error> {
         let directory = &outcome.folder;
         if self.so_far.episodes == 0 && !record.has_worked() && !outcome.interrupted {
             stdout::complain(&format!(
@@ -256,7 +256,7 @@ fn add(so_far: &mut Try, job: &Job, record: Record, outcome: &Outcome) {
     }
 
     let run = record.run.unwrap_or_default();
-    let schedule = &job.options.plan.schedule_name;
+    let schedule = &job.options.plan.stimulus.schedule_name;
     for failure in record.failures {
         let what = failure.recall_lines().next().unwrap_or_default();
         let is_same = |earlier: &Finding| {

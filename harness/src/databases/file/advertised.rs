@@ -13,7 +13,7 @@ use super::config::Config;
 use crate::databases::hosts;
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::store;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 const PLACEHOLDER: &str = "{advertised_peer}";
 
@@ -62,12 +62,12 @@ pub fn write_hosts(
     node: NodeId,
     has_user: bool,
     names: &str,
-) -> Result<(), Failure> {
+) -> Result<(), Error> {
     if has_user {
         let text = format!(
             "with proxies, {PLACEHOLDER} does not work for nodes that run as node.user: use --links packets"
         );
-        return Err(Failure::new(exit::UNAVAILABLE, text));
+        return Err(Error::new(exit::UNAVAILABLE, text));
     }
     let lines = lines(addresses, node);
     let path = file(addresses, node);

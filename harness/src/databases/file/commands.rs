@@ -22,7 +22,7 @@ use crate::databases::server_user::ServerUser;
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::store;
 use crate::util::debug_log;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::sync::lock;
 
 /// Number of last lines of a failed command that a message quotes.
@@ -68,10 +68,10 @@ impl Commands {
         folder: PathBuf,
         binary: PathBuf,
         flags: Vec<String>,
-    ) -> Result<Commands, Failure> {
+    ) -> Result<Commands, Error> {
         let mut users = BTreeMap::new();
         for name in config.services.iter().flat_map(Node::users) {
-            let user = ServerUser::find(name).map_err(|why| Failure::new(exit::MISSING, why))?;
+            let user = ServerUser::find(name).map_err(|why| Error::new(exit::MISSING, why))?;
             users.extend(user.map(|user| (name.to_owned(), user)));
         }
         let nodes = match users.values().next() {
@@ -92,7 +92,7 @@ impl Commands {
             changed: Mutex::default(),
         };
         commands.volumes = (commands.place_volumes(&folder))
-            .map_err(|problem| Failure::new(exit::DAMAGED, problem))?;
+            .map_err(|problem| Error::new(exit::DAMAGED, problem))?;
         Ok(commands)
     }
 
@@ -378,7 +378,7 @@ impl Commands {
     ///
     /// # Errors
     /// A file cannot be written: exit code 73. A command fails: exit code 66.
-    pub fn prepare(&self, node: NodeId) -> Result<(), Failure> {
+    pub fn prepare(&self, node: NodeId) -> Result<(), Error> {
         if let Some((image, container)) = self.image(node).zip(self.container(node)) {
             self.furnish(node, &image, &container)?;
             return self.run_setup(node);
@@ -439,12 +439,12 @@ impl Commands {
         Ok(())
     }
 
-    fn run_setup(&self, node: NodeId) -> Result<(), Failure> {
+    fn run_setup(&self, node: NodeId) -> Result<(), Error> {
         for command in &self.described(node).setup {
             self.execute(command, node, Entry::Start)
                 .map_err(|problem| {
                     let text = format!("the setup command of {node} {problem}");
-                    Failure::new(exit::MISSING, text)
+                    Error::new(exit::MISSING, text)
                 })?;
         }
         Ok(())

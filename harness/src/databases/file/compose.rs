@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{image_builds, names, roles, template};
 use crate::store::plan::TimeLimits;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::program::quoted;
 use crate::util::stdout;
 
@@ -57,12 +57,12 @@ pub struct Remarks {
 ///
 /// # Errors
 /// Exit code 66 if a file is missing, and 65 if one is wrong.
-pub fn translate(path: &Path) -> Result<Translation, Failure> {
+pub fn translate(path: &Path) -> Result<Translation, Error> {
     let shell = std::env::vars_os()
         .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
     let mut project = compose::read(path, shell.collect()).map_err(|error| match error {
-        compose::Error::Missing(text) => Failure::new(exit::MISSING, text),
-        compose::Error::Wrong(text) => Failure::new(exit::DAMAGED, text),
+        compose::Error::Missing(text) => Error::new(exit::MISSING, text),
+        compose::Error::Wrong(text) => Error::new(exit::DAMAGED, text),
     })?;
 
     let line = |key: &str, value: &Value| format!("\n{key} = {}", toml(value));
@@ -122,7 +122,7 @@ pub fn translate(path: &Path) -> Result<Translation, Failure> {
 }
 
 /// Refuses a Compose file without test templates, and shows the system file that gives it a client.
-pub fn without_load(path: &Path, service: &str, templates: &str) -> Failure {
+pub fn without_load(path: &Path, service: &str, templates: &str) -> Error {
     let (file, name) = (path.display(), path.file_name().unwrap_or_default());
     let lines = format!(
         "format = 1\n{FIELD} = {name:?}\n\n[client]\nservice = {service:?}\n\
@@ -133,7 +133,7 @@ pub fn without_load(path: &Path, service: &str, templates: &str) -> Failure {
     let text = format!(
         "no container of {file} has a test template in {templates} or looks like a load (services.NAME.load = true): adapt the lines above, save them beside it as ordeal.toml, and test that file"
     );
-    Failure::new(exit::DAMAGED, text)
+    Error::new(exit::DAMAGED, text)
 }
 
 /// Stands for the number of a replica until the user's own braces are escaped. No command or name can contain it.

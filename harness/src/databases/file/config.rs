@@ -574,7 +574,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("my.toml");
         std::fs::write(&path, text).unwrap();
-        super::super::reader::read(&path, None).map_err(|failure| failure.message)
+        super::super::reader::read(&path, None).map_err(|error| error.message)
     }
 
     const GOOD: &str = r#"

@@ -20,7 +20,7 @@ use crate::cluster::storage::{Storage, WritableMount};
 use crate::network::addresses::NodeId;
 use crate::network::name_server;
 use crate::store;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Value of `{data}` in a container.
 pub const DATA: &str = "/ordeal/data";
@@ -228,13 +228,13 @@ impl Commands {
     ///
     /// # Errors
     /// Exit code 73 if their files cannot be copied.
-    pub(super) fn create_volumes(&self, wanted: impl Fn(&Placed) -> bool) -> Result<(), Failure> {
+    pub(super) fn create_volumes(&self, wanted: impl Fn(&Placed) -> bool) -> Result<(), Error> {
         let results = self.is_results();
         for volume in self.volumes.iter().filter(|one| wanted(one)) {
             let made = self
                 .image(volume.node)
                 .map_or(Ok(()), |image| volume.create(&image, &results));
-            made.map_err(|problem| Failure {
+            made.map_err(|problem| Error {
                 code: exit::CANNOT_WRITE,
                 ..self.refuse(volume.node, "volumes", &problem)
             })?;
@@ -242,7 +242,7 @@ impl Commands {
         Ok(())
     }
 
-    fn refuse(&self, node: NodeId, field: &str, problem: &str) -> Failure {
+    fn refuse(&self, node: NodeId, field: &str, problem: &str) -> Error {
         self.config
             .places
             .refuse(&self.described(node).field(field), problem)
@@ -257,7 +257,7 @@ impl Commands {
         node: NodeId,
         image: &Image,
         container: &Container,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         if self.first_words(node, image).is_empty() {
             return Err(self.refuse(node, "image", "it has no command: give the service one"));
         }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::util::build::{cargo, install_command, is_newer, programs, sources};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout;
 
 /// Program of this package that is the client of [`OF_HARNESS`]. Commands of a system file may name it, too.
@@ -12,8 +12,8 @@ pub const CLIENT: &str = "ordeal-client";
 /// Drivers that need no crates but those of the harness. All others are in the workspace `drivers`.
 const OF_HARNESS: [&str; 2] = ["etcd", "node"];
 
-fn missing(text: String) -> Failure {
-    Failure::new(exit::MISSING, text)
+fn missing(text: String) -> Error {
+    Error::new(exit::MISSING, text)
 }
 
 /// Returns the program of a driver, with its arguments. A checkout builds it on first use, an installed harness
@@ -21,7 +21,7 @@ fn missing(text: String) -> Failure {
 ///
 /// # Errors
 /// Exit code 66 if the program is missing or cannot be built.
-pub fn program(driver: &str) -> Result<(PathBuf, Vec<String>), Failure> {
+pub fn program(driver: &str) -> Result<(PathBuf, Vec<String>), Error> {
     match OF_HARNESS.contains(&driver) {
         true => Ok((client()?, vec![driver.into()])),
         false => Ok((of_drivers(driver)?, Vec::new())),
@@ -32,7 +32,7 @@ pub fn program(driver: &str) -> Result<(PathBuf, Vec<String>), Failure> {
 ///
 /// # Errors
 /// Exit code 66 if it is missing or cannot be built.
-pub fn client() -> Result<PathBuf, Failure> {
+pub fn client() -> Result<PathBuf, Error> {
     if let Some(installed) = installed(CLIENT) {
         return installed;
     }
@@ -60,7 +60,7 @@ pub fn client() -> Result<PathBuf, Failure> {
 }
 
 /// Returns the path of a program beside an installed harness. `None` in a checkout.
-fn installed(name: &str) -> Option<Result<PathBuf, Failure>> {
+fn installed(name: &str) -> Option<Result<PathBuf, Error>> {
     programs().map(|folder| {
         let path = folder.join(name);
         match path.is_file() {
@@ -74,7 +74,7 @@ fn installed(name: &str) -> Option<Result<PathBuf, Failure>> {
     })
 }
 
-fn of_drivers(driver: &str) -> Result<PathBuf, Failure> {
+fn of_drivers(driver: &str) -> Result<PathBuf, Error> {
     let name = format!("ordeal-{driver}");
     if let Some(installed) = installed(&name) {
         return installed;
@@ -118,7 +118,7 @@ fn of_drivers(driver: &str) -> Result<PathBuf, Failure> {
     run(build, driver).map(|()| built)
 }
 
-fn run(mut build: Command, driver: &str) -> Result<(), Failure> {
+fn run(mut build: Command, driver: &str) -> Result<(), Error> {
     match build.status() {
         Ok(status) if status.success() => Ok(()),
         Ok(_) => Err(missing(format!(

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 
 use compose::Build;
 
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout;
 use crate::util::sync::lock;
 
@@ -22,7 +22,7 @@ pub fn offer(image: &str, build: &Build) {
 ///
 /// # Errors
 /// Exit code 69 without an engine, and 66 if the build fails.
-pub fn ensure(image: &str) -> Result<(), Failure> {
+pub fn ensure(image: &str) -> Result<(), Error> {
     let Some(recipe) = lock(&RECIPES).remove(image) else {
         return Ok(());
     };
@@ -43,11 +43,11 @@ pub fn ensure(image: &str) -> Result<(), Failure> {
     }
     let engine = first_that(&["version"]).ok_or_else(|| {
         let text = format!("the image {image} must be built: start Docker, or install Podman");
-        Failure::new(exit::UNAVAILABLE, text)
+        Error::new(exit::UNAVAILABLE, text)
     })?;
     stdout::complain(&format!("image {image}: building it with {engine}"));
     build(engine, image, &recipe).map_err(|error| {
-        Failure::new(
+        Error::new(
             exit::MISSING,
             format!("{engine} could not build the image {image}: {error}"),
         )

@@ -16,7 +16,7 @@ use super::volumes::{Volume, is_target};
 use super::{File, kernel_settings, names, template};
 use crate::network::layout::Layout;
 use crate::store::plan::TimeLimits;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 const ONE_COMMAND: &str = "a container has one command: make each program a service of its own";
 
@@ -171,8 +171,8 @@ impl File {
         &self,
         binary: Option<&Path>,
         upgrade: Option<&Path>,
-    ) -> Result<Vec<Name>, Failure> {
-        let usage = |text: String| Err(Failure::new(exit::USAGE, text));
+    ) -> Result<Vec<Name>, Error> {
+        let usage = |text: String| Err(Error::new(exit::USAGE, text));
         let (tested, first) = (self.config.tested(), binary.and_then(Name::unless_program));
         let has_image = first.is_some() || tested.image.is_some();
         if has_image && !has_one_command(tested) {
@@ -207,7 +207,7 @@ impl File {
     ///
     /// # Errors
     /// As for [`get`].
-    pub(super) fn start_limit(&self, binary: Option<&Path>) -> Result<Option<Duration>, Failure> {
+    pub(super) fn start_limit(&self, binary: Option<&Path>) -> Result<Option<Duration>, Error> {
         let mut limit = self.config.limits().start;
         if limit.is_some() && !self.config.places.is_translated("cluster.starts_within") {
             return Ok(limit);
@@ -231,7 +231,7 @@ impl File {
         config: &mut Config,
         layout: &Layout,
         binary: &Path,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         for (service, role) in config.services.iter_mut().zip(layout.services()) {
             let given = Name::unless_program(binary).filter(|_| role.is_tested);
             let Some(name) = given.or(self.image_of(service)) else {

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use images::{Cache, Error, Host, Image, Name};
+use images::{Cache, Host, Image, Name};
 use sandbox::isolation::{self, Wanted, ids};
 
 use super::driver;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::stdout;
 use crate::util::sync::lock;
 
@@ -18,7 +18,7 @@ use crate::util::sync::lock;
 ///
 /// # Errors
 /// Exit code 66 if it is missing, 65 if it is damaged, 69 if it cannot be fetched or run, and 73 if it cannot be stored.
-pub fn get(name: &Name) -> Result<Arc<Image>, Failure> {
+pub fn get(name: &Name) -> Result<Arc<Image>, Error> {
     static KNOWN: Mutex<BTreeMap<Name, Arc<Image>>> = Mutex::new(BTreeMap::new());
     let mut known = lock(&KNOWN);
     if let Some(image) = known.get(name) {
@@ -42,12 +42,12 @@ pub fn get(name: &Name) -> Result<Arc<Image>, Failure> {
     let image = Cache(home.unwrap_or_else(usual).join(own)).get(name, &Terminal(name));
     let image = image.map_err(|error| {
         let (code, problem) = match error {
-            Error::Missing(problem) => (exit::MISSING, problem),
-            Error::Damaged(problem) => (exit::DAMAGED, problem),
-            Error::Unavailable(problem) => (exit::UNAVAILABLE, problem),
-            Error::Cache(problem) => (exit::CANNOT_WRITE, problem),
+            images::Error::Missing(problem) => (exit::MISSING, problem),
+            images::Error::Damaged(problem) => (exit::DAMAGED, problem),
+            images::Error::Unavailable(problem) => (exit::UNAVAILABLE, problem),
+            images::Error::Cache(problem) => (exit::CANNOT_WRITE, problem),
         };
-        Failure::new(code, format!("the image {name}: {problem}"))
+        Error::new(code, format!("the image {name}: {problem}"))
     })?;
     Ok(known.entry(name.clone()).or_insert(Arc::new(image)).clone())
 }
@@ -64,13 +64,13 @@ pub fn absolute(binary: &Path) -> PathBuf {
 ///
 /// # Errors
 /// Exit code 69 without a sandbox.
-pub fn check_sandbox(wanted: Wanted) -> Result<(), Failure> {
+pub fn check_sandbox(wanted: Wanted) -> Result<(), Error> {
     let remedy = match wanted {
         Wanted::Off => "drop --sandbox off",
         _ if isolation::problem().is_some() => NO_SANDBOX,
         _ => return Ok(()),
     };
-    Err(Failure::new(
+    Err(Error::new(
         exit::UNAVAILABLE,
         format!("images run only in the sandbox: {remedy}"),
     ))
@@ -87,7 +87,7 @@ impl Host for Terminal<'_> {
 
     fn puller(&self) -> images::Result<Command> {
         let (path, _) = driver::program("pull").map_err(|failure| {
-            Error::Missing(format!(
+            images::Error::Missing(format!(
                 "neither Docker nor Podman has it, and for a pull {failure}"
             ))
         })?;
@@ -98,7 +98,8 @@ impl Host for Terminal<'_> {
         if ids::own().0 == 0 {
             return work();
         }
-        isolation::act(Wanted::On, &|_| {}, work)
-            .map_err(|_| Error::Unavailable(format!("it needs the sandbox: {NO_SANDBOX}")))?
+        isolation::act(Wanted::On, &|_| {}, work).map_err(|_| {
+            images::Error::Unavailable(format!("it needs the sandbox: {NO_SANDBOX}"))
+        })?
     }
 }

@@ -10,7 +10,7 @@ use super::check::{Mistake, mistake};
 use super::commands::Commands;
 use super::config::Node;
 use crate::util::closest::no_such;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Entry of `ulimits`. A negative number is no limit.
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -79,11 +79,11 @@ impl Commands {
     ///
     /// # Errors
     /// Exit code 69 if the kernel refuses a value.
-    pub(super) fn try_kernel_settings(&self) -> Result<(), Failure> {
+    pub(super) fn try_kernel_settings(&self) -> Result<(), Error> {
         for service in &self.config.services {
             let refuse = |field: &str, problem: String| {
                 let refusal = self.config.places.refuse(&service.field(field), &problem);
-                Err(Failure::new(exit::UNAVAILABLE, refusal.message))
+                Err(Error::new(exit::UNAVAILABLE, refusal.message))
             };
 
             for limit in service.ulimits() {

@@ -34,7 +34,7 @@ mod services;
 mod settings;
 mod suite;
 mod template;
-pub(super) mod variants;
+pub mod variants;
 mod volumes;
 
 use std::collections::BTreeMap;
@@ -59,7 +59,7 @@ use crate::databases::{Capabilities, Database, Executable, VersionCommand};
 use crate::network::addresses::RunAddresses;
 use crate::store;
 use crate::store::plan::Plan;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::sync::lock;
 use crate::util::{build, temporary};
 
@@ -82,7 +82,7 @@ struct File {
     path: PathBuf,
     config: Config,
     /// What the clients speak, once somebody has asked.
-    hello: OnceLock<Result<Hello, Failure>>,
+    hello: OnceLock<Result<Hello, Error>>,
 }
 
 /// Program of a client, with its arguments.
@@ -144,7 +144,7 @@ pub fn shipped() -> BTreeMap<String, PathBuf> {
 ///
 /// # Errors
 /// Exit code 66 if the file is missing, 65 if it is wrong.
-pub fn load(name: &str, path: &Path) -> Result<Arc<dyn Database>, Failure> {
+pub fn load(name: &str, path: &Path) -> Result<Arc<dyn Database>, Error> {
     // A campaign plans many runs of one file, and each question for the verbs starts a client.
     static LOADED: Mutex<BTreeMap<String, Arc<Described>>> = Mutex::new(BTreeMap::new());
     let mut loaded = lock(&LOADED);
@@ -187,7 +187,7 @@ impl File {
     ///
     /// # Errors
     /// Exit code 66 if there is no such program.
-    fn client(&self) -> Result<Option<ClientProgram>, Failure> {
+    fn client(&self) -> Result<Option<ClientProgram>, Error> {
         let client = &self.config.client;
         if let Some(driver) = &client.driver {
             let (path, arguments) = driver::program(driver)?;
@@ -208,15 +208,15 @@ impl File {
         Search::new(self.config.install.as_ref(), None).find(&self.folder(), program)
     }
 
-    fn lacks(&self, field: &str, program: &str) -> Failure {
+    fn lacks(&self, field: &str, program: &str) -> Error {
         let place = self.config.places.of(field, Some(program));
         let advice = install::advice(self.config.install.as_ref());
         let text = format!("{place} names the program '{program}', which does not exist: {advice}");
-        Failure::new(exit::MISSING, text)
+        Error::new(exit::MISSING, text)
     }
 
     /// Returns what the clients speak. Starts a client program once to ask it.
-    fn hello(&self) -> Result<&Hello, &Failure> {
+    fn hello(&self) -> Result<&Hello, &Error> {
         let asked = self.hello.get_or_init(|| self.ask(&self.config));
         asked.as_ref()
     }
@@ -225,7 +225,7 @@ impl File {
     ///
     /// # Errors
     /// Exit code 66 if there is no such program, and 65 if it refuses its settings.
-    fn ask(&self, config: &Config) -> Result<Hello, Failure> {
+    fn ask(&self, config: &Config) -> Result<Hello, Error> {
         let Some(program) = self.client()? else {
             let cas = config.client.cas.is_some().then_some("cas");
             let verbs = ["read", "write"]
@@ -256,7 +256,7 @@ impl File {
             } else {
                 exit::MISSING
             };
-            Failure::new(code, format!("{file}: {}", missing.problem))
+            Error::new(code, format!("{file}: {}", missing.problem))
         })
     }
 }
@@ -331,7 +331,7 @@ impl Database for Described {
         &self,
         binary: Option<&Path>,
         may_kill: &[String],
-    ) -> Result<Option<Arc<dyn Database>>, Failure> {
+    ) -> Result<Option<Arc<dyn Database>>, Error> {
         let (name, file) = (self.name.clone(), self.file.clone());
         let mut capabilities = capabilities::of(&file);
         // A wrong flag must show before a long pull.
@@ -339,7 +339,7 @@ impl Database for Described {
         for name in may_kill {
             file.config
                 .check_killable(name)
-                .map_err(|problem| Failure::new(exit::USAGE, format!("--may-kill: {problem}")))?;
+                .map_err(|problem| Error::new(exit::USAGE, format!("--may-kill: {problem}")))?;
         }
 
         capabilities.templates = file.discover(binary)?;
@@ -362,7 +362,7 @@ impl Database for Described {
         })))
     }
 
-    fn guesses(&self, binary: Option<&Path>) -> Result<Vec<Guess>, Failure> {
+    fn guesses(&self, binary: Option<&Path>) -> Result<Vec<Guess>, Error> {
         self.file.images(binary, None)?;
         let roles = self.file.roles(binary, &self.file.discover(binary)?)?;
         Ok(roles::explain(&self.file.config, &roles))
@@ -372,7 +372,7 @@ impl Database for Described {
         &self,
         binary: Option<&Path>,
         upgrade: Option<&Path>,
-    ) -> Result<Vec<::images::Name>, Failure> {
+    ) -> Result<Vec<::images::Name>, Error> {
         self.file.images(binary, upgrade)
     }
 
@@ -450,7 +450,7 @@ impl Database for Described {
         })
     }
 
-    fn check_results(&self, out: &Path, sandbox: Wanted) -> Result<(), Failure> {
+    fn check_results(&self, out: &Path, sandbox: Wanted) -> Result<(), Error> {
         let user = self
             .file
             .config
@@ -485,7 +485,7 @@ impl Database for Described {
         addresses: Arc<RunAddresses>,
         plan: &Plan,
         binary: PathBuf,
-    ) -> Result<Box<dyn Deployment>, Failure> {
+    ) -> Result<Box<dyn Deployment>, Error> {
         let (planned, services) = (addresses.layout().services(), &self.file.config.services);
         if !planned
             .iter()
@@ -501,15 +501,15 @@ impl Database for Described {
         for (file, copy) in copies(&self.file.path, &self.file.config, addresses.folder()) {
             std::fs::copy(file, &copy).map_err(|error| store::cannot_write(&copy, &error))?;
         }
-        let level = plan.load.isolation.as_deref();
+        let level = plan.contract.isolation.as_deref();
         let mut config = Config {
             client: self.file.config.client.at(level),
             ..Config::clone(&self.file.config)
         };
-        let chosen = plan.settings.iter();
+        let chosen = plan.settings().into_iter();
         config
             .settings
-            .extend(chosen.map(|(name, value)| (name.clone(), settings::Text(value.clone()))));
+            .extend(chosen.map(|(name, value)| (name, settings::Text(value))));
         if settings::of_client(&config) != settings::of_client(&self.file.config) {
             // So wrong values of a level or of --setting are found before any node starts.
             self.file.ask(&config)?;
@@ -529,7 +529,7 @@ impl Database for Described {
             self.file.folder(),
             // The programs start in the folder of the system file.
             std::path::absolute(&binary).unwrap_or(binary),
-            plan.node_flags.clone(),
+            plan.node_flags(),
         )?;
         let commands = Arc::new(commands);
         let suite = suite::OwnSuite::new(&self.file, commands.clone(), &templates)?;
@@ -543,7 +543,7 @@ impl Database for Described {
         {
             commands.prepare(node)?;
         }
-        let again = |failure: &Failure| Failure::new(failure.code, failure.message.clone());
+        let again = |error: &Error| Error::new(error.code, error.message.clone());
         let verbs = self.file.hello().map_err(again)?.verbs.clone();
         let client = self.file.client()?;
         Ok(Box::new(Cluster::new(
@@ -551,8 +551,8 @@ impl Database for Described {
             suite,
             client,
             verbs,
-            plan.limits,
-            plan.load.clone(),
+            plan.limits(),
+            plan.stimulus.load.clone(),
         )?))
     }
 }

@@ -15,7 +15,7 @@ use super::template;
 use crate::network::addresses::NodeId;
 use crate::network::name_server::{self, NameServer, Zone};
 use crate::store;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Longest host name that the kernel takes.
 const LONGEST: usize = 64;
@@ -163,7 +163,7 @@ impl Commands {
     ///
     /// # Errors
     /// Exit code 69 if the file chooses names or addresses that this run cannot give. 73 if the file cannot be written.
-    pub fn publish_names(&self) -> Result<(), Failure> {
+    pub fn publish_names(&self) -> Result<(), Error> {
         let path = self.addresses.folder().join("nodes/hosts");
         let of_machine = std::fs::read_to_string("/etc/hosts").unwrap_or_default();
         std::fs::write(&path, self.hosts() + &of_machine)
@@ -192,7 +192,7 @@ impl Commands {
             let problem =
                 format!("{problem}: see `ordeal doctor`, or use the placeholder {{address}}");
             let refusal = self.config.places.refuse(&service.field(field), &problem);
-            return Err(Failure::new(exit::UNAVAILABLE, refusal.message));
+            return Err(Error::new(exit::UNAVAILABLE, refusal.message));
         }
         Ok(())
     }

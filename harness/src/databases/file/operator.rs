@@ -135,7 +135,7 @@ impl Commands {
             Some(port) => self.fill(&format!("{{address}}:{{port.{port}}}"), scope.node),
             None => self.addresses.client(scope.node).to_string(),
         };
-        let http = http_from(None, within).map_err(|failure| failure.message)?;
+        let http = http_from(None, within).map_err(|error| error.message)?;
         let mut request = http.request(method, format!("http://{address}{path}"));
         if let Some(body) = &call.body {
             let body = self.fill_in_scope(body, scope)?;
@@ -205,7 +205,7 @@ impl Operator for Arc<Commands> {
     }
 
     fn set_up(&self, node: NodeId) -> Result<(), String> {
-        self.prepare(node).map_err(|failure| failure.message)
+        self.prepare(node).map_err(|error| error.message)
     }
 }
 

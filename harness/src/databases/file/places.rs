@@ -6,7 +6,7 @@ use std::sync::Arc;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Text of a system file. Lines that were translated from a Compose file follow its own.
 #[derive(Debug, Default)]
@@ -114,9 +114,9 @@ impl Places {
     }
 
     /// Refuses the file because of a field: exit code 65.
-    pub fn refuse(&self, field: &str, problem: &str) -> Failure {
+    pub fn refuse(&self, field: &str, problem: &str) -> Error {
         let place = self.of(field, quoted(problem));
-        Failure::new(exit::DAMAGED, format!("{place}: {field}: {problem}"))
+        Error::new(exit::DAMAGED, format!("{place}: {field}: {problem}"))
     }
 }
 

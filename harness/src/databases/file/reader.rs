@@ -11,7 +11,7 @@ use super::config::Config;
 use super::places::{Places, Source, quoted};
 use super::{check, compose, services, variants};
 use crate::util::closest::no_such;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Version of the format that this harness reads.
 const FORMAT: u32 = 1;
@@ -27,7 +27,7 @@ type Wrong = (usize, String);
 /// # Errors
 /// Exit code 66 if the file cannot be read, 64 if it has no such variant, and 65 if it is wrong. The text names the
 /// file, the line and what is allowed.
-pub fn read(path: &Path, variant: Option<&str>) -> Result<Config, Failure> {
+pub fn read(path: &Path, variant: Option<&str>) -> Result<Config, Error> {
     let file = path.display();
     let (text, named) = match compose::is_compose(path) {
         true => (format!("format = {FORMAT}"), Some(path.into())),
@@ -53,7 +53,7 @@ pub fn read(path: &Path, variant: Option<&str>) -> Result<Config, Failure> {
     }
     let source = Arc::new(source);
     let (mut config, all) = parse(&source).map_err(|(at, problem)| {
-        Failure::new(exit::DAMAGED, format!("{}: {problem}", source.place(at)))
+        Error::new(exit::DAMAGED, format!("{}: {problem}", source.place(at)))
     })?;
     config.compose = translation.remarks;
     config.variants = (all.iter())
@@ -72,24 +72,24 @@ pub fn read(path: &Path, variant: Option<&str>) -> Result<Config, Failure> {
                 true => format!("it has no variants: drop ':{variant}'"),
                 false => no_such("variant", variant, &known),
             };
-            Failure::new(exit::USAGE, format!("{file}: {problem}"))
+            Error::new(exit::USAGE, format!("{file}: {problem}"))
         })
 }
 
-fn text_of(path: &Path) -> Result<String, Failure> {
+fn text_of(path: &Path) -> Result<String, Error> {
     let file = path.display();
     let missing = |error: std::io::Error| {
         let text = format!("cannot read the system file {file}: {error}");
-        Failure::new(exit::MISSING, text)
+        Error::new(exit::MISSING, text)
     };
     let size = std::fs::metadata(path).map_err(missing)?.len();
     if size > MAX_BYTES {
         let text = format!("{file} has {size} bytes: a system file has at most 1 MiB");
-        return Err(Failure::new(exit::DAMAGED, text));
+        return Err(Error::new(exit::DAMAGED, text));
     }
     let text = String::from_utf8(std::fs::read(path).map_err(missing)?).map_err(|_| {
         let text = format!("{file} is not UTF-8, as TOML must be: save it in that encoding");
-        Failure::new(exit::DAMAGED, text)
+        Error::new(exit::DAMAGED, text)
     })?;
     // A shell takes the CR of a script's line for a part of the command.
     let text = text.replace("\r\n", "\n");
@@ -227,7 +227,7 @@ mod tests {
         node.command = ["./other", "{setting.size}"]
     "#;
 
-    fn read_as(text: &str, variant: Option<&str>) -> Result<Config, Failure> {
+    fn read_as(text: &str, variant: Option<&str>) -> Result<Config, Error> {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("my.toml");
         std::fs::write(&path, text).unwrap();
@@ -247,9 +247,9 @@ mod tests {
         };
         assert_eq!(facts(None), ["true", "5", "./server"]);
         assert_eq!(facts(Some("weak")), ["no", "5", "./other"]);
-        let failure = read_as(FILE, Some("week")).unwrap_err();
-        assert_eq!(failure.code, exit::USAGE);
-        assert!(failure.message.contains("did you mean 'weak'"), "{failure}");
+        let error = read_as(FILE, Some("week")).unwrap_err();
+        assert_eq!(error.code, exit::USAGE);
+        assert!(error.message.contains("did you mean 'weak'"), "{error}");
     }
 
     #[test]

@@ -20,7 +20,7 @@ use crate::cluster::suite::{IN_IMAGES, Suite, Template, TestCommand};
 use crate::network::addresses::NodeId;
 use crate::store::calls::TIMEOUT;
 use crate::store::{self, calls};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::time::Time;
 
 /// Placeholders of commands and checks, beside those of a node.
@@ -106,12 +106,12 @@ pub(super) fn check(config: &Config) -> Result<(), Mistake> {
 
 impl File {
     /// Finds the templates of the directory and of all containers. `binary` may replace the image under test.
-    pub(super) fn discover(&self, binary: Option<&Path>) -> Result<Vec<Template>, Failure> {
+    pub(super) fn discover(&self, binary: Option<&Path>) -> Result<Vec<Template>, Error> {
         let (config, mut templates) = (&self.config, Vec::new());
         if let Some(directory) = &config.commands.directory {
             let refuse = |problem: &str| config.places.refuse("commands.directory", problem);
             let directory = self.folder().join(directory);
-            let directory = directory.canonicalize().map_err(|error| Failure {
+            let directory = directory.canonicalize().map_err(|error| Error {
                 code: exit::MISSING,
                 ..refuse(&format!("cannot read {}: {error}", directory.display()))
             })?;
@@ -162,7 +162,7 @@ impl File {
     }
 
     /// Refuses a system that nothing puts load on.
-    pub(super) fn without_load(&self) -> Failure {
+    pub(super) fn without_load(&self) -> Error {
         let config = &self.config;
         let service = config.services[0].group();
         if super::compose::is_compose(&self.path) {
@@ -194,7 +194,7 @@ impl OwnSuite {
         file: &File,
         commands: Arc<Commands>,
         templates: &[Template],
-    ) -> Result<OwnSuite, Failure> {
+    ) -> Result<OwnSuite, Error> {
         let work = commands.addresses.folder().join("nodes").join(calls::HOST);
         if !templates.is_empty() {
             // Commands on a node take their notes as its user.
@@ -213,7 +213,7 @@ impl OwnSuite {
             here: file.folder(),
             work,
         };
-        let missing = |problem| Err(Failure::new(exit::MISSING, problem));
+        let missing = |problem| Err(Error::new(exit::MISSING, problem));
         for one in templates.iter().flat_map(|one| &one.commands) {
             suite.missing_interpreter(one).map_or(Ok(()), missing)?;
         }

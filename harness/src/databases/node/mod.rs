@@ -37,7 +37,7 @@ use crate::store::plan::{CrashModel, Plan};
 use crate::store::replication::Replication;
 use crate::store::role::NodeRole;
 use crate::store::run_end::AppliedLog;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 use crate::util::sync::lock;
 
 pub(super) use insides::Insides;
@@ -164,11 +164,15 @@ impl Database for Node {
         addresses: Arc<RunAddresses>,
         plan: &Plan,
         binary: PathBuf,
-    ) -> Result<Box<dyn Deployment>, Failure> {
+    ) -> Result<Box<dyn Deployment>, Error> {
         let http = http(STATUS_TIMEOUT)?;
-        let lossy = plan.crash_model == CrashModel::PowerLoss;
-        let (bugs, seed, replication) = (plan.bugs.clone(), plan.seed, plan.replication);
-        let flags = plan.node_flags.clone();
+        let lossy = plan.crash_model() == CrashModel::PowerLoss;
+        let (bugs, seed, replication) = (
+            plan.target.bugs.clone(),
+            plan.stimulus.seed,
+            plan.target.replication,
+        );
+        let flags = plan.node_flags();
         Ok(Box::new(Cluster {
             addresses,
             binary,
@@ -176,10 +180,10 @@ impl Database for Node {
             lossy,
             bugs,
             flags,
-            events: plan.events,
+            events: plan.target.events,
             seed,
             replication,
-            value_size: plan.load.value_size,
+            value_size: plan.stimulus.load.value_size,
             http,
         }))
     }

@@ -14,7 +14,7 @@ use sandbox::links::LinkBackend;
 use crate::databases::server_user::ServerUser;
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::store::replication::Replication;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 use crate::util::servers;
 
 /// Name of PostgreSQL for the script that installs it, of its server and of its user.
@@ -60,8 +60,8 @@ impl Install {
         replication: Replication,
         flags: Vec<String>,
         binary: PathBuf,
-    ) -> Result<Install, Failure> {
-        let user = whom().map_err(|problem| Failure::new(exit::MISSING, problem))?;
+    ) -> Result<Install, Error> {
+        let user = whom().map_err(|problem| Error::new(exit::MISSING, problem))?;
         let bin = binary.parent().map(Path::to_path_buf).unwrap_or_default();
         Ok(Install {
             addresses: addresses.clone(),
@@ -113,13 +113,13 @@ impl Install {
     ///
     /// # Errors
     /// A folder cannot be created or copied. The text has the last line that the program printed.
-    pub(super) fn make_nodes(&self) -> Result<(), Failure> {
+    pub(super) fn make_nodes(&self) -> Result<(), Error> {
         let mut nodes = self.addresses.nodes();
         let Some(first) = nodes.next() else {
             return Ok(());
         };
         let data = self.addresses.node_folder(first);
-        let fail = |problem: String| Failure::new(exit::MISSING, problem);
+        let fail = |problem: String| Error::new(exit::MISSING, problem);
         self.empty(&data).map_err(fail)?;
         let mut initdb = self.program("initdb");
         initdb

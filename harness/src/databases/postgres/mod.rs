@@ -40,7 +40,7 @@ use crate::store::observation::NodeStatus;
 use crate::store::plan::Plan;
 use crate::store::replication::Replication;
 use crate::store::run_end::AppliedLog;
-use crate::util::exit::Failure;
+use crate::util::exit;
 use crate::util::sync::lock;
 
 /// Time limit for a status query. After that the node counts as silent.
@@ -116,7 +116,7 @@ impl Database for Postgres {
         install::problem()
     }
 
-    fn check_results(&self, out: &Path, sandbox: Wanted) -> Result<(), Failure> {
+    fn check_results(&self, out: &Path, sandbox: Wanted) -> Result<(), exit::Error> {
         // If root has no such user, `missing` has reported that already.
         let user = install::whom().ok().flatten();
         user.map_or(Ok(()), |user| user.check(out, sandbox))
@@ -158,11 +158,11 @@ impl Database for Postgres {
         addresses: Arc<RunAddresses>,
         plan: &Plan,
         binary: PathBuf,
-    ) -> Result<Box<dyn Deployment>, Failure> {
+    ) -> Result<Box<dyn Deployment>, exit::Error> {
         let install = Install::new(
             &addresses,
-            plan.replication,
-            plan.node_flags.clone(),
+            plan.target.replication,
+            plan.node_flags(),
             binary,
         )?;
         install.make_nodes()?;
@@ -172,7 +172,11 @@ impl Database for Postgres {
             quiet: AtomicBool::new(false),
             addresses: addresses.clone(),
         });
-        let level = plan.load.isolation.as_deref().and_then(Isolation::named);
+        let level = plan
+            .contract
+            .isolation
+            .as_deref()
+            .and_then(Isolation::named);
         Ok(Box::new(Cluster {
             install: Arc::new(install),
             shared,
@@ -182,7 +186,7 @@ impl Database for Postgres {
                 Isolation::RepeatableRead => "REPEATABLE READ",
                 Isolation::Serializable => "SERIALIZABLE",
             },
-            reads_anywhere: plan.load.reads_anywhere,
+            reads_anywhere: plan.contract.reads_anywhere,
             statuses: addresses
                 .nodes()
                 .map(|_| tokio::sync::Mutex::new(None))

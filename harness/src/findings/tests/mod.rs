@@ -109,7 +109,7 @@ fn an_examination_finds_the_fault_the_flag_and_the_needs() {
     let plan = &finding.examination.smallest().unwrap().plan;
 
     assert_eq!(words::size(plan), "1 fault, 1 node, 2 s");
-    assert_eq!(plan.node_flags, ["--cache=on"]);
+    assert_eq!(plan.node_flags(), ["--cache=on"]);
     assert_eq!(finding.needs().nodes, Some(1));
     assert_eq!(Vec::from_iter(finding.needs().faults), ["power-loss"]);
     assert_eq!(finding.tonight.seen, 1, "experiments are no sightings");
@@ -124,7 +124,7 @@ fn rare_failures_are_shrunk_and_false_needs_are_rare() {
         for seed in 0..40 {
             let night = Database::broken(chance, seed).first_night();
             let examination = &night.findings[0].examination;
-            small.count(examination.smallest().unwrap().plan.schedule.len() <= 3);
+            small.count(examination.smallest().unwrap().plan.stimulus.schedule.len() <= 3);
 
             let needless = examination
                 .claims()

@@ -1,5 +1,6 @@
 //! Scripted results in place of clusters, for tests.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
@@ -8,13 +9,19 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::findings::{Agenda, Memory, Night, with_faults};
 use crate::report::fixture;
 use crate::store::failures::{Class, Known, RunFailure};
-use crate::store::plan::{FaultSpec, Plan, ScheduledFault};
+use crate::store::plan::{FaultSpec, Plan, ScheduledFault, Stimulus};
 use crate::store::record::{Freedom, Purpose, Record, Reproducer};
 
 /// Name of the scripted system.
 pub const SYSTEM: &str = "db";
 /// Number of scripted runs at a time.
 const JOBS: usize = 4;
+
+static BASE: LazyLock<Plan> = LazyLock::new(|| {
+    let mut plan = fixture::valid().plan;
+    plan.target.system = SYSTEM.into();
+    plan
+});
 
 /// Returns a valid run.
 pub fn valid() -> Record {
@@ -56,7 +63,6 @@ impl Database {
 
     /// Returns a run that met the bug among many needless faults and flags.
     pub fn sighting(&self) -> Record {
-        static BASE: std::sync::LazyLock<Plan> = std::sync::LazyLock::new(|| fixture::valid().plan);
         let faults = (0..8).map(|number| ScheduledFault {
             at: Duration::from_secs(2 * number + 1),
             lasts: Duration::from_secs(1),
@@ -69,12 +75,11 @@ impl Database {
             drawn: None,
         });
 
-        loss(&Plan {
-            system: SYSTEM.into(),
+        loss(&Stimulus {
             nodes: 1,
             time: Duration::from_secs(20),
-            node_flags: vec!["--cache=on".into(), "--batch=1".into()],
-            ..with_faults(&BASE, faults.collect())
+            drawn_flags: vec!["--cache=on".into(), "--batch=1".into()],
+            ..with_faults(&BASE.stimulus, faults.collect())
         })
     }
 
@@ -114,7 +119,7 @@ impl Database {
                     break;
                 };
                 running.push(next.purpose);
-                plans.push(next.plan);
+                plans.push(next.stimulus);
             }
             if running.is_empty() {
                 return;
@@ -135,40 +140,40 @@ impl Database {
         night.add(record);
     }
 
-    fn run(&mut self, plan: &Plan) -> Record {
-        let is_exposed = plan.nodes == 1
-            && !plan.keeps_unsynced
-            && plan.node_flags.contains(&"--cache=on".into());
-        let mut losses = plan
+    fn run(&mut self, stimulus: &Stimulus) -> Record {
+        let is_exposed = stimulus.nodes == 1
+            && !stimulus.milder.keeps_unsynced
+            && stimulus.drawn_flags.contains(&"--cache=on".into());
+        let mut losses = stimulus
             .schedule
             .iter()
             .filter(|fault| fault.spec.row().ends_nodes);
         let record = if is_exposed && losses.any(|_| self.rng.random_bool(self.chance)) {
-            loss(plan)
+            loss(stimulus)
         } else {
             valid()
         };
 
         Record {
-            took_s: plan.time.as_secs_f64(),
+            took_s: stimulus.time.as_secs_f64(),
             ..record
         }
     }
 }
 
-fn loss(plan: &Plan) -> Record {
+fn loss(stimulus: &Stimulus) -> Record {
     let mut record = failed(Class::LostWrite, "");
     let circumstances = &mut record.failures[0].circumstances;
-    circumstances.faults = plan.nemesis.iter().cloned().collect();
-    circumstances.nodes = Some(plan.nodes.into());
+    circumstances.faults = stimulus.nemesis.iter().cloned().collect();
+    circumstances.nodes = Some(stimulus.nodes.into());
 
     record.reproducer = Some(Box::new(Reproducer {
-        plan: plan.clone(),
-        by_roles: plan.schedule.clone(),
+        plan: BASE.with(stimulus.clone()),
+        by_roles: stimulus.schedule.clone(),
         failed_by: None,
         freedom: Freedom {
             sizes: Some(1..=5),
-            drawn: plan.node_flags.clone(),
+            released_drawn: None,
             drivers: Vec::new(),
             has_disk_model: true,
         },

@@ -17,7 +17,7 @@ use crate::store::fault_spec::Chosen;
 use crate::store::injection::Injection;
 use crate::store::plan::{FaultPlan, FaultSpec, ScheduledFault};
 use crate::util::closest::no_such;
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 pub use named::{NAMED, Named, find, names};
 
@@ -44,11 +44,11 @@ pub fn read(
     view: &View,
     time: Duration,
     scale: f64,
-) -> Result<Vec<ScheduledFault>, Failure> {
+) -> Result<Vec<ScheduledFault>, Error> {
     if let Some(schedule) = named_by(path) {
         let problem = |problem| {
             let text = format!("the schedule {}: {problem}", schedule.name);
-            Failure::new(exit::USAGE, text)
+            Error::new(exit::USAGE, text)
         };
         return schedule.faults(view, time, scale).map_err(problem);
     }
@@ -63,10 +63,10 @@ pub fn read(
             }
             _ => format!("cannot read the schedule {}: {error}", path.display()),
         };
-        Failure::new(code, text)
+        Error::new(code, text)
     })?;
     parse(&text, view, time, 1.0)
-        .map_err(|problem| Failure::new(exit::USAGE, format!("{}: {problem}", path.display())))
+        .map_err(|problem| Error::new(exit::USAGE, format!("{}: {problem}", path.display())))
 }
 
 /// Returns the names of the faults of a schedule in their order, each once.
@@ -243,7 +243,7 @@ fn moment(key: &str, text: &str) -> Result<Duration, String> {
 /// # Errors
 /// Fails with exit code 66 if files are missing, 65 if they are damaged, and 64 if the run had no
 /// faults.
-pub fn replay(folder: &Path) -> Result<Vec<ScheduledFault>, Failure> {
+pub fn replay(folder: &Path) -> Result<Vec<ScheduledFault>, Error> {
     let lines: Vec<Injection> = store::read_lines(&folder.join(store::INJECTIONS))?;
     // The later line of a fault also has what it chose while it acted.
     let mut drawn = BTreeMap::new();
@@ -264,13 +264,13 @@ pub fn replay(folder: &Path) -> Result<Vec<ScheduledFault>, Failure> {
                 "{}: fault {id} ({fault}) cannot be replayed, {problem}",
                 file.display()
             );
-            Failure::new(exit::DAMAGED, text)
+            Error::new(exit::DAMAGED, text)
         })?;
     }
     let mut entries: Vec<ScheduledFault> = drawn.into_values().map(again).collect();
     if entries.is_empty() {
         let text = format!("{} has no faults to replay", folder.display());
-        return Err(Failure::new(exit::USAGE, text));
+        return Err(Error::new(exit::USAGE, text));
     }
     entries.sort_by_key(|entry| entry.at);
     Ok(entries)

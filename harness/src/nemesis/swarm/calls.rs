@@ -22,21 +22,23 @@ impl Swarm {
     pub(super) fn draw_commands(&self, plan: &mut Plan, rng: &mut StdRng) -> Option<()> {
         let is_given = self.given.contains("drivers")
             || (self.given.contains("concurrency") && !plan.has_clients());
-        let load = plan.commands.as_mut()?;
-        let template = Template::choose(&self.templates, load, rng)?;
+        let with_all_skips = &plan.commands()?;
+        let template = Template::choose(&self.templates, with_all_skips, rng)?;
+
+        let load = plan.stimulus.commands.as_mut()?;
         load.template = Some(template.name.clone());
         if !is_given {
             load.at_once = *AT_ONCE.choose(rng)?;
         }
 
         // A check may read the files of any command, and would blame the database for one that is left out.
-        if !plan.checks.is_empty() {
+        if !plan.contract.checks.is_empty() {
             return Some(());
         }
 
         let [drivers, last] = [Prefix::drives, Prefix::is_last].map(|is_of_kind| {
             let commands = template
-                .allowed(load)
+                .allowed(with_all_skips)
                 .filter(|command| is_of_kind(command.prefix));
             Vec::from_iter(BTreeSet::from_iter(
                 commands.map(|command| command.name.clone()),
@@ -51,7 +53,7 @@ impl Swarm {
         load.skipped.extend(left_out.cloned());
 
         // A last command may destroy what another one would check. They take turns, so that a short swarm runs each.
-        let kept = Turn::of(plan.seed).in_shifting_cycle(&last);
+        let kept = Turn::of(plan.stimulus.seed).in_shifting_cycle(&last);
         load.skipped
             .extend(last.iter().filter(|name| Some(*name) != kept).cloned());
         Some(())

@@ -94,8 +94,8 @@ impl Swarm {
     /// Plans the first episode, which measures the database: it takes its leader, and restarts a node.
     pub(super) fn survey(&self, plan: &mut Plan) -> Load {
         let size = self.sizes.iter().find(|size| **size > 2);
-        plan.resize(*size.unwrap_or(&self.sizes[0]));
-        let failover = plan.limits.failover().max(GUESSED);
+        plan.stimulus.resize(*size.unwrap_or(&self.sizes[0]));
+        let failover = plan.limits().failover().max(GUESSED);
         let view = self.view_of(plan);
         let mut scenario = FaultSpec::plain(LINK_SCENARIO.name)
             .with("name", Chosen::word("failover"))
@@ -115,10 +115,11 @@ impl Swarm {
             .with("targets", Chosen::shape(Shape::Leader))
             .with("restart", Chosen::word("at-once"));
         let mut specs = [scenario, kill, FaultSpec::plain(PAUSE.name)].into_iter();
-        plan.set_specs(Vec::from_iter(
+        plan.stimulus.set_specs(Vec::from_iter(
             specs.find(|spec| self.has(spec.row()) && spec.can_aim(&view)),
         ));
-        (plan.time, plan.interval) = (SURVEY + plan.limits.failover(), SURVEY / 5);
+        (plan.stimulus.time, plan.stimulus.interval) =
+            (SURVEY + plan.limits().failover(), SURVEY / 5);
         Load {
             clients: (8 * usize::from(plan.layout().serving())).clamp(8, MOST_PROGRAMS),
             rate: 120.0,
@@ -133,10 +134,12 @@ impl Swarm {
         let theme = recipe.theme;
         varied::draw(&self.varied, plan, rng);
         if let Some(white_box) = self.white_box {
-            plan.node_flags = white_box.draw_flags(theme, &plan.node_flags, rng);
+            let mut flags = white_box.draw_flags(theme, &plan.node_flags(), rng);
+            flags.retain(|flag| !plan.target.node_flags.contains(flag));
+            plan.stimulus.drawn_flags = flags;
         }
         let failover = self.fit_limits(plan, rng);
-        plan.resize(self.size(recipe, rng));
+        plan.stimulus.resize(self.size(recipe, rng));
         if self.measures() {
             let mut length = match theme {
                 Theme::Scenarios | Theme::Members => self.profile.length_for_scenarios(failover),
@@ -145,16 +148,16 @@ impl Swarm {
             };
             // One failpoint follows the other, so a single node needs this long to use the CPU time of a cluster.
             if theme == Theme::Failpoints
-                && plan.nodes == 1
+                && plan.stimulus.nodes == 1
                 && self.sizes.iter().any(|size| *size > 2)
             {
                 length *= 3;
             }
-            plan.time = self.episode.unwrap_or(length).min(plan.time);
+            plan.stimulus.time = self.episode.unwrap_or(length).min(plan.stimulus.time);
         }
         let often = |name| weight(recipe.workloads, name).unwrap_or(1);
         let workload = turn.by_weight(&self.drawn_workloads(), often);
-        plan.workload = workload.unwrap_or(&plan.workload).into();
+        plan.stimulus.workload = workload.unwrap_or(&plan.stimulus.workload).into();
         let is_scheduled =
             theme == Theme::Schedule || recipe.scheduled > 0.0 && rng.random_bool(recipe.scheduled);
         match self.scenarios_of(theme, plan, rng) {
@@ -163,16 +166,20 @@ impl Swarm {
             None if is_scheduled && self.draw_schedule(turn, failover, plan, rng).is_some() => {}
             None => self.draw_paced_faults(theme, failover, plan, rng),
         }
-        let load = (recipe.load)(plan.layout().serving().into(), &plan.workload, rng);
-        let share = self.profile.share_of_load(plan.time);
+        let load = (recipe.load)(plan.layout().serving().into(), &plan.stimulus.workload, rng);
+        let share = self.profile.share_of_load(plan.stimulus.time);
         match theme {
             Theme::Load => load,
             _ => Load {
                 rate: (load.rate * share).round(),
-                clients: ((load.clients as f64 * share.sqrt()) as usize).max(
-                    load.clients
-                        .min(FEWEST_CLIENTS * if plan.workload == mix::NAME { 2 } else { 1 }),
-                ),
+                clients: ((load.clients as f64 * share.sqrt()) as usize).max(load.clients.min(
+                    FEWEST_CLIENTS
+                        * if plan.stimulus.workload == mix::NAME {
+                            2
+                        } else {
+                            1
+                        },
+                )),
                 ..load
             },
         }
@@ -181,12 +188,14 @@ impl Swarm {
     /// Fits the time limits of a plan to the database. Returns the time of a failover.
     fn fit_limits(&self, plan: &mut Plan, rng: &mut StdRng) -> Duration {
         let Some(failover) = self.profile.failover(plan) else {
-            return plan.limits.failover().max(FITTING);
+            return plan.limits().failover().max(FITTING);
         };
         // While one shard fails over, the others serve, so the clients measure too little.
-        let failover = failover.max(plan.limits.failover() / 2);
-        let limits = &mut plan.limits;
-        limits.outage = Some(whole_seconds(limits.outage_after(failover)));
+        let failover = failover.max(plan.limits().failover() / 2);
+
+        let mut limits = plan.limits();
+        let outage = whole_seconds(limits.outage_after(failover));
+        limits.outage.get_or_insert(outage);
         if failover > GUESSED {
             limits
                 .failover
@@ -201,6 +210,8 @@ impl Swarm {
                 .operation
                 .get_or_insert(whole_seconds(failover / PATIENT));
         }
+
+        plan.stimulus.fitted_limits = limits.without(plan.contract.limits);
         failover
     }
 
@@ -272,7 +283,7 @@ impl Swarm {
         rng: &mut StdRng,
     ) {
         let (spec, pause) = match self.white_box {
-            Some(own) => (own.fit(spec, &plan.node_flags, rng), Duration::ZERO),
+            Some(own) => (own.fit(spec, &plan.node_flags(), rng), Duration::ZERO),
             None => (spec.with("failover", Chosen::time(failover)), failover / 4),
         };
         let mut specs = vec![spec];
@@ -284,8 +295,8 @@ impl Swarm {
         if self.has(&CLOCK_SKEW) && rng.random_bool(SKEWED) {
             specs.push(FaultSpec::plain(CLOCK_SKEW.name));
         }
-        plan.set_specs(specs);
-        plan.interval = whole_millis(pause);
+        plan.stimulus.set_specs(specs);
+        plan.stimulus.interval = whole_millis(pause);
     }
 
     /// Lets the plan follow a named schedule. `None` if none can act, or if the user has chosen the pace.
@@ -300,7 +311,9 @@ impl Swarm {
         let scale = ((factor * 100.0).round() / 100.0).clamp(0.05, 600.0);
         let is_free = ["interval", "cadence", "max-down"].map(|flag| !self.given.contains(flag));
         let fitted = |named: &schedule::Named| {
-            let faults = named.faults(&self.view_of(plan), plan.time, scale).ok()?;
+            let faults = named
+                .faults(&self.view_of(plan), plan.stimulus.time, scale)
+                .ok()?;
             let acts = is_free == [true; 3] && faults.iter().all(|one| self.has(one.spec.row()));
             acts.then_some((named.name, faults))
         };
@@ -313,10 +326,12 @@ impl Swarm {
             Theme::Schedule => &all[turn.among_its_theme(&recipes).checked_rem(all.len())?],
             _ => (all.choose_weighted(rng, |one| weight(&SCHEDULES, one.0).unwrap_or(1))).ok()?,
         };
-        (plan.nemesis, plan.specs) = (schedule::kinds(faults), Vec::new());
-        (plan.schedule, plan.schedule_name) = (faults.clone(), Some(name.to_string()));
+        (plan.stimulus.nemesis, plan.stimulus.specs) = (schedule::kinds(faults), Vec::new());
+        (plan.stimulus.schedule, plan.stimulus.schedule_name) =
+            (faults.clone(), Some(name.to_string()));
         // `--schedule` lifts the default limit, and the command that repeats the episode has that flag.
-        (plan.most_down, plan.interval) = (MaxDown::All, Duration::from_secs_f64(scale));
+        (plan.stimulus.most_down, plan.stimulus.interval) =
+            (MaxDown::All, Duration::from_secs_f64(scale));
         Some(())
     }
 
@@ -366,7 +381,7 @@ impl Swarm {
             specs.retain(|spec| spec.fault != main.name);
             specs.truncate(match theme {
                 // Each would interrupt the failover that another one has begun.
-                _ if plan.limits.is_slow() => one([0, 0, 1], rng),
+                _ if plan.limits().is_slow() => one([0, 0, 1], rng),
                 // It provokes failovers, restarts and actions itself.
                 Theme::Failpoints => one([0, 0, 1], rng),
                 _ => rng.random_range(0..=2),
@@ -381,8 +396,9 @@ impl Swarm {
         let interval = interval(one(PACES, rng), specs.len()).mul_f64(stretch);
         // A failpoint waits by itself until the cluster serves.
         let needs_pause = theme != Theme::Failpoints || specs.len() > 1;
-        plan.interval = whole_millis(interval.min(plan.time / 5) * u32::from(needs_pause));
-        plan.set_specs(specs);
+        plan.stimulus.interval =
+            whole_millis(interval.min(plan.stimulus.time / 5) * u32::from(needs_pause));
+        plan.stimulus.set_specs(specs);
     }
 }
 

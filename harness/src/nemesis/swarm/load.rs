@@ -11,31 +11,35 @@ impl Swarm {
     /// Puts a load into the plan, apart from what the user gave.
     pub(super) fn put_load(&self, load: &Load, plan: &mut Plan) {
         let is_drawn = |flag: &str| !self.given.contains(flag);
-        plan.load.lasting_writes = plan.why_no_lasting_writes().is_none();
+        plan.stimulus.load.lasting_writes = plan.why_no_lasting_writes().is_none();
 
         if is_drawn("concurrency") {
-            plan.concurrency = load.clients;
+            plan.stimulus.concurrency = load.clients;
         }
         if is_drawn("rate") {
-            plan.rate = load.rate;
+            plan.stimulus.rate = load.rate;
         }
         if is_drawn("keys") {
-            plan.keys = load.keys;
+            plan.stimulus.keys = load.keys;
         }
         if is_drawn("open-loop") {
-            plan.load.open_loop = load.is_open && plan.rate > 0.0;
+            plan.stimulus.load.open_loop = load.is_open && plan.stimulus.rate > 0.0;
         }
         if is_drawn("reads") {
-            plan.load.reads = load.reads;
+            plan.stimulus.load.reads = load.reads;
         }
         if is_drawn("value-size") && self.features.pads_values {
-            plan.load.value_size = load.value_size;
+            plan.stimulus.load.value_size = load.value_size;
         }
     }
 
     /// Draws the shape of transactions and watches, as far as the workload and the clients have them.
     pub(super) fn draw_shape(&self, plan: &mut Plan, rng: &mut StdRng) {
-        let (can, load, workload) = (self.features, &mut plan.load, plan.workload.as_str());
+        let (can, load, workload) = (
+            self.features,
+            &mut plan.stimulus.load,
+            plan.stimulus.workload.as_str(),
+        );
         if ["watch", "mix"].contains(&workload) && can.keeps_watches {
             load.open_watches |= rng.random_bool(0.85);
         }

@@ -204,32 +204,35 @@ impl Swarm {
 
     fn draw_plan(&self, seed: u64, base: &Plan, rng: &mut StdRng) -> Plan {
         let turn = Turn::of(seed);
-        let mut plan = Plan {
-            seed,
-            time: self.split(base.time).map_or(base.time, |(_, each)| each),
-            ..base.clone()
-        };
-        let load = match self.needs_survey() {
-            true => self.survey(&mut plan),
-            false => self.draw(turn, &mut plan, rng),
+        let mut plan = base.clone();
+        plan.stimulus.seed = seed;
+        if let Some((_, each)) = self.split(base.stimulus.time) {
+            plan.stimulus.time = each;
+        }
+
+        let load = if self.needs_survey() {
+            self.survey(&mut plan)
+        } else {
+            self.draw(turn, &mut plan, rng)
         };
         self.put_load(&load, &mut plan);
         self.draw_shape(&mut plan, rng);
         self.draw_commands(&mut plan, rng);
+
         // A crashed node shows what it has lost only when it serves clients again.
-        plan.restart_crashed = true;
-        plan.stop_on_evidence = plan.stop_on_violation;
+        plan.stimulus.restart_crashed = true;
+        plan.stimulus.stop_on_evidence = plan.stimulus.stop_on_violation;
         let is_given = |flag: &str| self.given.contains(flag);
         if let Some(white_box) = self.white_box.filter(|_| is_given("binary")) {
-            let is_known =
-                |flag: &String| !white_box.is_recent(flag) || base.node_flags.contains(flag);
-            plan.node_flags.retain(is_known);
+            plan.stimulus
+                .drawn_flags
+                .retain(|flag| !white_box.is_recent(flag));
         }
         if !is_given("cadence") {
-            plan.cadence = Cadence::Aimed;
+            plan.stimulus.cadence = Cadence::Aimed;
         }
         if is_given("interval") && !self.needs_survey() {
-            plan.interval = base.interval;
+            plan.stimulus.interval = base.stimulus.interval;
         }
         plan
     }

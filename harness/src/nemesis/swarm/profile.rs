@@ -62,19 +62,6 @@ pub struct Profile {
     usage: Usage,
 }
 
-/// Returns the flags and settings of a plan's nodes, as names and values.
-fn values(plan: &Plan) -> impl Iterator<Item = (&str, &str)> {
-    let flags = plan
-        .node_flags
-        .iter()
-        .filter_map(|flag| flag.split_once('='));
-    flags.chain(
-        plan.settings
-            .iter()
-            .map(|(name, value)| (&**name, &**value)),
-    )
-}
-
 fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
@@ -99,16 +86,16 @@ impl Profile {
             // Later failovers of the survey may begin before the cluster is whole again.
             self.failover_s
                 .get_or_insert(seen.failovers_s[0].min(failover_s));
-            for (name, value) in values(plan) {
+            for (name, value) in plan.values() {
                 let of_name = self.by_value.entry(name.into()).or_default();
                 of_name.entry(value.into()).or_default().push(failover_s);
             }
         }
         // A run without faults works as fast as it can. The others must not make room for it all the time.
-        if !plan.nemesis.is_empty() || plan.nodes == 1 {
+        if !plan.stimulus.nemesis.is_empty() || plan.stimulus.nodes == 1 {
             // A busy machine stretches an episode. It would then seem cheap, and still more of them would run.
             // Only the survey runs alone, and it outlasts its plan on purpose.
-            let calm = plan.time.mul_f64(STRETCH) + self.start();
+            let calm = plan.stimulus.time.mul_f64(STRETCH) + self.start();
             let is_survey = self.starts_s.len() == 1;
             self.usage.time += if is_survey {
                 usage.time
@@ -119,7 +106,7 @@ impl Profile {
         }
         self.usage.memory = self.usage.memory.max(usage.memory);
         self.extras_s
-            .push(usage.time.saturating_sub(plan.time).as_secs_f64());
+            .push(usage.time.saturating_sub(plan.stimulus.time).as_secs_f64());
         if self.starts_s.len() == 1 {
             self.usual_cores = self.cores_used();
         }
@@ -180,7 +167,7 @@ impl Profile {
             let fastest = all.values().filter_map(usual).reduce(f64::min)?;
             Some(usual(all.get(value)?)? / fastest.max(0.05)).filter(|factor| *factor >= SLOWER)
         };
-        let factor = values(plan).filter_map(factor).fold(1.0, f64::max);
+        let factor = plan.values().filter_map(factor).fold(1.0, f64::max);
         let factor = factor.min(MUCH_SLOWER);
         Some(Duration::from_secs_f64(
             (self.failover_s? * factor).max(0.1),
@@ -257,10 +244,9 @@ mod tests {
             cpu_time: Duration::from_secs(4),
             memory: 1 << 30,
         };
-        let plan = Plan {
-            time: Duration::from_secs(7),
-            ..fixture::valid().plan
-        };
+        let mut plan = fixture::valid().plan;
+        plan.stimulus.time = Duration::from_secs(7);
+
         profile.add(&plan, &seen(1.0, 20.0), usage);
         assert_eq!(profile.carried_by(2, 64 << 30), 4);
         let stretched = Usage {
@@ -286,11 +272,11 @@ mod tests {
         let (mut profile, mut plan) = (Profile::default(), fixture::valid().plan);
         profile.add(&plan, &seen(1.0, 0.5), Usage::default());
         for (a, b, time) in [(1, 1, 0.5), (1, 2, 0.5), (2, 1, 2.0), (2, 2, 2.0)] {
-            plan.node_flags = vec![format!("--a={a}"), format!("--b={b}")];
+            plan.target.node_flags = vec![format!("--a={a}"), format!("--b={b}")];
             profile.add(&plan, &seen(1.0, time), Usage::default());
         }
         assert_eq!(profile.failover(&plan), Some(Duration::from_secs(2)));
-        plan.node_flags[0] = "--a=1".into();
+        plan.node_flags()[0] = "--a=1".into();
         assert_eq!(profile.failover(&plan), Some(Duration::from_millis(500)));
     }
 }

@@ -72,7 +72,7 @@ impl Swarm {
         let needs = |harm: Harm| needed.contains(&harm.to_string());
         let needs_power_loss = needs(Harm::PowerLoss);
         let may_keep_power =
-            !self.given.contains("crash-model") || base.crash_model == CrashModel::Process;
+            !self.given.contains("crash-model") || base.crash_model() == CrashModel::Process;
 
         let is_harmless = |name: &String| {
             let fault = faults::record(name);
@@ -87,7 +87,7 @@ impl Swarm {
 
         // Kills and scenarios find many bugs without a power loss.
         if is_avoided && needs_power_loss && may_keep_power {
-            base.crash_model = CrashModel::Process;
+            base.stimulus.milder.kills_keep_power = true;
         }
         is_avoided
     }

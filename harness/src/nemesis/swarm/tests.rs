@@ -69,39 +69,48 @@ fn drawn(seeds: std::ops::Range<u64>) -> Vec<Plan> {
 fn a_seed_always_draws_the_same_episode() {
     let plans = drawn(0..100);
     assert_eq!(plans, drawn(0..100));
-    let other = Plan {
-        seed: 1,
-        ..plans[2].clone()
-    };
+    let mut other = plans[2].clone();
+    other.stimulus.seed = 1;
+
     assert_ne!(plans[1], other);
 }
 
 #[test]
 fn seeds_spread_over_all_faults_sizes_workloads_and_paces() {
     let (scheduled, plans): (Vec<Plan>, Vec<Plan>) =
-        (drawn(0..4000).into_iter()).partition(|plan| plan.schedule_name.is_some());
-    let names = scheduled.iter().map(|plan| plan.schedule_name.as_deref());
+        (drawn(0..4000).into_iter()).partition(|plan| plan.stimulus.schedule_name.is_some());
+    let names = scheduled
+        .iter()
+        .map(|plan| plan.stimulus.schedule_name.as_deref());
     let names: BTreeSet<&str> = names.flatten().collect();
     assert_eq!(names.len(), schedule::NAMED.len());
-    assert!(scheduled.iter().all(|plan| plan.specs.is_empty()));
+    assert!(scheduled.iter().all(|plan| plan.stimulus.specs.is_empty()));
     let mut faults: BTreeSet<&str> = BTreeSet::new();
     for plan in &plans {
-        assert!((1..=4).contains(&plan.nemesis.len()), "{:?}", plan.nemesis);
-        let own: BTreeSet<&str> = plan.nemesis.iter().map(String::as_str).collect();
-        assert_eq!(own.len(), plan.nemesis.len(), "each kind is there once");
-        for spec in &plan.specs {
+        assert!(
+            (1..=4).contains(&plan.stimulus.nemesis.len()),
+            "{:?}",
+            plan.stimulus.nemesis
+        );
+        let own: BTreeSet<&str> = plan.stimulus.nemesis.iter().map(String::as_str).collect();
+        assert_eq!(
+            own.len(),
+            plan.stimulus.nemesis.len(),
+            "each kind is there once"
+        );
+        for spec in &plan.stimulus.specs {
             let fault = spec.row();
             let typed = |spec: &FaultSpec| format!("{spec:?}");
             let read = FaultSpec::parse(&spec.to_string()).unwrap();
             assert_eq!(typed(&read), typed(spec), "its command repeats it");
-            assert_eq!(fault.unsupported_reason(plan.nodes), None);
+            assert_eq!(fault.unsupported_reason(plan.stimulus.nodes), None);
         }
         faults.extend(own);
-        let lanes = plan.nemesis.len().min(super::super::FAST_LANES) as f64;
+        let lanes = plan.stimulus.nemesis.len().min(super::super::FAST_LANES) as f64;
         // A pause and a fault together last 1.8 intervals on average.
-        let pace = lanes / plan.interval.as_secs_f64() / 1.8;
+        let pace = lanes / plan.stimulus.interval.as_secs_f64() / 1.8;
         // A scenario lasts until its last step, whatever the interval is.
-        let is_paced = plan.nemesis[0] != faults::SCENARIO.name;
+        let is_paced = plan.stimulus.nemesis[0] != faults::SCENARIO.name;
         assert!(
             !is_paced || (0.3..=11.2).contains(&pace),
             "{pace} faults a second"
@@ -110,19 +119,22 @@ fn seeds_spread_over_all_faults_sizes_workloads_and_paces() {
     // The built-in store has its own scenarios.
     assert!(faults.insert(faults::LINK_SCENARIO.name));
     assert_eq!(faults.len(), faults::survivable().count());
-    let sizes: BTreeSet<u16> = plans.iter().map(|plan| plan.nodes).collect();
+    let sizes: BTreeSet<u16> = plans.iter().map(|plan| plan.stimulus.nodes).collect();
     assert_eq!(sizes, (1..=5).collect());
-    let workloads: BTreeSet<&str> = plans.iter().map(|plan| plan.workload.as_str()).collect();
+    let workloads: BTreeSet<&str> = plans
+        .iter()
+        .map(|plan| plan.stimulus.workload.as_str())
+        .collect();
     assert_eq!(
         workloads.len(),
         workloads::WORKLOADS.len() - NO_WORKLOADS.len()
     );
     let mut plans = plans.clone();
-    plans.retain(|plan| plan.nemesis[0] != faults::SCENARIO.name);
+    plans.retain(|plan| plan.stimulus.nemesis[0] != faults::SCENARIO.name);
     let share = |fault: &str| {
         let having = plans
             .iter()
-            .filter(|plan| plan.nemesis.iter().any(|name| name == fault));
+            .filter(|plan| plan.stimulus.nemesis.iter().any(|name| name == fault));
         having.count() as f64 / plans.len() as f64
     };
     for fault in ["handover", "kill", "partition"] {
@@ -133,11 +145,10 @@ fn seeds_spread_over_all_faults_sizes_workloads_and_paces() {
 
 #[test]
 fn what_the_user_chose_stays() {
-    let base = Plan {
-        rate: 77.0,
-        keys: 9,
-        ..fixture::valid().plan
-    };
+    let mut base = fixture::valid().plan;
+    base.stimulus.rate = 77.0;
+    base.stimulus.keys = 9;
+
     let swarm = Swarm {
         sizes: vec![3],
         workloads: vec!["counter".into()],
@@ -146,7 +157,12 @@ fn what_the_user_chose_stays() {
     };
     for seed in 0..50 {
         let plan = swarm.plan(seed, &base);
-        let own = (plan.nodes, plan.workload.as_str(), plan.rate, plan.keys);
+        let own = (
+            plan.stimulus.nodes,
+            plan.stimulus.workload.as_str(),
+            plan.stimulus.rate,
+            plan.stimulus.keys,
+        );
         assert_eq!(own, (3, "counter", 77.0, 9));
     }
 }
@@ -158,7 +174,7 @@ fn faults_of_processes_are_drawn_for_each_program_and_for_whole_nodes() {
         ..swarm()
     };
     let base = fixture::valid().plan;
-    let specs = (0..200).flat_map(|seed| swarm.plan(seed, &base).specs);
+    let specs = (0..200).flat_map(|seed| swarm.plan(seed, &base).stimulus.specs);
     let pauses = specs.inspect(|spec| assert!(spec.check().is_ok(), "{spec}"));
     let pauses = pauses.filter(|spec| spec.fault == "pause");
     let aims: BTreeSet<_> = pauses.map(|spec| spec.to_string()).collect();
@@ -179,21 +195,21 @@ fn other_databases_get_one_flag_of_each_group() {
         ..surveyed(0.5)
     };
     let mut base = fixture::valid().plan;
-    let flags = |base: &Plan, seed| swarm.plan(seed, base).node_flags.join(" ");
+    let flags = |base: &Plan, seed| swarm.plan(seed, base).node_flags().join(" ");
     let drawn: BTreeSet<String> = (0..50).map(|seed| flags(&base, seed)).collect();
     assert_eq!(
         drawn,
         ["--a=1 --b=1", "--a=2 --b=1"].map(String::from).into()
     );
-    base.node_flags = vec!["--a=7".into()];
+    base.target.node_flags = vec!["--a=7".into()];
     assert_eq!(flags(&base, 1), "--b=1 --a=7");
     let modes = |base: &Plan| -> BTreeSet<String> {
         (0..50)
-            .map(|seed| swarm.plan(seed, base).settings["mode"].clone())
+            .map(|seed| swarm.plan(seed, base).settings()["mode"].clone())
             .collect()
     };
     assert_eq!(modes(&base), ["off", "on"].map(String::from).into());
-    base.settings.insert("mode".into(), "mine".into());
+    base.settings().insert("mode".into(), "mine".into());
     assert_eq!(modes(&base), ["mine".to_owned()].into());
 }
 
@@ -222,32 +238,44 @@ fn the_episodes_of_a_swarm_have_all_themes_in_turn() {
 #[test]
 fn scenarios_are_not_disturbed_and_know_the_election_timeout() {
     let mut base = fixture::valid().plan;
-    base.node_flags = vec!["--election-timeout=400-900ms".into()];
+    base.target.node_flags = vec!["--election-timeout=400-900ms".into()];
     let mut without = swarm();
     without.faults.retain(|name| name != faults::SCENARIO.name);
     for seed in (0..100).filter(|seed| theme_of(*seed) == Theme::Frames) {
         let plan = swarm().plan(seed, &base);
-        let specs: Vec<String> = plan.specs.iter().map(ToString::to_string).collect();
+        let specs: Vec<String> = plan
+            .stimulus
+            .specs
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         assert!(specs[0].ends_with(":timeout=400ms"), "{specs:?}");
         assert!(specs[1..].iter().all(|other| other == "clock-skew"));
-        assert!(plan.nodes >= 3);
-        let names = plan.node_flags.iter().map(|flag| flag.split('=').next());
-        assert_eq!(names.collect::<BTreeSet<_>>().len(), plan.node_flags.len());
-        let others = without.plan(seed, &base).nemesis;
-        assert!(!others.is_empty() && others != plan.nemesis, "{others:?}");
+        assert!(plan.stimulus.nodes >= 3);
+        let flags = plan.node_flags();
+        let names = flags.iter().map(|flag| flag.split('=').next());
+        assert_eq!(
+            names.collect::<BTreeSet<_>>().len(),
+            plan.node_flags().len()
+        );
+        let others = without.plan(seed, &base).stimulus.nemesis;
+        assert!(
+            !others.is_empty() && others != plan.stimulus.nemesis,
+            "{others:?}"
+        );
     }
 }
 
 #[test]
 fn an_episode_has_a_fault_of_its_theme() {
     let plans = drawn(0..500).into_iter();
-    for plan in plans.filter(|plan| plan.schedule_name.is_none()) {
-        let theme = theme_of(plan.seed);
+    for plan in plans.filter(|plan| plan.stimulus.schedule_name.is_none()) {
+        let theme = theme_of(plan.stimulus.seed);
         let is_in = |name: &String| weights(name).in_theme(theme) > 0;
         assert!(
-            matches!(theme, Theme::All | Theme::Frames) || plan.nemesis.iter().any(is_in),
+            matches!(theme, Theme::All | Theme::Frames) || plan.stimulus.nemesis.iter().any(is_in),
             "{:?}",
-            plan.nemesis
+            plan.stimulus.nemesis
         );
     }
 }
@@ -260,24 +288,34 @@ fn the_first_episode_of_another_database_measures_its_failover() {
         ..swarm()
     };
     let plan = swarm.plan(7, &fixture::valid().plan);
-    assert_eq!(plan.specs[0].settings["name"].0, "failover");
+    assert_eq!(plan.stimulus.specs[0].settings["name"].0, "failover");
     assert_eq!(swarm.at_once(), 1);
 }
 
 #[test]
 fn a_slow_failover_makes_episodes_and_faults_longer() {
-    let base = Plan {
-        nemesis: Vec::new(),
-        time: Duration::from_secs(3600),
-        ..fixture::valid().plan
-    };
+    let mut base = fixture::valid().plan;
+    base.stimulus.nemesis = Vec::new();
+    base.stimulus.time = Duration::from_secs(3600);
+
     let (fast, slow) = (surveyed(0.3), surveyed(20.0));
     for seed in 0..100 {
         let (fast, slow) = (fast.plan(seed, &base), slow.plan(seed, &base));
-        assert!(fast.time <= Duration::from_secs(30), "{:?}", fast.time);
-        if !slow.nemesis.is_empty() {
-            assert!(slow.time >= Duration::from_secs(120), "{:?}", slow.time);
-            assert!(slow.nemesis == [faults::FAILPOINT.name] || slow.interval > fast.interval);
+        assert!(
+            fast.stimulus.time <= Duration::from_secs(30),
+            "{:?}",
+            fast.stimulus.time
+        );
+        if !slow.stimulus.nemesis.is_empty() {
+            assert!(
+                slow.stimulus.time >= Duration::from_secs(120),
+                "{:?}",
+                slow.stimulus.time
+            );
+            assert!(
+                slow.stimulus.nemesis == [faults::FAILPOINT.name]
+                    || slow.stimulus.interval > fast.stimulus.interval
+            );
         }
     }
 }
@@ -298,7 +336,7 @@ fn costly() -> Swarm {
             ..Seen::default()
         },
     );
-    let time = plan.time + Duration::from_secs(30);
+    let time = plan.stimulus.time + Duration::from_secs(30);
     swarm.learn(
         &plan,
         Some(seen),
@@ -341,16 +379,17 @@ fn clusters_that_wait_make_room_for_some_more() {
 
 #[test]
 fn each_schedule_comes_before_any_repeats() {
-    let base = Plan {
-        time: Duration::from_secs(3600),
-        ..fixture::valid().plan
-    };
+    let mut base = fixture::valid().plan;
+    base.stimulus.time = Duration::from_secs(3600);
+
     let swarm = Swarm {
         sizes: vec![5],
         ..surveyed(0.3)
     };
     let plans = (0..300).map(|number| swarm.plan(seed(0, number), &base));
-    let names: Vec<String> = plans.filter_map(|plan| plan.schedule_name).collect();
+    let names: Vec<String> = plans
+        .filter_map(|plan| plan.stimulus.schedule_name)
+        .collect();
     let first: BTreeSet<&String> = names.iter().take(schedule::NAMED.len()).collect();
     assert_eq!(first.len(), schedule::NAMED.len(), "{names:?}");
 }
@@ -358,20 +397,21 @@ fn each_schedule_comes_before_any_repeats() {
 #[test]
 fn episodes_aim_at_services_and_resize_only_the_tested_one() {
     let layout = faults::services::tests::layout();
-    let base = Plan {
-        services: layout.services().into(),
-        nodes: layout.total(),
-        nemesis: Vec::new(),
-        ..fixture::valid().plan
-    };
+    let mut base = fixture::valid().plan;
+    base.stimulus.services = layout.services().into();
+    base.stimulus.nodes = layout.total();
+    base.stimulus.nemesis = Vec::new();
+
     let swarm = Swarm {
         sizes: vec![3, 1],
         ..surveyed(0.3)
     };
     let mut named = BTreeSet::new();
     for plan in (0..200).map(|seed| swarm.plan(seed, &base)) {
-        assert!([7, 9].contains(&plan.nodes) && plan.nodes == plan.layout().total());
-        for spec in &plan.specs {
+        assert!(
+            [7, 9].contains(&plan.stimulus.nodes) && plan.stimulus.nodes == plan.layout().total()
+        );
+        for spec in &plan.stimulus.specs {
             assert!(spec.can_aim(&plan.layout().into()), "{spec}");
             named.extend(spec.text("service").map(String::from));
         }
@@ -405,17 +445,17 @@ fn episodes_vary_the_drivers_and_have_one_last_command() {
         templates: vec![template.clone()],
         ..surveyed(1.0)
     };
-    let base = Plan {
-        commands: Some(CommandLoad {
-            template: None,
-            skipped: Vec::new(),
-            at_once: 4,
-        }),
-        ..fixture::valid().plan
-    };
+    let mut base = fixture::valid().plan;
+    base.stimulus.commands = Some(CommandLoad {
+        template: None,
+        skipped: Vec::new(),
+        at_once: 4,
+        cast: Vec::new(),
+    });
+
     let (mut casts, mut counts) = (BTreeSet::new(), BTreeSet::new());
     for seed in 0..200 {
-        let load = swarm.plan(seed, &base).commands.unwrap();
+        let load = swarm.plan(seed, &base).stimulus.commands.unwrap();
         let cast = template.cast(&load, &mut StdRng::seed_from_u64(seed));
         casts.insert(String::from_iter(
             cast.iter().filter_map(|one| one.name.chars().last()),
@@ -456,13 +496,11 @@ fn a_theme_that_cannot_act_gives_way_to_one_with_faults() {
         workloads: Vec::new(),
         ..surveyed(0.3)
     };
-    let base = Plan {
-        nemesis: Vec::new(),
-        ..fixture::valid().plan
-    };
+    let mut base = fixture::valid().plan;
+    base.stimulus.nemesis = Vec::new();
 
     let calm = (0..100)
-        .filter(|seed| swarm.plan(*seed, &base).nemesis.is_empty())
+        .filter(|seed| swarm.plan(*seed, &base).stimulus.nemesis.is_empty())
         .count();
     assert!(calm <= 5, "{calm} of 100 episodes have no fault");
 }
@@ -470,9 +508,9 @@ fn a_theme_that_cannot_act_gives_way_to_one_with_faults() {
 /// Returns a plan that leaves all choices to the swarm.
 fn open_plan() -> Plan {
     let mut plan = fixture::valid().plan;
-    plan.set_specs(Vec::new());
-    plan.crash_model = CrashModel::PowerLoss;
-    plan.load.verbs = workloads::VERBS.map(String::from).into();
+    plan.stimulus.set_specs(Vec::new());
+    plan.contract.crash_model = CrashModel::PowerLoss;
+    plan.target.verbs = workloads::VERBS.map(String::from).into();
     plan
 }
 
@@ -482,11 +520,16 @@ fn most_episodes_mix_workloads_and_carry_lasting_writes() {
     let base = open_plan();
     let plans = Vec::from_iter((0..200).map(|seed| swarm.plan(seed, &base)));
 
-    let mixes = plans.iter().filter(|plan| plan.workload == "mix").count();
+    let mixes = plans
+        .iter()
+        .filter(|plan| plan.stimulus.workload == "mix")
+        .count();
     assert!((110..170).contains(&mixes), "{mixes}");
 
-    let without = plans.iter().filter(|plan| !plan.load.lasting_writes);
-    let without = BTreeSet::from_iter(without.map(|plan| plan.workload.as_str()));
+    let without = plans
+        .iter()
+        .filter(|plan| !plan.stimulus.load.lasting_writes);
+    let without = BTreeSet::from_iter(without.map(|plan| plan.stimulus.workload.as_str()));
     assert!(
         without.is_subset(&["native-lock", "native-queue", "transactions"].into()),
         "{without:?}"
@@ -519,7 +562,7 @@ fn the_needs_of_a_known_bug_are_drawn_less_often_but_not_never() {
             nodes: Some(1),
             ..Needs::default()
         },
-        |plan| plan.nodes == 1,
+        |plan| plan.stimulus.nodes == 1,
     );
     assert_avoids(
         Needs {
@@ -529,6 +572,7 @@ fn the_needs_of_a_known_bug_are_drawn_less_often_but_not_never() {
         |plan| {
             support::crash_model(plan) == CrashModel::PowerLoss
                 || plan
+                    .stimulus
                     .nemesis
                     .iter()
                     .any(|name| name == "crash-point" || name == "power-loss")

@@ -6,23 +6,30 @@ use rand::seq::IndexedRandom as _;
 use crate::databases::Varied;
 use crate::store::plan::Plan;
 
-/// Draws one value of each flag and setting into the plan, unless the user has set it. The user's flags come last.
+/// Draws one value of each flag and setting into the plan, unless the user has set it.
 pub(super) fn draw(varied: &Varied, plan: &mut Plan, rng: &mut StdRng) {
-    let given = &plan.node_flags;
+    let Plan {
+        target, stimulus, ..
+    } = plan;
     let is_given = |name: &str| {
-        given
-            .iter()
-            .any(|flag| flag.split('=').next() == Some(name))
+        let mut flags = target.node_flags.iter();
+        flags.any(|flag| flag.split('=').next() == Some(name))
     };
-    let drawn = varied.flags.iter().filter_map(|(name, values)| {
-        // Draw first, so that a flag of the user changes nothing else in the episode.
-        let value = values.choose(rng)?;
-        (!is_given(name)).then(|| format!("{name}={value}"))
-    });
-    plan.node_flags = drawn.chain(given.iter().cloned()).collect();
+
+    // Draw first, so that a choice of the user changes nothing else in the episode.
+    for (name, values) in &varied.flags {
+        if let Some(value) = values.choose(rng)
+            && !is_given(name)
+        {
+            stimulus.drawn_flags.push(format!("{name}={value}"));
+        }
+    }
+
     for (name, values) in &varied.settings {
-        if let Some(value) = values.choose(rng) {
-            plan.settings.entry(name.clone()).or_insert(value.clone());
+        if let Some(value) = values.choose(rng)
+            && !target.settings.contains_key(name)
+        {
+            stimulus.drawn_settings.insert(name.clone(), value.clone());
         }
     }
 }

@@ -53,7 +53,7 @@ const LABEL: f64 = 27.0;
 type Area<'r> = DrawingArea<SVGBackend<'r>, Shift>;
 type Chart<'r> = ChartContext<'r, SVGBackend<'r>, Cartesian2d<RangedCoordf64, RangedCoordf64>>;
 /// Error of `plotters` while drawing.
-pub type Failure = DrawingAreaErrorKind<std::io::Error>;
+pub type DrawError = DrawingAreaErrorKind<std::io::Error>;
 
 /// Unfinished drawing.
 pub struct Canvas<'r> {
@@ -85,19 +85,19 @@ impl Axes<'_> {
     /// The error message of `plotters` if it cannot draw.
     pub fn draw(
         &self,
-        content: impl FnOnce(&mut Canvas<'_>) -> Result<(), Failure>,
+        content: impl FnOnce(&mut Canvas<'_>) -> Result<(), DrawError>,
     ) -> Result<String, String> {
         let mut svg = String::new();
         self.drawn(&mut svg, content)
-            .map_err(|failure| failure.to_string())?;
+            .map_err(|error| error.to_string())?;
         Ok(compact(&svg, self.screen.width(), self.height))
     }
 
     fn drawn(
         &self,
         svg: &mut String,
-        content: impl FnOnce(&mut Canvas<'_>) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
+        content: impl FnOnce(&mut Canvas<'_>) -> Result<(), DrawError>,
+    ) -> Result<(), DrawError> {
         let width = self.screen.width();
         let size = (width, TOP + self.height + BOTTOM);
         let root = SVGBackend::with_string(svg, size).into_drawing_area();
@@ -143,7 +143,7 @@ impl Axes<'_> {
 
 impl Canvas<'_> {
     /// Draws a dot with the radius `size` in drawing units.
-    pub fn dot(&mut self, at: (f64, f64), size: u32, colour: Colour) -> Result<(), Failure> {
+    pub fn dot(&mut self, at: (f64, f64), size: u32, colour: Colour) -> Result<(), DrawError> {
         let style = colour.stand_in().mix(0.6).filled();
         self.chart
             .draw_series([Circle::new(at, size, style)])
@@ -155,7 +155,7 @@ impl Canvas<'_> {
         &mut self,
         points: impl IntoIterator<Item = (f64, Option<f64>)>,
         colour: Colour,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), DrawError> {
         let style = colour.stand_in().stroke_width(3);
         let mut run: Vec<(f64, f64)> = Vec::new();
         for (x, y) in points.into_iter().chain([(0.0, None)]) {
@@ -185,7 +185,7 @@ impl Canvas<'_> {
         (low, high): (f64, f64),
         colour: Colour,
         opacity: f64,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), DrawError> {
         let (x, top) = self.chart.backend_coord(&(from, high));
         let (right, bottom) = self.chart.backend_coord(&(to, low));
         let style = colour.stand_in().mix(opacity).filled();
@@ -194,7 +194,7 @@ impl Canvas<'_> {
     }
 
     /// Draws text in the middle of a bar, if it fits.
-    pub fn inside(&mut self, span: (f64, f64), value: f64, words: &str) -> Result<(), Failure> {
+    pub fn inside(&mut self, span: (f64, f64), value: f64, words: &str) -> Result<(), DrawError> {
         let (left, right, y) = self.ends(span, value);
         if right - left < 16 + 13 * words.chars().count() as i32 {
             return Ok(());
@@ -204,7 +204,7 @@ impl Canvas<'_> {
     }
 
     /// Draws text beside a bar, on the side with more space.
-    pub fn beside(&mut self, span: (f64, f64), value: f64, words: &str) -> Result<(), Failure> {
+    pub fn beside(&mut self, span: (f64, f64), value: f64, words: &str) -> Result<(), DrawError> {
         let (left, right, y) = self.ends(span, value);
         let (x, side) = if left > self.middle {
             (left - 14, HPos::Right)
@@ -226,7 +226,7 @@ impl Canvas<'_> {
         at: (i32, i32),
         colour: Colour,
         anchor: Pos,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), DrawError> {
         let style = ("sans-serif", LABEL).into_font().color(&colour.stand_in());
         self.root.draw(&Text::new(words, at, style.pos(anchor)))
     }

@@ -25,24 +25,24 @@ fn plan(data: &Data<'_>) -> String {
         [] => "none".to_string(),
         names => names.join(", "),
     };
-    let rate = match plan.rate {
+    let rate = match plan.stimulus.rate {
         rate if rate > 0.0 => format!("at most {rate} operations a second"),
         _ => "as fast as clients can".to_string(),
     };
     let is_loss = |seen: &Observation| matches!(seen, Observation::PowerLoss { .. });
     let disk_model = match data.run.observations.iter().any(is_loss) {
-        true => plan.disk_model.to_string(),
+        true => plan.disk_model().to_string(),
         false => "no disk of the harness lost power".into(),
     };
     let mut rows = vec![
-        ("System", plan.system.clone()),
-        ("Workload", plan.workload.clone()),
-        ("Nemesis", list(&plan.nemesis)),
+        ("System", plan.target.system.clone()),
+        ("Workload", plan.stimulus.workload.clone()),
+        ("Nemesis", list(&plan.stimulus.nemesis)),
         (
             "Nodes",
             match plan.layout() {
                 layout if layout.has_several() => layout.to_string(),
-                _ => plan.nodes.to_string(),
+                _ => plan.stimulus.nodes.to_string(),
             },
         ),
     ];
@@ -50,24 +50,24 @@ fn plan(data: &Data<'_>) -> String {
         rows.extend([
             (
                 "Concurrency",
-                units::counted(plan.concurrency as u64, "client"),
+                units::counted(plan.stimulus.concurrency as u64, "client"),
             ),
-            ("Keys", plan.keys.to_string()),
-            ("Replication", plan.replication.to_string()),
+            ("Keys", plan.stimulus.keys.to_string()),
+            ("Replication", plan.target.replication.to_string()),
         ]);
     }
     rows.extend([
         ("Rate", rate),
-        ("Time", units::duration(ns(plan.time))),
+        ("Time", units::duration(ns(plan.stimulus.time))),
         (
             "Interval of faults (mean)",
-            units::duration(ns(plan.interval)),
+            units::duration(ns(plan.stimulus.interval)),
         ),
-        ("Seed", plan.seed.to_string()),
-        ("Crash model", plan.crash_model.to_string()),
+        ("Seed", plan.stimulus.seed.to_string()),
+        ("Crash model", plan.crash_model().to_string()),
         ("Disk model", disk_model),
-        ("Planted bugs", list(&plan.bugs)),
-        ("Version", plan.version.clone()),
+        ("Planted bugs", list(&plan.target.bugs)),
+        ("Version", plan.origin.version.clone()),
         ("Exit code", data.run.exit_code.to_string()),
     ]);
 

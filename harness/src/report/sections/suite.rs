@@ -71,7 +71,7 @@ pub fn assertions(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
 
 /// Returns the section about commands. `None` if the run has none.
 pub fn commands(data: &Data<'_>) -> Option<Html> {
-    data.run.plan.commands.as_ref()?;
+    data.run.plan.stimulus.commands.as_ref()?;
     let (history, mut counts) = (&data.run.history, BTreeMap::<_, [u64; 3]>::new());
     for operation in history.operations() {
         let name = history.columns().verb(operation.invoke());

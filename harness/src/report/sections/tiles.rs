@@ -59,7 +59,7 @@ pub fn tiles(data: &Data<'_>) -> Html {
         ),
     ];
     // A load in a container records no operations.
-    if !data.run.plan.has_clients() && data.run.plan.commands.is_none() {
+    if !data.run.plan.has_clients() && data.run.plan.stimulus.commands.is_none() {
         tiles.clear();
     }
 

@@ -48,7 +48,7 @@ pub fn verdict(data: &Data<'_>) -> Html {
     } else if let Some(warning) = beyond(data.run.exit_code) {
         out.push_str(&format!("<p class=\"warning\">{}</p>\n", text(warning)));
     }
-    if !plan.bugs.is_empty() {
+    if !plan.target.bugs.is_empty() {
         let bugs = text(planted(plan, data.valid()));
         out.push_str(&format!("<p class=\"planted\">{bugs}</p>\n"));
     }
@@ -83,7 +83,7 @@ pub fn verdict(data: &Data<'_>) -> Html {
 /// version and labels.
 fn facts(data: &Data<'_>) -> Vec<String> {
     let plan = &data.run.plan;
-    let faults = match plan.nemesis.join(", ") {
+    let faults = match plan.stimulus.nemesis.join(", ") {
         none if none.is_empty() => "no faults".into(),
         faults => format!("faults: {faults}"),
     };
@@ -92,19 +92,19 @@ fn facts(data: &Data<'_>) -> Vec<String> {
         let found = environment.find(|(name, _)| name == label);
         found.map(|(_, value)| value.clone())
     };
-    let build = known(host_info::BUILD).unwrap_or_else(|| plan.system.clone());
-    let time_ns = u64::try_from(plan.time.as_nanos()).unwrap_or(u64::MAX);
+    let build = known(host_info::BUILD).unwrap_or_else(|| plan.target.system.clone());
+    let time_ns = u64::try_from(plan.stimulus.time.as_nanos()).unwrap_or(u64::MAX);
     let mut facts = vec![
         build,
-        plan.workload.clone(),
-        units::counted(plan.nodes, "node"),
+        plan.stimulus.workload.clone(),
+        units::counted(plan.stimulus.nodes, "node"),
         faults,
         units::duration(time_ns),
     ];
     facts.extend(known(host_info::FINISHED));
-    facts.push(format!("seed {}", plan.seed));
-    facts.push(format!("Ordeal {}", plan.version));
-    let labels = plan.labels.iter();
+    facts.push(format!("seed {}", plan.stimulus.seed));
+    facts.push(format!("Ordeal {}", plan.origin.version));
+    let labels = plan.origin.labels.iter();
     facts.extend(labels.map(|(name, value)| format!("{name}: {value}")));
     facts
 }
@@ -142,8 +142,11 @@ fn markdown(data: &Data<'_>) -> String {
 /// Returns the command of the plan without flags that are not needed to repeat the run. These are
 /// `--out`, and `--binary` if the run has planted bugs, because the harness then builds the binary.
 fn to_repeat(plan: &Plan) -> String {
-    let mut command = plan.command.clone();
-    let needless = [(" --out '", true), (" --binary '", !plan.bugs.is_empty())];
+    let mut command = plan.origin.command.clone();
+    let needless = [
+        (" --out '", true),
+        (" --binary '", !plan.target.bugs.is_empty()),
+    ];
     for (flag, _) in needless.iter().filter(|(_, drop)| *drop) {
         if let Some((before, rest)) = command.split_once(flag)
             && let Some((_, after)) = rest.split_once('\'')
@@ -156,7 +159,7 @@ fn to_repeat(plan: &Plan) -> String {
 
 /// Returns an explanation of the verdict for a database with planted bugs.
 pub fn planted(plan: &Plan, valid: Valid) -> String {
-    let bugs: Vec<String> = (plan.bugs.iter())
+    let bugs: Vec<String> = (plan.target.bugs.iter())
         .map(|name| match STORE.planted_bugs().find(name) {
             Some(bug) => format!("{name}: {}", bug.about),
             None => name.clone(),
@@ -209,10 +212,10 @@ mod tests {
     #[test]
     fn a_command_is_told_without_what_repeating_does_not_need() {
         let mut plan = fixture::invalid().plan;
-        plan.command = "run --seed 3 --out '/a b' --binary '/c'".into();
-        plan.bugs = vec!["x".into()];
+        plan.origin.command = "run --seed 3 --out '/a b' --binary '/c'".into();
+        plan.target.bugs = vec!["x".into()];
         assert_eq!(to_repeat(&plan), "run --seed 3");
-        plan.bugs.clear();
+        plan.target.bugs.clear();
         assert_eq!(to_repeat(&plan), "run --seed 3 --binary '/c'");
     }
 }

@@ -29,7 +29,7 @@ pub fn run_all(
 ) -> BTreeMap<String, CheckResult> {
     let result = |name: &String| {
         let (command, limit) = suite.check(name)?;
-        let limit = plan.limits.command.unwrap_or(limit);
+        let limit = plan.limits().command.unwrap_or(limit);
         progress.say(&format!("running the check {name}"));
         let result = execute(name, command, limit, sdk, run).unwrap_or_else(|error| CheckResult {
             valid: Valid::Unknown,
@@ -38,7 +38,7 @@ pub fn run_all(
         });
         Some((name.clone(), result))
     };
-    plan.checks.iter().filter_map(result).collect()
+    plan.contract.checks.iter().filter_map(result).collect()
 }
 
 fn execute(

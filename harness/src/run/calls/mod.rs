@@ -57,6 +57,7 @@ enum Finished {
 /// What the history does not show about the commands of a run.
 #[derive(Default)]
 struct Account {
+    template: Option<String>,
     chosen: BTreeSet<String>,
     not_chosen: BTreeSet<String>,
     unmet: Vec<Obligation>,
@@ -95,7 +96,7 @@ impl Calls {
             progress.clone(),
             stop.clone(),
         );
-        let thread = plan.commands.is_some().then(move || {
+        let thread = plan.stimulus.commands.is_some().then(move || {
             tokio::task::spawn_blocking(move || {
                 match Runner::new(&plan, &cluster, (&progress, &stop), events, staged) {
                     Some(runner) => runner.run(&finishes),
@@ -159,6 +160,7 @@ impl Calls {
         ending.commands_missing = unmet.map(|unmet| unmet.reason).collect();
         ending.obligations.extend(account.unmet);
 
+        ending.template = account.template;
         ending.commands = Vec::from_iter(account.chosen);
         for name in account.not_chosen {
             ending.not_tested.push(NotTested::Command {

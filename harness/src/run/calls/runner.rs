@@ -77,6 +77,7 @@ pub(super) struct Runner<'a> {
     stop: &'a Stop,
     events: mpsc::UnboundedSender<CallEvent>,
     stage: watch::Receiver<Stage>,
+    template: String,
     roles: Vec<Role>,
     at_once: usize,
     rng: StdRng,
@@ -99,8 +100,9 @@ impl<'a> Runner<'a> {
         events: mpsc::UnboundedSender<CallEvent>,
         stage: watch::Receiver<Stage>,
     ) -> Option<Runner<'a>> {
-        let (load, suite) = (plan.commands.as_ref()?, cluster.deployment().suite()?);
-        let mut rng = StdRng::seed_from_u64(mixed(plan.seed, "template"));
+        let load = &plan.commands()?;
+        let suite = cluster.deployment().suite()?;
+        let mut rng = StdRng::seed_from_u64(mixed(plan.stimulus.seed, "template"));
         let template = Template::choose(suite.templates(), load, &mut rng)?;
         let role = |command: TestCommand| Role {
             hosts: command.hosts(cluster.addresses().layout()),
@@ -137,6 +139,7 @@ impl<'a> Runner<'a> {
             stop,
             events,
             stage,
+            template: template.name.clone(),
             roles,
             at_once: load.at_once.into(),
             rng,
@@ -201,6 +204,7 @@ impl<'a> Runner<'a> {
             .flat_map(|template| &template.commands);
         let all = BTreeSet::from_iter(all.map(|command| command.name.clone()));
         Account {
+            template: Some(self.template),
             not_chosen: &all - &chosen,
             chosen,
             unmet: self.unmet,
@@ -216,7 +220,10 @@ impl<'a> Runner<'a> {
 
     /// Returns the time that a call may take without faults.
     fn limit(&self) -> Duration {
-        self.plan.limits.command.unwrap_or(self.suite.ends_within())
+        self.plan
+            .limits()
+            .command
+            .unwrap_or(self.suite.ends_within())
     }
 
     fn with(&self, prefix: Prefix) -> Vec<usize> {
@@ -295,10 +302,10 @@ impl<'a> Runner<'a> {
         let mut turns = Turns::new(
             prefixes,
             self.at_once,
-            StdRng::seed_from_u64(mixed(self.plan.seed, "turns")),
+            StdRng::seed_from_u64(mixed(self.plan.stimulus.seed, "turns")),
         );
-        let rate = if self.plan.rate > 0.0 {
-            self.plan.rate.min(HIGHEST_RATE)
+        let rate = if self.plan.stimulus.rate > 0.0 {
+            self.plan.stimulus.rate.min(HIGHEST_RATE)
         } else {
             HIGHEST_RATE
         };
@@ -383,7 +390,7 @@ impl<'a> Runner<'a> {
         let (Role { command, calls, .. }, number) = (&self.roles[role], self.last_number);
         // The number of a call depends on how fast the other commands are. Its random numbers do not.
         let seed = mixed(
-            self.plan.seed,
+            self.plan.stimulus.seed,
             &format!("{:?} {}", command.services, command.name),
         );
         let (label, seed) = (
@@ -490,7 +497,7 @@ impl<'a> Runner<'a> {
         };
         // Without their setup, the drivers would fail for reasons that hide this one.
         let is_fatal = prefix == Prefix::First
-            || (self.plan.stop_on_violation && !prefix.is_last() && !may_be_known());
+            || (self.plan.stimulus.stop_on_violation && !prefix.is_last() && !may_be_known());
         if kind == Kind::Fail && is_fatal && !self.stop.sender.send_replace(true) {
             self.progress.line(&format!("{clause}; the run ends here"));
         }

@@ -84,7 +84,7 @@ impl<'a> HistoryCheck<'a> {
     }
 
     fn of_workload(&mut self) -> Option<Verdict> {
-        match self.plan.workload.as_str() {
+        match self.plan.stimulus.workload.as_str() {
             // This looks only at the keys with new events.
             "register" if !self.is_wrong => self.online.verdict(),
             _ => {
@@ -102,8 +102,8 @@ impl<'a> HistoryCheck<'a> {
 
 /// Records a line of the history. The checks of the workload must not see the calls of commands.
 fn record(online: &mut Online, plan: &Plan, line: &[u8]) -> Option<()> {
-    let event =
-        (plan.commands.as_ref()).and_then(|_| serde_json::from_slice::<checker::Event>(line).ok());
+    let event = (plan.stimulus.commands.as_ref())
+        .and_then(|_| serde_json::from_slice::<checker::Event>(line).ok());
     match event.filter(|event| store::calls::is_call(&event.f)) {
         Some(call) => online.record(&call.into_note()).ok(),
         None => online.record_line(line).ok(),
@@ -113,14 +113,14 @@ fn record(online: &mut Online, plan: &Plan, line: &[u8]) -> Option<()> {
 /// Returns the checks of the workload, with lower limits where it can have any.
 fn checkers(plan: &Plan) -> Vec<Box<dyn Checker>> {
     let (limits, minimum) = (LIMITS, Minimum::default());
-    match plan.workload.as_str() {
+    match plan.stimulus.workload.as_str() {
         "register" => vec![Box::new(Linearizable { limits, minimum })],
         "transactions" => vec![Box::new(Objects {
             kind: ModelKind::Txn,
             limits,
             minimum,
         })],
-        _ if plan.load.lasting_writes => plan.checkers(&Default::default()),
+        _ if plan.stimulus.load.lasting_writes => plan.checkers(&Default::default()),
         name => {
             workloads::find(name).map_or_else(Vec::new, |one| one.checkers_under(&plan.terms()))
         }

@@ -72,7 +72,7 @@ pub(super) fn listen(
     stop: &Stop,
     progress: Arc<Progress>,
 ) -> Arc<OnlineFindings> {
-    let known = if plan.stop_on_violation {
+    let known = if plan.stimulus.stop_on_violation {
         stop.known.clone()
     } else {
         Arc::default()
@@ -82,12 +82,12 @@ pub(super) fn listen(
     let (folder, plan, findings) = (folder.to_owned(), plan.clone(), found.clone());
     // Use a separate thread, because a check occupies a processor for a while.
     std::thread::spawn(move || {
-        let stops = plan.stop_on_violation;
+        let stops = plan.stimulus.stop_on_violation;
         let mut history = HistoryCheck::new(&folder, &plan).skipping(known.clone());
-        let mut evidence = (plan.stop_on_evidence
+        let mut evidence = (plan.stimulus.stop_on_evidence
             && whitebox::is_expected(&plan)
             && !known.may_cover(catalogue::WHITE_BOX.name, None))
-        .then(|| EvidenceCheck::new(&folder, plan.nodes));
+        .then(|| EvidenceCheck::new(&folder, plan.stimulus.nodes));
         while let Some(stop) = stop.upgrade() {
             let began = Instant::now();
             let inside = || evidence.as_mut()?.check(host_info::monotonic_ns());

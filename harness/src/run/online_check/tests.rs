@@ -22,10 +22,9 @@ fn append(path: &Path, text: &str) {
 fn reports(workload: &str, operations: &[(Value, Value)]) -> Vec<String> {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join(store::HISTORY);
-    let plan = Plan {
-        workload: workload.into(),
-        ..fixture::valid().plan
-    };
+    let mut plan = fixture::valid().plan;
+    plan.stimulus.workload = workload.into();
+
     let mut check = HistoryCheck::new(folder.path(), &plan);
     let mut reports = Vec::new();
     for (number, (asked, answer)) in operations.iter().enumerate() {

@@ -4,7 +4,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use crate::run::progress::Progress;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 use crate::util::http_server::{self, Answer, Route};
 
 const PAGE: &str = include_str!("live_page.html");
@@ -13,7 +13,7 @@ const PAGE: &str = include_str!("live_page.html");
 ///
 /// # Errors
 /// The kernel refuses to listen: exit code 69.
-pub fn start(listener: TcpListener, progress: Arc<Progress>) -> Result<SocketAddr, Failure> {
+pub fn start(listener: TcpListener, progress: Arc<Progress>) -> Result<SocketAddr, Error> {
     let (listener, address) = http_server::listen(listener)?;
     progress.serve();
     progress.say(&format!("live view: http://{address}/"));

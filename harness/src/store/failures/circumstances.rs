@@ -63,7 +63,7 @@ impl Circumstances {
             );
         }
 
-        let path = Path::new(&run.plan.system);
+        let path = Path::new(&run.plan.target.system);
         let extension = path.extension().and_then(|extension| extension.to_str());
         Circumstances {
             system: path
@@ -73,9 +73,9 @@ impl Circumstances {
                 .into(),
             variant: extension.map(|end| end.split_once(':').unwrap_or_default().1.into()),
             versions: versions_of(run).unwrap_or_default(),
-            workload: Some(run.plan.workload.clone()),
+            workload: Some(run.plan.stimulus.workload.clone()),
             nodes: Some(run.plan.layout().size().into()),
-            settings: run.plan.settings.clone(),
+            settings: run.plan.settings(),
             faults,
             effective,
             clues: run

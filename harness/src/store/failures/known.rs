@@ -6,7 +6,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use crate::store::failures::{Entry, RunFailure};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Version of the file's format.
 const FORMAT: u32 = 1;
@@ -37,16 +37,16 @@ impl Known {
     ///
     /// # Errors
     /// Exit code 66 if the file cannot be read, and 65 if it is wrong. The text names file and line.
-    pub fn read(path: &Path) -> Result<Known, Failure> {
+    pub fn read(path: &Path) -> Result<Known, Error> {
         let name = path.display();
-        let wrong = |problem: &str| Failure::new(exit::DAMAGED, format!("{name}{problem}"));
+        let wrong = |problem: &str| Error::new(exit::DAMAGED, format!("{name}{problem}"));
         if path.metadata().is_ok_and(|file| file.len() > MAX_BYTES) {
             return Err(wrong(" is too large: known failures have at most 1 MiB"));
         }
 
         let text = checker::history::read_text(path).map_err(|error| {
             let text = format!("cannot read the known failures {name}: {error}");
-            Failure::new(exit::MISSING, text)
+            Error::new(exit::MISSING, text)
         })?;
 
         let entries = parse(&text);
@@ -61,7 +61,7 @@ impl Known {
     ///
     /// # Errors
     /// As for [`Known::read`].
-    pub fn read_if_there(path: &Path) -> Result<Known, Failure> {
+    pub fn read_if_there(path: &Path) -> Result<Known, Error> {
         if path.exists() {
             return Known::read(path);
         }

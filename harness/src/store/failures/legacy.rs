@@ -67,7 +67,7 @@ impl Detection {
         let violations = verdict.violations.iter();
 
         let mut detections: Vec<Detection> = match class {
-            _ if run.plan.checks.contains(checker) => {
+            _ if run.plan.contract.checks.contains(checker) => {
                 vec![Detection::own_check(
                     checker,
                     details["output"].as_str().unwrap_or_default(),

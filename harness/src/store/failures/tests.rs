@@ -82,11 +82,10 @@ impl Run<'_> {
             ..Figures::default()
         };
         let file = json!({ "format": 1, "valid": checker::Valid::No, "exit_code": 1, "figures": figures, "verdicts": verdicts });
-        let plan = Plan {
-            system: self.system.into(),
-            restart_crashed: true,
-            ..PLAN.clone()
-        };
+        let mut plan = PLAN.clone();
+        plan.target.system = self.system.into();
+        plan.stimulus.restart_crashed = true;
+
         RunFailure::all_of(
             directory.path(),
             &plan,

@@ -6,7 +6,7 @@ use std::{fs, io, thread};
 
 use super::log;
 use crate::store::{cannot_write, remove_empty};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Longest time that the processes of a killed run may need to end.
 const GONE_WITHIN: Duration = Duration::from_secs(10);
@@ -15,14 +15,14 @@ const GONE_WITHIN: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// Exit code 65 if the folder is not below that of the journal, and 73 if it cannot be deleted.
-pub fn delete(journal: &Path, folder: &str) -> Result<(), Failure> {
+pub fn delete(journal: &Path, folder: &str) -> Result<(), Error> {
     let relative = Path::new(folder);
     let is_inside = |part: Component<'_>| matches!(part, Component::Normal(_));
     if folder.is_empty() || !relative.components().all(is_inside) {
         let journal = journal.display();
         let text =
             format!("{journal} names {folder}, which is not the directory of a run beside it");
-        return Err(Failure::new(exit::DAMAGED, text));
+        return Err(Error::new(exit::DAMAGED, text));
     }
     remove(&journal.parent().unwrap_or(Path::new(".")).join(relative))
 }
@@ -31,7 +31,7 @@ pub fn delete(journal: &Path, folder: &str) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Exit code 73 if the folder cannot be deleted.
-pub fn remove(folder: &Path) -> Result<(), Failure> {
+pub fn remove(folder: &Path) -> Result<(), Error> {
     let _ = fs::remove_file(log(folder));
     let late = Instant::now() + GONE_WITHIN;
     loop {

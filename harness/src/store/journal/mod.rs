@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::store::{cannot_write, check_writable, missing, missing_folders, remove_empty};
-use crate::util::exit::{self, Failure};
+use crate::util::exit::{self, Error};
 
 /// Largest journal that is read.
 const LARGEST_BYTES: u64 = 2 << 30;
@@ -90,7 +90,7 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
     /// - Exit code 69 if another process works on the series.
     /// - Exit code 65 if the file is damaged.
     /// - Exit code 73 if the file cannot be written, or a folder cannot be deleted.
-    pub fn open(path: &Path, series: &str) -> Result<Journal<T>, Failure> {
+    pub fn open(path: &Path, series: &str) -> Result<Journal<T>, Error> {
         let unwritable = |error: io::Error| cannot_write(path, &error);
         let folder = std::path::absolute(path.parent().unwrap_or(Path::new(".")));
         let folder = folder.map_err(unwritable)?;
@@ -132,7 +132,7 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
     ///
     /// # Errors
     /// Exit code 73 if the file cannot be written.
-    pub fn begin_anew(&mut self) -> Result<(), Failure> {
+    pub fn begin_anew(&mut self) -> Result<(), Error> {
         let next = Recorded::new(self.current.series.clone());
         self.append(&next.first_line())?;
         self.earlier
@@ -164,7 +164,7 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
     ///
     /// # Errors
     /// Exit code 73 if the note cannot be written.
-    pub fn begin(&mut self, run: &str, folder: &Path) -> Result<(), Failure> {
+    pub fn begin(&mut self, run: &str, folder: &Path) -> Result<(), Error> {
         let base = self.path.parent().unwrap_or(Path::new("."));
         let base = base.canonicalize().unwrap_or_else(|_| base.to_owned());
         let folder = folder.strip_prefix(&base).unwrap_or(folder);
@@ -178,7 +178,7 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
     ///
     /// # Errors
     /// Exit code 73 if the result cannot be written.
-    pub fn end(&mut self, run: &str, result: T) -> Result<(), Failure> {
+    pub fn end(&mut self, run: &str, result: T) -> Result<(), Error> {
         let line = Line::Ended {
             run: run.into(),
             result,
@@ -193,14 +193,14 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
     ///
     /// # Errors
     /// Exit code 73 if the file cannot be deleted.
-    pub fn delete(self) -> Result<(), Failure> {
+    pub fn delete(self) -> Result<(), Error> {
         fs::remove_file(&self.path).map_err(|error| cannot_write(&self.path, &error))?;
         remove_empty(&self.made);
         Ok(())
     }
 
     /// Appends a line and waits until it is on the disk.
-    fn append(&mut self, line: &Line<T>) -> Result<(), Failure> {
+    fn append(&mut self, line: &Line<T>) -> Result<(), Error> {
         let write = || -> io::Result<()> {
             let mut text = serde_json::to_vec(line)?;
             text.push(b'\n');
@@ -285,7 +285,7 @@ impl<T> Recorded<T> {
 /// - Exit code 66 if there is no journal at `path`.
 /// - Exit code 69 if a process works on the last series.
 /// - Exit code 65 if the file is damaged.
-pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Vec<Recorded<T>>, Failure> {
+pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Vec<Recorded<T>>, Error> {
     let missing = |error: io::Error| missing(path, &error);
     let file = File::open(path).map_err(missing)?;
     if let Err(TryLockError::WouldBlock) = file.try_lock_shared() {
@@ -299,7 +299,7 @@ pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Vec<Recorded<T>>, Failur
 ///
 /// # Errors
 /// Exit code 73 if the file cannot be written.
-pub fn save<T: Serialize + Clone>(path: &Path, all: &[Recorded<T>]) -> Result<(), Failure> {
+pub fn save<T: Serialize + Clone>(path: &Path, all: &[Recorded<T>]) -> Result<(), Error> {
     let mut text = Vec::new();
     for past in all {
         if let Some(lines) = &past.lines {
@@ -331,8 +331,8 @@ pub fn save<T: Serialize + Clone>(path: &Path, all: &[Recorded<T>]) -> Result<()
     replace().map_err(|error| cannot_write(path, &error))
 }
 
-fn damaged(place: impl Display, problem: impl Display) -> Failure {
-    Failure::new(
+fn damaged(place: impl Display, problem: impl Display) -> Error {
+    Error::new(
         exit::DAMAGED,
         format!(
             "{place}: the journal is damaged ({problem}): restore it, or delete the file to begin anew"
@@ -341,7 +341,7 @@ fn damaged(place: impl Display, problem: impl Display) -> Failure {
 }
 
 /// Reads the file, apart from a character that a power loss has torn.
-fn text_of(mut file: &File, path: &Path) -> Result<String, Failure> {
+fn text_of(mut file: &File, path: &Path) -> Result<String, Error> {
     if file
         .metadata()
         .is_ok_and(|metadata| metadata.len() > LARGEST_BYTES)
@@ -361,7 +361,7 @@ fn text_of(mut file: &File, path: &Path) -> Result<String, Failure> {
 }
 
 /// Opens and locks the file.
-fn locked(path: &Path) -> Result<File, Failure> {
+fn locked(path: &Path) -> Result<File, Error> {
     let unwritable = |error: io::Error| cannot_write(path, &error);
     loop {
         let mut options = File::options();
@@ -383,7 +383,7 @@ fn locked(path: &Path) -> Result<File, Failure> {
     }
 }
 
-fn in_use(path: &Path, advice: &str) -> Failure {
+fn in_use(path: &Path, advice: &str) -> Error {
     let text = fs::read_to_string(path).unwrap_or_default();
     let lines = text.lines().rev();
     let mut lines =
@@ -395,14 +395,11 @@ fn in_use(path: &Path, advice: &str) -> Failure {
     let process = process.unwrap_or("another process".into());
     let folder = path.parent().unwrap_or(path).display();
     let text = format!("{process} already does runs in {folder}: {advice}");
-    Failure::new(exit::UNAVAILABLE, text)
+    Error::new(exit::UNAVAILABLE, text)
 }
 
 /// Reads all series from the complete lines. Also returns the length of these lines in bytes.
-fn read<T: DeserializeOwned>(
-    path: &Path,
-    text: &str,
-) -> Result<(Vec<Recorded<T>>, usize), Failure> {
+fn read<T: DeserializeOwned>(path: &Path, text: &str) -> Result<(Vec<Recorded<T>>, usize), Error> {
     let mut all: Vec<Recorded<T>> = Vec::new();
     let mut length = 0;
     let mut is_appended_to = false;

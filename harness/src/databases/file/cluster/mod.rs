@@ -50,7 +50,7 @@ use crate::store::client_load::ClientLoad;
 use crate::store::not_tested::NotTested;
 use crate::store::observation::NodeStatus;
 use crate::store::plan::TimeLimits;
-use crate::util::exit::{self, Failure};
+use crate::util::exit;
 use crate::util::sync::lock;
 
 /// Key with which the harness checks whether a node answers. No workload uses it.
@@ -165,7 +165,7 @@ impl Cluster {
         verbs: Vec<String>,
         limits: TimeLimits,
         load: ClientLoad,
-    ) -> Result<Cluster, Failure> {
+    ) -> Result<Cluster, exit::Error> {
         let cluster = Cluster {
             http: http_from(None, limits.operation() / PROBE_SHARE)?,
             probes: (commands.addresses.nodes())
@@ -201,7 +201,7 @@ impl Cluster {
                 "leader.service names a service whose roles are unknown: add path, role and is, or give the service client_settings".into()),
             _ => return Ok(cluster),
         };
-        Err(Failure::new(
+        Err(exit::Error::new(
             exit::DAMAGED,
             format!("{}: {problem}", config.places.of(field, None)),
         ))

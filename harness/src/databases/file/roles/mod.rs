@@ -24,7 +24,7 @@ use super::config::{Config, Node};
 use super::services::Stage;
 use crate::cluster::suite::Template;
 use crate::network::layout::FaultClass;
-use crate::util::exit::Failure;
+use crate::util::exit::Error;
 
 pub use self::explain::{Guess, explain};
 
@@ -128,7 +128,7 @@ impl File {
         &self,
         binary: Option<&Path>,
         templates: &[Template],
-    ) -> Result<Vec<Role<'_>>, Failure> {
+    ) -> Result<Vec<Role<'_>>, Error> {
         let config = &self.config;
         let mut roles = Vec::new();
         for (service, planned) in config.services.iter().zip(config.layout().services()) {

@@ -76,7 +76,7 @@ impl Runner<'_> {
             _ if !self.is_load(number) => role.longest.is_none() && !role.was_dropped,
             // If it used to end, a fresh call tells a dead connection from a deadlock.
             _ if role.was_dropped => role.longest.is_some(),
-            _ => !self.plan.nemesis.is_empty() || self.plan.upgrade_to.is_some(),
+            _ => !self.plan.stimulus.nemesis.is_empty() || self.plan.target.upgrade_to.is_some(),
         }
     }
 
@@ -98,7 +98,7 @@ impl Runner<'_> {
             };
 
             // The user's checks would take its files at face value.
-            if self.plan.checks.is_empty() && self.unmet.is_empty() {
+            if self.plan.contract.checks.is_empty() && self.unmet.is_empty() {
                 self.run_in_doubt(role);
                 continue;
             }

@@ -153,7 +153,7 @@ fn cause_of<'a>(
         // No cluster recovers while a node stays down or is stuck. The other nodes only complain about that.
         (Class::NoRecovery, _) => others.find(|other| {
             let stays_down =
-                is_crash(other) && (is_of_recovery(other) || !run.plan.restart_crashed);
+                is_crash(other) && (is_of_recovery(other) || !run.plan.stimulus.restart_crashed);
             stays_down || other.symptom.class == Class::Stuck
         }),
 

@@ -16,10 +16,11 @@ use crate::store::plan::Plan;
 const SECOND: u64 = 1_000_000_000;
 const LOSS: &str = "an acknowledged write is lost";
 
-static PLAN: LazyLock<Plan> = LazyLock::new(|| Plan {
-    nodes: 1,
-    restart_crashed: true,
-    ..crate::report::fixture::calm().plan
+static PLAN: LazyLock<Plan> = LazyLock::new(|| {
+    let mut plan = crate::report::fixture::calm().plan;
+    plan.stimulus.nodes = 1;
+    plan.stimulus.restart_crashed = true;
+    plan
 });
 
 /// Groups detections of a run in which n1 was down from second 49 to 50.
@@ -94,10 +95,8 @@ fn call(second: u64, output: &str) -> Detection {
 #[test]
 fn an_anomaly_is_a_lost_write_only_across_a_restart_of_all_nodes() {
     let across = anomaly("lease that ended early", [48, 52]);
-    let three_nodes = Plan {
-        nodes: 3,
-        ..PLAN.clone()
-    };
+    let mut three_nodes = PLAN.clone();
+    three_nodes.stimulus.nodes = 3;
 
     assert_eq!(titles(&PLAN, std::slice::from_ref(&across)), [LOSS]);
     for (plan, detections) in [
@@ -160,11 +159,9 @@ fn services_fail_apart_unless_they_are_numbered_replicas() {
         nodes: 1,
         ..Service::default()
     });
-    let plan = Plan {
-        nodes: 3,
-        services: services.into(),
-        ..PLAN.clone()
-    };
+    let mut plan = PLAN.clone();
+    plan.stimulus.nodes = 3;
+    plan.stimulus.services = services.into();
 
     let crashes = ["n1", "n2", "n3"].map(|node| crash(node, "torn"));
     assert_eq!(

@@ -1,0 +1,202 @@
+//! `--replay`: the plan that repeats a run or a finding.
+//!
+//! A run keeps its target and its contract. A finding takes them from today's system file and from the flags, as the
+//! repeats of a night do, and keeps only those choices of the user that no flag replaces.
+
+use std::path::{Path, PathBuf};
+
+use sandbox::isolation::Wanted;
+
+use super::{Given, Planned, RunArgs, calls, environment, load, plan};
+use crate::commands::morning::directory;
+use crate::databases::file::{images, variants};
+use crate::databases::{self, Database};
+use crate::findings::Finding;
+use crate::os::environment::Variables;
+use crate::series::{self, Misfit};
+use crate::store::keep::Keep;
+use crate::store::plan::{Contract, Plan, Target};
+use crate::store::{self, repeats};
+use crate::util::exit::{self, Error};
+use crate::util::stdout;
+
+/// Plans the replay of the run or the finding in `directory`. Its binary and its limits become defaults in `args`.
+///
+/// # Errors
+/// Exit code 64 if a flag has no effect, 65 or 66 if files are damaged or missing, and 69 if the plan no longer fits.
+pub(super) fn plan(
+    directory: &Path,
+    args: &mut RunArgs,
+    given: &Given,
+    variables: &Variables,
+    sandbox: Wanted,
+) -> Result<Planned, Error> {
+    let finding = directory::read(directory)?;
+    let mut earlier = match &finding {
+        Some(finding) => of_finding(finding, directory, args, given)?,
+        None => of_run(directory)?,
+    };
+    given.check_replay(&earlier, finding.is_some())?;
+    environment::check_replay(variables, &earlier)?;
+
+    let mut notes = Vec::from_iter(other_binary(&earlier.target, &mut args.binary));
+    earlier.target.binary = args.binary.as_deref().map(images::absolute);
+
+    if finding.is_some() {
+        let system = series::system_of(&earlier.target)?;
+        update_target(&mut earlier.target, args, &*system)?;
+        update_contract(&mut earlier.contract, args, given, &*system, sandbox)?;
+    } else if let Some(copy) = databases::file::outdated_copy(&earlier.target.system, directory) {
+        notes.push(format!(
+            "the system file has changed since the earlier run, whose copy is {}: the nodes follow the new file, and the verdict the old promises",
+            copy.display()
+        ));
+    }
+
+    let repeated = series::again(
+        &earlier.stimulus,
+        &earlier.target,
+        &earlier.contract,
+        sandbox,
+    );
+    let mut plan = repeated.map_err(|misfit| refusal(directory, misfit))?;
+    plan.origin.repeats = earlier.origin.repeats;
+
+    Ok(Planned {
+        plan,
+        notes,
+        warnings: Vec::new(),
+        swarm: None,
+    })
+}
+
+fn refusal(directory: &Path, misfit: Misfit) -> Error {
+    if let Misfit::System(error) = misfit {
+        return error;
+    }
+
+    let text = format!(
+        "the plan of {} no longer fits, because {misfit}: use the system file that it was made with",
+        directory.display()
+    );
+    Error::new(exit::UNAVAILABLE, text)
+}
+
+/// Reads the plan of an earlier run, with what its seed chose.
+fn of_run(run: &Path) -> Result<Plan, Error> {
+    let mut plan: Plan = store::read_json(&run.join(store::PLAN))?;
+    plan.stimulus = series::stimulus_of(run, &plan)?;
+
+    // A repeated run already names the first run of its series.
+    plan.origin.repeats = plan.origin.repeats.or_else(|| repeats::name(run));
+    Ok(plan)
+}
+
+/// Returns the plan that tests for a finding.
+fn of_finding(
+    finding: &Finding,
+    directory: &Path,
+    args: &mut RunArgs,
+    given: &Given,
+) -> Result<Plan, Error> {
+    let Some(case) = finding.examination.smallest() else {
+        let text = format!(
+            "{} has no plan, because its run is gone: wait for its next sighting",
+            finding.id
+        );
+        return Err(Error::new(exit::MISSING, text));
+    };
+
+    let mut plan = case.plan.clone();
+    plan.target.system = if given.has("system") {
+        with_variant_of(&finding.system, &args.system)
+    } else {
+        finding.system.clone()
+    };
+    if databases::file::path_in(&plan.target.system).is_some_and(|file| !file.exists()) {
+        let text = format!(
+            "{} was found with {}, which is not here: name it with --system",
+            finding.id, plan.target.system
+        );
+        return Err(Error::new(exit::MISSING, text));
+    }
+
+    if args.binary.is_none()
+        && let Some(binary) = plan.target.binary.as_ref().filter(|binary| binary.exists())
+    {
+        stdout::complain(&format!(
+            "testing {}, as the finding did; --binary names another",
+            binary.display()
+        ));
+        args.binary = Some(binary.clone());
+    }
+
+    let slo = directory.join(store::SLO);
+    if slo.exists() {
+        args.slo.get_or_insert(slo);
+    }
+    args.keep.get_or_insert(Keep::Failed);
+    Ok(plan)
+}
+
+/// Returns `system` with the variant of `earlier`, unless it names one. On another machine only the path differs.
+fn with_variant_of(earlier: &str, system: &str) -> String {
+    match (variants::split(earlier).1, variants::split(system).1) {
+        (Some(variant), None) => format!("{system}:{variant}"),
+        _ => system.into(),
+    }
+}
+
+fn update_target(target: &mut Target, args: &RunArgs, system: &dyn Database) -> Result<(), Error> {
+    target.verbs = load::verbs(system);
+    target.node_flags.extend(plan::node_flags(args, system)?);
+    target.settings.extend(plan::settings(args, system)?);
+
+    if let Some(binary) = plan::upgrade_to(args, system)? {
+        target.upgrade_to = Some(binary);
+    }
+    Ok(())
+}
+
+fn update_contract(
+    contract: &mut Contract,
+    args: &RunArgs,
+    given: &Given,
+    system: &dyn Database,
+    sandbox: Wanted,
+) -> Result<(), Error> {
+    let can = system.capabilities();
+    contract.promises = can.promises.clone();
+    contract.checks = calls::checks(system)?;
+
+    // A stored limit may be a flag of the campaign, which overrides the file's.
+    let usual_limits = contract.limits.longest(can.limits);
+    contract.limits = args.limits.given().or(usual_limits);
+
+    contract.strict |= args.strict;
+    contract
+        .skipped_commands
+        .extend(calls::skipped(&args.calls, system)?);
+    if given.has("crash-model") {
+        contract.crash_model = plan::crash_model(args, system, sandbox)?;
+    }
+    if given.has("disk-model") {
+        contract.disk_model = plan::disk_model(args)?;
+    }
+    load::set_isolation(&args.load, system, contract)
+}
+
+/// Says if a replay tests another program than the earlier run did. An upgrade begins with the same program again,
+/// because it would otherwise often begin with the one that it ends with.
+fn other_binary(earlier: &Target, binary: &mut Option<PathBuf>) -> Option<String> {
+    let tested = earlier.binary.as_ref().filter(|_| binary.is_none())?;
+    if earlier.upgrade_to.is_some() {
+        *binary = Some(tested.clone());
+        return None;
+    }
+
+    Some(format!(
+        "the earlier run had --binary {}, and this one tests the usual program: add that flag to test the same",
+        tested.display()
+    ))
+}
