@@ -84,7 +84,7 @@ impl Subject {
 #[serde(rename_all = "kebab-case")]
 pub enum Shortfall {
     /// A crash or a failed recovery, which the verdict reports, made it impossible.
-    Error,
+    Failure,
     /// Too little happened. Another seed may do better.
     Chance,
     /// The user interrupted the run first.
@@ -151,12 +151,12 @@ pub struct Unmet {
 impl Unmet {
     /// Returns true if other runs can make up for this one, or `--unknown-is ok` may let it pass.
     pub fn is_forgivable(&self) -> bool {
-        matches!(self.shortfall, Shortfall::Chance | Shortfall::Error)
+        matches!(self.shortfall, Shortfall::Chance | Shortfall::Failure)
     }
 
     /// Returns true if it only follows from a failure of the run. Whoever accepts that failure accepts this too.
     pub fn follows_from_failure(&self) -> bool {
-        self.shortfall == Shortfall::Error
+        self.shortfall == Shortfall::Failure
     }
 
     /// Returns true if the run was interrupted before the recovery had its time.

@@ -131,7 +131,7 @@ pub(super) fn decide(
         .as_ref()
         .is_some_and(|ending| ending.recovery_cut_short);
     if verdicts.iter().any(is_failed_recovery) {
-        attribute(&mut obligations, &run.plan, Shortfall::Error);
+        attribute(&mut obligations, &run.plan, Shortfall::Failure);
     } else if is_cut_short {
         attribute(&mut obligations, &run.plan, Shortfall::Interrupted);
     }
