@@ -10,8 +10,8 @@
 //! | [`shim::Shim`] | a preloaded library, for machines without FUSE | `set_disk_full`, `set_sync_error` |
 //!
 //! [`isolation::act`] runs a function in namespaces, so that nothing outlives it. [`container`] gives a command a root of its
-//! own. Each function named `problem` says why this machine lacks a feature. Rules and pauses have an owner, which is any
-//! number, so overlapping faults end independently.
+//! own. [`stacks::Stacks`] shows where threads are. Each function named `problem` says why this machine lacks a feature. Rules
+//! and pauses have an owner, which is any number, so overlapping faults end independently.
 //!
 //! Three programs greet a server and write two files. One has its link cut, and then all lose power:
 //!
@@ -65,6 +65,8 @@ pub mod links;
 pub mod process;
 pub mod seccomp;
 pub mod shim;
+pub mod stacks;
+mod symbols;
 mod trace;
 #[doc(hidden)]
 pub mod util;

@@ -31,6 +31,8 @@ const LAYERS: &[Layers] = &[
             "clock",
             "container",
             "process",
+            "symbols",
+            "stacks",
             "failpoint",
         ],
     },

@@ -5,12 +5,10 @@ use std::fs::File;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use object::read::elf::ElfFile64;
-use object::{
-    LittleEndian, Object as _, ObjectSection as _, ObjectSymbol as _, ReadCache, SymbolKind,
-};
+use object::{Object as _, ObjectSection as _, ReadCache};
 
-use super::{go, runtimes};
+use super::runtimes;
+use crate::symbols::{self, Elf, go};
 use crate::util::sync::lock;
 
 /// Number of bytes by which a function is recognised in memory. Shorter functions get no breakpoint.
@@ -34,18 +32,8 @@ pub(super) struct Function {
 
 impl Function {
     pub(super) fn name(&self) -> &str {
-        let demangle = || {
-            let symbol = Some(self.symbol.as_str()).filter(|symbol| symbol.starts_with("_Z"))?;
-            let short = cpp_demangle::DemangleOptions::new()
-                .no_params()
-                .no_return_type();
-            cpp_demangle::Symbol::new(symbol)
-                .ok()?
-                .demangle_with_options(&short)
-                .ok()
-        };
         self.demangled
-            .get_or_init(demangle)
+            .get_or_init(|| symbols::demangle_cpp(&self.symbol))
             .as_ref()
             .unwrap_or(&self.symbol)
     }
@@ -69,29 +57,24 @@ pub(super) fn functions(file: File, name: &str) -> Arc<[Function]> {
 
 fn read(file: File, file_name: &str) -> Option<Vec<Function>> {
     let cache = ReadCache::new(file);
-    let elf = ElfFile64::<LittleEndian, _>::parse(&cache).ok()?;
+    let elf = Elf::parse(&cache).ok()?;
     let text = elf.section_by_name(".text")?;
     let (text_at, code, (text_offset, _)) = (text.address(), text.data().ok()?, text.file_range()?);
-    let is_go = [".go.buildinfo", go::SECTIONS[0]]
-        .iter()
-        .any(|name| elf.section_by_name(name).is_some());
+    let is_go = go::is_go(&elf);
+    let go_table = elf
+        .symbol_table()
+        .is_none()
+        .then(|| go::Table::of(&elf))
+        .flatten();
 
     let mut starts = BTreeMap::<u64, Option<&str>>::new();
     if let Some(table) = elf.section_by_name(".eh_frame_hdr") {
         starts.extend(unwound(table.address(), table.data().ok()?).map(|at| (at, None)));
     }
-    let in_go = |name: &&str| go::functions(elf.section_by_name(name)?.data().ok()?, text_at, code);
-    let of_go = go::SECTIONS
-        .iter()
-        .filter(|_| is_go && elf.symbol_table().is_none())
-        .find_map(in_go);
-    let symbols = elf
-        .symbols()
-        .chain(elf.dynamic_symbols())
-        .filter(|symbol| symbol.kind() == SymbolKind::Text);
-    for (at, name) in symbols
-        .filter_map(|symbol| Some((symbol.address(), symbol.name().ok()?)))
-        .chain(of_go.into_iter().flatten())
+    let named = symbols::functions(&elf).into_iter();
+    for (at, name) in named
+        .map(|(addresses, name)| (addresses.start, name))
+        .chain(go_table.iter().flat_map(go::Table::functions))
     {
         // Of several names for one function, the shortest is the public one.
         let known = starts.entry(at).or_default();
@@ -107,10 +90,10 @@ fn read(file: File, file_name: &str) -> Option<Vec<Function>> {
             .checked_sub(text_at)
             .filter(|_| end - at >= HEAD as u64)?;
         let head = *code.get(within as usize..)?.first_chunk::<HEAD>()?;
-        let symbol = match name.map(|name| rustc_demangle::try_demangle(name).or(Err(name))) {
+        let symbol = match name.map(|name| symbols::demangle_rust(name).ok_or(name)) {
             Some(Ok(demangled)) => {
                 of_rust += 1;
-                format!("{demangled:#}")
+                demangled
             }
             Some(Err(name)) => name.into(),
             None => format!("{file_name}+{at:#x}"),

@@ -12,6 +12,7 @@ use nix::unistd::Pid;
 
 use super::binary::{self, BREAKPOINT, Function, HEAD};
 use super::{Scope, runtimes};
+use crate::symbols::{Mapping, file_name};
 use crate::trace::{self, Memory};
 
 /// Number of bytes that are read and written together. One system call for each function would take ten times as long.
@@ -46,35 +47,6 @@ pub(super) struct Breakpoints {
     by_line: BTreeMap<String, CodeId>,
 }
 
-/// A line of /proc/PID/maps that has private code from a file.
-struct Mapping<'a> {
-    line: &'a str,
-    addresses: Range<u64>,
-    offset: u64,
-    path: &'a str,
-}
-
-impl<'a> Mapping<'a> {
-    fn parse(line: &'a str) -> Option<Mapping<'a>> {
-        let hex = |text| u64::from_str_radix(text, 16).ok();
-        let (range, rest) = line.split_once(" r-xp ")?;
-        let (from, to) = range.split_once('-')?;
-        Some(Mapping {
-            line,
-            addresses: hex(from)?..hex(to)?,
-            offset: hex(rest.split_once(' ')?.0)?,
-            path: &rest[rest.find('/')?..],
-        })
-    }
-}
-
-fn file_name(path: &str) -> &str {
-    path.rsplit('/')
-        .next()
-        .unwrap_or(path)
-        .trim_end_matches(" (deleted)")
-}
-
 impl Breakpoints {
     pub(super) fn new(scope: Scope) -> Breakpoints {
         Breakpoints {
@@ -86,8 +58,10 @@ impl Breakpoints {
 
     /// Reads the code that a process has now.
     pub(super) fn survey(&mut self, process: Pid) -> Points {
-        if matches!(self.scope, Scope::RefusedMemory) {
-            return Points::SystemCalls;
+        match self.scope {
+            Scope::RefusedMemory => return Points::SystemCalls,
+            Scope::Nothing => return Points::Functions(Vec::new()),
+            _ => {}
         }
         let link = format!("/proc/{process}/exe");
         let program = fs::read_link(&link).unwrap_or_default();
@@ -99,6 +73,7 @@ impl Breakpoints {
         }
         let maps = trace::proc_file(process, "maps");
         let mut mappings = Vec::from_iter(maps.lines().filter_map(Mapping::parse));
+        mappings.retain(|mapping| mapping.is_code && mapping.path.starts_with('/'));
         if runtimes::is_virtual_machine(file_name(&program)) {
             return Points::SystemCalls;
         }
@@ -124,7 +99,7 @@ impl Breakpoints {
             let is_chosen = match &self.scope {
                 Scope::Program => function.is_own,
                 Scope::Libraries => true,
-                Scope::RefusedMemory => false,
+                Scope::RefusedMemory | Scope::Nothing => false,
                 Scope::Named(matches) => matches(function.name()),
             };
             (is_chosen && at + HEAD as u64 <= mapping.addresses.end).then_some((at, index))

@@ -11,7 +11,6 @@ mod binary;
 mod breakpoints;
 #[cfg(target_arch = "x86_64")]
 mod calls;
-mod go;
 #[cfg(target_arch = "x86_64")]
 mod process;
 mod runtimes;
@@ -25,7 +24,7 @@ mod tracer;
 use std::io;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock, mpsc};
+use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::thread::{self, JoinHandle};
 
 use nix::sys::ptrace;
@@ -33,7 +32,9 @@ use nix::unistd::Pid;
 
 use crate::clock::Clock;
 use crate::process::ProcessTree;
+use crate::stacks::{self, Stacks};
 use crate::trace::{Memory, Turns};
+use crate::util::sync::lock;
 
 /// A question about the name of a function.
 pub type ByName = Arc<dyn Fn(&str) -> bool + Send + Sync>;
@@ -49,16 +50,39 @@ pub enum Scope {
     Named(ByName),
     /// No function, but the end of each system call to which the kernel refuses memory.
     RefusedMemory,
+    /// No function. The threads are traced only for [`Failpoints::take_crashes`].
+    Nothing,
 }
 
 /// The failpoints of one host. They take turns.
 #[derive(Clone, Debug)]
-pub struct Failpoints(Arc<Turns>);
+pub struct Failpoints {
+    turns: Arc<Turns>,
+    stacks: Stacks,
+    crashes: Arc<Mutex<Vec<(i32, stacks::Process)>>>,
+}
 
 impl Failpoints {
     /// Prepares a host. If its processes have a private clock, this must be it.
     pub fn new(clock: Option<&Clock>) -> Failpoints {
-        Failpoints(clock.map_or_else(Arc::default, |clock| clock.turns.clone()))
+        let turns = clock.map_or_else(Arc::default, |clock| clock.turns.clone());
+
+        Failpoints {
+            stacks: Stacks::new(turns.clone()),
+            turns,
+            crashes: Arc::default(),
+        }
+    }
+
+    /// Returns the means to take stacks on this host, also while a failpoint traces it.
+    pub fn stacks(&self) -> Stacks {
+        self.stacks.clone()
+    }
+
+    /// Returns the first processes that a fatal signal has ended since the last call, while a failpoint traced them. Each
+    /// has its signal, and only the thread that got it.
+    pub fn take_crashes(&self) -> Vec<(i32, stacks::Process)> {
+        std::mem::take(&mut lock(&self.crashes))
     }
 
     /// Returns the reason why this machine allows no failpoints. `None` if it does.
@@ -83,11 +107,11 @@ impl Failpoints {
     pub fn arm(&self, scope: Scope, holds: ByName) -> io::Result<Failpoint> {
         let (orders, ordered) = mpsc::channel();
         let progress = Arc::new(Progress::default());
-        let (turns, shared) = (self.0.clone(), progress.clone());
+        let (host, shared) = (self.clone(), progress.clone());
         #[cfg(target_arch = "x86_64")]
-        let trace = move || tracer::run(&turns, scope, holds, &ordered, &shared);
+        let trace = move || tracer::run(&host, scope, holds, &ordered, &shared);
         #[cfg(not(target_arch = "x86_64"))]
-        let trace = move || drop((turns, scope, holds, ordered, shared));
+        let trace = move || drop((host, scope, holds, ordered, shared));
         let tracer = thread::Builder::new()
             .name("failpoint".into())
             .spawn(trace)?;

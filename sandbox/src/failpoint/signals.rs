@@ -160,6 +160,20 @@ pub(super) fn is_from_instruction(thread: Pid) -> bool {
     ptrace::getsiginfo(thread).is_ok_and(|signal| signal.si_code > 0)
 }
 
+/// Returns true if a thread is about to get the signal of a crash, and has no handler for it. Java and Go handle such
+/// signals in their normal work.
+pub(super) fn is_fatal(thread: Pid, signal: i32) -> bool {
+    use Signal::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
+    let Ok(signal @ (SIGABRT | SIGBUS | SIGFPE | SIGILL | SIGSEGV | SIGSYS | SIGTRAP)) =
+        Signal::try_from(signal)
+    else {
+        return false;
+    };
+
+    let status = trace::proc_file(thread, "status");
+    !has_signal(&status, "SigCgt:", signal) && !has_signal(&status, "SigIgn:", signal)
+}
+
 /// Returns true if only the tracer keeps this signal from ending a process 1.
 pub(super) fn is_crash_of_init(thread: Pid, signal: i32) -> bool {
     use Signal::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGTRAP};

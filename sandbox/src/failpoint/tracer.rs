@@ -19,10 +19,11 @@ use nix::unistd::Pid;
 use super::breakpoints::{Breakpoints, Place, Points};
 use super::process::{FIRST_SEARCH, Process};
 use super::signals::{self, OnTrap};
-use super::{ByName, Order, Progress, REMEDY, Scope, calls};
+use super::{ByName, Failpoints, Order, Progress, REMEDY, Scope, calls};
 use crate::process::descendants;
 use crate::process::state::{has_signal, threads};
-use crate::trace::{self, Resume, Stop, Turn, Turns};
+use crate::trace::{self, Resume, Stop, Turn, has_ended};
+use crate::util::sync::lock;
 
 /// Pause while there is no thread to wait for.
 const IDLE: Duration = Duration::from_millis(1);
@@ -34,8 +35,11 @@ const ALIKE: usize = 2;
 const LAST_STOP: Duration = Duration::from_millis(500);
 /// Time for which a program's own SIGTRAP waits, if the breakpoint of another thread has just reset its handler.
 const RESTORED_WITHIN: Duration = Duration::from_millis(50);
+/// Most crashes of a host whose stacks are kept.
+const MOST_CRASHES: usize = 8;
 
 struct Tracer<'a> {
+    host: &'a Failpoints,
     breakpoints: Breakpoints,
     holds: ByName,
     progress: &'a Progress,
@@ -60,13 +64,14 @@ struct Tracer<'a> {
 
 /// Traces until the orders end.
 pub(super) fn run(
-    turns: &Turns,
+    host: &Failpoints,
     scope: Scope,
     holds: ByName,
     orders: &Receiver<Order>,
     progress: &Progress,
 ) {
     let mut tracer = Tracer {
+        host,
         breakpoints: Breakpoints::new(scope),
         holds,
         progress,
@@ -87,7 +92,7 @@ pub(super) fn run(
             Some(turn) => tracer.step(turn),
             None => {
                 sleep(IDLE);
-                turns
+                host.turns
                     .try_take()
                     .map(|taken| turn = taken)
                     .map_err(|error| format!("cannot start a tracer: {error}"))
@@ -112,11 +117,6 @@ fn interrupt_all(threads: &BTreeMap<Pid, Pid>, process: Pid) {
     for (thread, _) in threads.iter().filter(|(_, of)| **of == process) {
         let _ = ptrace::interrupt(*thread);
     }
-}
-
-fn has_ended(thread: Pid) -> bool {
-    let status = trace::proc_file(thread, "status");
-    status.is_empty() || status.contains("State:\tZ") || status.contains("State:\tX")
 }
 
 impl Tracer<'_> {
@@ -354,6 +354,14 @@ impl Tracer<'_> {
     }
 
     fn resume(&mut self, thread: Pid, stop: Stop) {
+        if let Stop::Signal(signal) = stop
+            && signals::is_fatal(thread, signal)
+            && lock(&self.host.crashes).len() < MOST_CRASHES
+        {
+            let process = crate::stacks::of_stopped(thread);
+            lock(&self.host.crashes).push((signal, process));
+        }
+
         let is_searching = self.held.is_none();
         let stops_at_calls = self.process(thread).is_some_and(|process| {
             process.stops_at_calls && is_searching || process.watches(thread)

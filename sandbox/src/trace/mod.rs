@@ -1,4 +1,4 @@
-//! The use of ptrace(2) that clocks and failpoints share.
+//! The use of ptrace(2) that clocks, failpoints and stacks share.
 //!
 //! A thread can have only one tracer. A clock traces it for a moment, and a failpoint for as long as it has breakpoints.
 //! Meanwhile the failpoint's tracer does the clock's jobs: see [`Turns`].
@@ -51,9 +51,19 @@ pub(crate) fn defer(thread: Pid, stop: Stop) {
 
 /// Waits for a stop of any thread that the calling thread traces. Fails with ECHILD if there is none.
 pub(crate) fn wait() -> Result<(Pid, Stop), Errno> {
+    wait_for(-1, 0)
+}
+
+/// Takes the stop of one thread that the calling thread traces. `None` if it has not stopped.
+pub(crate) fn try_wait(thread: Pid) -> Option<Stop> {
+    let (stopped, stop) = wait_for(thread.as_raw(), libc::WNOHANG).ok()?;
+    (stopped == thread).then_some(stop)
+}
+
+fn wait_for(which: i32, flags: i32) -> Result<(Pid, Stop), Errno> {
     let (mut status, only_mine) = (0, libc::__WALL | libc::__WNOTHREAD);
     // SAFETY: the kernel writes one number, which outlives the call.
-    let thread = Errno::result(unsafe { libc::waitpid(-1, &mut status, only_mine) })?;
+    let thread = Errno::result(unsafe { libc::waitpid(which, &mut status, only_mine | flags) })?;
     let thread = Pid::from_raw(thread);
     let stop = match (status >> 16, libc::WSTOPSIG(status)) {
         _ if !libc::WIFSTOPPED(status) => Stop::Ended,
@@ -128,6 +138,11 @@ pub(crate) fn set_signal_mask(thread: Pid, mask: u64) -> Result<(), Errno> {
 pub(crate) fn proc_file(thread: Pid, name: &str) -> String {
     let bytes = std::fs::read(format!("/proc/{thread}/{name}")).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()
+}
+
+pub(crate) fn has_ended(thread: Pid) -> bool {
+    let status = proc_file(thread, "status");
+    status.is_empty() || status.contains("State:\tZ") || status.contains("State:\tX")
 }
 
 pub(crate) fn name_of(thread: Pid) -> String {

@@ -43,6 +43,17 @@ impl Turns {
         }
     }
 
+    /// Does the same for a job that traces many threads. Other jobs wait for it, because they would find theirs taken.
+    pub(crate) fn run_alone(&self, job: Job) {
+        let tracer = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        if tracer.is_none() {
+            return job();
+        }
+
+        drop(tracer);
+        self.run(job);
+    }
+
     /// Makes it the turn of the calling thread. `None` while a job or another turn goes on.
     pub(crate) fn try_take(&self) -> Result<Option<Turn<'_>>, Errno> {
         extern "C" fn wake(_: i32) {}

@@ -1,0 +1,314 @@
+//! The stacks of threads, in programs that were built without any preparation.
+//!
+//! A missing stack is fine, but a wrong one is not. So all registers come from ptrace(2), and each step to a caller
+//! follows the program's own tables: `.eh_frame`, or Go's table. A stack ends at the first frame that has neither, such
+//! as code that Java has compiled.
+
+mod binary;
+mod cfi;
+mod hold;
+mod printing;
+mod processor;
+mod space;
+#[cfg(all(test, target_arch = "x86_64"))]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::fmt;
+use std::sync::{Arc, Mutex, mpsc};
+use std::time::{Duration, Instant};
+
+use nix::unistd::Pid;
+use serde::{Deserialize, Serialize};
+
+use crate::process::{ProcessTree, descendants, state};
+use crate::trace::{self, Turns};
+use crate::util::sync::lock;
+use hold::Hold;
+pub use printing::ask_to_print;
+use space::Space;
+
+/// Most frames of one stack.
+pub const MOST_FRAMES: usize = 64;
+/// Most threads of one tree that get a stack.
+pub const MOST_THREADS: usize = 2000;
+/// Time that a thread gets to stop.
+const STOPS_WITHIN: Duration = Duration::from_secs(2);
+/// Most characters of a process's title.
+const LONGEST_TITLE: usize = 80;
+
+/// One call on a stack. It shows as its function, or else as `libc.so.6+0x2724a`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Frame {
+    /// Name of the function. `None` if no symbol covers the address.
+    pub function: Option<String>,
+    /// Name of the program or the library, without its directory.
+    pub file: String,
+    /// Address in that file, as `addr2line` takes it. In a caller it is the last byte of the call.
+    pub address: u64,
+    /// Source file and line, such as `wal.go:90`. Only Go has them.
+    pub source: Option<String>,
+}
+
+impl fmt::Display for Frame {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.function {
+            Some(function) => f.write_str(function),
+            None => write!(f, "{}+{:#x}", self.file, self.address),
+        }
+    }
+}
+
+/// The calls in which a thread is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stack {
+    /// At least one frame. The innermost comes first. Inlined functions have none.
+    pub frames: Vec<Frame>,
+    /// True if the last frame is certainly the thread's first function.
+    pub is_complete: bool,
+}
+
+/// Why a thread has no stack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Missing {
+    /// The kernel refuses to trace it.
+    Refused,
+    /// It did not stop in time.
+    NotStopped,
+    /// It has ended.
+    Ended,
+    /// It runs code that comes from no readable file.
+    UnknownCode,
+    /// It was in no call on a file.
+    NoFileCall,
+    /// The time or [`MOST_THREADS`] was used up.
+    OverLimit,
+    /// The processor is no x86-64.
+    Unsupported,
+}
+
+impl fmt::Display for Missing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Missing::Refused => "ptrace was refused",
+            Missing::NotStopped => "the thread did not leave the kernel",
+            Missing::Ended => "the thread has ended",
+            Missing::UnknownCode => "the thread runs code that is in no file",
+            Missing::NoFileCall => "the thread did not wait for this call",
+            Missing::OverLimit => "the limit of time or threads was reached",
+            Missing::Unsupported => "stacks exist only for x86-64",
+        })
+    }
+}
+
+/// A thread and its stack.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Thread {
+    /// Its name.
+    pub name: String,
+    /// The function of the kernel in which it slept, if the kernel tells.
+    pub sleeps_in: Option<String>,
+    /// Its stack.
+    pub stack: Result<Stack, Missing>,
+}
+
+/// A process and the stacks of its threads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Process {
+    /// Its ID.
+    pub id: u32,
+    /// Its first argument, without the directory. Some servers describe their workers there.
+    pub title: String,
+    /// Its threads.
+    pub threads: Vec<Thread>,
+}
+
+/// Receiver of the stack at one call.
+type Then = Box<dyn FnOnce(Result<Stack, Missing>) + Send>;
+
+/// Takes stacks on one host. If the host has failpoints or a private clock, get this from
+/// [`Failpoints::stacks`](crate::failpoint::Failpoints::stacks), because a thread can have only one tracer.
+#[derive(Clone, Default)]
+pub struct Stacks {
+    turns: Arc<Turns>,
+    /// Threads that will stop when their calls return, and the receivers of their stacks.
+    in_calls: Arc<Mutex<BTreeMap<u32, Vec<Then>>>>,
+}
+
+impl fmt::Debug for Stacks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Stacks").finish_non_exhaustive()
+    }
+}
+
+impl Stacks {
+    pub(crate) fn new(turns: Arc<Turns>) -> Stacks {
+        Stacks {
+            turns,
+            in_calls: Arc::default(),
+        }
+    }
+
+    /// Returns the stacks of all threads of all processes in a tree, parents first. All threads stop for a moment, and
+    /// a paused process stays paused. Returns within the time limit, with as many stacks as it has by then.
+    pub fn of_tree(&self, tree: &ProcessTree, within: Duration) -> Vec<Process> {
+        let deadline = Instant::now() + within;
+
+        let mut processes = Vec::new();
+        let mut targets = Vec::new();
+        for descendant in tree.keeper().map(descendants::of).unwrap_or_default() {
+            let id = Pid::from_raw(descendant.pid as i32);
+            let threads: Vec<Pid> = state::threads(descendant.pid)
+                .map(|thread| Pid::from_raw(thread as i32))
+                .filter(|thread| !trace::has_ended(*thread))
+                .collect();
+
+            if !threads.is_empty() && trace::name_of(id) != crate::container::RUNTIME {
+                processes.push(describe(id, &threads));
+                targets.extend(threads.into_iter().map(|thread| (id, thread)));
+            }
+        }
+        targets.truncate(MOST_THREADS);
+
+        // Even a read of memory can hang with its process, so another thread does the work.
+        let (sender, stacks) = mpsc::channel();
+        let turns = self.turns.clone();
+        spawn(move || turns.run_alone(Box::new(move || take_all(&targets, deadline, &sender))));
+
+        let next =
+            || (stacks.recv_timeout(deadline.saturating_duration_since(Instant::now()))).ok();
+        let threads = processes
+            .iter_mut()
+            .flat_map(|process| &mut process.threads);
+        for (thread, stack) in threads.zip(std::iter::from_fn(next)) {
+            thread.stack = stack;
+        }
+        // The channel closes when all threads are free again.
+        next();
+        processes
+    }
+
+    /// Takes the stack of a thread that waits for the answer to a FUSE request. Call this before the answer. The thread
+    /// then stops as its system call returns, and goes on when `then` has got the stack, on another thread. `then` must
+    /// not block. All requests of one system call get the same stack.
+    ///
+    /// The kernel sends some requests in the background, such as `release`. They must not come here.
+    pub fn of_call(&self, thread: u32, then: impl FnOnce(Result<Stack, Missing>) + Send + 'static) {
+        match lock(&self.in_calls).entry(thread) {
+            Entry::Occupied(mut waiting) => return waiting.get_mut().push(Box::new(then)),
+            Entry::Vacant(entry) => entry.insert(vec![Box::new(then)]),
+        };
+
+        let (interrupted, is_interrupted) = mpsc::sync_channel(0);
+        let stacks = self.clone();
+        let job = move || {
+            let hold = Hold::interrupt(Pid::from_raw(thread as i32));
+            // If the disk has answered already, the thread may be anywhere.
+            let is_in_time = interrupted.send(()).is_ok();
+            if let Ok(hold) = &hold {
+                hold.wait(Instant::now() + STOPS_WITHIN);
+            }
+
+            if is_in_time {
+                let stack = hold.as_ref().map_err(|why| *why).and_then(at_end_of_call);
+                stacks.hand_over(thread, &stack);
+            }
+        };
+        let turns = self.turns.clone();
+        spawn(move || turns.run(Box::new(job)));
+
+        if is_interrupted.recv_timeout(STOPS_WITHIN).is_err() {
+            self.hand_over(thread, &Err(Missing::OverLimit));
+        }
+    }
+
+    fn hand_over(&self, thread: u32, stack: &Result<Stack, Missing>) {
+        let receivers = lock(&self.in_calls).remove(&thread);
+        for then in receivers.into_iter().flatten() {
+            then(stack.clone());
+        }
+    }
+}
+
+/// Returns the stack of a thread that the caller traces and has stopped.
+#[cfg(target_arch = "x86_64")]
+pub(crate) fn of_stopped(thread: Pid) -> Process {
+    let id = trace::relative(thread, "Tgid:").unwrap_or(thread);
+    let mut process = describe(id, &[thread]);
+
+    process.threads[0].sleeps_in = None;
+    process.threads[0].stack =
+        processor::registers(thread).and_then(|registers| Space::of(thread)?.unwind(registers));
+    process
+}
+
+/// Starts a tracer. When it ends, the kernel frees the threads that have never stopped.
+fn spawn(work: impl FnOnce() + Send + 'static) {
+    // After an error the work is dropped, which closes its channel.
+    let _ = std::thread::Builder::new()
+        .name("stacks".into())
+        .spawn(work);
+}
+
+fn at_end_of_call(hold: &Hold) -> Result<Stack, Missing> {
+    let registers = hold.registers()?;
+    if !registers.is_in_file_call {
+        return Err(Missing::NoFileCall);
+    }
+    Space::of(hold.thread)?.unwind(registers)
+}
+
+/// Sends the stack of each thread in `targets`, which also names its process.
+fn take_all(
+    targets: &[(Pid, Pid)],
+    deadline: Instant,
+    sender: &mpsc::Sender<Result<Stack, Missing>>,
+) {
+    // All stop together, so that the stacks show one moment.
+    let holds: Vec<_> = (targets.iter())
+        .map(|(_, thread)| Hold::interrupt(*thread))
+        .collect();
+    let patience = STOPS_WITHIN.min(deadline.saturating_duration_since(Instant::now()) / 2);
+    let until = Instant::now() + patience;
+    holds.iter().flatten().for_each(|hold| hold.wait(until));
+
+    let mut last: Option<(Pid, Space)> = None;
+    for ((process, thread), hold) in targets.iter().zip(&holds) {
+        let stack = hold.as_ref().map_err(|why| *why).and_then(|hold| {
+            let registers = hold.registers()?;
+            let space = match last.take() {
+                Some((known, space)) if known == *process => space,
+                _ => Space::of(*thread)?,
+            };
+            last.insert((*process, space)).1.unwind(registers)
+        });
+
+        if sender.send(stack).is_err() {
+            return;
+        }
+    }
+}
+
+/// Describes a process whose threads have no stacks yet.
+fn describe(process: Pid, threads: &[Pid]) -> Process {
+    let line = trace::proc_file(process, "cmdline");
+    let first = line.split('\0').next().unwrap_or_default().trim_end();
+    let program = first.split(' ').next().unwrap_or_default();
+    let title = &first[program.rfind('/').map_or(0, |slash| slash + 1)..];
+
+    let thread = |thread: &Pid| Thread {
+        name: trace::name_of(*thread),
+        sleeps_in: Some(trace::proc_file(*thread, "wchan")).filter(|name| name.len() > 1),
+        stack: Err(Missing::OverLimit),
+    };
+    Process {
+        id: process.as_raw() as u32,
+        title: match title {
+            "" => trace::name_of(process),
+            title => title.chars().take(LONGEST_TITLE).collect(),
+        },
+        threads: threads.iter().map(thread).collect(),
+    }
+}

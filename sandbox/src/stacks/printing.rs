@@ -1,0 +1,29 @@
+//! Lets Go and Java print their own stacks. The stacks of their threads show neither goroutines nor methods.
+
+use std::fs::File;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use object::ReadCache;
+
+use super::Process;
+use crate::process::state::has_signal;
+use crate::symbols::{Elf, go};
+use crate::trace;
+
+/// Sends SIGQUIT to a process of Go or Java, and returns true. Leaves any other process alone.
+///
+/// Go exits after it has printed, so the caller must be about to kill the process.
+pub fn ask_to_print(process: &Process) -> bool {
+    let id = Pid::from_raw(process.id as i32);
+
+    let is_java = || trace::proc_file(id, "maps").contains("/libjvm.so");
+    let is_go = || {
+        let program = File::open(format!("/proc/{id}/exe")).map(ReadCache::new);
+        program.is_ok_and(|program| Elf::parse(&program).is_ok_and(|elf| go::is_go(&elf)))
+    };
+
+    has_signal(&trace::proc_file(id, "status"), "SigCgt:", Signal::SIGQUIT)
+        && (is_java() || is_go())
+        && kill(id, Signal::SIGQUIT).is_ok()
+}

@@ -1,0 +1,304 @@
+//! Tests with a small program in C, whose calls are known.
+
+use std::fs;
+use std::process::Command;
+use std::thread::sleep;
+
+use super::*;
+use crate::disk::{Disk, DiskModel, Rule, Trouble};
+use crate::failpoint::{Failpoint, Failpoints, Scope};
+use crate::process::Surroundings;
+use crate::util::left_out;
+
+const LIMIT: Duration = Duration::from_secs(30);
+const CALLS: &str = "inner hidden outer main";
+
+struct Puppet {
+    tree: ProcessTree,
+    directory: tempfile::TempDir,
+}
+
+impl Puppet {
+    /// Compiles and starts the program, and waits until it is in `inner`. `None` without ptrace.
+    fn start(flags: &str, mode: &str) -> Option<Puppet> {
+        if let Some(problem) = Failpoints::problem() {
+            left_out(&problem);
+            return None;
+        }
+        let directory = tempfile::tempdir().unwrap();
+        let program = directory.path().join("puppet");
+        fs::write(program.with_extension("c"), include_str!("puppet.c")).unwrap();
+
+        let mut compiler = Command::new("cc");
+        compiler.args(["-w", "-O1", "-pthread", "puppet.c", "-o", "puppet"]);
+        compiler
+            .args(flags.split_whitespace())
+            .current_dir(&directory);
+        assert!(compiler.status().unwrap().success());
+
+        let mut command = Command::new(program);
+        command.arg(mode);
+        Some(Puppet::run(command, directory, "ready"))
+    }
+
+    fn run(mut command: Command, directory: tempfile::TempDir, ready: &str) -> Puppet {
+        command.current_dir(&directory);
+        let log = directory.path().join("log");
+        let tree = ProcessTree::spawn(Surroundings::default(), command, &log).unwrap();
+
+        let puppet = Puppet { tree, directory };
+        until(|| puppet.log().contains(ready));
+        puppet
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.directory.path().join("log")).unwrap()
+    }
+
+    fn go(&self) {
+        fs::write(self.directory.path().join("go"), "").unwrap();
+    }
+
+    fn first_process(&self, stacks: &Stacks) -> Process {
+        stacks.of_tree(&self.tree, LIMIT).remove(0)
+    }
+
+    fn main_stack(&self, stacks: &Stacks) -> Stack {
+        self.first_process(stacks).threads.remove(0).stack.unwrap()
+    }
+
+    fn trace(&self, failpoints: &Failpoints) -> Failpoint {
+        let failpoint = failpoints.arm(Scope::Nothing, Arc::new(|_| false)).unwrap();
+        failpoint.follow(&self.tree);
+        until(|| failpoint.is_set().unwrap());
+        failpoint
+    }
+}
+
+#[track_caller]
+fn until(has_come: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !has_come() {
+        assert!(began.elapsed() < LIMIT);
+        sleep(Duration::from_millis(2));
+    }
+}
+
+fn names(stack: &Stack) -> String {
+    Vec::from_iter(stack.frames.iter().map(Frame::to_string)).join(" ")
+}
+
+#[track_caller]
+fn assert_has(stack: &Stack, calls: &str) {
+    assert!(names(stack).contains(calls), "{}", names(stack));
+}
+
+#[test]
+fn every_kind_of_build_gives_the_whole_stack() {
+    for flags in [
+        "-fomit-frame-pointer",
+        "-fno-omit-frame-pointer -no-pie",
+        "-static",
+    ] {
+        let Some(puppet) = Puppet::start(flags, "wait") else {
+            return;
+        };
+        let process = puppet.first_process(&Stacks::default());
+        assert_eq!((&*process.title, process.threads.len()), ("puppet", 2));
+
+        let stack = process.threads[0].stack.as_ref().unwrap();
+        assert_has(stack, CALLS);
+        assert!(stack.is_complete, "{flags}: {}", names(stack));
+        assert!(!ask_to_print(&process));
+    }
+}
+
+#[test]
+fn a_stripped_function_does_not_get_the_name_of_its_neighbour() {
+    let Some(puppet) = Puppet::start("-rdynamic -s", "wait") else {
+        return;
+    };
+    // An upgrade replaces the file of a running program.
+    let program = puppet.directory.path().join("puppet");
+    fs::remove_file(&program).unwrap();
+    fs::copy("/bin/sh", &program).unwrap();
+
+    let stack = puppet.main_stack(&Stacks::default());
+    assert_has(&stack, "inner puppet+0x");
+    assert_has(&stack, "outer main");
+}
+
+#[test]
+fn a_stack_ends_where_the_tables_end() {
+    let Some(puppet) = Puppet::start("-fno-asynchronous-unwind-tables", "wait") else {
+        return;
+    };
+    let stack = puppet.main_stack(&Stacks::default());
+    assert!(
+        names(&stack).ends_with("inner") && !stack.is_complete,
+        "{}",
+        names(&stack)
+    );
+}
+
+#[test]
+fn a_stack_leads_through_a_signal_handler() {
+    let Some(puppet) = Puppet::start("", "signal") else {
+        return;
+    };
+    let stack = puppet.main_stack(&Stacks::default());
+    assert_has(&stack, "handler");
+    assert_has(&stack, CALLS);
+}
+
+#[test]
+fn a_paused_process_stays_paused_with_and_without_a_failpoint() {
+    let Some(puppet) = Puppet::start("", "crash") else {
+        return;
+    };
+    let failpoints = Failpoints::new(None);
+    puppet.tree.pause(1).unwrap();
+    puppet.go();
+
+    assert_has(&puppet.main_stack(&failpoints.stacks()), CALLS);
+    let _failpoint = puppet.trace(&failpoints);
+    assert_has(&puppet.main_stack(&failpoints.stacks()), CALLS);
+
+    sleep(Duration::from_millis(50));
+    assert_eq!(puppet.tree.exit().unwrap(), None);
+    puppet.tree.resume(1);
+    until(|| puppet.tree.exit().unwrap().is_some());
+}
+
+#[test]
+fn a_thread_that_cannot_stop_delays_no_other() {
+    let Some(puppet) = Puppet::start("", "vfork") else {
+        return;
+    };
+    let processes = Stacks::default().of_tree(&puppet.tree, LIMIT);
+
+    assert_eq!(processes[0].threads[0].stack, Err(Missing::NotStopped));
+    assert_has(processes[0].threads[1].stack.as_ref().unwrap(), "worker");
+    assert_has(processes[1].threads[0].stack.as_ref().unwrap(), "handler");
+    puppet.tree.kill().unwrap();
+}
+
+#[test]
+fn a_thread_of_another_tracer_is_refused() {
+    let Some(puppet) = Puppet::start("", "wait") else {
+        return;
+    };
+    let _debugger = puppet.trace(&Failpoints::new(None));
+
+    let process = puppet.first_process(&Stacks::default());
+    assert_eq!(process.threads[0].stack, Err(Missing::Refused));
+}
+
+#[test]
+fn a_tracer_keeps_the_stack_at_a_fatal_signal() {
+    let Some(puppet) = Puppet::start("", "crash") else {
+        return;
+    };
+    let failpoints = Failpoints::new(None);
+    let _failpoint = puppet.trace(&failpoints);
+    puppet.go();
+    until(|| puppet.tree.exit().unwrap().is_some());
+
+    assert_eq!(
+        puppet.tree.exit().unwrap().unwrap().signal(),
+        Some(libc::SIGSEGV)
+    );
+    let crashes = failpoints.take_crashes();
+    let [(signal, process)] = &crashes[..] else {
+        panic!("{crashes:?}");
+    };
+    assert_eq!(*signal, libc::SIGSEGV);
+    assert!(names(process.threads[0].stack.as_ref().unwrap()).starts_with(CALLS));
+}
+
+#[test]
+fn a_thread_that_waits_for_the_disk_stops_as_its_call_returns() {
+    if let Some(problem) = crate::disk::problem() {
+        return left_out(&problem);
+    }
+    for is_traced in [false, true] {
+        let Some(puppet) = Puppet::start("", "sync") else {
+            return;
+        };
+        let failpoints = Failpoints::new(None);
+        let _failpoint = is_traced.then(|| puppet.trace(&failpoints));
+        let thread = puppet.first_process(&failpoints.stacks()).id;
+
+        let data = puppet.directory.path().join("disk");
+        fs::create_dir(&data).unwrap();
+        fs::write(data.join("file"), "").unwrap();
+        let disk = Disk::mount(&data, DiskModel::default()).unwrap();
+        let stall = Rule {
+            trouble: Trouble::Stalls,
+            files: None,
+        };
+        disk.want(1, Some(stall));
+        puppet.go();
+        let in_sync = format!("{} ", libc::SYS_fsync);
+        until(|| trace::proc_file(Pid::from_raw(thread as i32), "syscall").starts_with(&in_sync));
+
+        // One system call can make several requests.
+        let (sender, taken) = mpsc::channel();
+        for sender in [sender.clone(), sender] {
+            failpoints
+                .stacks()
+                .of_call(thread, move |stack| sender.send(stack).unwrap());
+        }
+        disk.heal();
+
+        for _ in 0..2 {
+            assert_has(
+                &taken.recv_timeout(LIMIT).unwrap().unwrap(),
+                &format!("fsync {CALLS}"),
+            );
+        }
+        until(|| puppet.log().contains("synced"));
+        puppet.tree.kill().unwrap();
+    }
+}
+
+mod real {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs etcd"]
+    fn go_has_stacks_with_lines_and_prints_its_goroutines() {
+        let mut etcd = Command::new("etcd");
+        etcd.args([
+            "--listen-client-urls=unix://client:1",
+            "--advertise-client-urls=unix://client:1",
+        ]);
+        etcd.arg("--listen-peer-urls=unix://peer:1");
+        let puppet = Puppet::run(etcd, tempfile::tempdir().unwrap(), "ready to serve");
+
+        let process = puppet.first_process(&Stacks::default());
+        let stacks = Vec::from_iter(process.threads.iter().flat_map(|thread| &thread.stack));
+        for stack in &stacks {
+            println!(
+                "{:?}",
+                Vec::from_iter(
+                    stack
+                        .frames
+                        .iter()
+                        .map(|frame| (frame.to_string(), &frame.source))
+                )
+            );
+        }
+        let monitor = (stacks
+            .iter()
+            .find(|stack| names(stack).contains("runtime.sysmon")))
+        .unwrap();
+        assert_has(monitor, "runtime.sysmon runtime.mstart1");
+        assert!(monitor.is_complete);
+        let mut sources = monitor.frames.iter().flat_map(|frame| &frame.source);
+        assert!(sources.any(|source| source.starts_with("proc.go:")));
+
+        assert!(ask_to_print(&process));
+        until(|| puppet.log().contains("(*EtcdServer).run("));
+    }
+}

@@ -1,0 +1,274 @@
+//! The table of functions that Go keeps even in a stripped program. Go's package `debug/gosym` defines its versions.
+
+use std::ffi::CStr;
+
+use object::{Object as _, ObjectSection as _, ReadRef};
+
+use super::Elf;
+
+/// Sections that may have the table. An external linker merges it into the last one.
+const SECTIONS: [&str; 3] = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro"];
+/// Bytes of the header that follow the version, on x86-64.
+const MAGIC: [u8; 7] = [0xff, 0xff, 0xff, 0, 0, 1, 8];
+/// Go's linker fills the gaps between functions with this byte.
+const PADDING: u8 = 0xcc;
+/// Most bytes of C's start-up code that are searched for the beginning of Go's code.
+const BEFORE_GO: u64 = 1 << 20;
+
+// Places of the 32-bit fields that follow the address in a function's record; see `_func` in runtime/runtime2.go.
+const NAME: u64 = 0;
+const FRAME_SIZES: u64 = 3;
+const FILES: u64 = 4;
+const LINES: u64 = 5;
+const EXTRA_TABLES: u64 = 6;
+const UNIT: u64 = 7;
+/// Place of the table of inlined calls among the extra tables.
+const INLINED: u64 = 2;
+/// Flag of a function that sets the stack pointer to any value.
+const WRITES_STACK_POINTER: u64 = 2;
+
+/// The first release of Go with a layout.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Version {
+    Go2,
+    Go16,
+    Go18,
+    Go20,
+}
+
+/// The table of one program.
+pub(crate) struct Table {
+    bytes: Box<[u8]>,
+    version: Version,
+    /// Address from which the functions' addresses count.
+    base: u64,
+    /// The address of each function without the base, and the place of its fields.
+    functions: Vec<(u64, u64)>,
+    /// End of the last function, without the base.
+    end: u64,
+}
+
+/// What the table says about one address.
+pub(crate) struct Place<'a> {
+    pub(crate) function: &'a str,
+    /// Distance from the stack pointer to the return address. `None` if the table cannot tell.
+    pub(crate) frame_size: Option<u64>,
+    /// File and line. `None` in inlined code, whose line belongs to another function.
+    pub(crate) source: Option<(&'a str, u64)>,
+}
+
+pub(crate) fn is_go<'a, R: ReadRef<'a>>(elf: &Elf<'a, R>) -> bool {
+    [".go.buildinfo", SECTIONS[0]]
+        .iter()
+        .any(|name| elf.section_by_name(name).is_some())
+}
+
+impl Table {
+    /// Reads the table of a program. `None` if it has none that fits its code.
+    pub(crate) fn of<'a, R: ReadRef<'a>>(elf: &Elf<'a, R>) -> Option<Table> {
+        let text = elf.section_by_name(".text").filter(|_| is_go(elf))?;
+
+        SECTIONS.iter().find_map(|name| {
+            let section = elf.section_by_name(name)?.data().ok()?;
+            Table::parse(section, text.address(), text.data().ok()?)
+        })
+    }
+
+    fn parse(section: &[u8], text_at: u64, text: &[u8]) -> Option<Table> {
+        let mut words = section.chunks_exact(8);
+        let bytes = &section[8 * words.position(|word| word[1..] == MAGIC)?..];
+        let version = match bytes[0] {
+            0xfb => Version::Go2,
+            0xfa => Version::Go16,
+            0xf0 => Version::Go18,
+            0xf1 => Version::Go20,
+            _ => return None,
+        };
+        let mut table = Table {
+            bytes: bytes.into(),
+            version,
+            base: 0,
+            functions: Vec::new(),
+            end: 0,
+        };
+
+        let (size, stated_base, list, records) = match version {
+            Version::Go2 => (8, 0, 16, 0),
+            Version::Go16 => (8, 0, table.header(6)?, table.header(6)?),
+            _ => (4, table.header(2)?, table.header(7)?, table.header(7)?),
+        };
+        let count = table.header(0)?;
+        let function = |index: u64| {
+            let pair = list + 2 * size * index;
+            let fields = records + table.number(pair + size, size)? + size;
+            table
+                .name(fields)
+                .and(Some((table.number(pair, size)?, fields)))
+        };
+        table.functions = (0..count).map(function).collect::<Option<_>>()?;
+        table.end = table.number(list + 2 * size * count, size)?;
+
+        // A relocated program may have no base in its file. A wrong one would put breakpoints inside instructions.
+        table.base = [stated_base]
+            .into_iter()
+            .chain((text_at..text_at + BEFORE_GO).step_by(16))
+            .find(|base| table.fits(*base, text_at, text))?;
+        Some(table)
+    }
+
+    /// Returns true if most functions begin after a gap in the code at `text_at`.
+    fn fits(&self, base: u64, text_at: u64, text: &[u8]) -> bool {
+        let follows_gap = |offset: u64| {
+            let bytes = (base + offset)
+                .checked_sub(text_at + 1)
+                .and_then(|at| text.get(at as usize..));
+            matches!(bytes, Some([PADDING, first, ..]) if *first != PADDING)
+        };
+
+        let sample = (self.functions.iter()).step_by(self.functions.len() / 200 + 1);
+        let tolerated = sample.len() / 5;
+        sample
+            .filter(|(offset, _)| !follows_gap(*offset))
+            .nth(tolerated)
+            .is_none()
+    }
+
+    /// Returns the addresses and the names of all functions.
+    pub(crate) fn functions(&self) -> impl Iterator<Item = (u64, &str)> {
+        (self.functions.iter())
+            .filter_map(|(offset, fields)| Some((self.base + offset, self.name(*fields)?)))
+    }
+
+    /// Describes an address. `None` if it is not in Go's code.
+    pub(crate) fn place(&self, address: u64) -> Option<Place<'_>> {
+        let offset = address.checked_sub(self.base).filter(|at| *at < self.end)?;
+        let after = (self.functions).partition_point(|(start, _)| *start <= offset);
+        let (start, fields) = self.functions[after.checked_sub(1)?];
+        let distance = offset - start;
+
+        // A function of C between those of Go has no frame sizes.
+        let frame_size = self.value(self.field(fields, FRAME_SIZES)?, distance)?;
+        let flags = self.number(self.end_of_fields(fields) - 3, 1)?;
+        let is_reliable = self.version == Version::Go2 || flags & WRITES_STACK_POINTER == 0;
+
+        Some(Place {
+            function: self.name(fields)?,
+            frame_size: u64::try_from(frame_size).ok().filter(|_| is_reliable),
+            source: self.source(fields, distance),
+        })
+    }
+
+    fn source(&self, fields: u64, distance: u64) -> Option<(&str, u64)> {
+        // Before Go 1.16, the table of inlined calls has no fixed place.
+        if self.version == Version::Go2 {
+            return None;
+        }
+        if self.field(fields, EXTRA_TABLES)? > INLINED {
+            let inlined = self.field(self.end_of_fields(fields), INLINED)?;
+            if self.value(inlined, distance).is_some_and(|call| call >= 0) {
+                return None;
+            }
+        }
+
+        let look_up = |field| u64::try_from(self.value(self.field(fields, field)?, distance)?).ok();
+        let file = self.field(self.part(1)?, self.field(fields, UNIT)? + look_up(FILES)?)?;
+        Some((self.text(self.part(2)? + file)?, look_up(LINES)?))
+    }
+
+    fn end_of_fields(&self, fields: u64) -> u64 {
+        fields
+            + if self.version == Version::Go20 {
+                40
+            } else {
+                36
+            }
+    }
+
+    /// Returns the value that a list of changes has at some distance from the beginning of its function.
+    fn value(&self, list: u64, distance: u64) -> Option<i64> {
+        if list == 0 {
+            return None;
+        }
+        let mut bytes = self.bytes.get((self.part(3)? + list) as usize..)?.iter();
+        let mut next = || {
+            let mut number = 0;
+            for shift in (0..35).step_by(7) {
+                let byte = bytes.next()?;
+                number |= u64::from(byte & 0x7f) << shift;
+                if *byte < 0x80 {
+                    return Some(number);
+                }
+            }
+            None
+        };
+
+        let mut value = -1_i64;
+        let mut reached = 0;
+        while reached <= distance {
+            // Only the first change can be 0. A later one ends the list.
+            let change = next().filter(|change| *change != 0 || reached == 0)? as i64;
+            value = value.checked_add((change >> 1) ^ -(change & 1))?;
+            reached += next()?;
+        }
+        Some(value)
+    }
+
+    /// Returns the beginning of the names (0), the compilation units (1), the files (2) or the lists of changes (3).
+    fn part(&self, index: u64) -> Option<u64> {
+        match self.version {
+            Version::Go2 => Some(0),
+            Version::Go16 => self.header(2 + index),
+            Version::Go18 | Version::Go20 => self.header(3 + index),
+        }
+    }
+
+    fn name(&self, fields: u64) -> Option<&str> {
+        self.text(self.part(0)? + self.field(fields, NAME)?)
+    }
+
+    fn text(&self, at: u64) -> Option<&str> {
+        let text = CStr::from_bytes_until_nul(self.bytes.get(at as usize..)?).ok()?;
+        text.to_str().ok()
+    }
+
+    fn header(&self, index: u64) -> Option<u64> {
+        self.number(8 + 8 * index, 8)
+    }
+
+    fn field(&self, fields: u64, index: u64) -> Option<u64> {
+        self.number(fields + 4 * index, 4)
+    }
+
+    /// Reads a number that is small enough for any sum here.
+    fn number(&self, at: u64, size: u64) -> Option<u64> {
+        let bytes = self.bytes.get(at as usize..)?.get(..size as usize)?;
+        let number = (bytes.iter()).rfold(0, |sum, byte| sum << 8 | u64::from(*byte));
+        (number >> 48 == 0).then_some(number)
+    }
+}
+
+#[test]
+fn a_table_counts_only_where_it_fits_the_code() {
+    let mut table = [&[0xf1][..], &MAGIC].concat();
+    table.extend(
+        [2u64, 0, 0, 72, 0, 0, 0, 80]
+            .map(u64::to_le_bytes)
+            .as_flattened(),
+    );
+    table.extend(b"a.F\0a.G\0");
+    table.extend(
+        [0u32, 20, 48, 28, 96, 0, 0, 48, 4]
+            .map(u32::to_le_bytes)
+            .as_flattened(),
+    );
+    let mut text = [0x90; 128];
+    assert!(Table::parse(&table, 4096, &text).is_none());
+
+    (text[31], text[79]) = (PADDING, PADDING);
+    let parsed = Table::parse(&table, 4096, &text).unwrap();
+    assert_eq!(
+        Vec::from_iter(parsed.functions()),
+        [(4128, "a.F"), (4176, "a.G")]
+    );
+    assert!((0..table.len()).all(|cut| Table::parse(&table[..cut], 4096, &text).is_none()));
+}
