@@ -21,6 +21,7 @@ mod released;
 mod series;
 mod services;
 mod shipped;
+mod stacks;
 mod suite;
 mod switches;
 mod system_files;

@@ -49,6 +49,8 @@ use crate::store::assertions::Assertions;
 use crate::store::failures::{Detection, Records, RunFailure};
 use crate::store::load;
 use crate::store::obligations::Obligation;
+use crate::store::plan::Plan;
+use crate::store::run_end::RunEnd;
 use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
 use crate::util::exit::{self, Error};
 
@@ -207,6 +209,30 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
         file,
         inside,
     })
+}
+
+/// Returns the failures that a run would have if it ended like this now. Writes nothing, and leaves out the white-box check.
+///
+/// # Errors
+/// The run's files cannot be read.
+pub fn failures_so_far(
+    directory: &Path,
+    plan: Plan,
+    ending: RunEnd,
+) -> Result<Vec<RunFailure>, Error> {
+    let recorded = StoredRun::with(plan, Some(ending), directory)?;
+    let gaps = Gaps::find(directory, &recorded, None);
+    let mut checked = run_all(directory, &recorded, &gaps, 1, &|| None)?;
+    machine::excuse(&mut checked.verdicts, &recorded);
+    machine::account_for(&mut checked.verdicts, &recorded.observations);
+
+    let records = Records::of(directory, &recorded);
+    let detections = output::standing(&checked.detections, &checked.verdicts, &[], records);
+    Ok(RunFailure::from_detections(
+        detections,
+        records,
+        &Default::default(),
+    ))
 }
 
 /// Returns the crashes and the failed recovery of a run. They need no history, so the run need not be over.

@@ -14,7 +14,7 @@ use crate::network::addresses::NodeId;
 use crate::store::cause::{Cause, Kind, LogLine, Sign};
 use crate::util::sync::lock;
 
-fn length(log: &Path) -> u64 {
+pub(super) fn length(log: &Path) -> u64 {
     std::fs::metadata(log).map_or(0, |file| file.len())
 }
 
@@ -92,11 +92,14 @@ impl Diagnosis<'_> {
         let mut clues = self.0.deployment.log_patterns().clues;
         clues.retain(|_, pattern| {
             logs.iter().any(|log| {
-                let whole = Span {
-                    end: length(log),
-                    ..Span::default()
-                };
-                log_search::has_line(log, whole, std::slice::from_ref(pattern))
+                self.own_parts(log).into_iter().any(|part| {
+                    let span = Span {
+                        begin: part.start,
+                        end: part.end,
+                        ..Span::default()
+                    };
+                    log_search::has_line(log, span, std::slice::from_ref(pattern))
+                })
             })
         });
         clues.into_keys().collect()

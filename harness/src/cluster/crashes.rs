@@ -58,6 +58,8 @@ impl Diagnosis<'_> {
         if self.is_crashed(node) {
             return;
         }
+        self.save_crash_stacks(node, &exit);
+
         let how = asked(was_asked, &self.describe_end(node, &exit));
         lock(&self.0.crashes).push(Crash {
             node,

@@ -25,6 +25,7 @@ pub mod recovery;
 pub mod sdk;
 pub mod serving;
 mod silence;
+mod stacks;
 pub mod storage;
 pub mod suite;
 pub mod transfers;
@@ -86,6 +87,7 @@ pub struct Cluster {
     disks: Disks,
     shims: BTreeMap<NodeId, Shim>,
     clocks: clocks::Clocks,
+    tracing: stacks::Tracing,
     observations: Arc<Lines>,
     /// Ends of nodes that the harness did not cause, in their order.
     crashes: Mutex<Vec<Crash>>,
@@ -166,7 +168,6 @@ struct Member {
     flags: Vec<String>,
     /// Lookout for a program that the node must run, until it was seen.
     expected: Option<Arc<sandbox::process::Lookout>>,
-    failpoints: Option<sandbox::failpoint::Failpoints>,
     tally: Tally,
     /// Time of its last start, until it has answered.
     starting: Option<Instant>,
@@ -260,6 +261,7 @@ impl Cluster {
             restarts: false,
 
             clocks: Default::default(),
+            tracing: Default::default(),
             shims,
             unsilenced: Mutex::default(),
             harms: Mutex::default(),

@@ -308,6 +308,7 @@ impl ProcessControl<'_> {
         let asked = Instant::now();
         while self.is_running(node) {
             if asked.elapsed() > within {
+                self.0.diagnosis().save_shutdown_stacks(node, None).await;
                 self.kill(owner, node)?;
                 return Err(format!(
                     "{node} did not end within {} s of being asked to and was killed",

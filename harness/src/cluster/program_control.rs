@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use sandbox::failpoint::{Failpoint, Failpoints};
+use sandbox::failpoint::Failpoint;
 use sandbox::process::{Lookout, ProcessTree, Surroundings};
 use tokio::net::TcpStream;
 use tracing::debug;
@@ -26,16 +26,6 @@ impl ProcessControl<'_> {
             disk: self.0.disks.syncs(node),
             ..self.0.host(node)
         }
-    }
-
-    /// Returns the failpoints of a node.
-    pub fn failpoints(self, node: NodeId) -> Failpoints {
-        let new = || Failpoints::new(self.0.clocks.0.get(&node).map(Arc::as_ref));
-        self.0
-            .member(node)
-            .failpoints
-            .get_or_insert_with(new)
-            .clone()
     }
 
     /// Extends a failpoint to the programs that a node runs now, and to the commands on it, which may embed the database.
@@ -127,6 +117,7 @@ impl ProcessControl<'_> {
             &self.0.diagnosis().log_of(node, name),
         )
         .map_err(|error| format!("cannot start {node}: {error}"))?;
+        self.watch_for_crash(node, &tree);
         if let Some(name) = name {
             self.0.happened(node, &format!("started {name}"), None);
         }
@@ -210,6 +201,10 @@ impl ProcessControl<'_> {
         };
         while lives() {
             if asked.elapsed() > within {
+                self.0
+                    .diagnosis()
+                    .save_shutdown_stacks(node, Some(program))
+                    .await;
                 self.kill(owner, node)?;
                 let (name, seconds) = (program.name.as_deref(), within.as_secs());
                 return Err(format!(

@@ -101,7 +101,7 @@ impl End {
 /// Processes of one start of a program's command.
 struct Started {
     program: Program,
-    tree: ProcessTree,
+    tree: Arc<ProcessTree>,
     /// False after a fault has ended the program. Programs that it has started may live on.
     is_watched: bool,
 }
@@ -112,6 +112,8 @@ pub(super) struct Processes {
     started: Vec<Started>,
     guests: Vec<Arc<Guest>>,
     is_asked_to_end: bool,
+    /// True if the node counts as running until it is killed, however its processes end.
+    is_doomed: bool,
     end: Mutex<Option<End>>,
 }
 
@@ -122,6 +124,7 @@ impl Processes {
             started: Vec::new(),
             guests: Vec::new(),
             is_asked_to_end: false,
+            is_doomed: false,
             end: Mutex::default(),
         }
     }
@@ -142,7 +145,7 @@ impl Processes {
         (self.started).retain(|one| one.is_watched || matches!(one.tree.exit(), Ok(None)));
         self.started.push(Started {
             program,
-            tree,
+            tree: Arc::new(tree),
             is_watched: true,
         });
     }
@@ -161,7 +164,19 @@ impl Processes {
     }
 
     pub(super) fn own_trees(&self) -> impl Iterator<Item = &ProcessTree> {
-        self.started.iter().map(|one| &one.tree)
+        self.commands().map(|(_, tree)| &**tree)
+    }
+
+    /// Returns the tree of each command, with the name of its program.
+    pub(super) fn commands(&self) -> impl Iterator<Item = (Option<&str>, &Arc<ProcessTree>)> {
+        (self.started.iter()).map(|started| (started.program.name.as_deref(), &started.tree))
+    }
+
+    /// Declares that the node will be killed, and that any end before that is the harness's doing. Returns false if it
+    /// has ended already.
+    pub(super) fn doom(&mut self) -> bool {
+        self.is_doomed = self.end().is_none();
+        self.is_doomed
     }
 
     /// Returns the processes of a program, or of the whole node.
@@ -171,7 +186,7 @@ impl Processes {
         };
         let (command, part) = program.place(&self.programs);
         let own = (self.started.iter()).filter(|one| one.program.name.as_deref() == command);
-        own.map(|one| (&one.tree, part.clone())).collect()
+        own.map(|one| (&*one.tree, part.clone())).collect()
     }
 
     /// Returns true if a process of the program lives.
@@ -208,7 +223,7 @@ impl Processes {
     /// Returns how the node has ended. `None` while it runs.
     pub(super) fn end(&self) -> Option<End> {
         let mut end = lock(&self.end);
-        if end.is_none() {
+        if end.is_none() && !self.is_doomed {
             let has_ended = |one: &Started| matches!(one.tree.exit(), Ok(Some(_)));
             let is_over = match self.is_asked_to_end {
                 true => self.started.iter().all(has_ended),
@@ -245,7 +260,8 @@ impl Processes {
         let mut ends = Vec::new();
         for one in order {
             let (program, exit) = (one.program.clone(), one.tree.kill()?);
-            ends.extend(one.is_watched.then_some(End { program, exit }));
+            let counts = one.is_watched && !self.is_doomed;
+            ends.extend(counts.then_some(End { program, exit }));
         }
         ends.sort_by_key(|end| end.is_by_signal(self.is_asked_to_end));
         Ok(ends.into_iter().next().unwrap_or_else(|| End {

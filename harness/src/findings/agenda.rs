@@ -8,7 +8,7 @@ use crate::findings::experiment::{Experiment, Question};
 use crate::findings::finding::{Counts, Finding, State};
 use crate::findings::night::Night;
 use crate::findings::words;
-use crate::store::failures::Known;
+use crate::store::failures::{Known, Symptom};
 use crate::store::plan::{Plan, Stimulus};
 use crate::store::record::Purpose;
 
@@ -32,6 +32,8 @@ pub struct FollowUp {
     pub stimulus: Stimulus,
     /// True if no other run may go on beside it.
     pub is_alone: bool,
+    /// Symptom of the finding that it looks for. `None` for a retry.
+    pub symptom: Option<Symptom>,
 }
 
 /// A night, and the runs that have begun but not ended.
@@ -51,6 +53,7 @@ impl Agenda<'_> {
             title: format!("seed {} again", retry.plan.stimulus.seed),
             system: retry.plan.target.system.clone(),
             stimulus: retry.plan.stimulus.clone(),
+            symptom: None,
             is_alone: false,
         });
 
@@ -136,6 +139,7 @@ impl Agenda<'_> {
             purpose,
             title: format!("{} again", finding.id),
             system: finding.system.clone(),
+            symptom: Some(finding.symptom().clone()),
             stimulus: extended(
                 &finding.examination.smallest()?.plan,
                 finding.tonight.inconclusive,
@@ -171,6 +175,7 @@ impl Agenda<'_> {
             purpose: purpose(next),
             title: format!("{}, {question}", finding.id),
             system: finding.system.clone(),
+            symptom: Some(finding.symptom().clone()),
             stimulus: extended(&next.case.plan, next.inconclusive),
             is_alone: is_alone(next),
         })

@@ -180,7 +180,7 @@ fn notes(recorded: &StoredRun, folder: &Path, evidence: &Evidence) -> Vec<String
             recorded.plan.stimulus.time.as_secs_f64()
         )),
         Some(ending)
-            if recorded.plan.stimulus.stop_on_violation
+            if (recorded.plan.stimulus.stop_on_violation || ending.stopped_by_violation)
                 && u128::from(ending.main_phase_ended_ns)
                     < recorded.plan.stimulus.time.as_nanos() =>
         {

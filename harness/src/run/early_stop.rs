@@ -1,8 +1,8 @@
-//! Watches for the failures at which `--stop-on-violation` ends the main phase.
+//! Watches for the failures at which `--stop-on-violation` or an experiment ends the main phase.
 
 use std::future::pending;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::checks::catalogue;
 use crate::cluster::{Cluster, Crash};
@@ -10,9 +10,14 @@ use crate::run::online_check::OnlineFindings;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use crate::store::plan::Plan;
+use crate::store::run_end::RunEnd;
 
 /// Time between two looks for a failure.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// Shortest pause between two checks of the whole run so far.
+const JUDGE_EVERY: Duration = Duration::from_millis(250);
+/// Pause after such a check, as a multiple of the time that it took.
+const REST: u32 = 9;
 
 /// Waits for a failure that must end the run, and stops faults and clients. Never returns if there is none.
 pub(super) async fn at_new_failure(
@@ -38,6 +43,32 @@ pub(super) async fn at_new_failure(
             return;
         }
         tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+/// Does the same for the symptom that an experiment looks for. `ending` describes an end at this moment.
+pub(super) async fn at_sought_symptom(
+    plan: &Plan,
+    cluster: &Cluster,
+    online: Option<Arc<OnlineFindings>>,
+    (progress, stop): (&Progress, &Stop),
+    ending: impl Fn() -> RunEnd,
+) {
+    let Some(sought) = &stop.sought else {
+        return pending().await;
+    };
+
+    loop {
+        let began = Instant::now();
+        if sought.may_have_come(cluster, online.as_deref())
+            && sought.is_certain(plan, cluster, ending()).await
+            && !stop.by_user()
+        {
+            progress.line(&format!("{}; the run ends here", sought.symptom.title()));
+            stop.sender.send_replace(true);
+            return;
+        }
+        tokio::time::sleep(JUDGE_EVERY.max(began.elapsed() * REST)).await;
     }
 }
 

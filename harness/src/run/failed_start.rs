@@ -11,6 +11,7 @@ use crate::store;
 use crate::store::assertions::Assertions;
 use crate::store::cause::{self, Kind};
 use crate::store::node_names::NodeNames;
+use crate::store::stacks::Occasion;
 use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
 use crate::util::exit::{self, Error};
 
@@ -49,6 +50,18 @@ pub async fn record(
             message += &format!("; see {}", log.display());
         }
         details = json!({"node": node.to_string(), "log_end": end, "causes": causes});
+
+        if causes.iter().all(|cause| cause.exit.is_none()) {
+            let suspects = Vec::from_iter(
+                causes
+                    .iter()
+                    .filter_map(|cause| addresses::node(&cause.node)),
+            );
+            cluster
+                .diagnosis()
+                .end_with_stacks(Occasion::FailedStart, &suspects)
+                .await;
+        }
     }
     cluster.processes().end();
     let (valid, checker) = match error.code {

@@ -13,7 +13,8 @@
 //! - A read times out after 5 s, and is then retried at other nodes. Clients give up after 10 s without a new answer.
 //!   If only some keys fail, they get the time limit of the check `recovery`, which then fails.
 //! - A missing write may only be late, so clients wait for it, up to the time limit of the check `recovery`. The wait
-//!   restarts whenever a write appears or disappears. If the database promises fresh reads, the wait is at most 10 s.
+//!   restarts whenever a write appears or disappears. The wait is at most 10 s if the database promises fresh reads, or
+//!   if no replica can bring the write back.
 //!   If nodes report applied indices, clients do not wait, because all nodes have already caught up.
 //! - Clients usually see only the leader's data. So each node then leads in turn, and clients read again. This needs
 //!   the built-in store, or the action `transfer-leader` in the system file.
@@ -37,14 +38,17 @@ use crate::run::pacing::Shared;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use crate::store::cause::{Obstacle, Unrecovered};
+use crate::store::failures::Class;
 use crate::store::plan::Plan;
 use crate::util::counts::counted;
 use crate::util::sync::lock;
 
 /// Longest time until a node leads that was chosen.
 const LEADS_WITHIN: Duration = Duration::from_secs(1);
-/// Longest wait for a missing write, if the database promises that reads are never stale.
+/// Longest wait for a missing write, if the database promises that reads are never stale, or no replica can have it.
 const SHORT_WAIT: Duration = Duration::from_secs(10);
+/// The same in an experiment on a lost write, if the run is invalid either way.
+const WAIT_IN_EXPERIMENT: Duration = Duration::from_secs(2);
 
 /// Generator that enters the writes of another one into a ledger.
 pub(super) struct Recording {
@@ -64,16 +68,36 @@ impl Generator for Recording {
 }
 
 /// Returns the time that a missing write gets to turn up.
-pub(super) fn wait_for_late_writes(cluster: &Cluster, plan: &Plan) -> Duration {
-    let (deployment, promise) = (cluster.deployment(), plan.terms().promise);
-    let reads_are_fresh = promise.is_none_or(|model| model == Model::STRICT_SERIALIZABLE);
-    match (deployment.reports(), reads_are_fresh) {
-        // The wait for recovery has let all nodes catch up, so no write can be late.
-        (Reports::Log, _) => Duration::ZERO,
-        // The run is invalid either way. The wait only decides between "lost" and "stale".
-        (_, true) => deployment.recovers_within().min(SHORT_WAIT),
-        (_, false) => deployment.recovers_within(),
+pub(super) fn wait_for_late_writes(
+    cluster: &Cluster,
+    plan: &Plan,
+    has_recovered: bool,
+    stop: &Stop,
+) -> Duration {
+    let reports = cluster.deployment().reports();
+    // The wait for recovery has let all nodes catch up, so no write can be late.
+    if reports == Reports::Log {
+        return Duration::ZERO;
     }
+
+    // With fresh reads the run is invalid either way. The wait only decides between "lost" and "stale".
+    let reads_are_fresh =
+        (plan.terms().promise).is_none_or(|model| model == Model::STRICT_SERIALIZABLE);
+    let seeks_loss =
+        (stop.sought.as_ref()).is_some_and(|sought| sought.symptom.class == Class::LostWrite);
+
+    // There is no other node, or all have reached the position of their only leader.
+    let is_level = reports == Reports::Position && !plan.layout().has_several();
+    let none_is_ahead = has_recovered && (plan.stimulus.nodes == 1 || is_level);
+
+    let longest = if reads_are_fresh && seeks_loss && !reads_replicas(plan) {
+        WAIT_IN_EXPERIMENT
+    } else if reads_are_fresh || (none_is_ahead && !reads_replicas(plan)) {
+        SHORT_WAIT
+    } else {
+        Duration::MAX
+    };
+    cluster.deployment().recovers_within().min(longest)
 }
 
 /// Returns true if a run allows stale reads, so that only a comparison of the nodes shows copies that stay apart.

@@ -20,6 +20,7 @@ mod phases;
 pub mod progress;
 mod readers;
 pub mod repeat_command;
+pub mod sought;
 mod start;
 mod stop;
 mod ticker;
@@ -195,7 +196,7 @@ fn run_in_sandbox(
     }
     let layers = images::place_layers(options, database, folder)?;
     let code = runtime.block_on(async {
-        let stop = Stop::new(options.known.clone());
+        let stop = Stop::new(options.known.clone(), options.sought.clone());
         tokio::spawn(stop::on_interrupt(
             stop.clone(),
             progress.clone(),
@@ -260,6 +261,7 @@ fn run_in_sandbox(
             )?
             .with_clocks(support::needs(plan, Capability::Clocks))?
             .with_restarts(plan.stimulus.restart_crashed)
+            .with_crash_stacks(options.sought.as_ref().is_some_and(|sought| sought.symptom.is_bare_crash()))
             .with_sdk(sdk)
             .after_episodes(earlier.kinds),
         );

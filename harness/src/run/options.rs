@@ -11,6 +11,7 @@ use crate::nemesis::swarm::{Swarm, Usage};
 use crate::os::environment::Variables;
 use crate::run::progress::{Progress, Style};
 use crate::run::repeat_command::RepeatCommand;
+use crate::run::sought::Sought;
 use crate::store;
 use crate::store::failures::Known;
 use crate::store::keep::Keep;
@@ -55,6 +56,8 @@ pub struct RunOptions {
     pub earlier: Option<Earlier>,
     /// Failures at which `--stop-on-violation` does not stop.
     pub known: Known,
+    /// What it looks for, if it follows up on a finding.
+    pub sought: Option<Sought>,
 }
 
 impl RunOptions {

@@ -17,6 +17,7 @@ use crate::cluster::recovery::writes::{self, Writes};
 use crate::cluster::{Cluster, membership, recovery};
 use crate::nemesis::operator::{AtWork, Upgrade};
 use crate::nemesis::{Nemesis, Note, backoff, support};
+use crate::network::addresses::{self, NodeId};
 use crate::os::host_info;
 use crate::run::after_heals::{ReadsAfterHeals, only_read};
 use crate::run::calls::{Calls, Stage};
@@ -26,15 +27,18 @@ use crate::run::known_deadline::{self, KnownDeadline};
 use crate::run::pacing::{Shared, UnlessQuiet};
 use crate::run::progress::Progress;
 use crate::run::readers::Readers;
+use crate::run::sought::Sought;
 use crate::run::stop::{Stop, Stoppable, nothing_judged, when_unwritable};
 use crate::run::watchers::Watchers;
 use crate::run::{early_stop, failed_start, not_tested, online_check, start, ticker, worker};
 use crate::store::calls::CommandLoad;
 use crate::store::cause::{Obstacle, Unrecovered};
+use crate::store::failures::Class;
 use crate::store::history::Recorder;
 use crate::store::majority::Duty;
 use crate::store::plan::Plan;
 use crate::store::run_end::{AppliedLog, RunEnd};
+use crate::store::stacks::Occasion;
 use crate::store::{self, Lines};
 use crate::util::clock::nanos;
 use crate::util::counts::counted;
@@ -175,7 +179,9 @@ impl<'a> Phases<'a> {
         if ending.not_recovered.is_some() {
             ending.operator_failed = self.cluster.actions().operator_owes().await;
         }
-        if ending.recovery_cut_short || self.drain_would_mislead(&ending) {
+        if !is_certain && self.has_sought_symptom(&ending).await {
+            ending.stopped_by_violation = true;
+        } else if ending.recovery_cut_short || self.drain_would_mislead(&ending) {
             ending.final_reads_expected = 0;
         } else if !is_certain {
             let ledger = std::mem::take(&mut *lock(&ledger));
@@ -200,6 +206,11 @@ impl<'a> Phases<'a> {
             Error::new(exit::INTERNAL, format!("the interpreter failed: {error}"))
         })?;
         supervisor.shutdown().await;
+        if let Some(suspects) = stuck_nodes(&ending) {
+            (self.cluster.diagnosis())
+                .end_with_stacks(Occasion::FailedRecovery, &suspects)
+                .await;
+        }
         self.cluster.processes().end_for_good();
         let (causes, clauses) = self.cluster.diagnosis().causes_of_crashes();
         ending.causes.extend(causes);
@@ -330,7 +341,9 @@ impl<'a> Phases<'a> {
         let is_checked = plan.promise().keeps()
             && plan.has_clients()
             && !plan.promised().allow_anomalies()
-            && (plan.stimulus.stop_on_violation || progress.is_watched());
+            && (plan.stimulus.stop_on_violation
+                || progress.is_watched()
+                || (self.stop.sought.as_ref()).is_some_and(Sought::needs_online_check));
         let found = is_checked
             .then(|| online_check::listen(self.folder, plan, self.stop, progress.clone()));
         let totals = clients.totals.clone();
@@ -425,7 +438,8 @@ impl<'a> Phases<'a> {
         tokio::pin!(work);
         let is_certain = tokio::select! {
             _ = &mut work => false,
-            () = early_stop::at_new_failure(plan, cluster, found, (progress, self.stop)) => true,
+            () = early_stop::at_new_failure(plan, cluster, found.clone(), (progress, self.stop)) => true,
+            () = early_stop::at_sought_symptom(plan, cluster, found, (progress, self.stop), || self.main_phase_ended()) => true,
         };
         shown.abort();
         clients.calls.reach(if is_certain {
@@ -578,6 +592,24 @@ impl<'a> Phases<'a> {
         }
     }
 
+    /// Returns true if an experiment has its answer after the recovery. Final reads would mostly wait for dead nodes.
+    async fn has_sought_symptom(&self, ending: &RunEnd) -> bool {
+        let Some(sought) = &self.stop.sought else {
+            return false;
+        };
+        let has_failed =
+            ending.not_recovered.is_some() || self.cluster.diagnosis().first_crash().is_some();
+
+        has_failed
+            && matches!(
+                sought.symptom.class,
+                Class::Crash | Class::Stuck | Class::NoRecovery
+            )
+            && sought
+                .is_certain(self.plan, self.cluster, ending.clone())
+                .await
+    }
+
     /// Makes each node pass its health check again, and lets the probes and operations end that are under way.
     async fn ask_afresh(&self) {
         self.cluster.deployment().forget_readiness();
@@ -603,8 +635,9 @@ impl<'a> Phases<'a> {
             );
             self.progress.say(&text);
         }
-        let wait = final_reads::wait_for_late_writes(self.cluster, self.plan);
         let has_recovered = ending.not_recovered.is_none();
+        let wait =
+            final_reads::wait_for_late_writes(self.cluster, self.plan, has_recovered, self.stop);
         let compares = has_recovered && final_reads::may_be_stale(self.plan);
         ending.compares_replicas = compares;
         let read = async |ledger| {
@@ -638,6 +671,21 @@ impl<'a> Phases<'a> {
         ending.final_reads_expected = reads;
         ending.reads_every_key = true;
     }
+}
+
+/// Returns the nodes that a failed recovery names. `None` if there was none, or if a node that has ended explains it.
+fn stuck_nodes(ending: &RunEnd) -> Option<Vec<NodeId>> {
+    if ending.not_recovered.is_none() || ending.causes.iter().any(|cause| cause.exit.is_some()) {
+        return None;
+    }
+
+    // Any node may keep the others from electing a leader.
+    let obstacles =
+        (ending.obstacles.iter()).filter(|obstacle| obstacle.state != Unrecovered::NoLeader);
+    let names = obstacles
+        .flat_map(|obstacle| &obstacle.node)
+        .chain(&ending.silent);
+    Some(names.filter_map(|name| addresses::node(name)).collect())
 }
 
 /// Asks each node which log entries it has applied. Nodes that do not reply are left out.

@@ -14,6 +14,7 @@ use workloads::Generator;
 
 use crate::run::interpreter::Totals;
 use crate::run::progress::Progress;
+use crate::run::sought::Sought;
 use crate::store::failures::Known;
 use crate::util::signals::Interrupts;
 use crate::util::{exit, program};
@@ -25,14 +26,17 @@ pub struct Stop {
     pub sender: Arc<watch::Sender<bool>>,
     /// Failures past which `--stop-on-violation` goes on. The rest of the run still needs its evidence.
     pub known: Arc<Known>,
+    /// The symptom at which an experiment ends.
+    pub sought: Option<Sought>,
     interrupted: Arc<AtomicBool>,
 }
 
 impl Stop {
-    /// Creates the signal of a run with these known failures.
-    pub fn new(known: Known) -> Stop {
+    /// Creates the signal of a run with these known failures, which may look for a symptom.
+    pub fn new(known: Known, sought: Option<Sought>) -> Stop {
         Stop {
             known: Arc::new(known),
+            sought: sought.filter(|sought| sought.ends_run),
             ..Stop::default()
         }
     }

@@ -21,6 +21,7 @@ use crate::run;
 use crate::run::options::{OutputOptions, RunOptions};
 use crate::run::progress::Style;
 use crate::run::repeat_command::RepeatCommand;
+use crate::run::sought::Sought;
 use crate::store::failures::Known;
 use crate::store::keep::Keep;
 use crate::store::plan::Plan;
@@ -46,6 +47,7 @@ struct Handed {
     earlier: Option<Earlier>,
     /// Content of the file of known failures.
     known: String,
+    sought: Option<Sought>,
     is_verbose: bool,
     /// Name of this program in advice and in commands.
     program: String,
@@ -74,6 +76,7 @@ pub fn start(
         keep: options.keep,
         earlier: options.earlier.clone(),
         known: options.known.text.clone(),
+        sought: options.sought.clone(),
         is_verbose: debug_log::is_on(),
         program: program::name().into(),
     };
@@ -129,6 +132,7 @@ pub fn execute() -> Result<u8, Error> {
         swarm: None,
         earlier: handed.earlier,
         known: Known::from_text(handed.known),
+        sought: handed.sought,
     };
     run::run(&options).map(|(code, _)| code)
 }

@@ -76,6 +76,7 @@ impl Series for Equal {
             swarm: None,
             earlier: None,
             known: Default::default(),
+            sought: None,
         };
         Some(options)
     }

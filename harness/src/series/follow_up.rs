@@ -5,8 +5,10 @@ use std::path::Path;
 use crate::findings::FollowUp;
 use crate::run::options::RunOptions;
 use crate::run::repeat_command::RepeatCommand;
+use crate::run::sought::Sought;
 use crate::series::{Job, Misfit, again};
 use crate::store::plan::{Plan, Stimulus};
+use crate::store::record::Purpose;
 
 /// Returns the options that do a stimulus again. `today` has what the user has chosen for this command.
 ///
@@ -43,13 +45,19 @@ pub fn job_of(
     position: usize,
     today: &RunOptions,
 ) -> Result<Job, Misfit> {
+    let mut options = options_for(&follow_up.stimulus, today)?;
+    options.sought = follow_up.symptom.map(|symptom| Sought {
+        symptom,
+        ends_run: matches!(follow_up.purpose, Purpose::Experiment { .. }),
+    });
+
     Ok(Job {
         name,
         position,
         purpose: follow_up.purpose,
         is_alone: follow_up.is_alone,
         avoids: Vec::new(),
-        options: options_for(&follow_up.stimulus, today)?,
+        options,
     })
 }
 

@@ -33,6 +33,7 @@ pub mod role;
 pub mod run_end;
 pub mod scratch;
 pub mod seen;
+pub mod stacks;
 pub mod summary;
 pub mod tried;
 pub mod upgrade;

@@ -43,16 +43,26 @@ node.environment.SWITCHES = '{switches}'"
 
 /// Runs the harness in a new directory with these files and the store. Returns its exit code and all that it printed.
 pub fn run(files: &[(&str, &str)], flags: &str) -> (i32, String) {
+    let directory = directory_with(files);
+    run_in(directory.path(), flags)
+}
+
+/// Returns a new directory with these files and the store.
+pub fn directory_with(files: &[(&str, &str)]) -> tempfile::TempDir {
     let directory = tempfile::tempdir().expect("a directory");
     symlink(&*BUILT, directory.path().join("built")).expect("a link");
     for (name, text) in files {
         fs::write(directory.path().join(name), text).expect("a file");
     }
+    directory
+}
 
+/// Runs the harness in such a directory.
+pub fn run_in(directory: &Path, flags: &str) -> (i32, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_harness"))
         .args(flags.split_whitespace())
-        .env("XDG_CACHE_HOME", directory.path().join("cache"))
-        .current_dir(&directory)
+        .env("XDG_CACHE_HOME", directory.join("cache"))
+        .current_dir(directory)
         .output()
         .expect("the harness starts");
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();

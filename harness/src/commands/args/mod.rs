@@ -271,6 +271,7 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
         swarm,
         earlier: None,
         known: Default::default(),
+        sought: None,
     })
 }
 

@@ -98,6 +98,13 @@ impl Symptom {
         Symptom::new(class, class.only_key().unwrap_or_default())
     }
 
+    /// Returns true for a crash of which the log says at most how the process ended. Only a stack can say where.
+    pub fn is_bare_crash(&self) -> bool {
+        const ENDS: [&str; 3] = ["by signal", "exited with", "Segmentation fault"];
+
+        self.class == Class::Crash && ENDS.iter().any(|end| self.key.contains(end))
+    }
+
     /// Describes it in a line: `an acknowledged write is lost`.
     pub fn title(&self) -> String {
         let key = &self.key;

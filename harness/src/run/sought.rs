@@ -1,0 +1,62 @@
+//! The symptom that a follow-up looks for. An experiment ends as soon as that is certain.
+
+use serde::{Deserialize, Serialize};
+
+use crate::checks;
+use crate::cluster::Cluster;
+use crate::run::online_check::OnlineFindings;
+use crate::store::failures::{Class, Symptom};
+use crate::store::plan::Plan;
+use crate::store::run_end::RunEnd;
+
+/// What a run that follows up on a finding looks for.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Sought {
+    /// Symptom of the finding.
+    pub symptom: Symptom,
+    /// True if nothing else matters once it is certain. A repeat goes on, because its job needs a whole verdict.
+    pub ends_run: bool,
+}
+
+impl Sought {
+    /// Returns true if only a check of the growing history can end the run early.
+    pub(super) fn needs_online_check(&self) -> bool {
+        self.ends_run && matches!(self.symptom.class, Class::LostWrite | Class::Anomaly)
+    }
+
+    /// Returns true if something has happened that no later event can undo, and that may be the symptom. This is cheap.
+    pub(super) fn may_have_come(&self, cluster: &Cluster, online: Option<&OnlineFindings>) -> bool {
+        match self.symptom.class {
+            Class::LostWrite | Class::Anomaly => {
+                online.is_some_and(|online| online.wrong().is_some())
+            }
+            Class::Crash => cluster.diagnosis().first_crash().is_some(),
+            Class::Assertion => cluster.sdk().is_some_and(|sdk| !sdk.broken().is_empty()),
+            Class::Command => true,
+            // Only the end of the run, or the end of a deadline, shows the others.
+            _ => false,
+        }
+    }
+
+    /// Returns true if the run's verdict would have the symptom, if the run ended like this now. The checks themselves
+    /// answer, because the symptom of a violation depends on all others.
+    pub(super) async fn is_certain(
+        &self,
+        plan: &Plan,
+        cluster: &Cluster,
+        mut ending: RunEnd,
+    ) -> bool {
+        let (causes, clauses) = cluster.diagnosis().causes_of_crashes();
+        ending.causes.extend(causes);
+        ending.node_failures = clauses;
+        ending.stopped_by_violation = true;
+
+        let directory = cluster.addresses().folder().to_owned();
+        let plan = plan.clone();
+        let judge = move || checks::failures_so_far(&directory, plan, ending);
+
+        // A file that ends in the middle of a line may be readable the next time.
+        let failures = tokio::task::spawn_blocking(judge).await;
+        matches!(failures, Ok(Ok(failures)) if failures.iter().any(|failure| failure.symptom == self.symptom))
+    }
+}
