@@ -12,7 +12,7 @@ use harness::commands::{
 };
 use harness::os::orphans;
 use harness::scheduler;
-use harness::util::exit::Error;
+use harness::util::exit::{Error, RunVerdict};
 use harness::util::{build, servers, stdout};
 
 #[global_allocator]
@@ -49,7 +49,7 @@ const SYSTEM_FILES: build::Carried = system_files![
     "zookeeper.toml",
 ];
 
-fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<u8, Error> {
+fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<RunVerdict, Error> {
     let ci = flags.ci.clone();
     let mut options = args::options(flags, given, in_all_modes)?;
     let mut ci = Ci::new(&ci, None)?;
@@ -90,20 +90,25 @@ fn main() -> ExitCode {
         UserCommand::Check { run, search_budget } => check::check(&run, search_budget),
         UserCommand::PlannedRun { .. } => scheduler::execute(),
         UserCommand::Table(args) => fault_table::print(&args),
-        UserCommand::Bench(args) => bench::compare(&args),
+        UserCommand::Bench(args) => bench::compare(&args).map(|()| RunVerdict::Valid),
         UserCommand::Campaign(args) => campaign::run(&args),
         UserCommand::Merge(args) => merge::merge(&args),
         UserCommand::Recall(args) => recall::run(&args),
         UserCommand::Shrink(args) => shrink::shrink(&args),
         UserCommand::CheckSystem(args) => check_system::check(&args),
         UserCommand::Doctor => doctor::examine(),
-        UserCommand::Heal => orphans::kill_orphans(),
-        UserCommand::Completions { shell } => Ok(completions::print(shell)),
+        UserCommand::Heal => orphans::kill_orphans().map(|()| RunVerdict::Valid),
+        UserCommand::Completions { shell } => {
+            completions::print(shell);
+            Ok(RunVerdict::Valid)
+        }
         UserCommand::Runs(command) => stored_runs::act(&command),
-        UserCommand::List { what, name } => list::print(&what, name.as_deref()),
+        UserCommand::List { what, name } => {
+            list::print(&what, name.as_deref()).map(|()| RunVerdict::Valid)
+        }
     });
     match done {
-        Ok(code) => ExitCode::from(code),
+        Ok(verdict) => ExitCode::from(verdict.exit_code()),
         Err(error) => {
             stdout::complain(&format!("ordeal: {error}"));
             outputs.failed(&error);

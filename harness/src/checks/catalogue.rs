@@ -1,4 +1,4 @@
-//! Catalogue of all checks. A row has a check's name, the meaning of its failure, the files that it needs, and its function.
+//! Catalogue of all checks. A row has a check's name, the class of its failures, the files that it needs, and its function.
 
 use checker::Verdict;
 
@@ -8,32 +8,7 @@ use crate::checks::{
 };
 use crate::store;
 use crate::store::failures::Class;
-use crate::util::exit;
-
-/// Meaning of a failed check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Severity {
-    /// The database broke a promise.
-    Safety,
-    /// The cluster did not recover, or clients got a worse service than demanded.
-    Liveness,
-    /// A node ended by itself.
-    NodeFailure,
-    /// The run proves too little. Such a check is never invalid.
-    Inconclusive,
-}
-
-impl Severity {
-    /// Returns the exit code of a run in which such a check failed.
-    pub fn exit_code(self) -> u8 {
-        match self {
-            Severity::Safety => exit::INVALID,
-            Severity::Liveness => exit::NOT_LIVE,
-            Severity::NodeFailure => exit::NODE_FAILED,
-            Severity::Inconclusive => exit::UNKNOWN,
-        }
-    }
-}
+use crate::util::exit::RunVerdict;
 
 /// Entry of the catalogue.
 #[derive(Clone, Copy, Debug)]
@@ -42,8 +17,8 @@ pub struct Check {
     pub name: &'static str,
     /// Description for the manual.
     pub about: &'static str,
-    /// Meaning of a failure.
-    pub severity: Severity,
+    /// Class of most of its failures. `None` if it can only find that a run proves too little.
+    pub class: Option<Class>,
     /// Files of the run that the check needs. If one is incomplete, the result is unknown.
     pub rests_on: &'static [&'static str],
     /// Returns no verdict if the check does not apply. A verdict without a name gets that of the row, so a row can also
@@ -51,14 +26,21 @@ pub struct Check {
     pub(super) run: fn(&Input<'_>) -> Vec<Output>,
 }
 
+impl Check {
+    /// Returns the worst verdict that it can give a run.
+    pub fn worst_verdict(&self) -> RunVerdict {
+        self.class.map_or(RunVerdict::Unknown, Class::verdict)
+    }
+}
+
 /// Defines the checks. Their comments are also the manual's table.
 macro_rules! checks {
-    ($($(#[doc = $about:literal])+ $check:ident = $name:literal, $severity:ident, [$($file:ident),*], $run:expr;)*) => {
+    ($($(#[doc = $about:literal])+ $check:ident = $name:literal, $class:expr, [$($file:ident),*], $run:expr;)*) => {
         $($(#[doc = $about])+
         pub const $check: Check = Check {
             name: $name,
             about: concat!($($about),+),
-            severity: Severity::$severity,
+            class: $class,
             rests_on: &[$(store::$file),*],
             run: |input| input.apply($run),
         };)*
@@ -69,49 +51,49 @@ macro_rules! checks {
 
 checks! {
     /// Stands for the checks of the workload, which have their own names.
-    WORKLOAD = "workload", Safety, [HISTORY, ENDING], clients::workload;
+    WORKLOAD = "workload", Some(Class::Anomaly), [HISTORY, ENDING], clients::workload;
     /// Checks that no command and no server broke an assertion, and that all records could be read.
-    ASSERTIONS = "assertions", Safety, [ASSERTIONS], |on| Some(assertions::with_failures(assertions::check(&on.assertions, &on.run.injections, on.gap.as_deref())?, on));
+    ASSERTIONS = "assertions", Some(Class::Assertion), [ASSERTIONS], |on| Some(assertions::with_failures(assertions::check(&on.assertions, &on.run.injections, on.gap.as_deref())?, on));
     /// Checks that no call of the user's commands failed or hung, and that a driver and the last commands finished.
-    COMMANDS = "commands", Safety, [HISTORY, ENDING], calls::commands;
+    COMMANDS = "commands", Some(Class::Command), [HISTORY, ENDING], calls::commands;
     /// Stands for the commands of the table `checks`, which have their own names.
-    OWN = "own-checks", Safety, [ENDING], calls::checks;
+    OWN = "own-checks", Some(Class::Command), [ENDING], calls::checks;
     /// Checks that every acknowledged write was kept.
-    KEPT = "kept", Safety, [HISTORY, ENDING], kept::check;
+    KEPT = "kept", Some(Class::LostWrite), [HISTORY, ENDING], kept::check;
     /// Checks that all nodes gave the same answers in the end, if reads may be stale.
-    CONVERGENCE = "convergence", Safety, [HISTORY, ENDING], convergence::check;
+    CONVERGENCE = "convergence", Some(Class::Anomaly), [HISTORY, ENDING], convergence::check;
     /// Checks that the revisions in the replies contradict neither the order of writes nor each other.
-    REVISIONS = "revisions", Safety, [HISTORY, ENDING], |on| revisions::check_allowing(on.losses, &on.run.history);
+    REVISIONS = "revisions", Some(Class::Anomaly), [HISTORY, ENDING], |on| revisions::check_allowing(on.losses, &on.run.history);
     /// Checks that no node rolled back a log entry after its acknowledgement to a client.
-    ROLLBACK = "rollback", Safety, [HISTORY, OBSERVATIONS, ENDING], rollback::check;
+    ROLLBACK = "rollback", Some(Class::LostWrite), [HISTORY, OBSERVATIONS, ENDING], rollback::check;
     /// Counts the anomalies that the promises of the database have allowed.
-    PROMISES = "promises", Inconclusive, [HISTORY, INJECTIONS, OBSERVATIONS], promises::count;
+    PROMISES = "promises", None, [HISTORY, INJECTIONS, OBSERVATIONS], promises::count;
     /// Names an unmet obligation for which no other check speaks.
-    MINIMUM_WORK = "enough", Inconclusive, [HISTORY, ENDING], |_| None::<Verdict>;
+    MINIMUM_WORK = "enough", None, [HISTORY, ENDING], |_| None::<Verdict>;
     /// Checks that the cluster recovered after the last heal, and took writes again.
-    RECOVERY = "recovery", Liveness, [ENDING], |on| run_end::recovery(on.records);
+    RECOVERY = "recovery", Some(Class::NoRecovery), [ENDING], |on| run_end::recovery(on.records);
     /// Checks that a majority of nodes that are up and connected served clients.
-    OUTAGES = "outages", Liveness, [HISTORY, OBSERVATIONS, ENDING], |on| outages::check(on.run, on.records).filter(|_| on.gap.is_none());
+    OUTAGES = "outages", Some(Class::Outage), [HISTORY, OBSERVATIONS, ENDING], |on| outages::check(on.run, on.records).filter(|_| on.gap.is_none());
     /// Checks that no node ended by itself.
-    NODES = "nodes", NodeFailure, [ENDING], |on| run_end::nodes(on.records);
+    NODES = "nodes", Some(Class::Crash), [ENDING], |on| run_end::nodes(on.records);
     /// Checks that all faults were injected and healed as planned.
-    FAULTS = "faults", Inconclusive, [INJECTIONS, ENDING], |on| faults::check(&on.run.plan, &on.run.injections);
+    FAULTS = "faults", None, [INJECTIONS, ENDING], |on| faults::check(&on.run.plan, &on.run.injections);
     /// Checks that the upgrade of `--upgrade-to` reached every node.
-    UPGRADE = "upgrade", Inconclusive, [INJECTIONS], |on| upgrade::check(&on.run.plan, &on.run.injections);
+    UPGRADE = "upgrade", None, [INJECTIONS], |on| upgrade::check(&on.run.plan, &on.run.injections);
     /// Reports when clients were served, and checks that some were.
-    AVAILABILITY = "availability", Inconclusive, [HISTORY, ENDING], clients::availability;
+    AVAILABILITY = "availability", None, [HISTORY, ENDING], clients::availability;
     /// Checks that the nodes kept the invariants of the protocol. It reports missing evidence itself.
-    WHITE_BOX = "white-box", Safety, [], |on| Some(Output::of_class(Class::Invariant, (on.inside)()?.verdict.clone()));
+    WHITE_BOX = "white-box", Some(Class::Invariant), [], |on| Some(Output::of_class(Class::Invariant, (on.inside)()?.verdict.clone()));
     /// Checks that the nodes kept the rules without which a cluster can get stuck. It appears only if they did not.
-    PROGRESS = "progress", Liveness, [], |on| Some(Output::of_class(Class::Stuck, (on.inside)()?.progress.clone()?));
+    PROGRESS = "progress", Some(Class::Stuck), [], |on| Some(Output::of_class(Class::Stuck, (on.inside)()?.progress.clone()?));
     /// Checks that the data directories were intact at the end.
-    FILES = "files", Safety, [ENDING], |on| run_end::files(on.run.ending.as_ref()?);
+    FILES = "files", Some(Class::Damage), [ENDING], |on| run_end::files(on.run.ending.as_ref()?);
     /// Checks that clients got the service that `--slo` demands.
-    SERVICE_LEVEL = "service-level", Liveness, [SLO, HISTORY, INJECTIONS, ENDING], slo::check;
+    SERVICE_LEVEL = "service-level", Some(Class::ServiceLevel), [SLO, HISTORY, INJECTIONS, ENDING], slo::check;
     /// Checks that the harness itself had enough file descriptors and disk space, and that its kills acted.
-    HARNESS = "harness", Inconclusive, [], |on| machine::trouble(on.run).or(machine::shortage(&on.run.observations));
+    HARNESS = "harness", None, [], |on| machine::trouble(on.run).or(machine::shortage(&on.run.observations));
     /// Checks that the run was not interrupted, if the user chose `--interrupted-is unknown`.
-    INTERRUPTED = "interrupted", Inconclusive, [], |on| run_end::interrupted(on.run);
+    INTERRUPTED = "interrupted", None, [], |on| run_end::interrupted(on.run);
 }
 
 /// Returns true if the check with this name rests on nothing but what clients saw: it belongs to a workload, or checks

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use checker::{Valid, Verdict};
 
-use crate::checks::catalogue::{self, Severity};
+use crate::checks::catalogue;
 use crate::checks::verdict;
 use crate::store::assertions::Assertions;
 use crate::store::load::StoredRun;
 use crate::store::observation::Observation;
+use crate::util::exit::RunVerdict;
 
 /// Total length of stalls from which a verdict mentions them. Shorter stalls explain nothing.
 const WORTH_NAMING: Duration = Duration::from_millis(500);
@@ -23,8 +24,8 @@ const NOTICED_WITHIN_NS: u64 = 1_000_000_000;
 pub(super) fn account_for(verdicts: &mut [Verdict], observations: &[Observation]) {
     if shortage(observations).is_some() {
         for verdict in verdicts.iter_mut() {
-            let severity = catalogue::named(&verdict.checker).severity;
-            if severity == Severity::Liveness && verdict.valid == Valid::No {
+            let worst = catalogue::named(&verdict.checker).worst_verdict();
+            if worst == RunVerdict::NotLive && verdict.valid == Valid::No {
                 verdict.valid = Valid::Unknown;
                 verdict.summary += "; but the harness itself had run out of file descriptors";
             }
@@ -78,11 +79,11 @@ pub(super) fn excuse(verdicts: &mut [Verdict], run: &StoredRun) {
             .is_some_and(|(asserted, full)| asserted + NOTICED_WITHIN_NS < full);
         let is_own_check = ending.checks.contains_key(&verdict.checker);
 
-        let is_explained = match catalogue::named(&verdict.checker).severity {
-            Severity::Liveness => true,
-            Severity::NodeFailure => full_ns.is_some(),
-            Severity::Safety => is_own_check || catalogue::is_users_own(verdict) && !came_before,
-            Severity::Inconclusive => false,
+        let is_explained = match catalogue::named(&verdict.checker).worst_verdict() {
+            RunVerdict::NotLive => true,
+            RunVerdict::NodeFailed => full_ns.is_some(),
+            RunVerdict::Invalid => is_own_check || catalogue::is_users_own(verdict) && !came_before,
+            _ => false,
         };
         if is_explained {
             verdict.valid = Valid::Unknown;

@@ -1,4 +1,4 @@
-//! Judges a run folder: reads it, runs all checks, decides the exit code and writes `verdict.json`.
+//! Judges a run folder: reads it, runs all checks, decides its verdict and writes `verdict.json`.
 
 pub mod assertions;
 pub mod catalogue;
@@ -52,7 +52,7 @@ use crate::store::obligations::Obligation;
 use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
 use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 
 pub use crate::store::load::{StoredRun, Verdicts, injections, observations, read_history};
 
@@ -150,7 +150,7 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
         enough.details = checked.work;
     }
 
-    // Put the worst verdict first: order by result, then by the exit code that follows. A lost write comes
+    // Put the worst verdict first: order by result, then by what it means for the run. A lost write comes
     // before the anomalies that follow from it. The headline of a valid run says what the promises allowed.
     verdicts.sort_by_key(|verdict| {
         let is_loss = verdict.valid == Valid::No && verdict.checker == catalogue::KEPT.name;
@@ -164,7 +164,7 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
         let position = catalogue::ALL.iter().position(|check| check.name == row);
         (
             Reverse(verdict.valid),
-            exit::rank(code(verdict)),
+            run_verdict(verdict).rank(),
             !leads,
             position,
         )
@@ -193,7 +193,7 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
     let file = VerdictFile {
         format: FORMAT,
         valid: decision.valid,
-        exit_code: decision.exit_code,
+        verdict: decision.verdict,
         interrupted,
         figures: Some(figures),
         failures,
@@ -365,12 +365,12 @@ fn verdict(valid: Valid, summary: String) -> Verdict {
     }
 }
 
-/// Returns the exit code that follows from one verdict.
-fn code(verdict: &Verdict) -> u8 {
+/// Returns the verdict of a run that has only this check.
+fn run_verdict(verdict: &Verdict) -> RunVerdict {
     match verdict.valid {
-        Valid::Yes => exit::VALID,
-        Valid::Unknown => exit::UNKNOWN,
-        Valid::No => catalogue::named(&verdict.checker).severity.exit_code(),
+        Valid::Yes => RunVerdict::Valid,
+        Valid::Unknown => RunVerdict::Unknown,
+        Valid::No => catalogue::named(&verdict.checker).worst_verdict(),
     }
 }
 

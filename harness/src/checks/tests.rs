@@ -14,6 +14,7 @@ use crate::report::fixture;
 use crate::store;
 use crate::store::run_end::{self, AppliedLog, RunEnd};
 use crate::store::verdict::VerdictFile;
+use crate::util::exit::RunVerdict;
 
 const MS: u64 = 1_000_000;
 /// Value of the machine's clock when the run begins, in nanoseconds.
@@ -226,7 +227,7 @@ fn losses() -> Vec<(Vec<&'static str>, Loss)> {
 
 #[test]
 fn a_whole_run_is_judged_by_what_is_wrong_in_it() {
-    let codes = ALL.map(|wrong| judge(run(wrong).path()).exit_code);
+    let codes = ALL.map(|wrong| judge(run(wrong).path()).verdict.exit_code());
     assert_eq!(codes, [0, 1, 1, 4, 1, 3]);
 }
 
@@ -243,10 +244,10 @@ fn what_is_missing_makes_a_valid_run_unknown_and_leaves_a_violation_as_it_was() 
             for _ in 0..2 {
                 let after = judge(out.path());
                 let expected = match before.valid {
-                    Valid::Yes => (Valid::Unknown, 2),
-                    _ => (before.valid, before.exit_code),
+                    Valid::Yes => (Valid::Unknown, RunVerdict::Unknown),
+                    _ => (before.valid, before.verdict),
                 };
-                let said = (after.valid, after.exit_code);
+                let said = (after.valid, after.verdict);
                 assert_eq!(
                     said, expected,
                     "{wrong:?}, {files:?} {loss:?}: {:#?}",

@@ -26,7 +26,7 @@ use crate::network::addresses::NodeId;
 use crate::store::not_tested::NotTested;
 use crate::store::observation::NodeStatus;
 use crate::store::run_end::AppliedLog;
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 
 /// Boxed future, as a method of a trait object can return it.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -107,8 +107,8 @@ pub trait Deployment: Send + Sync {
         Patterns::default()
     }
     /// Returns the exit code of a run whose cluster did not become ready.
-    fn code_of_failed_start(&self) -> u8 {
-        exit::NODE_FAILED
+    fn verdict_of_failed_start(&self) -> RunVerdict {
+        RunVerdict::NodeFailed
     }
     /// Returns how long the cluster may take to recover after the last heal.
     fn recovers_within(&self) -> Duration {

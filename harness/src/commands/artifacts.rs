@@ -8,7 +8,7 @@ use crate::findings::Finding;
 use crate::os::secrets::Secrets;
 use crate::report::{self, CiRun};
 use crate::store::{self, campaign, cannot_write, write_whole};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{Error, RunVerdict};
 
 /// Files of a run that are copied: the report, its verdict, and what `--replay` needs.
 const FILES: [&str; 4] = [
@@ -43,8 +43,8 @@ pub fn write(
     // Known failures must not take the room of a new one.
     sorted.sort_by_key(|run| {
         (
-            run.is_excused || run.exit_code == exit::VALID,
-            exit::rank(run.exit_code),
+            run.is_excused || run.verdict == RunVerdict::Valid,
+            run.verdict.rank(),
         )
     });
     let mut listed: Vec<(&CiRun, Option<PathBuf>)> = Vec::new();
@@ -154,7 +154,7 @@ mod tests {
     #[test]
     fn the_worst_runs_come_first_and_the_limit_holds() {
         let out = tempfile::tempdir().unwrap();
-        let run = |name: &str, exit_code, size| {
+        let run = |name: &str, verdict, size| {
             let folder = out.path().join("runs").join(name);
             fs::create_dir_all(&folder).unwrap();
             fs::write(folder.join(store::REPORT), vec![b'x'; size]).unwrap();
@@ -162,7 +162,7 @@ mod tests {
             CiRun {
                 name: name.into(),
                 seed: Some(7),
-                exit_code,
+                verdict,
                 sentence: "k3 is <wrong>".into(),
                 command: "harness --seed 7".into(),
                 report: Some(folder.join(store::REPORT)),
@@ -171,10 +171,10 @@ mod tests {
             }
         };
         let runs = [
-            run("valid", exit::VALID, 600_000),
-            run("large", exit::INVALID, 1_100_000),
-            run("small", exit::INVALID, 500_000),
-            run("unknown", exit::UNKNOWN, 400_000),
+            run("valid", RunVerdict::Valid, 600_000),
+            run("large", RunVerdict::Invalid, 1_100_000),
+            run("small", RunVerdict::Invalid, 500_000),
+            run("unknown", RunVerdict::Unknown, 400_000),
         ];
         let folder = out.path().join("artifacts");
         write(&folder, 1, &runs, None, &Secrets::default()).unwrap();

@@ -5,21 +5,21 @@ use std::path::Path;
 use crate::run::conclude;
 use crate::run::progress::{Progress, Style};
 use crate::store::{self, keep};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::stdout::print_line;
 
-/// Judges the run in `folder` and returns its exit code. If `--keep figures` deleted the history,
+/// Judges the run in `folder` and returns its verdict. If `--keep figures` deleted the history,
 /// the stored verdict still holds. `budget` multiplies the limits of searches.
 ///
 /// # Errors
 /// The folder is not a run folder, or one of its files is damaged.
-pub fn check(folder: &Path, budget: u32) -> Result<u8, Error> {
-    if let Some(verdict) = keep::judged_and_deleted(folder) {
+pub fn check(folder: &Path, budget: u32) -> Result<RunVerdict, Error> {
+    if let Some(file) = keep::judged_and_deleted(folder) {
         print_line!(
             "{}: the verdict is unchanged. --keep figures deleted the history, so it cannot be checked again",
-            exit::word(verdict.exit_code)
+            file.verdict.word()
         );
-        return Ok(verdict.exit_code);
+        return Ok(file.verdict);
     }
     check_history(folder)?;
     conclude::conclude(folder, &Progress::new(Style::People), budget)

@@ -7,11 +7,9 @@ use clap::CommandFactory as _;
 use clap_complete::Shell;
 
 use crate::commands::args::Cli;
-use crate::util::exit;
 
-/// Prints the script for the name under which this program was started, `harness` or `ordeal`. Returns
-/// the exit code.
-pub fn print(shell: Shell) -> u8 {
+/// Prints the script for the name under which this program was started, `harness` or `ordeal`.
+pub fn print(shell: Shell) {
     let started = std::env::args_os().next().unwrap_or_default();
     let name = match Path::new(&started).file_name() {
         Some(name) if name == "ordeal" => "ordeal",
@@ -21,5 +19,4 @@ pub fn print(shell: Shell) -> u8 {
     clap_complete::generate(shell, &mut Cli::command(), name, &mut script);
     // Ignore an error: the reader may close the pipe early.
     let _ = std::io::stdout().write_all(&script);
-    exit::VALID
 }

@@ -15,7 +15,7 @@ use crate::store;
 use crate::store::load::StoredRun;
 use crate::store::verdict::{LostWrite, VerdictFile};
 use crate::util::clock::nanos;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{Error, RunVerdict};
 use crate::util::program;
 use crate::util::stdout::print_line;
 
@@ -30,7 +30,7 @@ const TRIES: usize = 3;
 ///
 /// # Errors
 /// A run could not begin, or its results could not be read.
-pub fn show(out: &Path) -> Result<u8, Error> {
+pub fn show(out: &Path) -> Result<RunVerdict, Error> {
     let mut scheduler = Scheduler::new(Limits::of_jobs(1))?;
     let mut run = |flags: &str| -> Result<Outcome, Error> {
         let words = flags.split(' ').map(OsString::from);
@@ -41,7 +41,7 @@ pub fn show(out: &Path) -> Result<u8, Error> {
         };
         scheduler.run(&mut one)?;
         let outcome = one.outcome.filter(|outcome| !outcome.interrupted);
-        outcome.ok_or_else(|| Error::new(exit::UNKNOWN, "interrupted"))
+        outcome.ok_or_else(|| Error::new(RunVerdict::Unknown, "interrupted"))
     };
 
     print_line!("Three nodes store data, and 9 clients read and write it for 8 seconds. Meanwhile");
@@ -49,9 +49,9 @@ pub fn show(out: &Path) -> Result<u8, Error> {
     let healthy = run(BOTH)?;
     let verdict = verdict(&healthy)?;
     print_line!("  {}", sentence(&healthy, &verdict));
-    if healthy.code != exit::VALID {
+    if healthy.verdict != RunVerdict::Valid {
         print_line!("  report: {}", report(&healthy));
-        return Ok(healthy.code);
+        return Ok(healthy.verdict);
     }
 
     print_line!("");
@@ -78,10 +78,10 @@ pub fn show(out: &Path) -> Result<u8, Error> {
             "next:   {} --nemesis kill,partition --time 60",
             program::name()
         );
-        return Ok(exit::VALID);
+        return Ok(RunVerdict::Valid);
     }
     let text = "no write was lost this time, because no cut hit one: run the demo again";
-    Err(Error::new(exit::UNKNOWN, text))
+    Err(Error::new(RunVerdict::Unknown, text))
 }
 
 /// A series of a single run.
@@ -114,7 +114,7 @@ fn verdict(outcome: &Outcome) -> Result<VerdictFile, Error> {
     let path = outcome.folder.join(store::VERDICT);
     match path.is_file() {
         true => store::read_json(&path),
-        false => Err(Error::new(outcome.code, outcome.exit.to_string())),
+        false => Err(Error::new(outcome.verdict, outcome.exit.to_string())),
     }
 }
 
@@ -124,12 +124,12 @@ fn sentence(outcome: &Outcome, verdict: &VerdictFile) -> String {
     let operations = counted(figures.ok, "operation");
     let faults: u64 = figures.faults.iter().map(|fault| fault.with_effect).sum();
     let why = match verdict.verdicts.first() {
-        Some(worst) if outcome.code != exit::VALID => {
+        Some(worst) if outcome.verdict != RunVerdict::Valid => {
             format!(": {}", checks::plain(&worst.summary))
         }
         _ => String::new(),
     };
-    let word = exit::word(outcome.code).to_uppercase();
+    let word = outcome.verdict.word().to_uppercase();
     format!(
         "{word} after {operations} and {}{why}",
         counted(faults, "cut")

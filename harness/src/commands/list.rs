@@ -14,7 +14,7 @@ use crate::util::stdout::print_line;
 ///
 /// # Errors
 /// The list or the entry does not exist: exit code 64.
-pub fn print(what: &str, name: Option<&str>) -> Result<u8, Error> {
+pub fn print(what: &str, name: Option<&str>) -> Result<(), Error> {
     let bugs = databases::STORE.planted_bugs();
     match (what, name) {
         ("bug-names", None) => bugs.all.iter().for_each(|bug| print_line!("{}", bug.name)),
@@ -55,7 +55,7 @@ pub fn print(what: &str, name: Option<&str>) -> Result<u8, Error> {
         }
         _ => return table(what),
     }
-    Ok(exit::VALID)
+    Ok(())
 }
 
 /// Names those of the databases that the fault works with, with any kind of links.
@@ -141,7 +141,7 @@ fn one_fault(name: &str) -> Result<(), Error> {
     Ok(())
 }
 
-fn table(what: &str) -> Result<u8, Error> {
+fn table(what: &str) -> Result<(), Error> {
     let (systems, texts);
     let rows: Vec<(String, &str)> = match what {
         "workloads" => {
@@ -172,7 +172,7 @@ fn table(what: &str) -> Result<u8, Error> {
         }
         "bugs" => {
             demonstrations();
-            return Ok(exit::VALID);
+            return Ok(());
         }
         _ => {
             let known = ["faults", "schedules", "workloads", "systems", "bugs"];
@@ -183,7 +183,7 @@ fn table(what: &str) -> Result<u8, Error> {
     for (name, about) in rows {
         print_line!("{name:width$}  {about}");
     }
-    Ok(exit::VALID)
+    Ok(())
 }
 
 /// Prints the planted bugs, and then the commands that find them.

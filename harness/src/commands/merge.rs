@@ -15,7 +15,7 @@ use crate::store::campaign::{self, Description, JOURNAL, Shard};
 use crate::store::cannot_write;
 use crate::store::journal::{self, Recorded};
 use crate::store::record::Record;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 
 /// Part of a campaign.
 struct Part {
@@ -36,7 +36,7 @@ struct Part {
 /// # Errors
 /// A part is no folder of a campaign or belongs to another one, the new folder is in use, or it cannot be
 /// written.
-pub fn merge(args: &MergeArgs) -> Result<u8, Error> {
+pub fn merge(args: &MergeArgs) -> Result<RunVerdict, Error> {
     let mut parts: Vec<Part> = args
         .parts
         .iter()

@@ -22,7 +22,7 @@ use crate::store::keep::{self, Keep};
 use crate::store::load::{self, Verdicts};
 use crate::store::modes::{Comparison, Row, lost_in_words, word};
 use crate::store::replication::Replication;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{Error, RunVerdict};
 use crate::util::stdout::{self, print_line};
 
 /// File name of the table as JSON.
@@ -35,7 +35,7 @@ pub const PAGE: &str = "modes.html";
 ///
 /// # Errors
 /// A run could not begin, or the results cannot be written.
-pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Error> {
+pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
     let system = databases::named(&options.plan.target.system)?;
     let all = &system.capabilities().replications;
     let next = |rows: &[Row]| {
@@ -52,11 +52,20 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Error> {
             ..options.in_mode(mode)
         }
     };
-    let row = |at: usize, Outcome { folder, code, .. }| {
+    let row = |at: usize,
+               Outcome {
+                   folder, verdict, ..
+               }| {
         let history = load::read_history(&folder.join(store::HISTORY))?.0;
         let file: Verdicts = store::read_json(&folder.join(store::VERDICT))?;
-        keep::apply(&folder, options.keep, code)?;
-        Ok(summarize(all[at], code, folder, &history, &file.verdicts))
+        keep::apply(&folder, options.keep, verdict)?;
+        Ok(summarize(
+            all[at],
+            verdict,
+            folder,
+            &history,
+            &file.verdicts,
+        ))
     };
     let names = all.iter().map(|mode| mode.name().into()).collect();
     let modes = in_turn(options, "modes", names, &next, &row)?;
@@ -64,16 +73,16 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Error> {
         return ci.publish_records(&options.out, vec![run]);
     }
     let (rows, interrupted) = (modes.ended, modes.interrupted);
-    let exit_code = exit::worst(rows.iter().map(|row| row.exit_code));
+    let verdict = RunVerdict::worst(rows.iter().map(|row| row.verdict));
     let majority = options.in_mode(Replication::Majority).plan;
     let comparison = Comparison {
         format: 1,
         command: options.command.of_all_modes(&options.plan),
         plan: *majority,
         rows,
-        exit_code,
+        verdict,
     };
-    let runs = comparison.rows.iter().map(|row| (&*row.run, row.exit_code));
+    let runs = comparison.rows.iter().map(|row| (&*row.run, row.verdict));
     let name = format!(
         "{}-modes-{}",
         host_info::utc_compact(),
@@ -85,7 +94,7 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Error> {
     if options.shown.style == Style::JsonLines {
         let summary = json!({
             "type": "modes",
-            "exit_code": exit_code,
+            "exit_code": verdict,
             "interrupted": interrupted,
             "table": table.to_string_lossy(),
             "page": page.to_string_lossy(),
@@ -114,7 +123,7 @@ fn write(comparison: &Comparison, folder: &Path) -> Result<(), Error> {
 
 fn summarize(
     replication: Replication,
-    exit_code: u8,
+    verdict: RunVerdict,
     run: PathBuf,
     history: &History,
     verdicts: &[Verdict],
@@ -132,7 +141,7 @@ fn summarize(
     Row {
         replication,
         run,
-        exit_code,
+        verdict,
         reads,
         writes,
         acknowledged: detail("acknowledged")
@@ -174,7 +183,7 @@ fn format_table(comparison: &Comparison) -> String {
             time(Some(reads.unavailable_ns)),
             row.acknowledged.to_string(),
             lost_in_words(row),
-            word(row.exit_code),
+            word(row.verdict),
         ]);
     }
     let width = |at: usize| lines.iter().map(|line| line[at].chars().count()).max();
@@ -211,7 +220,7 @@ mod tests {
     use crate::report::fixture;
     use crate::store::verdict::LostWrite;
 
-    fn row(replication: Replication, details: serde_json::Value, exit_code: u8) -> Row {
+    fn row(replication: Replication, details: serde_json::Value, verdict: RunVerdict) -> Row {
         let run = fixture::valid();
         let kept = Verdict {
             checker: catalogue::KEPT.name.into(),
@@ -222,7 +231,7 @@ mod tests {
         };
         summarize(
             replication,
-            exit_code,
+            verdict,
             "somewhere".into(),
             &run.history,
             &[kept],
@@ -252,15 +261,15 @@ mod tests {
             command: "cargo run -p harness -- modes --seed 1".into(),
             plan: fixture::valid().plan,
             rows: vec![
-                row(Replication::Majority, kept, exit::VALID),
+                row(Replication::Majority, kept, RunVerdict::Valid),
                 row(
                     Replication::SemiSync,
                     json!({ "acknowledged": 9, "lost": none }),
-                    exit::UNKNOWN,
+                    RunVerdict::Unknown,
                 ),
-                row(Replication::Async, some, exit::VALID),
+                row(Replication::Async, some, RunVerdict::Valid),
             ],
-            exit_code: exit::UNKNOWN,
+            verdict: RunVerdict::Unknown,
         }
     }
 

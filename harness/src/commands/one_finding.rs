@@ -77,7 +77,7 @@ impl Source for OneFinding {
             .iter()
             .all(|earlier| earlier.worked_s == 0.0);
         if is_first && !record.has_worked() && outcome.cut_short.is_none() {
-            return Err(Error::new(record.exit_code, record.sentence));
+            return Err(Error::new(record.verdict(), record.sentence));
         }
 
         let answer = match self.finding().answer(&record) {

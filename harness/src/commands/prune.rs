@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use crate::store::summary::{self, Summary};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::stdout::print_line;
 
 /// Time since the last change during which a run without a verdict may still be in progress.
@@ -16,7 +16,7 @@ const UNDER_WAY: Duration = Duration::from_secs(3600);
 ///
 /// # Errors
 /// The folder cannot be read, or something in it cannot be deleted.
-pub fn prune(folder: &Path, keep: usize, everything: bool, really: bool) -> Result<u8, Error> {
+pub fn prune(folder: &Path, keep: usize, everything: bool, really: bool) -> Result<(), Error> {
     let runs = summary::all(folder)?;
     let going = chosen(&runs, keep, everything, |run| {
         lately(&folder.join(&run.name))
@@ -35,7 +35,7 @@ pub fn prune(folder: &Path, keep: usize, everything: bool, really: bool) -> Resu
         print_line!(
             "{what} {} ({})",
             run.name,
-            run.exit_code.map_or("not checked", exit::word)
+            run.verdict.map_or("not checked", RunVerdict::word)
         );
     }
     let rest = runs.len() - going.len();
@@ -51,7 +51,7 @@ pub fn prune(folder: &Path, keep: usize, everything: bool, really: bool) -> Resu
             "; add --yes to delete"
         },
     );
-    Ok(exit::VALID)
+    Ok(())
 }
 
 /// Returns the runs to delete. The newest `keep` runs always stay. Of the others, valid runs are

@@ -26,7 +26,7 @@ pub fn history(folder: &Path) -> Result<History, Error> {
 ///
 /// # Errors
 /// A file is missing (exit code 66) or damaged (65), or the report cannot be written (73).
-pub fn redraw(folder: &Path) -> Result<u8, Error> {
+pub fn redraw(folder: &Path) -> Result<(), Error> {
     let verdict_path = folder.join(store::VERDICT);
     if !verdict_path.is_file() {
         let text = format!(
@@ -41,12 +41,12 @@ pub fn redraw(folder: &Path) -> Result<u8, Error> {
             "{} is unchanged: --keep figures deleted the data behind it",
             folder.join(store::REPORT).display()
         );
-        return Ok(exit::VALID);
+        return Ok(());
     }
     check::check_history(folder)?;
     report::draw(&checked_run(folder)?, folder)?;
     print_line!("{}", folder.join(store::REPORT).display());
-    Ok(exit::VALID)
+    Ok(())
 }
 
 /// Reads a run with its stored verdict.

@@ -20,7 +20,7 @@ use crate::store::keep::{self, Keep};
 use crate::store::plan::Plan;
 use crate::store::record::Record;
 use crate::store::repeats::{counted, name};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::stdout::{self, print_line};
 
 /// Executes the run as often as the user asked. Later runs inject the same faults as the first one.
@@ -28,10 +28,10 @@ use crate::util::stdout::{self, print_line};
 ///
 /// # Errors
 /// A run could not begin, or its results could not be written.
-pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Error> {
+pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
     if options.repeat <= 1 {
-        let (code, folder) = run::run(options)?;
-        return ci.publish_stored(options, [(&*folder, code)]);
+        let (verdict, folder) = run::run(options)?;
+        return ci.publish_stored(options, [(&*folder, verdict)]);
     }
 
     let next = |done: &[Done]| {
@@ -43,16 +43,19 @@ pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Error> {
         }
         next
     };
-    let result = |position: usize, Outcome { folder, code, .. }| {
+    let result = |position: usize,
+                  Outcome {
+                      folder, verdict, ..
+                  }| {
         let mut plan = None;
         if position == 0 {
             plan = Some(plan_after(&folder, options)?);
-            keep::apply(&folder, options.keep, code)?;
+            keep::apply(&folder, options.keep, verdict)?;
         }
 
         Ok(Done {
             folder,
-            exit_code: code,
+            verdict,
             plan,
         })
     };
@@ -64,16 +67,20 @@ pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Error> {
         return ci.publish_records(&options.out, vec![record]);
     }
 
-    let codes: Vec<u8> = repeats.ended.iter().map(|run| run.exit_code).collect();
-    let mut text = format!("the same plan {}", counted(&codes));
-    if repeats.interrupted && codes.len() < options.repeat as usize {
-        text += &format!("; interrupted after {} of {}", codes.len(), options.repeat);
+    let verdicts: Vec<RunVerdict> = repeats.ended.iter().map(|run| run.verdict).collect();
+    let mut text = format!("the same plan {}", counted(&verdicts));
+    if repeats.interrupted && verdicts.len() < options.repeat as usize {
+        text += &format!(
+            "; interrupted after {} of {}",
+            verdicts.len(),
+            options.repeat
+        );
     }
     match options.shown.style {
         Style::JsonLines => stdout::json(&json!({
             "type": "repeated",
             "text": text,
-            "exit_code": exit::worst(codes),
+            "exit_code": RunVerdict::worst(verdicts),
             "interrupted": repeats.interrupted,
         })),
         _ => print_line!("{text}"),
@@ -81,10 +88,7 @@ pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Error> {
 
     ci.publish_stored(
         options,
-        repeats
-            .ended
-            .iter()
-            .map(|run| (&*run.folder, run.exit_code)),
+        repeats.ended.iter().map(|run| (&*run.folder, run.verdict)),
     )
 }
 
@@ -163,7 +167,8 @@ pub fn in_turn<T: Clone + Serialize + DeserializeOwned>(
 #[derive(Clone, Serialize, Deserialize)]
 struct Done {
     folder: PathBuf,
-    exit_code: u8,
+    #[serde(rename = "exit_code")]
+    verdict: RunVerdict,
     /// Plan of the later runs. Only the first run has it.
     plan: Option<Box<Plan>>,
 }

@@ -16,7 +16,7 @@ const PAGE: &str = include_str!("serve.html");
 ///
 /// # Errors
 /// The folder does not exist, or the address cannot be used.
-pub fn serve(folder: &Path, address: SocketAddr) -> Result<u8, Error> {
+pub fn serve(folder: &Path, address: SocketAddr) -> Result<(), Error> {
     summary::all(folder)?;
     let folder = folder.canonicalize().map_err(|error| {
         Error::new(
@@ -35,7 +35,7 @@ pub fn serve(folder: &Path, address: SocketAddr) -> Result<u8, Error> {
         print_line!("runs in {}: http://{address}/", folder.display());
         let route: Route = Arc::new(move |path| answer(&folder, path));
         http_server::serve(listener, route).await;
-        Ok(exit::VALID)
+        Ok(())
     })
 }
 

@@ -15,7 +15,7 @@ use crate::store::failures::Known;
 use crate::store::plan::Plan;
 use crate::store::record::Record;
 use crate::store::{self, cannot_write, load, summary};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::program::{self, quoted_path};
 use crate::util::stdout::{self, print_line};
 
@@ -28,7 +28,7 @@ const GRACE: Duration = Duration::from_secs(60);
 ///
 /// # Errors
 /// The run did not fail (exit code 64), it does not fail again (69), or runs cannot begin.
-pub fn shrink(args: &ShrinkArgs) -> Result<u8, Error> {
+pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
     let known = args
         .known
         .as_deref()
@@ -106,16 +106,16 @@ pub fn shrink(args: &ShrinkArgs) -> Result<u8, Error> {
     let replayed = source.night.records[0].reproducer.as_ref();
     let is_smaller = replayed.is_some_and(|replayed| size(&replayed.plan) != size(&smallest.plan));
     Ok(if is_smaller {
-        exit::VALID
+        RunVerdict::Valid
     } else {
-        exit::UNKNOWN
+        RunVerdict::Unknown
     })
 }
 
 /// Returns a night with only this run. Its first finding is the gravest one that is not known.
 fn night_of(run: &Path, plan: &Plan, known: &Known) -> Result<Night, Error> {
-    let exit_code = record::verdict(run).map_or(exit::UNKNOWN, |verdict| verdict.exit_code);
-    let failed = record::read(run, plan, exit_code);
+    let reported = record::verdict(run).map_or(RunVerdict::Unknown, |file| file.verdict);
+    let failed = record::read(run, plan, reported);
     if failed.failures.is_empty() {
         let text = format!(
             "{} did not fail, so there is nothing to shrink: name an invalid run",

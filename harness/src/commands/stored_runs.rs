@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 
 use crate::commands::{compare, prune, redraw, serve};
-use crate::util::exit::Error;
+use crate::util::exit::{Error, RunVerdict};
 use crate::util::values::{address, whole};
 
 /// Command for stored runs.
@@ -52,23 +52,24 @@ pub enum Command {
     },
 }
 
-/// Does it and says the exit code.
+/// Does it. Only `compare` can have another verdict than valid.
 ///
 /// # Errors
 /// A folder is missing or damaged, or cannot be written.
-pub fn act(command: &Command) -> Result<u8, Error> {
+pub fn act(command: &Command) -> Result<RunVerdict, Error> {
     match command {
-        Command::Serve { folder, address } => serve::serve(folder, *address),
-        Command::Report { run } => redraw::redraw(run),
+        Command::Serve { folder, address } => serve::serve(folder, *address)?,
+        Command::Report { run } => redraw::redraw(run)?,
         Command::Compare {
             runs,
             fail_if_slower,
-        } => compare::compare(runs, *fail_if_slower),
+        } => return compare::compare(runs, *fail_if_slower),
         Command::Prune {
             folder,
             keep,
             all,
             yes,
-        } => prune::prune(folder, *keep, *all, *yes),
+        } => prune::prune(folder, *keep, *all, *yes)?,
     }
+    Ok(RunVerdict::Valid)
 }

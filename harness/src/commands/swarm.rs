@@ -20,14 +20,14 @@ use crate::store::failures::Known;
 use crate::store::plan::{FaultSpec, Plan};
 use crate::store::record::Record;
 use crate::store::repeats;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{Error, RunVerdict};
 use crate::util::stdout::{self, print_line};
 
-/// Does all episodes. Returns the worst exit code. The first violation ends the swarm if the user asked for that.
+/// Does all episodes. Returns the worst verdict. The first violation ends the swarm if the user asked for that.
 ///
 /// # Errors
 /// An episode could not begin, or its results could not be written.
-pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<u8, Error> {
+pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
     run::check_installed(options)?;
     let mut options = options.clone();
     if options.binary.is_none()
@@ -87,7 +87,7 @@ impl Observer for Results<'_> {
     fn ended(&mut self, job: &Job, record: Record, _: &Outcome) -> Result<(), Error> {
         self.note(&format!("{}: {}", job.name, record.result()));
 
-        let has_failed = exit::blames_database(record.standing(self.known).exit_code());
+        let has_failed = record.standing(self.known).verdict().blames_database();
         self.is_satisfied |= has_failed && job.options.plan.stimulus.stop_on_violation;
         self.night.add(record);
         Ok(())
@@ -130,8 +130,8 @@ fn announce(episodes: &Episodes<Results<'_>>, swarm: &Swarm) {
 
 /// Returns `the swarm ran 12 times: 11 valid, 1 invalid`, and what kept it from doing more.
 fn state(episodes: &Episodes<Results<'_>>, summary: &Summary<'_>, broken: Option<Break>) -> String {
-    let codes = Vec::from_iter(summary.runs.iter().map(|run| run.exit_code));
-    let mut state = format!("the swarm ran {}", repeats::counted(&codes));
+    let verdicts = Vec::from_iter(summary.runs.iter().map(|run| run.verdict()));
+    let mut state = format!("the swarm ran {}", repeats::counted(&verdicts));
 
     state.extend(broken.map(|broken| format!("; {}", broken.reason())));
     if episodes.running > 0 {
@@ -143,12 +143,12 @@ fn state(episodes: &Episodes<Results<'_>>, summary: &Summary<'_>, broken: Option
     state
 }
 
-/// Writes the page, and prints how the episodes ended, with the first one that decides the exit code.
+/// Writes the page, and prints how the episodes ended, with the first one that decides the verdict.
 fn conclude(
     episodes: &Episodes<Results<'_>>,
     broken: Option<Break>,
     ci: &Ci<'_>,
-) -> Result<u8, Error> {
+) -> Result<RunVerdict, Error> {
     let options = &episodes.draws.options;
     let night = &episodes.observer.night;
     let summary = Summary::of(night, &ci.known);
@@ -179,12 +179,12 @@ fn conclude(
         is_complete: true,
         has_page,
     };
-    let code = ci.publish(&summary, &ending)?;
+    let verdict = ci.publish(&summary, &ending)?;
 
     let first = summary
-        .deciding_run(code)
+        .deciding_run(verdict)
         .map(|record| CiRun::of(record, &options.out, &ci.known));
-    morning.link_latest(&summary, code)?;
+    morning.link_latest(&summary, verdict)?;
 
     let figures = night
         .records
@@ -200,7 +200,7 @@ fn conclude(
         stdout::json(&json!({
             "type": "swarm",
             "text": state,
-            "exit_code": code,
+            "exit_code": verdict,
             "leader_changes": leader_changes,
             "without_effect": idle,
             "never_injected": untried,
@@ -209,7 +209,7 @@ fn conclude(
             "report": first.and_then(|run| run.report),
             "page": page,
         }));
-        return Ok(code);
+        return Ok(verdict);
     }
 
     let took_s = night.records.last().map_or(0.0, |last| last.worked_s);
@@ -224,7 +224,7 @@ fn conclude(
     if let Some(run) = first {
         print_line!(
             "first {}: {}: {}",
-            exit::word(code),
+            verdict.word(),
             run.title(),
             run.sentence
         );
@@ -236,7 +236,7 @@ fn conclude(
     if let Some(page) = page {
         print_line!("page: {}", page.display());
     }
-    Ok(code)
+    Ok(verdict)
 }
 
 /// Prints what many runs have not tested, with the faults of their swarms that never had an effect.

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::stdout::print_line;
 
 const PAGE: &str = include_str!("../../../docs/guides/first-run.md");
@@ -33,7 +33,7 @@ enum Part<'a> {
 ///
 /// # Errors
 /// The working directory is no checkout of Ordeal, or no shell can be started.
-pub fn lead(out: &Path) -> Result<u8, Error> {
+pub fn lead(out: &Path) -> Result<RunVerdict, Error> {
     if !Path::new(SCHEDULE).exists() {
         let text = "the tour needs a checkout of Ordeal: clone the repository, and call `ordeal tour` in its directory";
         return Err(Error::new(exit::MISSING, text));
@@ -56,7 +56,7 @@ pub fn lead(out: &Path) -> Result<u8, Error> {
         match ask() {
             Choice::Run => {}
             Choice::Skip => continue,
-            Choice::End => return Ok(exit::VALID),
+            Choice::End => return Ok(RunVerdict::Valid),
         }
         let began = Instant::now();
         let ended = run(command, out)?;
@@ -73,8 +73,8 @@ pub fn lead(out: &Path) -> Result<u8, Error> {
         }
     }
     Ok(match surprises {
-        0 => exit::VALID,
-        _ => exit::UNKNOWN,
+        0 => RunVerdict::Valid,
+        _ => RunVerdict::Unknown,
     })
 }
 

@@ -13,14 +13,14 @@ use crate::run::progress::{Progress, Style};
 use crate::scheduler::{Limits, Scheduler, short_jobs};
 use crate::series;
 use crate::store::{self, cannot_write};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{Error, RunVerdict};
 use crate::util::stdout::{self, print_line};
 
 /// Repeats a finding as often as its rate demands. Returns its own exit code if it shows, 0 if it is gone, and else 2.
 ///
 /// # Errors
 /// Its plan does not fit the system (exit code 69), or runs cannot begin.
-pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Error> {
+pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
     run::check_installed(options)?;
 
     let rate = finding.examination.reproduced();
@@ -65,18 +65,23 @@ pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<u8, Er
     };
     ci.publish(&Summary::of(&source.night, &ci.known), &ending)?;
 
-    let (answer, code) = if finding.is_seen() {
-        ("STILL THERE", finding.symptom().class.exit_code())
+    let (answer, verdict) = if finding.is_seen() {
+        ("STILL THERE", finding.symptom().class.verdict())
     } else if is_gone {
-        ("GONE", exit::VALID)
+        ("GONE", RunVerdict::Valid)
     } else {
-        ("UNKNOWN", exit::UNKNOWN)
+        ("UNKNOWN", RunVerdict::Unknown)
     };
-    print(&source, options, answer, code)?;
-    Ok(code)
+    print(&source, options, answer, verdict)?;
+    Ok(verdict)
 }
 
-fn print(source: &OneFinding, options: &RunOptions, answer: &str, code: u8) -> Result<(), Error> {
+fn print(
+    source: &OneFinding,
+    options: &RunOptions,
+    answer: &str,
+    verdict: RunVerdict,
+) -> Result<(), Error> {
     let finding = source.finding();
     let failed = source
         .night
@@ -102,7 +107,7 @@ fn print(source: &OneFinding, options: &RunOptions, answer: &str, code: u8) -> R
 
     if options.shown.style == Style::JsonLines {
         stdout::json(
-            &json!({"type": "finding", "id": finding.id, "text": text, "exit_code": code, "report": report}),
+            &json!({"type": "finding", "id": finding.id, "text": text, "exit_code": verdict, "report": report}),
         );
         return Ok(());
     }

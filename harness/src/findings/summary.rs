@@ -1,4 +1,4 @@
-//! What a night means for the job: the runs that count, the findings in their order, and the exit code.
+//! What a night means for the job: the runs that count, the findings in their order, and the verdict.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use crate::store::failures::{Entry, Known};
 use crate::store::obligations::{NotTested, Subject, Unmet};
 use crate::store::record::{Purpose, Record, Standing};
 use crate::util::counts::counted;
-use crate::util::exit;
+use crate::util::exit::{self, RunVerdict};
 
 /// How many runs may prove nothing in a job that passes. No tolerance covers a missing check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,10 +38,10 @@ impl<'a> Summary<'a> {
     /// Summarizes a night.
     pub fn of(night: &'a Night, known: &'a Known) -> Summary<'a> {
         let counts = |record: &&Record| match record.purpose {
-            _ if record.exit_code == exit::INTERNAL => true,
+            _ if record.verdict() == RunVerdict::Aborted(exit::INTERNAL) => true,
             Purpose::Search | Purpose::Retry(_) => true,
             Purpose::Survey => {
-                record.exit_code != exit::UNKNOWN
+                record.verdict() != RunVerdict::Unknown
                     || record.lacked_time
                     || record.standing(known) == Standing::Unchecked
             }
@@ -82,14 +82,14 @@ impl<'a> Summary<'a> {
         finding.is_seen() && finding.entry(self.known).is_none()
     }
 
-    /// Returns the exit code. It is 1 if any run was invalid, whatever else happened.
-    pub fn exit_code(&self, tolerance: Tolerance) -> u8 {
+    /// Returns the verdict of the job. It is invalid if any run was, whatever else happened.
+    pub fn verdict(&self, tolerance: Tolerance) -> RunVerdict {
         let standings = Vec::from_iter(self.runs.iter().map(|run| run.standing(self.known)));
         if standings.is_empty() {
-            return exit::UNKNOWN;
+            return RunVerdict::Unknown;
         }
-        if standings.contains(&Standing::Failed(exit::INVALID)) {
-            return exit::INVALID;
+        if standings.contains(&Standing::Failed(RunVerdict::Invalid)) {
+            return RunVerdict::Invalid;
         }
 
         let is_tolerated = match tolerance {
@@ -100,8 +100,8 @@ impl<'a> Summary<'a> {
         let deciding = standings
             .into_iter()
             .filter(|standing| !(is_tolerated && *standing == Standing::Unproven));
-        let untested = self.only_surveyed().map(|_| exit::UNKNOWN);
-        exit::worst(deciding.map(Standing::exit_code).chain(untested))
+        let untested = self.only_surveyed().map(|_| RunVerdict::Unknown);
+        RunVerdict::worst(deciding.map(Standing::verdict).chain(untested))
     }
 
     /// Returns a system that had no episode after its survey. The survey has one fault, so it cannot make a night pass.
@@ -142,7 +142,7 @@ impl<'a> Summary<'a> {
         systems.into_iter().any(|system| {
             // A short survey, or repeats of one small plan, must not make up for a search that proved nothing.
             let says_little = |run: &Record| match run.purpose {
-                Purpose::Survey => run.exit_code == exit::VALID,
+                Purpose::Survey => run.verdict() == RunVerdict::Valid,
                 Purpose::Repeat(_) => run.failures.is_empty(),
                 _ => false,
             };
@@ -178,12 +178,11 @@ impl<'a> Summary<'a> {
         NotTested::lines(BTreeSet::from_iter(gaps))
     }
 
-    /// Returns the first run that gives the job this exit code. `None` for a job that passes.
-    pub fn deciding_run(&self, code: u8) -> Option<&'a Record> {
-        let deciding = self
-            .runs
-            .iter()
-            .filter(|run| code != exit::VALID && run.standing(self.known).exit_code() == code);
+    /// Returns the first run that gives the job this verdict. `None` for a job that passes.
+    pub fn deciding_run(&self, verdict: RunVerdict) -> Option<&'a Record> {
+        let deciding = self.runs.iter().filter(|run| {
+            verdict != RunVerdict::Valid && run.standing(self.known).verdict() == verdict
+        });
         deciding
             .min_by_key(|run| run.standing(self.known) == Standing::Unproven)
             .copied()

@@ -59,7 +59,7 @@ fn started(pid: u32) -> Option<u64> {
 ///
 /// # Errors
 /// Code 69 if /proc cannot be read.
-pub fn kill_orphans() -> Result<u8, Error> {
+pub fn kill_orphans() -> Result<(), Error> {
     let Found {
         left,
         alive,
@@ -79,7 +79,7 @@ pub fn kill_orphans() -> Result<u8, Error> {
             "{elsewhere} processes belong to harnesses in other process namespaces, such as containers: run `ordeal heal` there"
         );
     }
-    Ok(exit::VALID)
+    Ok(())
 }
 
 /// All processes that have the mark of a harness.

@@ -16,7 +16,7 @@ pub fn artifacts(runs: &[(&CiRun, Option<PathBuf>)], limit_mb: u64) -> String {
     for (run, folder) in runs {
         table.row(vec![
             run.title().into(),
-            verdict(run.exit_code, folder.as_deref()),
+            verdict(run.verdict, folder.as_deref()),
             Html::from(run.sentence.as_str()),
             code(&run.command),
         ]);

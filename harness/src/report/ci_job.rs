@@ -10,6 +10,7 @@ use crate::store::failures::{Entry, Known};
 use crate::store::node_names::NodeNames;
 use crate::store::record::Record;
 use crate::store::{self, load::Verdicts};
+use crate::util::exit::RunVerdict;
 
 /// Length of the longest evidence below a heading.
 const LONGEST_EVIDENCE: usize = 500;
@@ -89,8 +90,8 @@ pub struct CiRun {
     pub name: String,
     /// Seed of the run. `None` if it never began.
     pub seed: Option<u64>,
-    /// Exit code of the run.
-    pub exit_code: u8,
+    /// Verdict of the run.
+    pub verdict: RunVerdict,
     /// True if all its failures are known.
     pub is_excused: bool,
     /// Checks that saw only known failures.
@@ -139,7 +140,7 @@ impl CiRun {
             excused_checks: excused.map(String::from).collect(),
             name: record.combination(),
             seed: Some(record.seed),
-            exit_code: record.exit_code,
+            verdict: record.verdict(),
             is_excused: known.excuses(&record.failures),
             has_findings: !record.failures.is_empty(),
             sentence: record.sentence.clone(),

@@ -17,7 +17,6 @@ use crate::store::failures::is_lost_write;
 use crate::store::node_names::NodeNames;
 use crate::store::observation::Observation;
 use crate::store::verdict::LOST_WRITE;
-use crate::util::exit;
 
 /// Time that a slow database may need after a restart until it reads a damaged file, in nanoseconds.
 const STARTS_WITHIN_NS: u64 = 30_000_000_000;
@@ -94,9 +93,9 @@ pub fn all(run: &Run) -> Vec<Incident<'_>> {
         }
     }
     all.sort_by_cached_key(|incident| {
-        let severity = catalogue::named(&incident.verdict.checker).severity;
+        let check = catalogue::named(&incident.verdict.checker);
         let began_ns = incident.began_ns().unwrap_or(u64::MAX);
-        let code = exit::rank(severity.exit_code());
+        let code = check.worst_verdict().rank();
         // Nodes fall silent together. The first one that logged a reason is the likely cause.
         let logged_ns = match incident.what {
             What::NoRecovery => logged_ns(run, incident).unwrap_or(u64::MAX),

@@ -12,7 +12,7 @@ use crate::checks;
 use crate::report::ci_job::{CiFinding, CiJob, CiRun};
 use crate::report::html::text;
 use crate::store::assertions::Unreached;
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 
 /// Result of a test case.
 enum Case {
@@ -100,13 +100,13 @@ fn cases_of_run(run: &CiRun) -> Vec<(String, Case)> {
     let case = |check: &Verdict| {
         let summary = checks::plain(&check.summary).to_owned();
         match check.valid {
-            Valid::No if run.exit_code == exit::UNKNOWN => Case::Skipped(run.sentence.clone()),
+            Valid::No if run.verdict == RunVerdict::Unknown => Case::Skipped(run.sentence.clone()),
             Valid::No if run.is_excused || run.excused_checks.contains(&check.checker) => {
                 Case::Skipped(format!("known failure: {summary}"))
             }
             Valid::No => Case::Failed(summary, details(run)),
             Valid::Unknown => Case::Skipped(summary),
-            Valid::Yes if run.exit_code == exit::UNKNOWN => {
+            Valid::Yes if run.verdict == RunVerdict::Unknown => {
                 Case::Skipped("the result of the run is unknown".into())
             }
             Valid::Yes => Case::Passed,
@@ -115,10 +115,10 @@ fn cases_of_run(run: &CiRun) -> Vec<(String, Case)> {
     let mut cases =
         Vec::from_iter((run.checks.iter()).map(|one| (one.checker.to_string(), case(one))));
     let has = |valid: Valid| run.checks.iter().any(|check| check.valid == valid);
-    let rest = match run.exit_code {
-        exit::VALID => None,
+    let rest = match run.verdict {
+        RunVerdict::Valid => None,
         _ if has(Valid::No) => None,
-        exit::UNKNOWN => (!has(Valid::Unknown)).then(|| Case::Skipped(run.sentence.clone())),
+        RunVerdict::Unknown => (!has(Valid::Unknown)).then(|| Case::Skipped(run.sentence.clone())),
         _ if run.is_excused => Some(Case::Skipped(format!("known failure: {}", run.sentence))),
         _ => Some(Case::Failed(run.sentence.clone(), details(run))),
     };
@@ -169,6 +169,7 @@ fn details(run: &CiRun) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::util::exit;
 
     fn junit(runs: [CiRun; 1]) -> String {
         super::junit(&CiJob {
@@ -177,8 +178,8 @@ mod tests {
         })
     }
 
-    fn run(exit_code: u8, checks: &[(&str, Valid)]) -> CiRun {
-        let verdict = |(name, valid): &(&str, Valid)| Verdict {
+    fn run(verdict: RunVerdict, checks: &[(&str, Valid)]) -> CiRun {
+        let check = |(name, valid): &(&str, Valid)| Verdict {
             checker: (*name).into(),
             valid: *valid,
             summary: "k1 < \"k2\"".into(),
@@ -188,19 +189,22 @@ mod tests {
         CiRun {
             name: "node register kill".into(),
             seed: Some(7),
-            exit_code,
+            verdict,
             sentence: "it was killed".into(),
             command: "harness --seed 7".into(),
             report: Some("results/x/report.html".into()),
             seconds: 1.5,
-            checks: checks.iter().map(verdict).collect(),
+            checks: checks.iter().map(check).collect(),
             ..CiRun::default()
         }
     }
 
     #[test]
     fn each_check_is_a_case_and_an_unknown_run_never_passes() {
-        let broken = junit([run(exit::INVALID, &[("a", Valid::No), ("b", Valid::Yes)])]);
+        let broken = junit([run(
+            RunVerdict::Invalid,
+            &[("a", Valid::No), ("b", Valid::Yes)],
+        )]);
         assert!(
             broken.contains("tests=\"2\" failures=\"1\" errors=\"0\" skipped=\"0\""),
             "{broken}"
@@ -210,19 +214,19 @@ mod tests {
             "{broken}"
         );
         let unknown = junit([run(
-            exit::UNKNOWN,
+            RunVerdict::Unknown,
             &[("a", Valid::Unknown), ("b", Valid::Yes)],
         )]);
         assert!(
             unknown.contains("tests=\"2\" failures=\"0\" errors=\"0\" skipped=\"2\""),
             "{unknown}"
         );
-        let killed = junit([run(exit::UNKNOWN, &[])]);
+        let killed = junit([run(RunVerdict::Unknown, &[])]);
         assert!(
             killed.contains("<skipped message=\"it was killed\"/>"),
             "{killed}"
         );
-        let crashed = junit([run(exit::INTERNAL, &[])]);
+        let crashed = junit([run(RunVerdict::Aborted(exit::INTERNAL), &[])]);
         assert!(crashed.contains("failures=\"1\""), "{crashed}");
     }
 }

@@ -57,7 +57,7 @@ fn table(rows: &[Row]) -> String {
                 .collect(),
         );
     };
-    line("Verdict", &|row| word(row.exit_code).into());
+    line("Verdict", &|row| word(row.verdict).into());
     line("Acknowledged writes", &|row| {
         units::count(row.acknowledged).into()
     });

@@ -18,7 +18,7 @@ use crate::store::observation::Observation;
 use crate::store::plan::Plan;
 use crate::store::verdict::{Evidence, VerdictFile};
 use crate::store::{self, repeats};
-use crate::util::exit::Error;
+use crate::util::exit::{Error, RunVerdict};
 
 /// Input of a report. All of it comes from the run's folder, so the report can be drawn again
 /// later.
@@ -41,8 +41,8 @@ pub struct Run {
     pub main_phase_ended_ns: Option<u64>,
     /// Results of all checks, worst first.
     pub verdicts: Vec<Verdict>,
-    /// Exit code of the run.
-    pub exit_code: u8,
+    /// Verdict of the run.
+    pub verdict: RunVerdict,
     /// Notes that a reader needs in addition to the verdict, as sentences. For example, the run was
     /// interrupted.
     pub notes: Vec<String>,
@@ -87,7 +87,7 @@ impl Run {
             logs: Log::all(folder),
             main_phase_ended_ns: (recorded.ending.as_ref()).map(|end| end.main_phase_ended_ns),
             verdicts: file.verdicts,
-            exit_code: file.exit_code,
+            verdict: file.verdict,
             notes,
             not_tested: NotTested::lines(&file.not_tested),
             judgement: judgement.filter(|judgement| judgement.events > 0),
@@ -116,7 +116,7 @@ impl Run {
             logs: Log::all(folder),
             main_phase_ended_ns: None,
             verdicts: file.verdicts,
-            exit_code: file.exit_code,
+            verdict: file.verdict,
             notes: Vec::new(),
             not_tested: Vec::new(),
             judgement: None,

@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::report::html::{Html, text};
 use crate::report::palette;
 use crate::store;
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 
 const STYLE: &str = include_str!("style.css");
 
@@ -30,17 +30,14 @@ pub fn frame(title: &str, style: &str, body: &str) -> String {
     )
 }
 
-/// Returns the coloured word for an exit code. It links to the report, if the run has a folder.
-pub fn verdict(exit_code: u8, run: Option<&Path>) -> Html {
-    let tone = match exit_code {
-        exit::VALID => " valid",
-        exit::UNKNOWN => "",
+/// Returns the coloured word for a verdict. It links to the report, if the run has a folder.
+pub fn verdict(verdict: RunVerdict, run: Option<&Path>) -> Html {
+    let tone = match verdict {
+        RunVerdict::Valid => " valid",
+        RunVerdict::Unknown => "",
         _ => " invalid",
     };
-    let word = format!(
-        "<span class=\"badge{tone}\">{}</span>",
-        exit::word(exit_code)
-    );
+    let word = format!("<span class=\"badge{tone}\">{}</span>", verdict.word());
     Html::raw(match run {
         Some(run) => {
             let report = text(run.join(store::REPORT).display());

@@ -10,9 +10,10 @@ use crate::metrics::fault_windows::Window;
 use crate::report::incident;
 use crate::report::{self, Run, power_loss};
 use crate::store;
+use crate::util::exit::RunVerdict;
 use crate::util::stdout::shown;
 use crate::util::terminal::{Colour, paint};
-use crate::util::{exit, program};
+use crate::util::program;
 
 /// Prints the verdict, the result of each check, and the path of the report.
 pub(crate) fn print(run: &Run, folder: &Path) {
@@ -28,13 +29,13 @@ pub fn first_incident(run: &Run) -> Option<String> {
 }
 
 pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Result<()> {
-    let (word, colour) = match run.exit_code {
-        exit::VALID => ("VALID", Colour::Good),
-        exit::INVALID => ("INVALID", Colour::Bad),
-        exit::UNKNOWN => ("UNKNOWN", Colour::Doubtful),
-        exit::NOT_LIVE => ("SERVICE LEVEL OR RECOVERY BROKEN", Colour::Bad),
-        exit::NODE_FAILED => ("NODE FAILED", Colour::Bad),
-        _ => ("FAILED", Colour::Bad),
+    let (word, colour) = match run.verdict {
+        RunVerdict::Valid => ("VALID", Colour::Good),
+        RunVerdict::Invalid => ("INVALID", Colour::Bad),
+        RunVerdict::Unknown => ("UNKNOWN", Colour::Doubtful),
+        RunVerdict::NotLive => ("SERVICE LEVEL OR RECOVERY BROKEN", Colour::Bad),
+        RunVerdict::NodeFailed => ("NODE FAILED", Colour::Bad),
+        RunVerdict::Aborted(_) => ("FAILED", Colour::Bad),
     };
     writeln!(out, "{}", paint(word, colour))?;
     let incidents = incident::all(run);

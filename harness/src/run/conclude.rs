@@ -7,15 +7,15 @@ use serde_json::json;
 
 use crate::report::{self, Run};
 use crate::run::progress::{Progress, Style};
-use crate::util::exit::Error;
+use crate::util::exit::{Error, RunVerdict};
 use crate::{checks, store};
 
 /// Judges the run in `folder` and writes `verdict.json` and `report.html` there. Prints the verdict
-/// in the style of `progress` and returns the exit code. `budget` multiplies the limits of searches.
+/// in the style of `progress` and returns it. `budget` multiplies the limits of searches.
 ///
 /// # Errors
 /// The folder's files are missing or damaged, or it cannot be written to.
-pub fn conclude(folder: &Path, progress: &Progress, budget: u32) -> Result<u8, Error> {
+pub fn conclude(folder: &Path, progress: &Progress, budget: u32) -> Result<RunVerdict, Error> {
     let judged = checks::judge_folder(folder, budget)?;
     let interrupted = judged.file.interrupted;
     let run = Run::new(judged, folder);
@@ -26,7 +26,7 @@ pub fn conclude(folder: &Path, progress: &Progress, budget: u32) -> Result<u8, E
         .collect();
     progress.verdict(&json!({
         "valid": valid.unwrap_or(Valid::Unknown),
-        "exit_code": run.exit_code,
+        "exit_code": run.verdict,
         "interrupted": interrupted,
         "verdicts": said,
         "not_tested": run.not_tested,
@@ -36,7 +36,7 @@ pub fn conclude(folder: &Path, progress: &Progress, budget: u32) -> Result<u8, E
     if progress.style() != Style::JsonLines {
         report::terminal::print(&run, folder);
     }
-    Ok(run.exit_code)
+    Ok(run.verdict)
 }
 
 /// Writes the report if the cluster of the run in `folder` did not start, so that users see the

@@ -13,7 +13,7 @@ use crate::store::cause::{self, Kind};
 use crate::store::node_names::NodeNames;
 use crate::store::stacks::Occasion;
 use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{Error, RunVerdict};
 
 /// Number of last log lines that the verdict quotes.
 const LINES: usize = 20;
@@ -27,7 +27,9 @@ pub async fn record(
     progress: &Progress,
 ) -> Error {
     let folder = cluster.addresses().folder();
-    let (mut message, mut details) = (error.message, json!({}));
+    let mut run_verdict = error.verdict();
+    let mut message = error.message;
+    let mut details = json!({});
     if !interrupted && !cluster.deployment().is_obstacle_the_cause() {
         let mut causes = cluster
             .diagnosis()
@@ -64,8 +66,8 @@ pub async fn record(
         }
     }
     cluster.processes().end();
-    let (valid, checker) = match error.code {
-        exit::UNKNOWN => (Valid::Unknown, catalogue::MINIMUM_WORK.name),
+    let (mut valid, checker) = match run_verdict {
+        RunVerdict::Unknown => (Valid::Unknown, catalogue::MINIMUM_WORK.name),
         _ => (Valid::No, catalogue::NODES.name),
     };
     let verdict = Verdict {
@@ -76,7 +78,8 @@ pub async fn record(
         details,
     };
     message = NodeNames::new(cluster.addresses().layout()).in_summary(&verdict);
-    let (mut verdicts, mut code, mut valid) = (vec![verdict], error.code, valid);
+    let mut verdicts = vec![verdict];
+
     // A server may break an assertion and then end.
     let found = cluster
         .sdk()
@@ -85,14 +88,15 @@ pub async fn record(
     if let Some(wrong) = checked.filter(|verdict| verdict.valid != Valid::Yes) {
         message = format!("{message}; {}", wrong.summary);
         if wrong.valid == Valid::No {
-            (code, valid) = (exit::INVALID, Valid::No);
+            run_verdict = RunVerdict::Invalid;
+            valid = Valid::No;
             verdicts.insert(0, wrong);
         }
     }
     let file = VerdictFile {
         format: FORMAT,
         valid,
-        exit_code: code,
+        verdict: run_verdict,
         interrupted,
         figures: None,
         failures: Vec::new(),
@@ -105,10 +109,10 @@ pub async fn record(
     let _ = store::write_json(&folder.join(store::VERDICT), &file);
     progress.verdict(&json!({
         "valid": valid,
-        "exit_code": code,
+        "exit_code": run_verdict,
         "interrupted": interrupted,
         "verdicts": [{"checker": checker, "valid": valid, "summary": message}],
         "folder": folder.to_string_lossy(),
     }));
-    Error::new(code, message)
+    Error::new(run_verdict, message)
 }

@@ -57,7 +57,7 @@ use crate::store::run_end::{self, RunEnd};
 use crate::store::{self, Lines, keep, seen};
 use crate::util::clock::nanos;
 use crate::util::debug_log;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::{http_server, panics};
 use known_deadline::KnownDeadline;
 use phases::Phases;
@@ -66,11 +66,11 @@ use stop::Stop;
 /// Time limit for the program under test to print its version.
 const VERSION_WITHIN: Duration = Duration::from_secs(5);
 
-/// Executes a run. Returns its exit code and its folder.
+/// Executes a run. Returns its verdict and its folder.
 ///
 /// # Errors
 /// The run could not begin, or its results could not be written.
-pub fn run(options: &RunOptions) -> Result<(u8, PathBuf), Error> {
+pub fn run(options: &RunOptions) -> Result<(RunVerdict, PathBuf), Error> {
     let RunOptions {
         plan,
         binary,
@@ -128,9 +128,9 @@ pub fn run(options: &RunOptions) -> Result<(u8, PathBuf), Error> {
         let lost = support::lost_without_sandbox(database);
         say(&format!("{problem}. {lost}"));
     };
-    let code = isolation::act(options.sandbox, &warn, &rest)
+    let verdict = isolation::act(options.sandbox, &warn, &rest)
         .map_err(|problem| Error::new(exit::UNAVAILABLE, problem))??;
-    Ok((code, folder))
+    Ok((verdict, folder))
 }
 
 /// Finds the database under test and checks that it is installed.
@@ -176,7 +176,7 @@ fn run_in_sandbox(
     folder: &Path,
     progress: &Arc<Progress>,
     live: Option<&TcpListener>,
-) -> Result<u8, Error> {
+) -> Result<RunVerdict, Error> {
     let plan = &*options.plan;
     if plan.target.links == LinkBackend::Packets && !isolation::entered() {
         let text = "packet links need the sandbox: drop --links packets or --sandbox off, or run `ordeal doctor`";
@@ -195,7 +195,7 @@ fn run_in_sandbox(
         live_page::start(again, progress.clone())?;
     }
     let layers = images::place_layers(options, database, folder)?;
-    let code = runtime.block_on(async {
+    let ended = runtime.block_on(async {
         let stop = Stop::new(options.known.clone(), options.sought.clone());
         tokio::spawn(stop::on_interrupt(
             stop.clone(),
@@ -313,7 +313,7 @@ fn run_in_sandbox(
     if isolation::ids::is_borrowed_root() {
         sandbox::container::tidy(folder);
     }
-    if let Err(error) = code {
+    if let Err(error) = ended {
         conclude::report_failed_start(folder, progress);
         // A setup command may wait for ever for the nodes, which are dead now.
         runtime.shutdown_background();
@@ -321,14 +321,14 @@ fn run_in_sandbox(
     }
     progress.say("checking");
     // Keep the runtime until the run is judged, because it handles interrupts.
-    let code = crate::run::conclude::conclude(folder, progress, crate::checks::USUAL_BUDGET)
-        .and_then(|code| keep::apply(folder, options.keep, code).map(|()| code));
+    let verdict = crate::run::conclude::conclude(folder, progress, crate::checks::USUAL_BUDGET)
+        .and_then(|verdict| keep::apply(folder, options.keep, verdict).map(|()| verdict));
     if live.is_some() {
         // Give the live page time to receive the verdict.
         std::thread::sleep(Duration::from_millis(200));
     }
     runtime.shutdown_background();
-    code
+    verdict
 }
 
 /// Runs the database's own check on the files that each node left, if the

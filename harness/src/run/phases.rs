@@ -42,7 +42,7 @@ use crate::store::stacks::Occasion;
 use crate::store::{self, Lines};
 use crate::util::clock::nanos;
 use crate::util::counts::counted;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::sync::lock;
 
 /// Time that clients continue after the last heal. The history then shows the recovery from it too.
@@ -155,7 +155,7 @@ impl<'a> Phases<'a> {
         if self.stop.by_user() {
             let text = "interrupted before any node was started";
             self.progress.verdict(&nothing_judged());
-            return Err(Error::new(exit::UNKNOWN, text));
+            return Err(Error::new(RunVerdict::Unknown, text));
         }
         store::begin(self.folder, self.plan)?;
         let watchers = Watchers::start(self.cluster, self.folder, self.plan.limits())?;

@@ -10,7 +10,7 @@ use crate::cluster::deployment::Reports;
 use crate::cluster::{Cluster, recovery};
 use crate::network::layout::Group;
 use crate::run::progress::Progress;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{Error, RunVerdict};
 
 /// Time between two looks at the steps at which nodes wait.
 const LOOK_EVERY: Duration = Duration::from_secs(3);
@@ -33,7 +33,7 @@ pub(super) async fn start(
         cluster
             .processes()
             .start(node)
-            .map_err(|problem| Error::new(exit::NODE_FAILED, problem))?;
+            .map_err(|problem| Error::new(RunVerdict::NodeFailed, problem))?;
     }
     if let Some(supervise) = cluster.deployment().supervise(cluster.clone()) {
         supervisor.spawn(supervise);
@@ -42,14 +42,14 @@ pub(super) async fn start(
         ready = until_ready(cluster, within) => ready,
         never = say_waits(cluster, progress) => never,
         _ = stopped.wait_for(|stop| *stop) => {
-            Err(Error::new(exit::UNKNOWN, "interrupted before anything happened: nothing to check"))
+            Err(Error::new(RunVerdict::Unknown, "interrupted before anything happened: nothing to check"))
         }
     }
 }
 
 async fn until_ready(cluster: &Cluster, within: Duration) -> Result<(), Error> {
     let (began, deployment) = (Instant::now(), cluster.deployment());
-    let failed = |text: String| Err(Error::new(deployment.code_of_failed_start(), text));
+    let failed = |text: String| Err(Error::new(deployment.verdict_of_failed_start(), text));
     let is_ready = |group: &Group| match deployment.reports_of(group.nodes[0]) {
         // A primary leads long before its standbys have their first copy of the data.
         reports @ (Reports::Nothing | Reports::Leader | Reports::Position) => {
@@ -91,7 +91,7 @@ async fn until_ready(cluster: &Cluster, within: Duration) -> Result<(), Error> {
             .processes()
             .runs_expected(node, "--binary", || began.elapsed() > within);
         runs.await
-            .map_err(|problem| Error::new(exit::UNKNOWN, problem))?;
+            .map_err(|problem| Error::new(RunVerdict::Unknown, problem))?;
     }
     cluster.processes().started_all();
     Ok(())

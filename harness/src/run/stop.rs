@@ -16,8 +16,9 @@ use crate::run::interpreter::Totals;
 use crate::run::progress::Progress;
 use crate::run::sought::Sought;
 use crate::store::failures::Known;
+use crate::util::exit::RunVerdict;
 use crate::util::signals::Interrupts;
-use crate::util::{exit, program};
+use crate::util::program;
 
 /// Signal that stops the main phase. It also records whether the user caused it.
 #[derive(Clone, Default)]
@@ -69,7 +70,7 @@ pub async fn on_interrupt(stop: Stop, progress: Arc<Progress>, folder: PathBuf) 
                 program::quoted(folder.as_os_str())
             ));
             progress.verdict(&nothing_judged());
-            std::process::exit(i32::from(exit::UNKNOWN));
+            std::process::exit(RunVerdict::Unknown.exit_code().into());
         }
         progress.line("interrupted: checking what was recorded (interrupt again to stop at once)");
         stop.interrupted.store(true, Relaxed);
@@ -80,7 +81,7 @@ pub async fn on_interrupt(stop: Stop, progress: Arc<Progress>, folder: PathBuf) 
 
 /// Returns the verdict that programs get if the user ends a run before it is judged.
 pub fn nothing_judged() -> serde_json::Value {
-    json!({"valid": Valid::Unknown, "exit_code": exit::UNKNOWN, "interrupted": true})
+    json!({"valid": Valid::Unknown, "exit_code": RunVerdict::Unknown, "interrupted": true})
 }
 
 /// Stops the run if the history cannot be written, because the rest could not be judged.

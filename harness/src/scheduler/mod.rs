@@ -25,7 +25,7 @@ use crate::os::host_info;
 use crate::run::options::RunOptions;
 use crate::store::journal;
 use crate::store::{self, Fresh};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::signals::Interrupts;
 use crate::util::stdout;
 
@@ -78,8 +78,8 @@ pub trait Series {
 pub struct Outcome {
     /// The run's folder. It exists only if the run has begun.
     pub folder: PathBuf,
-    /// Exit code of the run. If the scheduler killed the run, it is that of an unknown result.
-    pub code: u8,
+    /// What the run reported. It is unknown if the scheduler killed the run.
+    pub verdict: RunVerdict,
     /// End of the run's process.
     pub exit: Exit,
     /// Time from the start of the process to its end.
@@ -90,6 +90,13 @@ pub struct Outcome {
     pub interrupted: bool,
     /// What it used of the machine.
     pub usage: Usage,
+}
+
+impl Outcome {
+    /// Returns true if the run could not write its results.
+    pub fn could_not_write(&self) -> bool {
+        self.verdict == RunVerdict::Aborted(exit::CANNOT_WRITE)
+    }
 }
 
 /// Run that goes on.
@@ -320,14 +327,15 @@ impl Going {
         let folder = self.fresh.path().to_owned();
         let code = exit.code().and_then(|code| u8::try_from(code).ok());
         let was_ended = self.interrupted || self.cut_short.is_some();
-        let code = code.unwrap_or(match was_ended {
-            true => exit::UNKNOWN,
-            false => exit::INTERNAL,
-        });
+        let verdict = match code {
+            Some(code) => code.into(),
+            None if was_ended => RunVerdict::Unknown,
+            None => RunVerdict::Aborted(exit::INTERNAL),
+        };
         self.put_log_away();
         Outcome {
             folder,
-            code,
+            verdict,
             exit,
             took: self.began.elapsed(),
             cut_short: self.cut_short.map(|(why, _)| why),

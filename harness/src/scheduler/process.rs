@@ -26,7 +26,7 @@ use crate::store::failures::Known;
 use crate::store::keep::Keep;
 use crate::store::plan::Plan;
 use crate::store::seen::Earlier;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::{debug_log, program};
 
 /// Hidden subcommand of the harness that does a run of the scheduler.
@@ -98,11 +98,11 @@ pub fn start(
     })
 }
 
-/// Does the run on standard input, and returns its exit code. This is the other side of `start`.
+/// Does the run on standard input, and returns its verdict. This is the other side of `start`.
 ///
 /// # Errors
 /// As for [`run::run`]. Exit code 64 if standard input has no run.
-pub fn execute() -> Result<u8, Error> {
+pub fn execute() -> Result<RunVerdict, Error> {
     let handed: Handed = serde_json::from_reader(io::stdin().lock()).map_err(|_| {
         let text = format!("{COMMAND} is for the harness itself: use `ordeal run`");
         Error::new(exit::USAGE, text)
@@ -134,5 +134,5 @@ pub fn execute() -> Result<u8, Error> {
         known: Known::from_text(handed.known),
         sought: handed.sought,
     };
-    run::run(&options).map(|(code, _)| code)
+    run::run(&options).map(|(verdict, _)| verdict)
 }

@@ -106,7 +106,10 @@ fn runs_go_on_side_by_side_and_each_has_its_plan_code_and_log() {
     assert_eq!((series.most, series.outcomes.len()), (3, 5));
     let seed = format!("\"seed\":{}", fixture::valid().plan.stimulus.seed);
     for outcome in &series.outcomes {
-        assert_eq!((outcome.code, &outcome.cut_short), (1, &None));
+        assert_eq!(
+            (outcome.verdict, &outcome.cut_short),
+            (RunVerdict::Invalid, &None)
+        );
         let log = fs::read_to_string(outcome.folder.join(LOG)).unwrap();
         assert_eq!(log.trim(), seed);
     }
@@ -116,14 +119,18 @@ fn runs_go_on_side_by_side_and_each_has_its_plan_code_and_log() {
 fn a_run_beyond_a_limit_ends_and_the_outcome_names_the_limit() {
     let patient = "trap 'exit 3' INT; while :; do sleep 0.1; done";
     let limits = Limits::of_jobs(1);
-    for (limits, code, why) in [
-        (limits.clone(), 3, "the time for all runs was over"),
+    for (limits, verdict, why) in [
+        (
+            limits.clone(),
+            RunVerdict::NotLive,
+            "the time for all runs was over",
+        ),
         (
             Limits {
                 memory: 0,
                 ..limits
             },
-            exit::UNKNOWN,
+            RunVerdict::Unknown,
             "it used more than 0 MiB of memory",
         ),
     ] {
@@ -139,7 +146,7 @@ fn a_run_beyond_a_limit_ends_and_the_outcome_names_the_limit() {
         scheduler.run(&mut series).unwrap();
         let outcome = &series.outcomes[0];
         assert_eq!(outcome.cut_short.as_deref(), Some(why));
-        assert_eq!(outcome.code, code);
+        assert_eq!(outcome.verdict, verdict);
         assert!(!outcome.folder.exists(), "the run never began");
     }
 }

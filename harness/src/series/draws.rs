@@ -8,7 +8,7 @@ use crate::run::options::{RunOptions, SharedSetups};
 use crate::scheduler::Outcome;
 use crate::series::{Job, Slot};
 use crate::store::record::{Purpose, Record};
-use crate::util::exit;
+use crate::util::exit::{self, RunVerdict};
 
 /// Time that a run needs beyond its plan, until one has measured it.
 const AROUND: Duration = Duration::from_secs(5);
@@ -162,7 +162,7 @@ impl Draws {
 
         if record.has_worked() {
             let around = outcome.took.saturating_sub(job.options.plan.stimulus.time);
-            if record.exit_code == exit::VALID && self.around.is_some() {
+            if record.verdict() == RunVerdict::Valid && self.around.is_some() {
                 self.slowest = self.slowest.max(around);
             }
             self.around = Some(self.around.map_or(around, |least| least.min(around)));
@@ -173,10 +173,9 @@ impl Draws {
         // A system file that has passed the survey works, so a busy machine is the likely cause of a failed start.
         self.dead += 1;
         let has_passed_survey = self.fitted_swarm().is_some() && !self.needs_survey();
-        if record.exit_code == exit::UNAVAILABLE && has_passed_survey && !self.is_dead() {
-            record.exit_code = exit::UNKNOWN;
-            record.unmet.clear();
-        }
+        record.is_stray_failed_start = record.reported == RunVerdict::Aborted(exit::UNAVAILABLE)
+            && has_passed_survey
+            && !self.is_dead();
         Some(record)
     }
 }

@@ -24,7 +24,7 @@ use crate::run::options::RunOptions;
 use crate::scheduler::{Deadline, Outcome, Scheduler, Series};
 use crate::store::journal::Journal;
 use crate::store::record::{Purpose, Record};
-use crate::util::exit::{self, Error};
+use crate::util::exit::Error;
 
 pub use again::{Misfit, again, system_of};
 pub use budget::Budget;
@@ -149,7 +149,7 @@ impl Break {
 
 /// Returns false if a resumed series should do the run again. A failure that was seen stays, whatever ended its run.
 pub fn is_final(record: &Record, outcome: &Outcome) -> bool {
-    !record.failures.is_empty() || !outcome.interrupted && outcome.code != exit::CANNOT_WRITE
+    !record.failures.is_empty() || !outcome.interrupted && !outcome.could_not_write()
 }
 
 /// Does all runs of a source. `worked` is the time that the series has used so far.
@@ -290,7 +290,7 @@ impl<S: Source> Series for Loop<'_, S> {
         outcome.interrupted |= record::had_own_signal(&outcome);
         if outcome.interrupted {
             self.broken = Some(Break::Interrupted);
-        } else if outcome.code == exit::CANNOT_WRITE {
+        } else if outcome.could_not_write() {
             self.broken = Some(Break::DiskFull);
         }
 

@@ -16,7 +16,7 @@ use crate::store::plan::Plan;
 use crate::store::record::{Purpose, Record};
 use crate::store::verdict::VerdictFile;
 use crate::store::{self, repeats};
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 
 /// Time after the recovery from which last commands that a limit interrupts count as hung.
 const HUNG_AFTER: Duration = Duration::from_secs(10);
@@ -27,8 +27,8 @@ const LEAST_STARVED_S: u32 = 8;
 /// Largest history of a killed run that the loop checks itself. It takes a few seconds.
 const SMALL_HISTORY_BYTES: u64 = 20 << 20;
 
-/// Reads the run in `directory`, which had this plan and exit code. Missing files leave gaps in the record.
-pub fn read(directory: &Path, plan: &Plan, exit_code: u8) -> Record {
+/// Reads the run in `directory`, which had this plan and reported this verdict. Missing files leave gaps in the record.
+pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
     let record = Record {
         system: plan.target.system.clone(),
         workload: plan.stimulus.workload.clone(),
@@ -39,7 +39,7 @@ pub fn read(directory: &Path, plan: &Plan, exit_code: u8) -> Record {
             plan.stimulus.nemesis.join(",")
         },
         seed: plan.stimulus.seed,
-        exit_code,
+        reported,
         sentence: "the run was not checked".into(),
         run: repeats::name(directory).filter(|_| store::has_begun(directory)),
         command: plan.origin.command.clone(),
@@ -90,11 +90,11 @@ pub(super) fn had_own_signal(outcome: &Outcome) -> bool {
 /// Reads a run of the loop. For `starved_s` of its seconds the machine was starved.
 pub(super) fn of_job(job: &Job, outcome: &Outcome, starved_s: u32) -> Record {
     let plan = &job.options.plan;
-    let exit_code = check_if_killed(outcome).unwrap_or(outcome.code);
+    let reported = check_if_killed(outcome).unwrap_or(outcome.verdict);
     let mut record = Record {
         purpose: job.purpose.clone(),
         took_s: outcome.took.as_secs_f64(),
-        ..read(&outcome.folder, plan, exit_code)
+        ..read(&outcome.folder, plan, reported)
     };
     if !outcome.folder.join(store::VERDICT).is_file() {
         record.sentence = format!("the run {}", outcome.exit);
@@ -144,14 +144,14 @@ pub fn without_secrets(mut record: Record, options: &RunOptions) -> Record {
     record
 }
 
-/// Returns the exit code of a run that a limit has killed, so that a failure in its files is not lost.
-fn check_if_killed(outcome: &Outcome) -> Option<u8> {
+/// Returns the verdict of a run that a limit has killed, so that a failure in its files is not lost.
+fn check_if_killed(outcome: &Outcome) -> Option<RunVerdict> {
     let directory = &outcome.folder;
     if outcome.cut_short.is_none() || outcome.exit.code().is_some() {
         return None;
     }
-    if let Some(verdict) = verdict(directory) {
-        return Some(verdict.exit_code);
+    if let Some(file) = verdict(directory) {
+        return Some(file.verdict);
     }
     if directory.join(store::HISTORY).metadata().ok()?.len() > SMALL_HISTORY_BYTES {
         return None;
@@ -163,10 +163,10 @@ fn check_if_killed(outcome: &Outcome) -> Option<u8> {
     );
     // The verdict counts even without its report.
     let _ = report::draw(&run, directory);
-    Some(run.exit_code)
+    Some(run.verdict)
 }
 
-/// Notes that a limit ended the run. Its failures stay, but it is not valid: the rest could have shown something.
+/// Notes that a limit ended the run, and what that explains.
 fn cut_short(record: &mut Record, limit: &str, has_hung: bool) {
     record.lacked_time = true;
 
@@ -181,19 +181,13 @@ fn cut_short(record: &mut Record, limit: &str, has_hung: bool) {
         }
     }
 
-    record.exit_code = exit::worst(
-        record
-            .failures
-            .iter()
-            .map(|failure| failure.symptom.class.exit_code()),
-    );
     if record.failures.is_empty() {
         let is_command = |unmet: &&Unmet| matches!(unmet.subject, Subject::Command(_));
         let gap = record
             .unmet
             .iter()
             .find(|unmet| !unmet.is_forgivable() || is_command(unmet));
-        record.exit_code = exit::UNKNOWN;
+
         record.sentence = format!("cut short: {limit}");
         record.sentence.extend(gap.map(|gap| format!("; {gap}")));
     }
@@ -210,7 +204,6 @@ fn excuse_deadlines(record: &mut Record, starved_s: u32) {
     record.lacked_time = true;
 
     if record.failures.is_empty() {
-        record.exit_code = exit::UNKNOWN;
         record.sentence = format!(
             "the machine was starved for {starved_s} s, which explains this: {}",
             record.sentence
@@ -233,7 +226,7 @@ mod tests {
     fn a_run_that_is_cut_short_keeps_its_crash_and_is_never_valid() {
         let mut crashed = scripted::failed(Class::Crash, "boom");
         cut_short(&mut crashed, "the time was over", false);
-        assert_eq!(standing(&crashed), Standing::Failed(exit::NODE_FAILED));
+        assert_eq!(standing(&crashed), Standing::Failed(RunVerdict::NodeFailed));
 
         let mut valid = scripted::valid();
         cut_short(&mut valid, "the time was over", false);
@@ -263,6 +256,6 @@ mod tests {
 
         let mut loss = scripted::failed(Class::LostWrite, "");
         excuse_deadlines(&mut loss, 30);
-        assert_eq!(standing(&loss), Standing::Failed(exit::INVALID));
+        assert_eq!(standing(&loss), Standing::Failed(RunVerdict::Invalid));
     }
 }

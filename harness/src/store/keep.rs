@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use crate::store::verdict::VerdictFile;
 use crate::store::{self, logs, seen};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::files;
 
 /// Files that `--keep figures` keeps.
@@ -53,11 +53,11 @@ impl Keep {
 /// # Errors
 /// - Exit code 65 or 66 if the verdict cannot be read.
 /// - Exit code 73 if the verdict cannot be written, or a file cannot be deleted.
-pub fn apply(folder: &Path, keep: Keep, code: u8) -> Result<(), Error> {
-    match keep == Keep::All || code != exit::VALID {
-        true => Ok(()),
-        false => trim(folder, keep),
+pub fn apply(folder: &Path, keep: Keep, verdict: RunVerdict) -> Result<(), Error> {
+    if keep == Keep::All || verdict != RunVerdict::Valid {
+        return Ok(());
     }
+    trim(folder, keep)
 }
 
 /// Does the same as [`apply`] for a run with any exit code.

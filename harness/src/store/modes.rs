@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::store::plan::Plan;
 use crate::store::replication::Replication;
 use crate::store::verdict::LostWrite;
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 
 /// Comparison of replication modes, the content of `modes.json`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -21,8 +21,9 @@ pub struct Comparison {
     /// Results, one for each mode. The mode that waits for the most nodes comes first. Modes are
     /// missing if the user ended the comparison early.
     pub rows: Vec<Row>,
-    /// Worst exit code of all runs.
-    pub exit_code: u8,
+    /// Worst verdict of all runs.
+    #[serde(rename = "exit_code")]
+    pub verdict: RunVerdict,
 }
 
 /// Results of one replication mode.
@@ -32,8 +33,9 @@ pub struct Row {
     pub replication: Replication,
     /// Folder of the run.
     pub run: PathBuf,
-    /// Exit code of the run.
-    pub exit_code: u8,
+    /// Verdict of the run.
+    #[serde(rename = "exit_code")]
+    pub verdict: RunVerdict,
     /// Service that reads got.
     pub reads: Figures,
     /// Service that writes got.
@@ -55,15 +57,15 @@ pub fn lost_in_words(row: &Row) -> String {
         .map_or("unknown".into(), |lost| lost.len().to_string())
 }
 
-/// Returns the word for an exit code in the comparison table.
-pub fn word(exit_code: u8) -> String {
-    match exit_code {
-        exit::VALID => "valid".into(),
-        exit::INVALID => "INVALID".into(),
-        exit::UNKNOWN => "unknown".into(),
-        exit::NOT_LIVE => "NOT RECOVERED".into(),
-        exit::NODE_FAILED => "NODE FAILED".into(),
-        other => format!("exit {other}"),
+/// Returns the word for a verdict in the comparison table.
+pub fn word(verdict: RunVerdict) -> String {
+    match verdict {
+        RunVerdict::Valid => "valid".into(),
+        RunVerdict::Invalid => "INVALID".into(),
+        RunVerdict::Unknown => "unknown".into(),
+        RunVerdict::NotLive => "NOT RECOVERED".into(),
+        RunVerdict::NodeFailed => "NODE FAILED".into(),
+        RunVerdict::Aborted(code) => format!("exit {code}"),
     }
 }
 

@@ -12,10 +12,11 @@ use crate::store::obligations::{NotTested, Unmet};
 use crate::store::plan::{Plan, ScheduledFault};
 use crate::store::tried::Tried;
 use crate::store::verdict::Figures;
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 
 /// Result of one run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Record {
     /// Database under test.
     pub system: String,
@@ -25,8 +26,9 @@ pub struct Record {
     pub faults: String,
     /// Seed of the run.
     pub seed: u64,
-    /// Exit code of the run.
-    pub exit_code: u8,
+    /// What the run itself said. Read [`Record::verdict`], which is also what a journal has here.
+    #[serde(rename = "exit_code")]
+    pub reported: RunVerdict,
     /// Summary of the worst check. If the run was not checked, the reason.
     pub sentence: String,
     /// Name of the run's directory. `None` if the run never began.
@@ -76,6 +78,9 @@ pub struct Record {
     /// True if a limit or a starved machine took time that the run needed. The next night repeats it first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacked_time: bool,
+    /// True if the cluster did not start, although it usually does. A busy machine is the likely cause.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stray_failed_start: bool,
     /// The functions and disk steps that an episode tried, and the combinations that it was the first to try.
     #[serde(default, skip_serializing_if = "Tried::is_empty")]
     pub tried: Tried,
@@ -85,6 +90,23 @@ pub struct Record {
     /// All that a repeat needs. Only runs that failed or lacked time have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reproducer: Option<Box<Reproducer>>,
+}
+
+impl Serialize for Record {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // Other programs read `exit_code`, and know nothing of the facts that overrule the run.
+        let stored = Record {
+            reported: self.verdict(),
+            ..self.clone()
+        };
+        Record::serialize(&stored, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Record {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Record, D::Error> {
+        Record::deserialize(deserializer)
+    }
 }
 
 /// Why a run is done.
@@ -163,22 +185,32 @@ pub enum Standing {
     Unproven,
     /// It lacks evidence that no other run can replace, such as a last check that hung.
     Unchecked,
-    /// The database or the harness failed, with this exit code.
-    Failed(u8),
+    /// The database or the harness failed, with this verdict.
+    Failed(RunVerdict),
 }
 
 impl Standing {
-    /// Returns the exit code of a job with only this run.
-    pub fn exit_code(self) -> u8 {
+    /// Returns the verdict of a job with only this run.
+    pub fn verdict(self) -> RunVerdict {
         match self {
-            Standing::Valid => exit::VALID,
-            Standing::Unproven | Standing::Unchecked => exit::UNKNOWN,
-            Standing::Failed(code) => code,
+            Standing::Valid => RunVerdict::Valid,
+            Standing::Unproven | Standing::Unchecked => RunVerdict::Unknown,
+            Standing::Failed(verdict) => verdict,
         }
     }
 }
 
 impl Record {
+    /// Returns the verdict, with all that the series knows beyond the run. Nothing else overrules a run.
+    pub fn verdict(&self) -> RunVerdict {
+        // The failures of a hindered run stay, but it is not valid: the rest could have shown something.
+        if self.lacked_time || self.is_stray_failed_start {
+            gravest(&self.failures).unwrap_or(RunVerdict::Unknown)
+        } else {
+            self.reported
+        }
+    }
+
     /// Returns what the run tested, without its seed: `node register kill,pause`.
     pub fn combination(&self) -> String {
         format!("{} {} {}", self.system, self.workload, self.faults)
@@ -186,22 +218,24 @@ impl Record {
 
     /// Returns the result in words: `valid after 9 s`.
     pub fn result(&self) -> String {
-        let word = exit::word(self.exit_code);
+        let word = self.verdict().word();
         let took_s = self.took_s.round();
         let has_only_measured = self.purpose == Purpose::Survey
             && !self.lacked_time
             && self.unmet.iter().all(Unmet::is_forgivable);
 
-        match self.exit_code {
-            exit::VALID => format!("{word} after {took_s} s"),
-            exit::UNKNOWN if has_only_measured => format!("measured the database in {took_s} s"),
+        match self.verdict() {
+            RunVerdict::Valid => format!("{word} after {took_s} s"),
+            RunVerdict::Unknown if has_only_measured => {
+                format!("measured the database in {took_s} s")
+            }
             _ => format!("{word} after {took_s} s: {}", self.sentence),
         }
     }
 
     /// Returns true if the database failed: it broke a promise, did not recover, or lost a node.
     pub fn has_failed(&self) -> bool {
-        exit::blames_database(self.exit_code)
+        self.verdict().blames_database()
     }
 
     /// Returns true if the cluster started and the load ran.
@@ -211,33 +245,31 @@ impl Record {
 
     /// Returns true if the run had its time and has all its evidence, whatever its failures.
     pub fn has_evidence(&self) -> bool {
-        let is_decided = self.exit_code == exit::VALID || !self.failures.is_empty();
+        let is_decided = self.verdict() == RunVerdict::Valid || !self.failures.is_empty();
         is_decided && self.unmet.is_empty() && !self.lacked_time
     }
 
     /// Returns what the run means for the job.
     pub fn standing(&self, known: &Known) -> Standing {
-        let is_excused = self.has_failed() && known.excuses(&self.failures);
-        if !is_excused && ![exit::VALID, exit::UNKNOWN].contains(&self.exit_code) {
-            // A known failure must not give a new one its exit code.
-            let new = self
-                .failures
-                .iter()
-                .filter(|failure| self.has_failed() && known.entry(failure).is_none());
-            let worst = new
-                .map(|failure| failure.symptom.class.exit_code())
-                .min_by_key(|code| exit::rank(*code));
-            let has_known = self
-                .failures
-                .iter()
-                .any(|failure| known.entry(failure).is_some());
+        let verdict = self.verdict();
+        if let RunVerdict::Aborted(_) = verdict {
+            return Standing::Failed(verdict);
+        }
 
-            return Standing::Failed(worst.filter(|_| has_known).unwrap_or(self.exit_code));
+        if verdict.blames_database() && !known.excuses(&self.failures) {
+            // A known failure must not give a new one its verdict.
+            let (accepted, new): (Vec<_>, Vec<_>) = self
+                .failures
+                .iter()
+                .partition(|failure| known.entry(failure).is_some());
+            let of_new = gravest(new).filter(|_| !accepted.is_empty());
+
+            return Standing::Failed(of_new.unwrap_or(verdict));
         }
 
         // To accept a failure is to accept what it has made impossible.
         let is_whole = !self.lacked_time && self.unmet.iter().all(Unmet::follows_from_failure);
-        if self.exit_code != exit::UNKNOWN && is_whole {
+        if verdict != RunVerdict::Unknown && is_whole {
             Standing::Valid
         } else if self.unmet.iter().all(Unmet::is_forgivable) {
             Standing::Unproven
@@ -245,4 +277,12 @@ impl Record {
             Standing::Unchecked
         }
     }
+}
+
+/// Returns the verdict that follows from these failures. `None` if there are none.
+fn gravest<'a>(failures: impl IntoIterator<Item = &'a RunFailure>) -> Option<RunVerdict> {
+    failures
+        .into_iter()
+        .map(|failure| failure.symptom.class.verdict())
+        .min_by_key(|verdict| verdict.rank())
 }

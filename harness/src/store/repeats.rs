@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::store;
 use crate::store::plan::Plan;
 use crate::store::verdict::VerdictFile;
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 
 /// Returns the name of a run's folder. Follows links such as `latest`.
 pub fn name(run: &Path) -> Option<String> {
@@ -22,7 +22,7 @@ pub fn verdicts_of_plan(folder: &Path, plan: &Plan) -> Option<String> {
     let own = name(folder)?;
     let first = plan.origin.repeats.clone().unwrap_or_else(|| own.clone());
     let folders = folder.canonicalize().ok()?;
-    let mut codes = Vec::new();
+    let mut verdicts = Vec::new();
     for entry in std::fs::read_dir(folders.parent()?).ok()?.flatten() {
         // Skip links such as `latest`, because the loop also finds the folders they point to.
         if !entry.file_type().is_ok_and(|kind| kind.is_dir()) {
@@ -36,22 +36,22 @@ pub fn verdicts_of_plan(folder: &Path, plan: &Plan) -> Option<String> {
             && other.target.binary == plan.target.binary
         {
             let verdict = store::read_json::<VerdictFile>(&entry.path().join(store::VERDICT));
-            codes.extend(verdict.map(|verdict| verdict.exit_code));
+            verdicts.extend(verdict.map(|file| file.verdict));
         }
     }
-    (codes.len() > 1).then(|| {
+    (verdicts.len() > 1).then(|| {
         format!(
             "The plan of {first} ran {}. The faults repeat; the timing of real processes does not.",
-            counted(&codes)
+            counted(&verdicts)
         )
     })
 }
 
-/// Counts exit codes in words: `5 times: 4 valid, 1 invalid`.
-pub fn counted(codes: &[u8]) -> String {
+/// Counts verdicts in words: `5 times: 4 valid, 1 invalid`.
+pub fn counted(verdicts: &[RunVerdict]) -> String {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    for code in codes {
-        *counts.entry(exit::word(*code)).or_default() += 1;
+    for verdict in verdicts {
+        *counts.entry(verdict.word()).or_default() += 1;
     }
     let mut counts: Vec<(&str, usize)> = counts.into_iter().collect();
     counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
@@ -59,7 +59,7 @@ pub fn counted(codes: &[u8]) -> String {
         .iter()
         .map(|(word, count)| format!("{count} {word}"))
         .collect();
-    match codes.len() {
+    match verdicts.len() {
         1 => format!("once: {}", words.join(", ")),
         times => format!("{times} times: {}", words.join(", ")),
     }
@@ -72,15 +72,15 @@ mod tests {
 
     #[test]
     fn verdicts_are_counted_the_most_frequent_first() {
-        let codes = [exit::VALID, exit::INVALID, exit::VALID];
-        assert_eq!(counted(&codes), "3 times: 2 valid, 1 invalid");
+        let verdicts = [RunVerdict::Valid, RunVerdict::Invalid, RunVerdict::Valid];
+        assert_eq!(counted(&verdicts), "3 times: 2 valid, 1 invalid");
     }
 
     #[test]
     fn runs_of_one_plan_are_found_beside_each_other() {
         let out = tempfile::tempdir().unwrap();
         let mut plan = crate::report::fixture::valid().plan;
-        let mut store = |name: &str, repeats: Option<&str>, code: u8| {
+        let mut store = |name: &str, repeats: Option<&str>, reported: RunVerdict| {
             let folder = out.path().join(name);
             std::fs::create_dir(&folder).unwrap();
             plan.origin.repeats = repeats.map(String::from);
@@ -88,7 +88,7 @@ mod tests {
             let verdict = verdict::VerdictFile {
                 format: verdict::FORMAT,
                 valid: checker::Valid::Unknown,
-                exit_code: code,
+                verdict: reported,
                 interrupted: false,
                 figures: None,
                 failures: Vec::new(),
@@ -100,14 +100,14 @@ mod tests {
             store::write_json(&folder.join(store::VERDICT), &verdict).unwrap();
             verdicts_of_plan(&folder, &plan)
         };
-        assert_eq!(store("first", None, exit::VALID), None);
-        assert_eq!(store("other", None, exit::VALID), None);
-        let said = store("second", Some("first"), exit::INVALID).unwrap();
+        assert_eq!(store("first", None, RunVerdict::Valid), None);
+        assert_eq!(store("other", None, RunVerdict::Valid), None);
+        let said = store("second", Some("first"), RunVerdict::Invalid).unwrap();
         assert!(
             said.contains("first ran 2 times: 1 invalid, 1 valid"),
             "{said}"
         );
-        let said = store("third", Some("first"), exit::INVALID).unwrap();
+        let said = store("third", Some("first"), RunVerdict::Invalid).unwrap();
         assert!(said.contains("3 times: 2 invalid, 1 valid"), "{said}");
         plan.target.binary = Some("fixed-release".into());
         assert_eq!(verdicts_of_plan(&out.path().join("third"), &plan), None);

@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::store;
 use crate::store::node_names::NodeNames;
 use crate::store::verdict::{Figures, VerdictFile};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 
 /// Summary of a stored run.
 #[derive(Clone, Debug, Serialize)]
@@ -35,8 +35,9 @@ pub struct Summary {
     pub replication: String,
     /// Result: `yes`, `unknown` or `no`. `none` if the run was not checked yet.
     pub valid: String,
-    /// Exit code of the run. `None` if the run was not checked yet.
-    pub exit_code: Option<u8>,
+    /// Verdict of the run, as its exit code. `None` if the run was not checked yet.
+    #[serde(rename = "exit_code")]
+    pub verdict: Option<RunVerdict>,
     /// Summary of the worst check, in one sentence.
     pub sentence: String,
     /// Figures of the run. `None` if the verdict has none.
@@ -99,7 +100,7 @@ pub fn of(folder: &Path) -> Option<Summary> {
             None => "none",
         }
         .into(),
-        exit_code: verdict.as_ref().map(|file| file.exit_code),
+        verdict: verdict.as_ref().map(|file| file.verdict),
         sentence: worst.map_or_else(
             || {
                 "not checked: the run is still going, or stopped early (`ordeal check` checks it)"

@@ -45,6 +45,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::store::failures::RunFailure;
 use crate::store::obligations::{Answer, NotTested, Obligation, Shortfall, Subject, Unmet};
+use crate::util::exit::RunVerdict;
 
 /// Version of the format of `verdict.json`. Adding a field keeps the number. Removing or changing a
 /// field raises it.
@@ -57,8 +58,9 @@ pub struct VerdictFile {
     pub format: u32,
     /// Worst result of all checks.
     pub valid: Valid,
-    /// Exit code of the run.
-    pub exit_code: u8,
+    /// Verdict of the run, as its exit code.
+    #[serde(rename = "exit_code")]
+    pub verdict: RunVerdict,
     /// True if the user ended the run early.
     #[serde(default)]
     pub interrupted: bool,

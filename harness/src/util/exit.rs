@@ -1,86 +1,136 @@
-//! Exit codes, and an error type that combines one with a message.
+//! The verdict of a run, exit codes, and an error type that combines one with a message.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Defines the codes. Their comments are also the manual's table.
+/// Defines the verdicts and the codes of errors. Their comments are also the manual's table.
 macro_rules! codes {
-    ($(#[doc = $about:literal] $name:ident = $code:literal;)*) => {
+    (
+        verdicts { $(#[doc = $meaning:literal] $verdict:ident = $number:literal;)* }
+        errors { $(#[doc = $about:literal] $name:ident = $code:literal;)* }
+    ) => {
+        /// The verdict of a run, or of a job with many runs. Files and the process's exit have its number.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(from = "u8", into = "u8")]
+        pub enum RunVerdict {
+            $(#[doc = $meaning] $verdict,)*
+            /// An [`Error`] with this code came before any verdict.
+            Aborted(u8),
+        }
+
+        impl From<u8> for RunVerdict {
+            fn from(code: u8) -> RunVerdict {
+                match code {
+                    $($number => RunVerdict::$verdict,)*
+                    _ => RunVerdict::Aborted(code),
+                }
+            }
+        }
+
+        impl From<RunVerdict> for u8 {
+            fn from(verdict: RunVerdict) -> u8 {
+                match verdict {
+                    $(RunVerdict::$verdict => $number,)*
+                    RunVerdict::Aborted(code) => code,
+                }
+            }
+        }
+
         $(#[doc = $about] pub const $name: u8 = $code;)*
         /// All exit codes with their meanings.
-        pub const ALL: &[(u8, &str)] = &[$(($code, $about)),*];
+        pub const ALL: &[(u8, &str)] = &[$(($number, $meaning),)* $(($code, $about)),*];
     };
 }
 
 codes! {
-    /// Every check passed, or `--known` lists every failure.
-    VALID = 0;
-    /// The database broke a promise, and the run proves it.
-    INVALID = 1;
-    /// The run has too little evidence for a verdict.
-    UNKNOWN = 2;
-    /// The cluster did not recover after the last heal, or it broke a service level.
-    NOT_LIVE = 3;
-    /// A node panicked, ended by itself or did not start.
-    NODE_FAILED = 4;
-    /// The command line has an invalid flag or name.
-    USAGE = 64;
-    /// The input is damaged or malformed.
-    DAMAGED = 65;
-    /// A file or binary is missing.
-    MISSING = 66;
-    /// This machine or this system does not support what the user asked for.
-    UNAVAILABLE = 69;
-    /// The harness itself has a bug.
-    INTERNAL = 70;
-    /// The harness cannot write the results.
-    CANNOT_WRITE = 73;
-}
-
-/// Outcomes of a run, from worst to best.
-pub const WORST_FIRST: [u8; 7] = [
-    INTERNAL,
-    CANNOT_WRITE,
-    INVALID,
-    NODE_FAILED,
-    NOT_LIVE,
-    UNKNOWN,
-    VALID,
-];
-
-/// Returns the worst of several exit codes, in the order of [`rank`]. `VALID` if there are none.
-pub fn worst(codes: impl IntoIterator<Item = u8>) -> u8 {
-    codes
-        .into_iter()
-        .min_by_key(|code| rank(*code))
-        .unwrap_or(VALID)
-}
-
-/// Returns true if the database failed: it broke a promise, did not recover, or lost a node.
-pub fn blames_database(code: u8) -> bool {
-    [INVALID, NOT_LIVE, NODE_FAILED].contains(&code)
-}
-
-/// Returns a run's outcome in words.
-pub fn word(code: u8) -> &'static str {
-    match code {
-        VALID => "valid",
-        INVALID => "invalid",
-        UNKNOWN => "unknown",
-        NOT_LIVE => "not recovered",
-        NODE_FAILED => "with a failed node",
-        _ => "failed",
+    verdicts {
+        /// Every check passed, or `--known` lists every failure.
+        Valid = 0;
+        /// The database broke a promise, and the run proves it.
+        Invalid = 1;
+        /// The run has too little evidence for a verdict.
+        Unknown = 2;
+        /// The cluster did not recover after the last heal, or it broke a service level.
+        NotLive = 3;
+        /// A node panicked, ended by itself or did not start.
+        NodeFailed = 4;
+    }
+    errors {
+        /// The command line has an invalid flag or name.
+        USAGE = 64;
+        /// The input is damaged or malformed.
+        DAMAGED = 65;
+        /// A file or binary is missing.
+        MISSING = 66;
+        /// This machine or this system does not support what the user asked for.
+        UNAVAILABLE = 69;
+        /// The harness itself has a bug.
+        INTERNAL = 70;
+        /// The harness cannot write the results.
+        CANNOT_WRITE = 73;
     }
 }
 
-/// Returns the rank of an exit code among outcomes: 0 is the worst. Internal errors are worse than
-/// proved violations. Codes that are not in the list also get 0.
-pub fn rank(code: u8) -> usize {
-    WORST_FIRST
-        .iter()
-        .position(|known| *known == code)
-        .unwrap_or(0)
+/// Lets records and fixtures name only the fields that matter to them.
+impl Default for RunVerdict {
+    fn default() -> RunVerdict {
+        RunVerdict::worst([])
+    }
+}
+
+impl RunVerdict {
+    /// The verdicts from worst to best.
+    pub const WORST_FIRST: [RunVerdict; 7] = [
+        RunVerdict::Aborted(INTERNAL),
+        RunVerdict::Aborted(CANNOT_WRITE),
+        RunVerdict::Invalid,
+        RunVerdict::NodeFailed,
+        RunVerdict::NotLive,
+        RunVerdict::Unknown,
+        RunVerdict::Valid,
+    ];
+
+    /// Returns the worst of several verdicts. `Valid` if there are none.
+    pub fn worst(verdicts: impl IntoIterator<Item = RunVerdict>) -> RunVerdict {
+        verdicts
+            .into_iter()
+            .min_by_key(|verdict| verdict.rank())
+            .unwrap_or(RunVerdict::Valid)
+    }
+
+    /// Returns its place in [`RunVerdict::WORST_FIRST`]. Other errors are as bad as the worst.
+    pub fn rank(self) -> usize {
+        RunVerdict::WORST_FIRST
+            .iter()
+            .position(|known| *known == self)
+            .unwrap_or(0)
+    }
+
+    /// Returns true if the database failed: it broke a promise, did not recover, or lost a node.
+    pub fn blames_database(self) -> bool {
+        matches!(
+            self,
+            RunVerdict::Invalid | RunVerdict::NotLive | RunVerdict::NodeFailed
+        )
+    }
+
+    /// Returns it in words.
+    pub fn word(self) -> &'static str {
+        match self {
+            RunVerdict::Valid => "valid",
+            RunVerdict::Invalid => "invalid",
+            RunVerdict::Unknown => "unknown",
+            RunVerdict::NotLive => "not recovered",
+            RunVerdict::NodeFailed => "with a failed node",
+            RunVerdict::Aborted(_) => "failed",
+        }
+    }
+
+    /// Returns the number with which a process exits.
+    pub fn exit_code(self) -> u8 {
+        self.into()
+    }
 }
 
 /// An error that ends the harness: a sentence with the remedy, and the exit code.
@@ -93,12 +143,17 @@ pub struct Error {
 }
 
 impl Error {
-    /// Creates an error from an exit code and a message.
-    pub fn new(code: u8, message: impl Into<String>) -> Error {
+    /// Creates an error from a message and an exit code. A failed start has a verdict in place of the code.
+    pub fn new(code: impl Into<u8>, message: impl Into<String>) -> Error {
         Error {
-            code,
+            code: code.into(),
             message: message.into(),
         }
+    }
+
+    /// Returns the verdict of a run that this error has ended.
+    pub fn verdict(&self) -> RunVerdict {
+        self.code.into()
     }
 }
 
@@ -116,9 +171,22 @@ mod tests {
 
     #[test]
     fn a_violation_outranks_unknown_and_liveness() {
-        assert_eq!(worst([VALID, UNKNOWN, INVALID, NOT_LIVE]), INVALID);
-        assert_eq!(worst([VALID, UNKNOWN]), UNKNOWN);
-        assert_eq!(worst([NODE_FAILED, NOT_LIVE]), NODE_FAILED);
-        assert_eq!(worst([]), VALID);
+        use RunVerdict::{Invalid, NodeFailed, NotLive, Unknown, Valid};
+
+        assert_eq!(
+            RunVerdict::worst([Valid, Unknown, Invalid, NotLive]),
+            Invalid
+        );
+        assert_eq!(RunVerdict::worst([Valid, Unknown]), Unknown);
+        assert_eq!(RunVerdict::worst([NodeFailed, NotLive]), NodeFailed);
+        assert_eq!(RunVerdict::worst([]), Valid);
+    }
+
+    #[test]
+    fn files_keep_every_exit_code_as_its_number() {
+        for code in 0..=u8::MAX {
+            let verdict: RunVerdict = serde_json::from_str(&code.to_string()).unwrap();
+            assert_eq!(serde_json::json!(verdict), code);
+        }
     }
 }

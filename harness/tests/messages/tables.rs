@@ -10,7 +10,7 @@ use harness::commands::list;
 use harness::databases::{self, Database};
 use harness::nemesis::faults::FAULTS;
 use harness::nemesis::{needs, support};
-use harness::util::exit;
+use harness::util::exit::{self, RunVerdict};
 
 fn page(name: &str, title: &str, text: &str) {
     let note = "<!-- Generated from the program by scripts/rewrite-golden. Do not edit. -->";
@@ -94,7 +94,7 @@ fn checks() {
         [
             names([check.name]),
             check.about.into(),
-            check.severity.exit_code().to_string(),
+            check.worst_verdict().exit_code().to_string(),
             names(check.rests_on),
         ]
     });
@@ -109,7 +109,9 @@ fn exit_codes() {
     let rows = exit::ALL
         .iter()
         .map(|(code, about)| [code.to_string(), (*about).into()]);
-    let worst_first = exit::WORST_FIRST.map(|code| code.to_string()).join(", ");
+    let worst_first = RunVerdict::WORST_FIRST
+        .map(|verdict| verdict.exit_code().to_string())
+        .join(", ");
     let text =
         format!("Of several results the worst one counts. From worst to best: {worst_first}.");
     let table = table(["code", "meaning"], rows);

@@ -11,13 +11,13 @@ mod tests;
 
 use checker::{Valid, Verdict};
 
-use crate::checks::{Input, assertions, catalogue, code, plain, run_end, verdict};
+use crate::checks::{Input, assertions, catalogue, plain, run_end, run_verdict, verdict};
 use crate::store;
 use crate::store::calls::Prefix;
 use crate::store::load::StoredRun;
 use crate::store::obligations::{Answer, Obligation, Shortfall, Subject, Unmet};
 use crate::store::plan::Plan;
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 
 pub(super) use clients::details;
 pub(super) use commands::without_result;
@@ -25,7 +25,7 @@ pub(super) use commands::without_result;
 /// Result of a run.
 pub(super) struct Decision {
     pub valid: Valid,
-    pub exit_code: u8,
+    pub verdict: RunVerdict,
     pub obligations: Vec<Obligation>,
 }
 
@@ -141,23 +141,23 @@ pub(super) fn decide(
         verdicts
             .iter()
             .filter(|verdict| verdict.valid == Valid::No)
-            .map(code),
+            .map(run_verdict),
     );
-    let (valid, mut exit_code) = if !failures.is_empty() {
-        (Valid::No, exit::worst(failures))
+    let (valid, mut verdict) = if !failures.is_empty() {
+        (Valid::No, RunVerdict::worst(failures))
     } else if !unmet.is_empty() {
-        (Valid::Unknown, exit::UNKNOWN)
+        (Valid::Unknown, RunVerdict::Unknown)
     } else {
-        (Valid::Yes, exit::VALID)
+        (Valid::Yes, RunVerdict::Valid)
     };
-    if run_end::interrupted(run).is_some() && exit_code != exit::INVALID {
-        exit_code = exit::UNKNOWN;
+    if run_end::interrupted(run).is_some() && verdict != RunVerdict::Invalid {
+        verdict = RunVerdict::Unknown;
     }
 
     show(&unmet, verdicts);
     Decision {
         valid,
-        exit_code,
+        verdict,
         obligations,
     }
 }

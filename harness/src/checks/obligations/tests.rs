@@ -60,11 +60,11 @@ fn a_run_is_valid_only_if_each_obligation_has_evidence_and_no_objection() {
         let decision = decide(&run, answers, &mut verdicts);
 
         let expected = match (has_failed, lacking.len()) {
-            (true, _) => exit::INVALID,
-            (false, 0) => exit::VALID,
-            (false, _) => exit::UNKNOWN,
+            (true, _) => RunVerdict::Invalid,
+            (false, 0) => RunVerdict::Valid,
+            (false, _) => RunVerdict::Unknown,
         };
-        assert_eq!(decision.exit_code, expected, "{seed}");
+        assert_eq!(decision.verdict, expected, "{seed}");
         let unmet = decision.obligations.iter().filter_map(Obligation::unmet);
         assert_eq!(
             Vec::from_iter(unmet.map(|unmet| unmet.subject)),

@@ -151,7 +151,7 @@ pub fn read(arguments: impl Iterator<Item = OsString>) -> Result<(UserCommand, G
         Err(error) if error.use_stderr() => return Err(usage(refusal::sentence(&error))),
         Err(version) if version.kind() == ErrorKind::DisplayVersion => {
             print_line!("ordeal {}", build::version());
-            std::process::exit(i32::from(exit::VALID));
+            std::process::exit(0);
         }
         Err(help) => help.exit(),
     };

@@ -18,7 +18,7 @@ use crate::commands::bench::wire::{Grpc, Http1, Wire};
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::os::memory;
 use crate::store;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 
 const NODES: u16 = 3;
 /// Longest time that a cluster may take to elect a leader.
@@ -91,7 +91,8 @@ impl Contender {
     /// # Errors
     /// A node has ended, or none leads after half a minute.
     pub async fn leader(&self) -> Result<SocketAddr, Error> {
-        let failed = |why: String| Error::new(exit::NODE_FAILED, format!("{}: {why}", self.name));
+        let failed =
+            |why: String| Error::new(RunVerdict::NodeFailed, format!("{}: {why}", self.name));
         let end = Instant::now() + PATIENCE;
         while Instant::now() < end {
             for node in self.addresses.nodes() {

@@ -26,7 +26,7 @@ use crate::databases;
 use crate::os::host_info;
 use crate::run::binaries;
 use crate::store;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::stdout::print_line;
 
 /// Number of keys for all loads.
@@ -44,7 +44,7 @@ const TRIES: usize = 3;
 ///
 /// # Errors
 /// A program is missing, a node does not start, or the results cannot be written.
-pub fn compare(args: &BenchArgs) -> Result<u8, Error> {
+pub fn compare(args: &BenchArgs) -> Result<(), Error> {
     let (kind, other) = rival(args)?;
     let own = match &args.binary {
         Some(binary) => {
@@ -91,7 +91,7 @@ pub fn compare(args: &BenchArgs) -> Result<u8, Error> {
     drop(bench);
     drop(data);
     write(&figures, &folder)?;
-    Ok(exit::VALID)
+    Ok(())
 }
 
 /// Finds the program of the other cluster.
@@ -271,5 +271,5 @@ impl Bench<'_> {
 }
 
 fn failed(why: String) -> Error {
-    Error::new(exit::NODE_FAILED, why)
+    Error::new(RunVerdict::NodeFailed, why)
 }

@@ -26,7 +26,7 @@ use crate::store::campaign::Description;
 use crate::store::journal::Journal;
 use crate::store::keep::Keep;
 use crate::store::record::Record;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::stdout::{self, print_line};
 use file::CampaignFile;
 use plan::{Combination, Combinations};
@@ -43,12 +43,12 @@ const PRESETS: [(&str, &str); 3] = [
     ("soak", include_str!("presets/soak.toml")),
 ];
 
-/// Does a campaign. Writes a page with all results, and returns 1 if any run was invalid, whatever else
+/// Does a campaign. Writes a page with all results, and is invalid if any run was, whatever else
 /// happened.
 ///
 /// # Errors
 /// The campaign file has mistakes, something is not installed, or another process works in the folder.
-pub fn run(args: &CampaignArgs) -> Result<u8, Error> {
+pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
     let began = Instant::now();
     let source = Source::of(args)?;
     let beside = args
@@ -118,11 +118,11 @@ pub fn run(args: &CampaignArgs) -> Result<u8, Error> {
     let concluded = conclude(&mut campaign, &journal, stopped, &ci);
     match ended.and(concluded) {
         Err(error)
-            if Summary::of(&campaign.night, &ci.known).exit_code(Tolerance::None)
-                == exit::INVALID =>
+            if Summary::of(&campaign.night, &ci.known).verdict(Tolerance::None)
+                == RunVerdict::Invalid =>
         {
             stdout::complain(&format!("ordeal: {error}"));
-            Ok(exit::INVALID)
+            Ok(RunVerdict::Invalid)
         }
         concluded => concluded,
     }
@@ -152,13 +152,13 @@ fn worked(night: &Night) -> Duration {
     Duration::try_from_secs_f64(worked_s).unwrap_or_default()
 }
 
-/// Prints and writes the results, and returns the exit code. `stopped` says why the same command would do more runs.
+/// Prints and writes the results, and returns the verdict. `stopped` says why the same command would do more runs.
 fn conclude(
     campaign: &mut Campaign<'_>,
     journal: &Journal<Record>,
     stopped: Option<&str>,
     ci: &Ci<'_>,
-) -> Result<u8, Error> {
+) -> Result<RunVerdict, Error> {
     let why_over = stopped.or(campaign.why_over());
     let summary = Summary::of(&campaign.night, &ci.known);
 
@@ -178,7 +178,7 @@ fn conclude(
         stdout::complain("the same command does the rest");
     }
 
-    let code = publish(
+    let verdict = publish(
         &mut campaign.morning,
         &summary,
         &state,
@@ -193,7 +193,7 @@ fn conclude(
             &campaign.morning.out,
         )?;
     }
-    Ok(code)
+    Ok(verdict)
 }
 
 /// Prints how many runs had which result, and each failed run that no finding reports.
@@ -210,7 +210,7 @@ pub fn print_results(state: &str, summary: &Summary<'_>) {
     }
 }
 
-/// Writes the page and the output for CI, and returns the exit code.
+/// Writes the page and the output for CI, and returns the verdict.
 ///
 /// # Errors
 /// Exit code 73 if a file cannot be written.
@@ -220,7 +220,7 @@ pub fn publish(
     state: &str,
     is_complete: bool,
     ci: &Ci<'_>,
-) -> Result<u8, Error> {
+) -> Result<RunVerdict, Error> {
     // CI gets the findings even if the disk has no room for the page.
     let page = morning.write(summary, state);
     let ending = Ending {
@@ -229,11 +229,11 @@ pub fn publish(
         is_complete,
         has_page: page.is_ok(),
     };
-    let code = ci.publish(summary, &ending)?;
+    let verdict = ci.publish(summary, &ending)?;
 
     print_line!("page: {}", page?.display());
-    morning.link_latest(summary, code)?;
-    Ok(code)
+    morning.link_latest(summary, verdict)?;
+    Ok(verdict)
 }
 
 /// Text of a campaign.

@@ -9,7 +9,7 @@ use crate::store::campaign::{Description, JOURNAL};
 use crate::store::journal::{self, Journal, Recorded};
 use crate::store::record::{Purpose, Record};
 use crate::store::verdict::Figures;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::median::median;
 
 /// Number of earlier nights whose medians stay, for the trends on the page.
@@ -137,7 +137,7 @@ fn medians(series: &Recorded<Record>) -> BTreeMap<String, Record> {
         let figures = || records.iter().filter_map(|record| record.figures.as_ref());
         let record = Record {
             setting,
-            exit_code: exit::worst(records.iter().map(|record| record.exit_code)),
+            reported: RunVerdict::worst(records.iter().map(|record| record.verdict())),
             ended_utc: records[0].ended_utc.clone(),
             figures: Some(Figures {
                 p99_ms: median(figures().filter_map(|figures| figures.p99_ms)),

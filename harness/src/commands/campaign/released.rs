@@ -26,7 +26,7 @@ pub fn complete(records: &mut [Record], out: &Path) {
             directory.and_then(|directory| Some((load::plan(&directory).ok()?, directory)));
 
         if let Some((plan, directory)) = &stored {
-            let failures = record::read(directory, plan, old.exit_code).failures;
+            let failures = record::read(directory, plan, old.reported).failures;
             if !failures.is_empty() {
                 old.failures = failures;
             }

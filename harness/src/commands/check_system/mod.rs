@@ -23,7 +23,7 @@ use crate::store::load::{StoredRun, Verdicts};
 use crate::store::node_names::NodeNames;
 use crate::store::observation::Observation;
 use crate::util::debug_log;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::stdout::print_line;
 use crate::{checks, databases, store};
 
@@ -59,9 +59,9 @@ const FAULTS: [(&str, &str); 3] = [
     ),
 ];
 
-/// A finished run: its exit code, its folder, its records, and the checks that did not pass.
+/// A finished run: its verdict, its folder, its records, and the checks that did not pass.
 struct Done {
-    code: u8,
+    verdict: RunVerdict,
     folder: PathBuf,
     stored: StoredRun,
     problems: Vec<String>,
@@ -94,7 +94,7 @@ struct Trials<'a> {
     layout: Layout,
     /// Workload of all steps that do not test a verb.
     workload: &'a str,
-    codes: Vec<u8>,
+    verdicts: Vec<RunVerdict>,
     /// Number of operations that failed and never took effect.
     refused: u64,
     /// Kinds of problems that earlier steps have shown.
@@ -105,7 +105,7 @@ struct Trials<'a> {
 ///
 /// # Errors
 /// The file is missing or wrong, a program is missing, or the cluster does not start.
-pub fn check(args: &CheckSystemArgs) -> Result<u8, Error> {
+pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
     if args.verbose {
         debug_log::start();
     }
@@ -165,13 +165,13 @@ pub fn check(args: &CheckSystemArgs) -> Result<u8, Error> {
         system: name,
         layout,
         workload: args.workload.as_deref().unwrap_or(usual),
-        codes: Vec::new(),
+        verdicts: Vec::new(),
         refused: 0,
         known: BTreeSet::new(),
     };
     let calm = steps.with_fault("none", "the cluster starts, and its history is valid")?;
     if steps.workload == REGISTER {
-        steps.codes.extend(verbs(&calm));
+        steps.verdicts.extend(verbs(&calm));
     }
     leader(&calm);
     if args.workload.is_none() {
@@ -206,7 +206,7 @@ pub fn check(args: &CheckSystemArgs) -> Result<u8, Error> {
         0 => print_line!("--  the database refused no operation, so no refusal could be tested"),
         refused => print_line!("ok  {refused} operations that failed never took effect"),
     }
-    Ok(exit::worst(steps.codes))
+    Ok(RunVerdict::worst(steps.verdicts))
 }
 
 fn print_guesses(guesses: &[Guess], file: &Path) {
@@ -240,7 +240,7 @@ impl Trials<'_> {
             done.inspect_err(|_| print_line!("XX  {shows}"))
         };
         let mut done = run(QUICK)?;
-        if done.code == exit::UNKNOWN {
+        if done.verdict == RunVerdict::Unknown {
             done = run(SLOW)?;
         }
         let found = match workload {
@@ -253,7 +253,7 @@ impl Trials<'_> {
             _ => mistakes::Found::default(),
         };
         self.refused += found.refused;
-        self.codes.push(done.code);
+        self.verdicts.push(done.verdict);
         report(shows, &done, &found.mistakes, &mut self.known);
         Ok(done.stored)
     }
@@ -347,7 +347,11 @@ impl Trials<'_> {
 /// Prints the result of a step. `known` has the kinds of problems that earlier steps have shown. They are not
 /// explained again.
 fn report(step: &str, done: &Done, mistakes: &[String], known: &mut BTreeSet<String>) {
-    let mark = if done.code == exit::VALID { "ok" } else { "XX" };
+    let mark = if done.verdict == RunVerdict::Valid {
+        "ok"
+    } else {
+        "XX"
+    };
     print_line!("{mark}  {step}");
     // A mistake of the client explains the verdict, so it comes first.
     for problem in mistakes.iter().chain(&done.problems) {
@@ -363,13 +367,13 @@ fn report(step: &str, done: &Done, mistakes: &[String], known: &mut BTreeSet<Str
             false => print_line!("      {kind}: as above"),
         }
     }
-    if done.code != exit::VALID {
+    if done.verdict != RunVerdict::Valid {
         print_line!("      see {}", done.folder.join("report.html").display());
     }
 }
 
 /// Counts the operations of each kind that succeeded.
-fn verbs(stored: &StoredRun) -> Vec<u8> {
+fn verbs(stored: &StoredRun) -> Vec<RunVerdict> {
     let mut succeeded: BTreeMap<String, u64> = BTreeMap::new();
     for event in stored
         .history
@@ -383,17 +387,17 @@ fn verbs(stored: &StoredRun) -> Vec<u8> {
         .map(|verb| match count(verb) {
             0 if *verb == "cas" && !stored.plan.target.verbs.iter().any(|known| known == verb) => {
                 print_line!("--  the client has no cas, which counter, queue and lock need");
-                exit::VALID
+                RunVerdict::Valid
             }
             0 => {
                 print_line!(
                     "XX  no {verb} succeeded: compare client.{verb} with what the database expects"
                 );
-                exit::UNKNOWN
+                RunVerdict::Unknown
             }
             count => {
                 print_line!("ok  {count} operations of kind {verb} succeeded");
-                exit::VALID
+                RunVerdict::Valid
             }
         })
         .collect()
@@ -430,12 +434,13 @@ impl Trials<'_> {
         let output = command.output().map_err(cannot)?;
         let code = output.status.code();
         let code = code.and_then(|code| u8::try_from(code).ok());
-        let code = code.unwrap_or(exit::INTERNAL);
+        let verdict = RunVerdict::from(code.unwrap_or(exit::INTERNAL));
         let folder = progress::folder(&String::from_utf8_lossy(&output.stdout));
         let errors = last_lines(&output.stderr, LINES).join("\n");
         // A cluster that did not start has a verdict, too, but no later step could work.
-        let is_judged =
-            |folder: &PathBuf| code <= exit::NODE_FAILED && folder.join(store::ENDING).is_file();
+        let is_judged = |folder: &PathBuf| {
+            !matches!(verdict, RunVerdict::Aborted(_)) && folder.join(store::ENDING).is_file()
+        };
         let Some(folder) = folder.filter(is_judged) else {
             // The caller names the program, too.
             let text = match errors.trim_start_matches("ordeal: ") {
@@ -446,14 +451,14 @@ impl Trials<'_> {
                 ),
                 errors => errors.into(),
             };
-            return Err(Error::new(code, text));
+            return Err(Error::new(verdict, text));
         };
         let judged: Verdicts = store::read_json(&folder.join(store::VERDICT))?;
         let failed = judged.verdicts.iter();
         let failed = failed.filter(|verdict| verdict.valid != Valid::Yes);
         let names = NodeNames::new(&self.layout);
         Ok(Done {
-            code,
+            verdict,
             problems: failed
                 .map(|verdict| {
                     format!(

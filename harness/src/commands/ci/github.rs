@@ -9,7 +9,7 @@ use checker::terminal;
 use crate::report::{CiFinding, CiJob, CiRun};
 use crate::store::assertions::Unreached;
 use crate::store::cannot_write;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{Error, RunVerdict};
 use crate::util::markdown;
 use crate::util::stdout::print_line;
 
@@ -52,15 +52,15 @@ pub(super) fn publish(job: &CiJob<'_>) -> Result<(), Error> {
 
 /// Returns the runs that were not valid, the worst first.
 fn not_valid(runs: &[CiRun]) -> Vec<&CiRun> {
-    let mut wrong = Vec::from_iter(runs.iter().filter(|run| run.exit_code != exit::VALID));
-    wrong.sort_by_key(|run| exit::rank(run.exit_code));
+    let mut wrong = Vec::from_iter(runs.iter().filter(|run| run.verdict != RunVerdict::Valid));
+    wrong.sort_by_key(|run| run.verdict.rank());
     wrong
 }
 
 /// Returns an annotation for each finding, each other run that was not valid, and each known
 /// failure that did not occur.
 fn annotations(job: &CiJob<'_>) -> Vec<String> {
-    let title = |run: &CiRun| format!("{}: {}", exit::word(run.exit_code), run.title());
+    let title = |run: &CiRun| format!("{}: {}", run.verdict.word(), run.title());
     let mut all: Vec<(&str, String, Vec<String>)> = Vec::new();
     for finding in job.findings.iter().filter(|finding| finding.is_news) {
         let level = if finding.entry.is_some() {
@@ -85,7 +85,7 @@ fn annotations(job: &CiJob<'_>) -> Vec<String> {
         .into_iter()
         .filter(|run| !run.has_findings)
     {
-        let is_unknown = run.exit_code == exit::UNKNOWN;
+        let is_unknown = run.verdict == RunVerdict::Unknown;
         let lines = vec![run.sentence.clone(), format!("repeat: {}", run.command)];
         all.push((
             if is_unknown { "warning" } else { "error" },
@@ -127,8 +127,8 @@ fn annotations(job: &CiJob<'_>) -> Vec<String> {
 /// Returns a summary in Markdown: the findings, and then the runs that were not valid.
 fn summary(job: &CiJob<'_>) -> String {
     let runs = &job.runs;
-    let count = |code: u8| runs.iter().filter(|run| run.exit_code == code).count();
-    let (valid, unknown) = (count(exit::VALID), count(exit::UNKNOWN));
+    let count = |verdict: RunVerdict| runs.iter().filter(|run| run.verdict == verdict).count();
+    let (valid, unknown) = (count(RunVerdict::Valid), count(RunVerdict::Unknown));
     let failed = runs.len() - valid - unknown;
     let mut parts = vec![format!(
         "### Ordeal: {valid} valid, {failed} failed, {unknown} unknown\n\n"
@@ -203,7 +203,7 @@ fn row_of_run(run: &CiRun) -> String {
     format!(
         "| {} | {} | {} | {} |\n",
         markdown::cell(&run.title()),
-        exit::word(run.exit_code),
+        run.verdict.word(),
         markdown::cell(&run.sentence),
         markdown::code(&run.command),
     )

@@ -1,4 +1,4 @@
-//! The end of a job: its findings on the terminal, a JUnit file, output for GitHub Actions, and its exit code.
+//! The end of a job: its findings on the terminal, a JUnit file, output for GitHub Actions, and its verdict.
 
 mod github;
 mod unfinished;
@@ -16,7 +16,7 @@ use crate::store::assertions::Reach;
 use crate::store::failures::Known;
 use crate::store::record::Record;
 use crate::store::{cannot_write, load, write_whole};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{Error, RunVerdict};
 use crate::util::stdout::complain;
 
 pub use unfinished::Outputs;
@@ -60,18 +60,18 @@ impl<'a> Ci<'a> {
         })
     }
 
-    /// Publishes the runs of one plan. Each is a directory and an exit code.
+    /// Publishes the runs of one plan. Each is a directory and its verdict.
     ///
     /// # Errors
     /// As for [`Ci::publish`].
     pub fn publish_stored<'r>(
         &self,
         options: &RunOptions,
-        runs: impl IntoIterator<Item = (&'r Path, u8)>,
-    ) -> Result<u8, Error> {
-        let records = runs.into_iter().map(|(directory, code)| {
+        runs: impl IntoIterator<Item = (&'r Path, RunVerdict)>,
+    ) -> Result<RunVerdict, Error> {
+        let records = runs.into_iter().map(|(directory, reported)| {
             let plan = load::plan(directory).ok();
-            let stored = record::read(directory, plan.as_ref().unwrap_or(&options.plan), code);
+            let stored = record::read(directory, plan.as_ref().unwrap_or(&options.plan), reported);
             record::without_secrets(stored, options)
         });
         self.publish_records(&options.out, records.collect())
@@ -81,7 +81,7 @@ impl<'a> Ci<'a> {
     ///
     /// # Errors
     /// As for [`Ci::publish`].
-    pub fn publish_records(&self, out: &Path, records: Vec<Record>) -> Result<u8, Error> {
+    pub fn publish_records(&self, out: &Path, records: Vec<Record>) -> Result<RunVerdict, Error> {
         let ending = Ending {
             out,
             tolerance: Tolerance::None,
@@ -94,14 +94,14 @@ impl<'a> Ci<'a> {
         )
     }
 
-    /// Prints the findings, writes what the flags ask for, and returns the job's exit code.
+    /// Prints the findings, writes what the flags ask for, and returns the job's verdict.
     ///
     /// # Errors
     /// Exit code 73 if a file cannot be written.
-    pub fn publish(&self, summary: &Summary<'_>, ending: &Ending<'_>) -> Result<u8, Error> {
+    pub fn publish(&self, summary: &Summary<'_>, ending: &Ending<'_>) -> Result<RunVerdict, Error> {
         let args = self.args;
         let is_single = summary.night.records.len() == 1 && !ending.has_page;
-        let code = self.exit_code(summary, ending, is_single);
+        let verdict = self.verdict(summary, ending, is_single);
 
         let reach = Reach::of(summary.night.records.iter().flat_map(|run| &run.assertions));
         let undeclared = reach.unknown().filter(|_| args.fail_unreached);
@@ -115,7 +115,7 @@ impl<'a> Ci<'a> {
                 })
                 .collect(),
             unused: summary.unused_entries(),
-            why_unknown: (code == exit::UNKNOWN)
+            why_unknown: (verdict == RunVerdict::Unknown)
                 .then(|| why_unknown(summary, ending, is_single))
                 .flatten(),
             unreached: reach.unreached(summary.runs.len()).or(undeclared),
@@ -151,22 +151,22 @@ impl<'a> Ci<'a> {
 
         let is_unreached = job.fails_unreached && job.unreached.is_some();
         Ok(if is_unreached {
-            exit::worst([code, exit::UNKNOWN])
+            RunVerdict::worst([verdict, RunVerdict::Unknown])
         } else {
-            code
+            verdict
         })
     }
 
-    fn exit_code(&self, summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> u8 {
-        let strict = summary.exit_code(ending.tolerance);
+    fn verdict(&self, summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> RunVerdict {
+        let strict = summary.verdict(ending.tolerance);
         if !ending.is_complete {
-            return exit::worst([strict, exit::UNKNOWN]);
+            return RunVerdict::worst([strict, RunVerdict::Unknown]);
         }
         if self.args.unknown_is != UnknownIs::Ok {
             return strict;
         }
 
-        let lenient = summary.exit_code(if is_single {
+        let lenient = summary.verdict(if is_single {
             Tolerance::All
         } else {
             Tolerance::Half

@@ -56,7 +56,7 @@ impl Outputs {
         let run = CiRun {
             name: "harness".into(),
 
-            exit_code: error.code,
+            verdict: error.verdict(),
             sentence: error.message.clone(),
             command: self.command.clone(),
             ..CiRun::default()

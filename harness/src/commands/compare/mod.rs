@@ -14,7 +14,7 @@ use crate::metrics::summary::{EachInjection, PerSecond};
 use crate::store::summary::{self, Summary};
 use crate::store::verdict::Figures;
 use crate::store::{keep, load};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::median::median;
 use crate::util::stdout::print_line;
 
@@ -35,24 +35,24 @@ struct Row {
     samples: Option<Vec<Vec<f64>>>,
 }
 
-/// Prints the table. If `fail_if_slower` is true, it also judges the outages, and returns the exit code of that.
+/// Prints the table. If `fail_if_slower` is true, it also judges the outages, and returns that verdict.
 ///
 /// # Errors
 /// A run is missing or damaged.
-pub fn compare(folders: &[PathBuf], fail_if_slower: bool) -> Result<u8, Error> {
+pub fn compare(folders: &[PathBuf], fail_if_slower: bool) -> Result<RunVerdict, Error> {
     let runs: Result<Vec<Compared>, Error> = folders.iter().map(|folder| read(folder)).collect();
     // Ignore an error: the reader of the output may have closed it.
     let runs = runs?;
     let _ = std::io::Write::write_all(&mut std::io::stdout(), table(&runs).as_bytes());
     if !fail_if_slower {
-        return Ok(exit::VALID);
+        return Ok(RunVerdict::Valid);
     }
-    let (code, sentences) = slower::judge(&runs);
+    let (verdict, sentences) = slower::judge(&runs);
     print_line!("");
     sentences
         .iter()
         .for_each(|sentence| print_line!("{sentence}"));
-    Ok(code)
+    Ok(verdict)
 }
 
 fn read(folder: &Path) -> Result<Compared, Error> {
@@ -275,7 +275,7 @@ mod tests {
                 bugs: String::new(),
                 replication: String::new(),
                 valid: "yes".into(),
-                exit_code: Some(0),
+                verdict: Some(RunVerdict::Valid),
                 sentence: String::new(),
                 figures: None,
                 report: false,

@@ -5,7 +5,7 @@
 
 use super::{Compared, letter};
 use crate::metrics::mann_whitney::mann_whitney;
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 use crate::util::median::median;
 
 /// Probability of a chance result below which outages count as longer.
@@ -13,13 +13,13 @@ const RARE: f64 = 0.001;
 /// Factor by which the median outage must be longer. Smaller differences can come from a busy machine.
 const FACTOR: f64 = 1.3;
 
-/// Compares each run with the first one. Returns an exit code, and a sentence for each run.
+/// Compares each run with the first one. Returns a verdict, and a sentence for each run.
 ///
-/// The code is 3 if the outages of a run are longer, otherwise 2 if a run has too few of them, and otherwise 0.
-pub(super) fn judge(runs: &[Compared]) -> (u8, Vec<String>) {
-    let mut code = exit::VALID;
+/// It is not live if the outages of a run are longer, and otherwise unknown if a run has too few of them.
+pub(super) fn judge(runs: &[Compared]) -> (RunVerdict, Vec<String>) {
+    let mut verdict = RunVerdict::Valid;
     let Some((first, others)) = runs.split_first() else {
-        return (code, Vec::new());
+        return (verdict, Vec::new());
     };
     let usual = &first.seconds.outages_ms;
     let mut sentences = Vec::new();
@@ -34,22 +34,23 @@ pub(super) fn judge(runs: &[Compared]) -> (u8, Vec<String>) {
             sentences.push(format!(
                 "{name}: unknown, because there are only {few} and {of} outages to compare. Let both runs take longer."
             ));
-            code = exit::worst([code, exit::UNKNOWN]);
+            verdict = RunVerdict::worst([verdict, RunVerdict::Unknown]);
             continue;
         };
         let is_slower = chance < RARE && median >= FACTOR * before;
-        let verdict = match is_slower {
-            true => "longer than in A",
-            false => "not clearly longer than in A",
+        let length = if is_slower {
+            "longer than in A"
+        } else {
+            "not clearly longer than in A"
         };
         sentences.push(format!(
-            "{name}: outages are {verdict}. The median is {median:.0} ms, and {before:.0} ms in A."
+            "{name}: outages are {length}. The median is {median:.0} ms, and {before:.0} ms in A."
         ));
         if is_slower {
-            code = exit::worst([code, exit::NOT_LIVE]);
+            verdict = RunVerdict::worst([verdict, RunVerdict::NotLive]);
         }
     }
-    (code, sentences)
+    (verdict, sentences)
 }
 
 #[cfg(test)]
@@ -67,16 +68,20 @@ mod tests {
     fn only_clearly_longer_outages_fail() {
         let times = |from: f64| -> Vec<f64> { (0..40).map(|n| from + f64::from(n)).collect() };
         let judged = |from: f64| judge(&[with(times(200.0)), with(times(from))]).0;
-        assert_eq!(judged(200.0), exit::VALID);
-        assert_eq!(judged(230.0), exit::VALID, "a busy machine can do that");
-        assert_eq!(judged(100.0), exit::VALID, "shorter ones are welcome");
-        assert_eq!(judged(300.0), exit::NOT_LIVE);
+        assert_eq!(judged(200.0), RunVerdict::Valid);
+        assert_eq!(
+            judged(230.0),
+            RunVerdict::Valid,
+            "a busy machine can do that"
+        );
+        assert_eq!(judged(100.0), RunVerdict::Valid, "shorter ones are welcome");
+        assert_eq!(judged(300.0), RunVerdict::NotLive);
     }
 
     #[test]
     fn few_outages_prove_nothing() {
-        let (code, sentences) = judge(&[with(vec![200.0; 5]), with(vec![900.0; 30])]);
-        assert_eq!(code, exit::UNKNOWN);
+        let (verdict, sentences) = judge(&[with(vec![200.0; 5]), with(vec![900.0; 30])]);
+        assert_eq!(verdict, RunVerdict::Unknown);
         assert!(sentences[0].contains("only 5 and 30"), "{sentences:?}");
     }
 }

@@ -22,7 +22,7 @@ use crate::nemesis::needs::{Facility, ways};
 use crate::nemesis::support;
 use crate::run::binaries;
 use crate::util::build;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::stdout::print_line;
 use crate::{databases, store};
 
@@ -40,7 +40,7 @@ struct Finding {
 ///
 /// # Errors
 /// The folder for the trials cannot be created.
-pub fn examine() -> Result<u8, Error> {
+pub fn examine() -> Result<RunVerdict, Error> {
     let folder = std::env::temp_dir().join(format!("ordeal-doctor-{}", std::process::id()));
     std::fs::create_dir_all(&folder).map_err(|error| store::cannot_write(&folder, &error))?;
     // Do this first, because it forks and so must run before any thread starts.
@@ -125,11 +125,11 @@ pub fn examine() -> Result<u8, Error> {
         }
     }
     Ok(if missing(LOOPBACK) || missing(SIGNALS) {
-        exit::UNAVAILABLE
+        RunVerdict::Aborted(exit::UNAVAILABLE)
     } else if missing(CARGO) || missing(INSTALLED) {
-        exit::MISSING
+        RunVerdict::Aborted(exit::MISSING)
     } else {
-        exit::VALID
+        RunVerdict::Valid
     })
 }
 

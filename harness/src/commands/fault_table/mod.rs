@@ -19,18 +19,18 @@ use crate::store::journal::{self, Journal};
 use crate::store::record::Record;
 use crate::store::{cannot_write, write_whole};
 use crate::util::counts::counted;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::stdout::{self, print_line};
 use cells::Cell;
 use trial::{Measured, Trial};
 
 /// Runs each fault that works with a database, each in its own process. Prints a row for each run
-/// and returns the worst exit code. When all runs have ended, also writes the table to a file. An
+/// and returns the worst verdict. When all runs have ended, also writes the table to a file. An
 /// interrupt is passed on to the current runs, and no others begin.
 ///
 /// # Errors
 /// A run cannot begin: a database or a fault is unknown, or something is not installed.
-pub fn print(args: &TableArgs) -> Result<u8, Error> {
+pub fn print(args: &TableArgs) -> Result<RunVerdict, Error> {
     let cells = cells::of(args)?;
     if cells.iter().all(|cell| cell.run.is_err()) {
         let text = "no fault that was asked for can act here: choose others (`ordeal list faults`), or other --links";
@@ -99,11 +99,11 @@ struct Table<'a> {
 }
 
 impl Cell {
-    fn trial(&self, exit_code: Option<u8>, measured: Result<Measured, String>) -> Trial {
+    fn trial(&self, verdict: Option<RunVerdict>, measured: Result<Measured, String>) -> Trial {
         Trial {
             system: self.system.clone(),
             fault: self.fault.clone(),
-            exit_code,
+            verdict,
             run: None,
             measured,
         }
@@ -117,7 +117,7 @@ impl Cell {
         let name = outcome.folder.file_name().filter(|_| measured.is_ok());
         Trial {
             run: name.map(|name| self.folder().join(name)),
-            ..self.trial(Some(outcome.code), measured)
+            ..self.trial(Some(outcome.verdict), measured)
         }
     }
 }
@@ -145,7 +145,7 @@ impl Source for Table<'_> {
     ) -> Result<Option<Trial>, Error> {
         let cell = &self.cells[job.position];
         let trial = Trial {
-            exit_code: Some(record.exit_code),
+            verdict: Some(record.verdict()),
             ..cell.ended(outcome)
         };
         self.trials.insert(cell.name(), trial.clone());
@@ -155,7 +155,7 @@ impl Source for Table<'_> {
         } else {
             &job.name
         };
-        let verdict = exit::word(record.exit_code);
+        let verdict = record.verdict().word();
         stdout::complain(&format!(
             "{} of {}: {name} {verdict}",
             self.trials.len(),
@@ -173,14 +173,16 @@ impl Table<'_> {
         let trial = |cell: &Cell| match (&cell.run, self.trials.get(&cell.name())) {
             (Err(reason), _) => cell.trial(None, Err(format!("not here: {reason}"))),
             (Ok(_), Some(trial)) => trial.clone(),
-            (Ok(_), None) => cell.trial(Some(exit::UNKNOWN), Err(format!("not begun: {why}"))),
+            (Ok(_), None) => {
+                cell.trial(Some(RunVerdict::Unknown), Err(format!("not begun: {why}")))
+            }
         };
         self.cells.iter().map(trial).collect()
     }
 
-    /// Prints the table and returns the worst exit code. If all runs have ended, also writes the
+    /// Prints the table and returns the worst verdict. If all runs have ended, also writes the
     /// file and deletes the journal.
-    fn print(self, journal: Journal<Trial>, broken: Option<Break>) -> Result<u8, Error> {
+    fn print(self, journal: Journal<Trial>, broken: Option<Break>) -> Result<RunVerdict, Error> {
         let trials = self.trials(broken);
         markdown::HEAD
             .lines()
@@ -194,8 +196,8 @@ impl Table<'_> {
         } else {
             stdout::complain("the same command does the rest");
         }
-        Ok(exit::worst(
-            trials.iter().filter_map(|trial| trial.exit_code),
+        Ok(RunVerdict::worst(
+            trials.iter().filter_map(|trial| trial.verdict),
         ))
     }
 }

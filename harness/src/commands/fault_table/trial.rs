@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::store;
 use crate::store::injection::Injection;
 use crate::store::run_end::RunEnd;
-use crate::util::exit::{self, Error};
+use crate::util::exit::{Error, RunVerdict};
 
 /// One fault on one database, a cell of the table.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -16,8 +16,9 @@ pub struct Trial {
     pub system: String,
     /// Name of the fault.
     pub fault: String,
-    /// Exit code of the run. `None` if the fault cannot act on this database.
-    pub exit_code: Option<u8>,
+    /// Verdict of the run. `None` if the fault cannot act on this database.
+    #[serde(rename = "exit_code")]
+    pub verdict: Option<RunVerdict>,
     /// Folder of the run, relative to that of the table. `None` if the run has no report.
     pub run: Option<PathBuf>,
     /// What was measured, or the reason why nothing was.
@@ -43,9 +44,9 @@ pub struct Measured {
 impl Trial {
     /// Returns the verdict in words, or the reason why there is none.
     pub fn verdict(&self) -> &str {
-        match (&self.measured, self.exit_code) {
+        match (&self.measured, self.verdict) {
             (Err(why), _) => why,
-            (Ok(_), code) => exit::word(code.unwrap_or(exit::UNKNOWN)),
+            (Ok(_), verdict) => verdict.unwrap_or(RunVerdict::Unknown).word(),
         }
     }
 }

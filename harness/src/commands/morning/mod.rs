@@ -16,7 +16,7 @@ use crate::store::campaign::{self, Shard};
 use crate::store::journal::Recorded;
 use crate::store::record::Record;
 use crate::store::{self, cannot_write};
-use crate::util::exit::Error;
+use crate::util::exit::{Error, RunVerdict};
 
 /// Version of the format of `findings.json`.
 const FORMAT: u32 = 1;
@@ -122,13 +122,13 @@ impl Morning {
         Ok(path)
     }
 
-    /// Points `latest` to the first run that gives the job this exit code, or else to the last run that is left.
+    /// Points `latest` to the first run that gives the job this verdict, or else to the last run that is left.
     ///
     /// # Errors
     /// Exit code 73 if the link cannot be written.
-    pub fn link_latest(&self, summary: &Summary<'_>, code: u8) -> Result<(), Error> {
+    pub fn link_latest(&self, summary: &Summary<'_>, verdict: RunVerdict) -> Result<(), Error> {
         let records = summary
-            .deciding_run(code)
+            .deciding_run(verdict)
             .into_iter()
             .chain(summary.night.records.iter().rev());
         let mut runs = records.filter_map(|record| Some(self.out.join(record.run.as_ref()?)));

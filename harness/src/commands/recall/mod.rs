@@ -17,7 +17,7 @@ use crate::run::options::RunOptions;
 use crate::store::journal::Journal;
 use crate::store::recall::Try;
 use crate::store::{cannot_write, write_whole};
-use crate::util::exit::{self, Error};
+use crate::util::exit::{Error, RunVerdict};
 use crate::util::markdown::code;
 use crate::util::stdout::{self, print_line};
 use tries::{Hunt, Tries};
@@ -32,7 +32,7 @@ const TABLE: &str = "recall.md";
 ///
 /// # Errors
 /// There is no such bug, the node cannot be built, or the results cannot be written.
-pub fn run(args: &RecallArgs) -> Result<u8, Error> {
+pub fn run(args: &RecallArgs) -> Result<RunVerdict, Error> {
     let (table, is_accused, is_partial) = match &args.published {
         Some(folder) => {
             let bugs = published::read(folder, &args.bugs)?;
@@ -57,9 +57,9 @@ pub fn run(args: &RecallArgs) -> Result<u8, Error> {
     write_whole(&path, page.as_bytes()).map_err(|error| cannot_write(&path, &error))?;
     page.lines().for_each(|line| print_line!("{line}"));
     Ok(match (is_accused, is_partial) {
-        (true, _) => exit::INVALID,
-        (false, true) => exit::UNKNOWN,
-        (false, false) => exit::VALID,
+        (true, _) => RunVerdict::Invalid,
+        (false, true) => RunVerdict::Unknown,
+        (false, false) => RunVerdict::Valid,
     })
 }
 

@@ -11,13 +11,13 @@ use super::*;
 use crate::store::failures::{Class, Known};
 use crate::store::obligations::{Shortfall, Subject};
 use crate::store::record::{Purpose, Record};
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 
 const ALL: usize = usize::MAX;
 
 fn unknown(shortfall: Shortfall) -> Record {
     Record {
-        exit_code: exit::UNKNOWN,
+        reported: RunVerdict::Unknown,
         unmet: Vec::from_iter(Subject::Calls.unmet(shortfall, "").unmet()),
         ..valid()
     }
@@ -27,8 +27,8 @@ fn states(night: &Night) -> Vec<State> {
     night.findings.iter().map(Finding::state).collect()
 }
 
-fn exit_code(night: &Night) -> u8 {
-    Summary::of(night, &Known::default()).exit_code(Tolerance::Half)
+fn verdict(night: &Night) -> RunVerdict {
+    Summary::of(night, &Known::default()).verdict(Tolerance::Half)
 }
 
 #[test]
@@ -70,13 +70,13 @@ fn any_order_and_any_shards_give_the_summary_of_a_naive_count() {
         }
 
         let expected = match counts {
-            [.., losses] if losses > 0 => exit::INVALID,
-            [.., torn, bad, _] if torn + bad > 0 => exit::NODE_FAILED,
-            [valid, unproven, 0, ..] if valid >= unproven.max(1) => exit::VALID,
-            _ => exit::UNKNOWN,
+            [.., losses] if losses > 0 => RunVerdict::Invalid,
+            [.., torn, bad, _] if torn + bad > 0 => RunVerdict::NodeFailed,
+            [valid, unproven, 0, ..] if valid >= unproven.max(1) => RunVerdict::Valid,
+            _ => RunVerdict::Unknown,
         };
         assert_eq!(
-            [exit_code(&in_order), exit_code(&merged)],
+            [verdict(&in_order), verdict(&merged)],
             [expected; 2],
             "{counts:?}"
         );
@@ -95,11 +95,11 @@ fn a_valid_survey_does_not_make_up_for_a_missing_or_unknown_episode() {
         ..valid()
     };
     let night = Night::default().with([survey]);
-    assert_eq!(exit_code(&night), exit::UNKNOWN);
+    assert_eq!(verdict(&night), RunVerdict::Unknown);
 
     let night = night.with([unknown(Shortfall::Chance)]);
-    assert_eq!(exit_code(&night), exit::UNKNOWN);
-    assert_eq!(exit_code(&night.with([valid()])), exit::VALID);
+    assert_eq!(verdict(&night), RunVerdict::Unknown);
+    assert_eq!(verdict(&night.with([valid()])), RunVerdict::Valid);
 }
 
 #[test]
@@ -144,16 +144,16 @@ fn a_finding_is_new_then_open_then_gone_then_back() {
     assert_eq!(states(&night), [State::New]);
 
     for (chance, runs, state, code) in [
-        (0.9, ALL, State::Open, exit::INVALID),
-        (0.0, 1, State::Open, exit::VALID),
-        (0.0, ALL, State::Gone, exit::VALID),
-        (0.0, ALL, State::Gone, exit::VALID),
-        (0.9, ALL, State::Back, exit::INVALID),
-        (0.9, ALL, State::Open, exit::INVALID),
+        (0.9, ALL, State::Open, RunVerdict::Invalid),
+        (0.0, 1, State::Open, RunVerdict::Valid),
+        (0.0, ALL, State::Gone, RunVerdict::Valid),
+        (0.0, ALL, State::Gone, RunVerdict::Valid),
+        (0.9, ALL, State::Back, RunVerdict::Invalid),
+        (0.9, ALL, State::Open, RunVerdict::Invalid),
     ] {
         database.chance = chance;
         night = database.next_night(&night, runs);
-        assert_eq!((states(&night), exit_code(&night)), (vec![state], code));
+        assert_eq!((states(&night), verdict(&night)), (vec![state], code));
     }
 }
 
@@ -278,15 +278,15 @@ fn a_last_command_that_only_ever_lacked_time_keeps_the_night_unknown() {
     };
     let killed = Subject::Command("finally_scan".into()).unmet(Shortfall::Chance, "");
     let cut_short = Record {
-        exit_code: exit::UNKNOWN,
+        reported: RunVerdict::Unknown,
         lacked_time: true,
         unmet: Vec::from_iter(killed.unmet()),
         ..scanned.clone()
     };
 
     let night = Night::default().with([valid(), valid(), cut_short]);
-    assert_eq!(exit_code(&night), exit::UNKNOWN);
-    assert_eq!(exit_code(&night.with([scanned])), exit::VALID);
+    assert_eq!(verdict(&night), RunVerdict::Unknown);
+    assert_eq!(verdict(&night.with([scanned])), RunVerdict::Valid);
 }
 
 #[test]

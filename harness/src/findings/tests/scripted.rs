@@ -36,7 +36,7 @@ pub fn valid() -> Record {
 /// Returns a run with one failure.
 pub fn failed(class: Class, key: &str) -> Record {
     Record {
-        exit_code: class.exit_code(),
+        reported: class.verdict(),
         failures: vec![RunFailure::example(class, key)],
         ..valid()
     }

@@ -7,7 +7,7 @@ use crate::report::campaign::{CampaignPage, tally};
 use crate::report::html::text;
 use crate::util::counts::counted;
 use crate::util::excerpt::excerpt;
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 
 /// Most characters of a finding's title in the heading.
 const LONGEST_TITLE: usize = 120;
@@ -43,17 +43,17 @@ impl<'a> Header<'a> {
             return header("invalid", &gravest.state().to_string(), title);
         }
 
-        let code = summary.exit_code(Tolerance::Half);
-        if code != exit::VALID {
-            let tone = if code == exit::UNKNOWN {
+        let verdict = summary.verdict(Tolerance::Half);
+        if verdict != RunVerdict::Valid {
+            let tone = if verdict == RunVerdict::Unknown {
                 "unknown"
             } else {
                 "invalid"
             };
             let reason = summary
-                .deciding_run(code)
+                .deciding_run(verdict)
                 .map_or("no run has a verdict", |run| &run.sentence);
-            return header(tone, exit::word(code), excerpt(reason, 2 * LONGEST_TITLE));
+            return header(tone, verdict.word(), excerpt(reason, 2 * LONGEST_TITLE));
         }
 
         let open = summary.findings.iter().filter(|finding| {

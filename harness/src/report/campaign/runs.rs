@@ -8,7 +8,7 @@ use crate::report::html::{Table, code};
 use crate::report::small_page::verdict;
 use crate::store;
 use crate::store::record::Record;
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 
 /// Most runs that the page lists.
 const MOST_LISTED: usize = 200;
@@ -32,8 +32,8 @@ pub(super) fn section(page: &CampaignPage<'_>) -> String {
 
 fn not_valid(page: &CampaignPage<'_>) -> String {
     let mut runs = page.summary.runs.clone();
-    runs.retain(|run| run.exit_code != exit::VALID);
-    runs.sort_by_key(|run| exit::rank(run.exit_code));
+    runs.retain(|run| run.verdict() != RunVerdict::Valid);
+    runs.sort_by_key(|run| run.verdict().rank());
     if runs.is_empty() {
         return String::new();
     }
@@ -50,7 +50,7 @@ fn not_valid(page: &CampaignPage<'_>) -> String {
             directory.filter(|directory| page.out.join(directory).join(store::REPORT).is_file());
         table.row(vec![
             format!("{}, seed {}", run.combination(), run.seed).into(),
-            verdict(run.exit_code, with_report),
+            verdict(run.verdict(), with_report),
             run.sentence.as_str().into(),
             code(&run.command),
         ]);
@@ -68,9 +68,7 @@ pub fn tally(records: &[&Record]) -> String {
     }
 
     // The worst result comes last, as the valid runs are usually the most.
-    let results = grouped(records, |run| {
-        (exit::rank(run.exit_code), exit::word(run.exit_code))
-    });
+    let results = grouped(records, |run| (run.verdict().rank(), run.verdict().word()));
     let counts = results
         .iter()
         .rev()
@@ -85,7 +83,7 @@ pub fn failure_rate(records: &[&Record]) -> Option<String> {
     let decided = failed
         + records
             .iter()
-            .filter(|run| run.exit_code == exit::VALID)
+            .filter(|run| run.verdict() == RunVerdict::Valid)
             .count();
     if decided == 0 {
         return None;

@@ -5,7 +5,7 @@ use crate::findings::Night;
 use crate::findings::scripted::{Database, failed, valid};
 use crate::store::failures::{Class, Known};
 use crate::store::verdict::{FaultFigures, Figures};
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 
 fn draw(night: &Night, earlier: &[Vec<Record>]) -> String {
     campaign(&CampaignPage {
@@ -82,7 +82,7 @@ fn the_grid_counts_only_faults_with_an_effect_in_runs_with_a_verdict() {
             "kill",
             1,
             Record {
-                exit_code: exit::UNKNOWN,
+                reported: RunVerdict::Unknown,
                 ..valid()
             },
         ),
@@ -105,7 +105,7 @@ fn the_grid_counts_only_faults_with_an_effect_in_runs_with_a_verdict() {
 #[test]
 fn a_night_without_verdicts_is_not_green() {
     let night = Night::default().with([Record {
-        exit_code: exit::UNKNOWN,
+        reported: RunVerdict::Unknown,
         ..valid()
     }]);
 

@@ -68,7 +68,7 @@ fn plan(data: &Data<'_>) -> String {
         ("Disk model", disk_model),
         ("Planted bugs", list(&plan.target.bugs)),
         ("Version", plan.origin.version.clone()),
-        ("Exit code", data.run.exit_code.to_string()),
+        ("Exit code", data.run.verdict.exit_code().to_string()),
     ]);
 
     let mut table = Table::new("The plan", &["Setting", "Value"]);

@@ -13,6 +13,7 @@ use crate::report::sections::explanation::answers;
 use crate::report::sections::tiles::tiles;
 use crate::report::{plots, power_loss, units};
 use crate::store::plan::Plan;
+use crate::util::exit::{self, RunVerdict};
 use crate::util::markdown::{block, cell, code};
 
 /// Returns the word for a verdict.
@@ -27,9 +28,9 @@ pub fn word(valid: Valid) -> &'static str {
 /// Returns the first words of the page. A missed service level or a failed node is not called
 /// invalid.
 pub fn headline(data: &Data<'_>) -> &'static str {
-    match (data.valid(), data.run.exit_code) {
-        (Valid::No, 3) => "Service broken",
-        (Valid::No, 4) => "Node failed",
+    match (data.valid(), data.run.verdict) {
+        (Valid::No, RunVerdict::NotLive) => "Service broken",
+        (Valid::No, RunVerdict::NodeFailed) => "Node failed",
         (valid, _) => word(valid),
     }
 }
@@ -45,7 +46,7 @@ pub fn verdict(data: &Data<'_>) -> Html {
     );
     if let Some(first) = data.first() {
         out.push_str(&crashes::cause(data, first));
-    } else if let Some(warning) = beyond(data.run.exit_code) {
+    } else if let Some(warning) = beyond(data.run.verdict) {
         out.push_str(&format!("<p class=\"warning\">{}</p>\n", text(warning)));
     }
     if !plan.target.bugs.is_empty() {
@@ -194,12 +195,20 @@ fn sentence(data: &Data<'_>) -> String {
 }
 
 /// Returns an explanation of an exit code that means more than the verdict. `None` for other codes.
-fn beyond(exit_code: u8) -> Option<&'static str> {
-    match exit_code {
-        3 => Some("Exit code 3: the cluster did not recover, or missed a service level."),
-        4 => Some("Exit code 4: a node panicked, or refused to start; its log says why."),
-        70 => Some("Exit code 70: the harness itself failed; see the configuration section."),
-        73 => Some("Exit code 73: results could not be written completely."),
+fn beyond(verdict: RunVerdict) -> Option<&'static str> {
+    match verdict {
+        RunVerdict::NotLive => {
+            Some("Exit code 3: the cluster did not recover, or missed a service level.")
+        }
+        RunVerdict::NodeFailed => {
+            Some("Exit code 4: a node panicked, or refused to start; its log says why.")
+        }
+        RunVerdict::Aborted(exit::INTERNAL) => {
+            Some("Exit code 70: the harness itself failed; see the configuration section.")
+        }
+        RunVerdict::Aborted(exit::CANNOT_WRITE) => {
+            Some("Exit code 73: results could not be written completely.")
+        }
         _ => None,
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::util::exit;
+use crate::util::exit::RunVerdict;
 use crate::util::word::word_enum;
 
 /// Most words of an anomaly's name in a slug.
@@ -46,18 +46,18 @@ impl Class {
         )
     }
 
-    /// Returns the exit code of a run that has only such a failure.
-    pub fn exit_code(self) -> u8 {
+    /// Returns the verdict of a run that has only such a failure. No other table says that.
+    pub fn verdict(self) -> RunVerdict {
         match self {
             Class::LostWrite
             | Class::Anomaly
             | Class::Assertion
             | Class::Command
             | Class::Invariant
-            | Class::Damage => exit::INVALID,
-            Class::Crash => exit::NODE_FAILED,
+            | Class::Damage => RunVerdict::Invalid,
+            Class::Crash => RunVerdict::NodeFailed,
             Class::Stuck | Class::NoRecovery | Class::Outage | Class::ServiceLevel => {
-                exit::NOT_LIVE
+                RunVerdict::NotLive
             }
         }
     }

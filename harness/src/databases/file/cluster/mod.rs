@@ -50,7 +50,7 @@ use crate::store::client_load::ClientLoad;
 use crate::store::not_tested::NotTested;
 use crate::store::observation::NodeStatus;
 use crate::store::plan::TimeLimits;
-use crate::util::exit;
+use crate::util::exit::{self, RunVerdict};
 use crate::util::sync::lock;
 
 /// Key with which the harness checks whether a node answers. No workload uses it.
@@ -530,10 +530,10 @@ impl Deployment for Cluster {
             .any(|probe| probe.starts.has_failed_hook.load(Relaxed))
     }
 
-    fn code_of_failed_start(&self) -> u8 {
+    fn verdict_of_failed_start(&self) -> RunVerdict {
         match self.commands.config.cluster.blame_for_failed_start {
-            Blame::File => exit::UNAVAILABLE,
-            Blame::Database => exit::NODE_FAILED,
+            Blame::File => RunVerdict::Aborted(exit::UNAVAILABLE),
+            Blame::Database => RunVerdict::NodeFailed,
         }
     }
 
