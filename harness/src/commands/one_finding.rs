@@ -6,7 +6,7 @@ use crate::run::progress::Progress;
 use crate::scheduler::Outcome;
 use crate::series::{self, Budget, Job, Retention, Slot, Source};
 use crate::store::record::Record;
-use crate::util::exit::Error;
+use crate::util::exit::{self, Error, RunVerdict};
 
 /// Runs about one finding, until the agenda wants no more.
 pub struct OneFinding {
@@ -65,19 +65,31 @@ impl Source for OneFinding {
         series::job_of(follow_up, name, 0, &self.options).ok()
     }
 
-    fn ended(&mut self, job: &Job, record: Record, outcome: &Outcome) -> Result<Option<()>, Error> {
+    fn ended(
+        &mut self,
+        job: &Job,
+        mut record: Record,
+        outcome: &Outcome,
+    ) -> Result<Option<()>, Error> {
         if !series::is_final(&record, outcome) {
             return Ok(None);
         }
 
-        // If the first run cannot start, no other will.
+        self.night.judge_start(&mut record);
+
+        // If the first run cannot start, no other will. That says nothing about the finding, whoever is to blame.
         let is_first = self
             .night
             .records
             .iter()
             .all(|earlier| earlier.worked_s == 0.0);
-        if is_first && !record.has_worked() && outcome.cut_short.is_none() {
-            return Err(Error::new(record.verdict(), record.sentence));
+        let has_started = record.has_worked() || !record.failures.is_empty();
+        if is_first && !has_started && outcome.cut_short.is_none() {
+            let code = match record.verdict() {
+                RunVerdict::Aborted(code) => code,
+                _ => exit::UNAVAILABLE,
+            };
+            return Err(Error::new(code, record.sentence));
         }
 
         let answer = match self.finding().answer(&record) {

@@ -84,7 +84,8 @@ impl Observer for Results<'_> {
         }
     }
 
-    fn ended(&mut self, job: &Job, record: Record, _: &Outcome) -> Result<(), Error> {
+    fn ended(&mut self, job: &Job, mut record: Record, _: &Outcome) -> Result<(), Error> {
+        self.night.judge_start(&mut record);
         self.note(&format!("{}: {}", job.name, record.result()));
 
         let has_failed = record.standing(self.known).verdict().blames_database();

@@ -91,7 +91,9 @@ impl Night {
         // The oldest journals do not name failures, so their failed runs are repeated in the same way.
         let needs_retry = |record: &&Record| match record.purpose {
             Purpose::Repeat(_) | Purpose::Experiment { .. } => false,
-            _ => record.lacked_time || record.failures.is_empty(),
+            _ => {
+                record.lacked_time || record.failures.is_empty() && record.start_crashes.is_empty()
+            }
         };
         let tonight = self.records.iter().filter(needs_retry);
 
@@ -111,8 +113,51 @@ impl Night {
         self.findings.iter().find(|finding| finding.id == id)
     }
 
+    /// Makes a run's crashes at the start its failures, if the system has worked tonight or they are a finding already.
+    ///
+    /// Until then a wrong system file or a broken build is the likelier cause, and no known failure may excuse that.
+    pub fn judge_start(&self, record: &mut Record) {
+        let has_worked = self
+            .records
+            .iter()
+            .any(|other| other.system == record.system && other.has_worked());
+
+        // A build that does not start says nothing about a crash under load, even if both are a SIGSEGV.
+        let is_finding = |crash: &RunFailure| {
+            self.findings.iter().any(|finding| {
+                finding.system == record.system
+                    && *finding.symptom() == crash.symptom
+                    && finding.example().circumstances.is_at_start
+            })
+        };
+
+        // An experiment may try a size or a setting that the database never had.
+        let is_experiment = matches!(record.purpose, Purpose::Experiment { .. });
+        if has_worked && !is_experiment || record.start_crashes.iter().any(is_finding) {
+            record.blame_start_crashes();
+        }
+    }
+
+    /// Blames the crashes at the start that came before a system first worked, and returns them.
+    fn blame_earlier_starts(&mut self, system: &str) -> Vec<Occurrence> {
+        let mut occurrences = Vec::new();
+
+        for (position, record) in self.records.iter_mut().enumerate() {
+            if record.system == system && !matches!(record.purpose, Purpose::Experiment { .. }) {
+                occurrences.extend(record.start_crashes.iter().map(|failure| Occurrence {
+                    failure: failure.clone(),
+                    record: position,
+                }));
+                record.blame_start_crashes();
+            }
+        }
+        occurrences
+    }
+
     /// Adds the result of a run.
     pub fn add(&mut self, mut record: Record) {
+        self.judge_start(&mut record);
+
         let position = self.records.len();
         let mut unfiled = Vec::new();
         let mut repeated = None;
@@ -156,6 +201,10 @@ impl Night {
             let is_missed =
                 finding.system == record.system && record.has_worked() && !finding.is_seen();
             finding.runs_since += u64::from(is_missed);
+        }
+
+        if record.has_worked() {
+            unfiled.extend(self.blame_earlier_starts(&record.system));
         }
 
         let failures = record.failures.iter().cloned();

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 
 use crate::findings::finding::{Finding, State};
 use crate::findings::night::Night;
+use crate::findings::obligations::Undecided;
 use crate::store::failures::{Entry, Known};
-use crate::store::obligations::{NotTested, Subject, Unmet};
+use crate::store::obligations::{NotTested, Unmet};
 use crate::store::record::{Purpose, Record, Standing};
 use crate::util::counts::counted;
 use crate::util::exit::{self, RunVerdict};
@@ -32,6 +33,8 @@ pub struct Summary<'a> {
     pub runs: Vec<&'a Record>,
     /// The findings. Those that fail the job come first, and among them the gravest.
     pub findings: Vec<&'a Finding>,
+    /// Checks and last commands that decided in no run.
+    pub undecided: Option<Undecided<'a>>,
 }
 
 impl<'a> Summary<'a> {
@@ -69,11 +72,21 @@ impl<'a> Summary<'a> {
             )
         });
 
+        let runs = Vec::from_iter(night.records.iter().filter(counts));
         Summary {
             night,
             known,
-            runs: night.records.iter().filter(counts).collect(),
+            undecided: Undecided::find(&runs, &night.records),
+            runs,
             findings,
+        }
+    }
+
+    /// Summarizes runs of one plan. They search for nothing, so a known failure excuses all that it has made impossible.
+    pub fn of_one_plan(night: &'a Night, known: &'a Known) -> Summary<'a> {
+        Summary {
+            undecided: None,
+            ..Summary::of(night, known)
         }
     }
 
@@ -100,7 +113,9 @@ impl<'a> Summary<'a> {
         let deciding = standings
             .into_iter()
             .filter(|standing| !(is_tolerated && *standing == Standing::Unproven));
-        let untested = self.only_surveyed().map(|_| RunVerdict::Unknown);
+
+        let is_untested = self.only_surveyed().is_some() || self.undecided.is_some();
+        let untested = is_untested.then_some(RunVerdict::Unknown);
         RunVerdict::worst(deciding.map(Standing::verdict).chain(untested))
     }
 
@@ -117,22 +132,10 @@ impl<'a> Summary<'a> {
         surveyed.difference(&searched).next().copied()
     }
 
-    /// Returns evidence that no other run makes up for: a check that hung, or a command that only ever lacked time.
+    /// Returns evidence that no other run makes up for, such as a check that hung.
     pub fn missing_check(&self) -> Option<&'a Unmet> {
-        let has_ever_ended = |name: &String, subject: &Subject| {
-            self.runs.iter().any(|run| {
-                run.commands_run.contains(name)
-                    && run.unmet.iter().all(|unmet| unmet.subject != *subject)
-            })
-        };
-
-        self.runs.iter().find_map(|run| {
-            run.unmet.iter().find(|unmet| match &unmet.subject {
-                _ if !unmet.is_forgivable() => true,
-                Subject::Command(name) => run.lacked_time && !has_ever_ended(name, &unmet.subject),
-                _ => false,
-            })
-        })
+        let mut gaps = self.runs.iter().flat_map(|run| &run.unmet);
+        gaps.find(|unmet| !unmet.is_forgivable())
     }
 
     /// Returns true if most runs of one of the systems proved nothing.

@@ -11,9 +11,9 @@ use crate::report::incident;
 use crate::report::{self, Run, power_loss};
 use crate::store;
 use crate::util::exit::RunVerdict;
+use crate::util::program;
 use crate::util::stdout::shown;
 use crate::util::terminal::{Colour, paint};
-use crate::util::program;
 
 /// Prints the verdict, the result of each check, and the path of the report.
 pub(crate) fn print(run: &Run, folder: &Path) {

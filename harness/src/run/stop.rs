@@ -17,8 +17,8 @@ use crate::run::progress::Progress;
 use crate::run::sought::Sought;
 use crate::store::failures::Known;
 use crate::util::exit::RunVerdict;
-use crate::util::signals::Interrupts;
 use crate::util::program;
+use crate::util::signals::Interrupts;
 
 /// Signal that stops the main phase. It also records whether the user caused it.
 #[derive(Clone, Default)]

@@ -31,6 +31,10 @@ pub struct Draws {
     dead: u32,
     /// True once a run other than the survey has ended.
     has_searched: bool,
+    /// True once a survey has ended, even without a measurement.
+    has_surveyed: bool,
+    /// True once the database has worked as a single node.
+    has_worked_alone: bool,
     _setups: Option<SharedSetups>,
 }
 
@@ -52,6 +56,8 @@ impl Draws {
             avoids: Vec::new(),
             around: None,
             has_searched: false,
+            has_surveyed: false,
+            has_worked_alone: false,
             slowest: Duration::ZERO,
             dead: 0,
         }
@@ -65,6 +71,11 @@ impl Draws {
     /// Returns true if the next run must measure the database, alone.
     pub fn needs_survey(&self) -> bool {
         self.fitted_swarm().is_some_and(Swarm::needs_survey)
+    }
+
+    /// Returns true if the next run is the first attempt at a survey.
+    pub fn needs_first_survey(&self) -> bool {
+        self.needs_survey() && !self.has_surveyed
     }
 
     /// Returns true if the database did not start in its latest runs.
@@ -151,6 +162,7 @@ impl Draws {
     /// Learns from a drawn run. Returns `None` if it only showed that the database does not start as a single node.
     pub fn learn(&mut self, job: &Job, mut record: Record, outcome: &Outcome) -> Option<Record> {
         self.has_searched |= job.purpose == Purpose::Search;
+        self.has_surveyed |= job.purpose == Purpose::Survey;
         record.avoided.clone_from(&job.avoids);
 
         let was_stopped = outcome.interrupted || outcome.cut_short.is_some();
@@ -158,7 +170,12 @@ impl Draws {
             self.options.learn_faults(&outcome.folder);
             return Some(record);
         }
-        record.tried = self.options.learn(&outcome.folder, outcome.usage)?;
+
+        // A database may refuse to be a single node with a panic. It is a crash only if a single node has worked.
+        self.has_worked_alone |= record.has_worked() && job.options.plan.layout().size() == 1;
+        if record.start_crashes.is_empty() || !self.has_worked_alone {
+            record.tried = self.options.learn(&outcome.folder, outcome.usage)?;
+        }
 
         if record.has_worked() {
             let around = outcome.took.saturating_sub(job.options.plan.stimulus.time);
@@ -170,7 +187,8 @@ impl Draws {
             return Some(record);
         }
 
-        // A system file that has passed the survey works, so a busy machine is the likely cause of a failed start.
+        // A system file that has passed the survey works, so a busy machine is the likely cause of a failed start
+        // without a crash.
         self.dead += 1;
         let has_passed_survey = self.fitted_swarm().is_some() && !self.needs_survey();
         record.is_stray_failed_start = record.reported == RunVerdict::Aborted(exit::UNAVAILABLE)

@@ -70,6 +70,8 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
             .assertions,
         unmet: verdict.unmet(),
         commands_run: verdict.commands_run(),
+        decided: Some(verdict.decided()),
+        start_crashes: RunFailure::at_start(directory, plan, &verdict),
         not_tested: verdict.not_tested,
         figures: verdict.figures,
         ..record
@@ -118,7 +120,8 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome, starved_s: u32) -> Record {
         excuse_deadlines(&mut record, starved_s);
     }
 
-    if !record.failures.is_empty() || record.lacked_time && record.purpose != Purpose::Survey {
+    let has_failures = !record.failures.is_empty() || !record.start_crashes.is_empty();
+    if has_failures || record.lacked_time && record.purpose != Purpose::Survey {
         record.reproducer = reproducer(&outcome.folder, plan).ok().map(Box::new);
     }
 
@@ -139,6 +142,7 @@ pub fn without_secrets(mut record: Record, options: &RunOptions) -> Record {
     let secrets = options.variables.secrets();
     secrets.mask_in(&mut record.sentence);
     secrets.mask_in(&mut record.failures);
+    secrets.mask_in(&mut record.start_crashes);
     secrets.mask_in(&mut record.assertions);
     secrets.mask_in(&mut record.unmet);
     record
@@ -231,6 +235,18 @@ mod tests {
         let mut valid = scripted::valid();
         cut_short(&mut valid, "the time was over", false);
         assert_eq!(standing(&valid), Standing::Unproven);
+    }
+
+    #[test]
+    fn the_journal_has_the_verdict_that_follows_from_the_facts() {
+        let mut record = scripted::valid();
+        cut_short(&mut record, "the time was over", false);
+        assert_eq!(record.reported, RunVerdict::Valid);
+
+        let stored = serde_json::json!(record);
+        assert_eq!(stored["exit_code"], 2);
+        let read: Record = serde_json::from_value(stored).unwrap();
+        assert_eq!(read.verdict(), RunVerdict::Unknown);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::store::assertions::Assertion;
 use crate::store::failures::{Known, RunFailure};
-use crate::store::obligations::{NotTested, Unmet};
+use crate::store::obligations::{NotTested, Shortfall, Subject, Unmet};
 use crate::store::plan::{Plan, ScheduledFault};
 use crate::store::tried::Tried;
 use crate::store::verdict::Figures;
@@ -75,12 +75,18 @@ pub struct Record {
     /// Names of the user's commands that ran.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commands_run: Vec<String>,
+    /// The checks that decided, and the final reads if they were answered. `None` in records of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decided: Option<Vec<Subject>>,
     /// True if a limit or a starved machine took time that the run needed. The next night repeats it first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacked_time: bool,
     /// True if the cluster did not start, although it usually does. A busy machine is the likely cause.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_stray_failed_start: bool,
+    /// Panics and fatal signals that kept the cluster from starting. They become failures once the system is known to work.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub start_crashes: Vec<RunFailure>,
     /// The functions and disk steps that an episode tried, and the combinations that it was the first to try.
     #[serde(default, skip_serializing_if = "Tried::is_empty")]
     pub tried: Tried,
@@ -204,7 +210,7 @@ impl Record {
     /// Returns the verdict, with all that the series knows beyond the run. Nothing else overrules a run.
     pub fn verdict(&self) -> RunVerdict {
         // The failures of a hindered run stay, but it is not valid: the rest could have shown something.
-        if self.lacked_time || self.is_stray_failed_start {
+        if self.lacked_time || self.is_stray_failed_start || self.has_crashed_at_start() {
             gravest(&self.failures).unwrap_or(RunVerdict::Unknown)
         } else {
             self.reported
@@ -236,6 +242,32 @@ impl Record {
     /// Returns true if the database failed: it broke a promise, did not recover, or lost a node.
     pub fn has_failed(&self) -> bool {
         self.verdict().blames_database()
+    }
+
+    /// Makes the crashes at the start failures of the run, because the system file is not their cause.
+    pub fn blame_start_crashes(&mut self) {
+        if self.start_crashes.is_empty() {
+            return;
+        }
+
+        self.failures.append(&mut self.start_crashes);
+        let gap = Subject::Records.unmet(Shortfall::Failure, "the cluster did not start");
+        self.unmet.extend(gap.unmet());
+    }
+
+    fn has_crashed_at_start(&self) -> bool {
+        !self.has_worked() && !self.failures.is_empty()
+    }
+
+    /// Returns true if the run has met this obligation. It knows checks, commands, final reads and the run's end.
+    pub fn has_shown(&self, subject: &Subject) -> bool {
+        let has_evidence = match (subject, &self.decided) {
+            (Subject::Command(name), _) => self.commands_run.contains(name),
+            (Subject::Records, _) | (_, None) => self.has_worked(),
+            (_, Some(decided)) => decided.contains(subject),
+        };
+
+        has_evidence && self.unmet.iter().all(|unmet| unmet.subject != *subject)
     }
 
     /// Returns true if the cluster started and the load ran.

@@ -109,6 +109,18 @@ impl VerdictFile {
         self.verdicts.iter().filter(is_unknown).map(unmet).collect()
     }
 
+    /// Returns the subjects that the run has shown, and that a night must show too. Commands have their own list.
+    pub fn decided(&self) -> Vec<Subject> {
+        let met = self
+            .obligations
+            .iter()
+            .filter(|obligation| obligation.unmet().is_none());
+
+        met.map(|obligation| obligation.subject.clone())
+            .filter(|subject| matches!(subject, Subject::Check(_) | Subject::FinalReads))
+            .collect()
+    }
+
     /// Returns the names of the commands of which a call ended by itself.
     pub fn commands_run(&self) -> Vec<String> {
         let name = |obligation: &Obligation| match (&obligation.subject, &obligation.answer) {

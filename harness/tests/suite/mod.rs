@@ -6,6 +6,7 @@ mod containers;
 mod effects;
 mod failures;
 mod findings;
+mod nights;
 mod obligations;
 mod sdks;
 

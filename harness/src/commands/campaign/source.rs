@@ -243,19 +243,26 @@ impl Campaign<'_> {
             return None;
         }
 
-        let numbered = (2..).map(|number| format!("{} ({number})", follow_up.title));
-        let name = [follow_up.title.clone()]
+        let name = self.free_name(&follow_up.title)?;
+        series::job_of(follow_up, name, position, &draws.options).ok()
+    }
+
+    /// Returns the title, with a number if a run has it already.
+    fn free_name(&self, title: &str) -> Option<String> {
+        let numbered = (2..).map(|number| format!("{title} ({number})"));
+
+        [title.to_owned()]
             .into_iter()
             .chain(numbered)
-            .find(|name| !self.names.contains(name))?;
-        series::job_of(follow_up, name, position, &draws.options).ok()
+            .find(|name| !self.names.contains(name))
     }
 
     /// Returns the next run of the queue, which stays there until its name is taken.
     fn fresh_job(&mut self, slot: &Slot) -> Option<Job> {
         while !self.is_all_dead() {
             let run = self.queue.peek()?.clone();
-            let Combination { system, draws, .. } = &self.combinations[run.combination];
+            let combination = &self.combinations[run.combination];
+            let Combination { system, draws, .. } = combination;
 
             if !self.names.contains(&run.name) && !self.is_dead(system) {
                 // A healthy run that the budget cuts short would make the night unknown. But one outlier must not end it.
@@ -267,7 +274,14 @@ impl Campaign<'_> {
                     .longest(left * 3 / 4)
                     .or(draws.longest(left))
                     .or(draws.after_survey(left).filter(|_| slot.running.is_empty()))?;
-                return Some(draws.job(run.name, run.combination, run.seed, longest));
+
+                // A survey gives no verdict, so it does not use up a round.
+                let name = if draws.needs_first_survey() {
+                    self.free_name(&format!("{}, survey", combination.name()))?
+                } else {
+                    run.name
+                };
+                return Some(draws.job(name, run.combination, run.seed, longest));
             }
             self.queue.next();
         }
@@ -331,6 +345,7 @@ impl Source for Campaign<'_> {
             .assertions
             .retain(|assertion| reach.grows_by(assertion));
 
+        self.night.judge_start(&mut record);
         self.night.add(record.clone());
         self.avoid_costly_findings();
 

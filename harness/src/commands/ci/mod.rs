@@ -89,7 +89,7 @@ impl<'a> Ci<'a> {
             has_page: false,
         };
         self.publish(
-            &Summary::of(&Night::default().with(records), &self.known),
+            &Summary::of_one_plan(&Night::default().with(records), &self.known),
             &ending,
         )
     }
@@ -265,6 +265,8 @@ impl<'a> Ci<'a> {
 fn why_unknown(summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> Option<String> {
     if let Some(gap) = summary.missing_check() {
         Some(gap.to_string())
+    } else if let Some(undecided) = &summary.undecided {
+        Some(undecided.to_string())
     } else if !ending.is_complete || summary.runs.is_empty() {
         Some("runs with a verdict are missing".into())
     } else if let Some(system) = summary.only_surveyed() {

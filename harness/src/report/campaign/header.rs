@@ -50,10 +50,12 @@ impl<'a> Header<'a> {
             } else {
                 "invalid"
             };
-            let reason = summary
-                .deciding_run(verdict)
-                .map_or("no run has a verdict", |run| &run.sentence);
-            return header(tone, verdict.word(), excerpt(reason, 2 * LONGEST_TITLE));
+            let reason = match (summary.deciding_run(verdict), &summary.undecided) {
+                (Some(run), _) => run.sentence.clone(),
+                (None, Some(undecided)) => undecided.to_string(),
+                (None, None) => "no run has a verdict".into(),
+            };
+            return header(tone, verdict.word(), excerpt(&reason, 2 * LONGEST_TITLE));
         }
 
         let open = summary.findings.iter().filter(|finding| {

@@ -40,6 +40,9 @@ pub struct Circumstances {
     /// Names of the system file's clues that a node has logged.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub clues: BTreeSet<String>,
+    /// True if the failure kept the cluster from starting.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_at_start: bool,
 }
 
 impl Circumstances {
@@ -82,6 +85,7 @@ impl Circumstances {
                 .ending
                 .map(|ending| ending.clues.clone())
                 .unwrap_or_default(),
+            is_at_start: false,
         }
     }
 

@@ -15,6 +15,7 @@ mod known;
 mod legacy;
 mod offer;
 mod output;
+mod start;
 mod symptom;
 #[cfg(test)]
 mod tests;

@@ -1,0 +1,123 @@
+//! Tells a crash at the start from a start that failed because of the system file or a busy machine.
+
+use std::path::Path;
+
+use nix::sys::signal::Signal;
+
+use crate::store::cause::{self, Cause, Sign, Status};
+use crate::store::failures::{Detection, Records, RunFailure};
+use crate::store::plan::Plan;
+use crate::store::verdict::{Figures, VerdictFile};
+use crate::util::exit::RunVerdict;
+
+/// Signals that a program brings on itself. Others, such as SIGKILL, may come from the machine.
+const FATAL_SIGNALS: [Signal; 6] = [
+    Signal::SIGSEGV,
+    Signal::SIGABRT,
+    Signal::SIGBUS,
+    Signal::SIGILL,
+    Signal::SIGFPE,
+    Signal::SIGTRAP,
+];
+/// A shell or an init process adds this to the number of the signal that killed its child.
+const SIGNAL_OFFSET: i32 = 128;
+
+impl RunFailure {
+    /// Returns the panics and fatal signals that kept the cluster of a stored run from starting.
+    pub fn at_start(directory: &Path, plan: &Plan, file: &VerdictFile) -> Vec<RunFailure> {
+        // A known crash must not excuse an assertion that failed before it.
+        if file.figures.is_some() || file.verdict == RunVerdict::Invalid {
+            return Vec::new();
+        }
+
+        let mut detections = Vec::new();
+        for verdict in &file.verdicts {
+            let causes = cause::of(verdict);
+            let crashes = causes.iter().filter(|cause| is_crash(cause));
+            detections.extend(
+                crashes
+                    .filter_map(|cause| Detection::cause(cause, directory))
+                    .map(|detection| detection.by(&verdict.checker)),
+            );
+        }
+
+        let run = Records {
+            directory,
+            plan,
+            ending: None,
+            injections: &[],
+            observations: &[],
+        };
+        let mut crashes = RunFailure::from_detections(detections, run, &Figures::default());
+        for crash in &mut crashes {
+            crash.circumstances.is_at_start = true;
+        }
+        crashes
+    }
+}
+
+fn is_crash(cause: &Cause) -> bool {
+    let sign = cause.line.as_ref().map(|line| line.sign);
+    let Some(end) = &cause.end else {
+        // A node may survive a line that matches a pattern of the system file.
+        return sign == Some(Sign::Panic);
+    };
+
+    let signal = match end.status {
+        Status::Signal(number) => number,
+        Status::Code(code) => code - SIGNAL_OFFSET,
+    };
+    let is_fatal = Signal::try_from(signal).is_ok_and(|signal| FATAL_SIGNALS.contains(&signal));
+
+    is_fatal || sign >= Some(Sign::Panic)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::cause::{End, Kind, LogLine};
+
+    fn cause(status: Option<Status>, sign: Sign) -> Cause {
+        Cause {
+            kind: Kind::FailedStart,
+            node: "n1".into(),
+            time_ns: 0,
+            exit: None,
+            end: status.map(|status| End {
+                program: None,
+                status,
+            }),
+            waits_for: None,
+            line: Some(LogLine {
+                log: "nodes/n1.log".into(),
+                offset: 0,
+                number: 1,
+                text: String::new(),
+                message: String::new(),
+                function: None,
+                sign,
+            }),
+        }
+    }
+
+    #[test]
+    fn only_a_panic_or_a_fatal_signal_makes_a_failed_start_a_crash() {
+        for (status, sign, expected) in [
+            (Some(Status::Code(2)), Sign::Panic, true),
+            (Some(Status::Code(2)), Sign::Pattern, true),
+            (Some(Status::Signal(11)), Sign::LastLine, true),
+            (Some(Status::Code(134)), Sign::LastLine, true),
+            (None, Sign::Panic, true),
+            (Some(Status::Code(1)), Sign::Fatal, false),
+            (Some(Status::Code(11)), Sign::Error, false),
+            (Some(Status::Signal(9)), Sign::LastLine, false),
+            (None, Sign::Pattern, false),
+        ] {
+            assert_eq!(
+                is_crash(&cause(status, sign)),
+                expected,
+                "{status:?} {sign:?}"
+            );
+        }
+    }
+}
