@@ -95,7 +95,7 @@ impl Source for OneFinding {
         let answer = match self.finding().answer(&record) {
             Answer::Failed(..) => "it failed".into(),
             Answer::Passed => "it did not fail".into(),
-            Answer::Inconclusive => format!("no verdict on it, {}", record.result()),
+            Answer::Inconclusive(doubt) => format!("no verdict on it: {doubt}"),
         };
         Progress::new(self.options.shown.style).say(&format!("{}: {answer}", job.name));
 

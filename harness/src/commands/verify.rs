@@ -13,7 +13,7 @@ use crate::run::progress::{Progress, Style};
 use crate::scheduler::{Limits, Scheduler, short_jobs};
 use crate::series;
 use crate::store::{self, cannot_write};
-use crate::util::exit::{Error, RunVerdict};
+use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::stdout::{self, print_line};
 
 /// Repeats a finding as often as its rate demands. Returns its own exit code if it shows, 0 if it is gone, and else 2.
@@ -23,8 +23,25 @@ use crate::util::stdout::{self, print_line};
 pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
     run::check_installed(options)?;
 
-    let rate = finding.examination.reproduced();
-    Progress::new(options.shown.style).say(&match rate.passes_needed() {
+    if let Some(reason) = finding.ruled_out_by(&options.plan.contract) {
+        let text = format!("no repeat can show {}, because {reason}", finding.id);
+        return Err(Error::new(exit::UNAVAILABLE, text));
+    }
+
+    let repeated = finding.examination.repeated();
+    let rate = repeated.map(|case| case.rate).unwrap_or_default();
+
+    // What the campaign's nights saw of other builds says nothing about this one.
+    let memory = Memory {
+        findings: vec![finding],
+        ..Memory::default()
+    };
+    let mut night = Night::after(memory, &[]);
+    let finding = &mut night.findings[0];
+    finding.system.clone_from(&options.plan.target.system);
+    finding.reopen();
+
+    Progress::new(options.shown.style).say(&match finding.passes_needed() {
         Some(needed) => format!(
             "{} failed in {rate}, so it takes {needed} valid repeats to call it gone",
             finding.id
@@ -34,17 +51,6 @@ pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<RunVer
             finding.id
         ),
     });
-
-    // What the campaign's nights saw of other builds says nothing about this one.
-    let mut night = Night::after(
-        Memory {
-            findings: vec![finding],
-            ..Memory::default()
-        },
-        &[],
-    );
-    night.findings[0].system = options.plan.target.system.clone();
-    night.findings[0].reopen();
 
     let mut source = OneFinding::new(night, options.clone(), |agenda, finding| {
         agenda.verification(finding)
@@ -88,7 +94,7 @@ fn print(
         .records
         .iter()
         .find_map(|record| match finding.answer(record) {
-            Answer::Failed(_, run) => Some(options.out.join(run?)),
+            Answer::Failed(_, record) => Some(options.out.join(record.run.as_ref()?)),
             _ => None,
         });
     if let Some(run) = &failed {
@@ -97,13 +103,17 @@ fn print(
 
     let report = failed.map(|run| run.join(store::REPORT));
     let counts = finding.tonight;
-    let text = format!(
+    let mut text = format!(
         "{answer}: {}. Repeats: {} failed, {} valid, {} without a verdict on it.",
         finding.symptom().title(),
         counts.seen,
         counts.passed,
         counts.inconclusive
     );
+
+    if finding.state() == State::Open && !finding.is_seen() {
+        text += &format!(" {}", why_unknown(finding));
+    }
 
     if options.shown.style == Style::JsonLines {
         stdout::json(
@@ -116,4 +126,15 @@ fn print(
         print_line!("  report: {}", report.display());
     }
     Ok(())
+}
+
+fn why_unknown(finding: &Finding) -> String {
+    match &finding.doubt {
+        Some(doubt) if finding.tonight.inconclusive > finding.tonight.passed => format!("Reason: {doubt}."),
+        _ if finding.is_unchanged => {
+            "Reason: the programs, the system file, the commands and the flags are those with which it last failed.".into()
+        }
+        _ if finding.passes_needed().is_none() => "Reason: it never reproduced, so valid repeats show nothing.".into(),
+        _ => "Reason: too few valid repeats.".into(),
+    }
 }

@@ -96,12 +96,12 @@ impl Agenda<'_> {
 
     /// Returns the next experiments on the `most` gravest findings that are not known.
     pub fn experiments(self, known: &Known, most: usize) -> Vec<FollowUp> {
-        // On a fixed build every control would pass, so a finding must have shown tonight.
-        let mut findings = Vec::from_iter(self.night.findings.iter().filter(|finding| {
-            finding.is_seen()
-                && !finding.examination.experiments().is_empty()
-                && finding.entry(known).is_none()
-        }));
+        let mut findings = Vec::from_iter(
+            self.night
+                .findings
+                .iter()
+                .filter(|finding| can_be_examined(finding) && finding.entry(known).is_none()),
+        );
         findings
             .sort_by_key(|finding| (finding.examination.has_controls(), finding.symptom().class));
 
@@ -110,6 +110,16 @@ impl Agenda<'_> {
             .take(most)
             .filter_map(|finding| self.experiment(finding))
             .collect()
+    }
+
+    /// Returns true if the gravest finding that can be examined has no result of a control yet.
+    pub fn lacks_first_control(self, known: &Known) -> bool {
+        let all = self.night.findings.iter();
+        let unknown =
+            all.filter(|finding| can_be_examined(finding) && finding.entry(known).is_none());
+
+        let gravest = unknown.min_by_key(|finding| finding.symptom().class);
+        gravest.is_some_and(|finding| finding.examination.claims().is_empty())
     }
 
     /// Returns the next repeat of a finding that the user asks about. One without a rate gets more tries than in a night.
@@ -141,7 +151,7 @@ impl Agenda<'_> {
             system: finding.system.clone(),
             symptom: Some(finding.symptom().clone()),
             stimulus: extended(
-                &finding.examination.smallest()?.plan,
+                &finding.examination.repeated()?.plan,
                 finding.tonight.inconclusive,
             ),
             is_alone: false,
@@ -187,6 +197,16 @@ impl Agenda<'_> {
             .filter(|running| *running == purpose)
             .count() as u32
     }
+}
+
+/// Returns true if a finding has open experiments that tonight's build can answer.
+fn can_be_examined(finding: &Finding) -> bool {
+    // On a fixed build every control would pass, and no reduction would fail. A confirmation that fails shows the bug.
+    let is_there = finding.is_seen() || finding.is_unchanged;
+    let mut open = finding.examination.experiments().iter();
+
+    finding.misfit.is_none()
+        && open.any(|experiment| is_there || matches!(experiment.question, Question::Confirm(_)))
 }
 
 fn nights_untested(finding: &Finding) -> usize {

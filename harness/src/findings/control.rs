@@ -88,6 +88,22 @@ impl Control {
         }
     }
 
+    /// Returns true if it takes faults away, or a part of their harm.
+    pub fn is_about_faults(self) -> bool {
+        !matches!(self, Control::ThreeNodes | Control::Alone)
+    }
+
+    /// Describes the change briefly: `without a fault`.
+    fn short_condition(self) -> &'static str {
+        match self {
+            Control::KilledProcess => "without a power loss",
+            Control::NoFaults => "without a fault",
+            Control::NoCrash => "without a crash",
+            Control::Alone => "on an idle machine",
+            Control::ThreeNodes | Control::Ext4 => self.condition(),
+        }
+    }
+
     /// Returns what it means if the control passes, and what it means if it fails.
     fn meanings(self) -> [&'static str; 2] {
         match self {
@@ -116,9 +132,14 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// Returns true if the counts show that the failure needs what the control took away.
+    /// Returns true if the counts show that the failure is much rarer without what the control took away.
     pub fn shows_need(&self) -> bool {
         self.rate.failed == 0 && self.baseline.chance_of(self.rate.tries) < CHANCE
+    }
+
+    /// Returns true if the control has passed so often that the failure may be said to need what it took away.
+    pub fn is_conclusive(&self) -> bool {
+        self.shows_need() && self.rate.tries >= self.baseline.passes_for_need()
     }
 
     /// Adds the need that the control has shown, if a known entry can express it.
@@ -134,10 +155,14 @@ impl Claim {
         }
     }
 
-    /// Returns the claim with its counts: `Needs a fault: failed in 0 of 8 tries without faults.`
+    /// Returns the claim with its counts: `Much rarer without a fault (0 of 4, against 5 of 5).`
     pub fn sentence(&self) -> String {
         if self.rate.tries == 0 {
             return format!("No run {} had a verdict on it.", self.control.condition());
+        }
+
+        if self.shows_need() && !self.is_conclusive() {
+            return self.as_rarer();
         }
 
         let [needed, not_needed] = self.control.meanings();
@@ -154,5 +179,20 @@ impl Claim {
             self.rate,
             self.control.condition()
         )
+    }
+
+    fn as_rarer(&self) -> String {
+        let Rate { failed, tries } = self.baseline;
+        let mut sentence = format!(
+            "Much rarer {} (0 of {}, against {failed} of {tries}).",
+            self.control.short_condition(),
+            self.rate.tries
+        );
+
+        // Idle here means only that Ordeal ran nothing else.
+        if self.control == Control::Alone {
+            sentence += " Those tries ran alone on the machine.";
+        }
+        sentence
     }
 }

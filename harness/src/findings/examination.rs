@@ -17,6 +17,7 @@ use crate::findings::rate::Rate;
 use crate::findings::reduction::{self, Reduction};
 use crate::store::plan::{Plan, Stimulus};
 use crate::store::record::{Freedom, Reproducer};
+use crate::util::clock::whole_seconds;
 
 /// Most original plans that take turns until one fails again. A failed run gives up to two.
 const MOST_ORIGINALS: usize = 10;
@@ -25,8 +26,14 @@ const AFTER_FAILURE: Duration = Duration::from_secs(1);
 /// Seconds of unusual overhead until the controls no longer wait for the shrinking. A smaller
 /// plan makes the controls cheaper, but not a start or the wait for a failed recovery.
 const CONTROLS_AFTER_S: f64 = 50.0;
+/// Number of reductions that a slow database gets before its controls, unless one succeeds.
+const FIRST_REDUCTIONS: usize = 3;
 /// Seconds beyond its plan that any run may take.
 const USUAL_OVERHEAD_S: f64 = 10.0;
+/// Time that a control, too, waits for its cluster after the main phase.
+const USUAL_RECOVERY: Duration = Duration::from_millis(50);
+/// Most tries of a control that shall show a need. A rarer failure keeps the weaker claim.
+const MOST_TRIES_FOR_NEED: u32 = 60;
 /// A plan that fails this often is convenient to debug with, even if its measurement was lucky.
 const CONVENIENT: f64 = 0.8;
 
@@ -56,6 +63,9 @@ pub struct Examination {
     rejected: Vec<Reduction>,
     /// Results of the controls. `None` until they begin.
     claims: Option<Vec<Claim>>,
+    /// True if the controls have got their further tries.
+    #[serde(default)]
+    has_extended: bool,
     /// Experiments that need more runs.
     open: Vec<Experiment>,
     experiments: u32,
@@ -147,6 +157,17 @@ impl Examination {
         &self.open
     }
 
+    /// Returns the open experiment with this number.
+    pub fn experiment(&self, number: u32) -> Option<&Experiment> {
+        self.open.iter().find(|open| open.number == number)
+    }
+
+    /// Returns true if this control has shown that the failure is much rarer under it.
+    pub fn needs(&self, control: Control) -> bool {
+        let mut claims = self.claims().iter();
+        claims.any(|claim| claim.control == control && claim.shows_need())
+    }
+
     /// Returns the results of the controls.
     pub fn claims(&self) -> &[Claim] {
         self.claims.as_deref().unwrap_or_default()
@@ -169,7 +190,13 @@ impl Examination {
         self.cases.last().or(self.original())
     }
 
-    /// Returns what experiments may change in that plan.
+    /// Returns the plan that tests whether the failure is gone: the smallest one whose rate was measured. A reduction
+    /// may have been accepted by luck.
+    pub fn repeated(&self) -> Option<&Case> {
+        self.cases.first().or(self.original())
+    }
+
+    /// Returns what experiments may change in the smallest plan.
     pub fn freedom(&self) -> Option<&Freedom> {
         Some(&self.originals[self.best_original()?].freedom)
     }
@@ -196,20 +223,20 @@ impl Examination {
             .filter_map(|case| case.run.as_deref())
     }
 
-    /// Counts a repeat of the smallest plan that failed after `passes` valid ones.
-    pub fn count_repeats(&mut self, passes: u32, failure: Answer<'_>) {
+    /// Counts a repeat that failed after `passes` valid ones.
+    pub fn count_repeats(&mut self, passes: u32, failure: &Answer<'_>) {
         let original = self
             .best_original()
             .map(|best| &mut self.originals[best].case);
 
-        if let Some(case) = self.cases.last_mut().or(original) {
+        if let Some(case) = self.cases.first_mut().or(original) {
             case.rate.tries += passes;
             case.count(failure);
         }
     }
 
     /// Counts a run of the experiment with this number, unless that has its answer already.
-    pub fn count(&mut self, number: u32, answer: Answer<'_>, took_s: f64) {
+    pub fn count(&mut self, number: u32, answer: &Answer<'_>, took_s: f64) {
         let Some(position) = self.open.iter().position(|open| open.number == number) else {
             return;
         };
@@ -260,11 +287,12 @@ impl Examination {
                         !matches!(rejected, Reduction::DropFaults(_) | Reduction::IdleTime)
                     });
                 }
-                if case.plan.stimulus.schedule.is_empty() {
-                    // The controls were about faults that the failure does not need.
-                    self.claims
-                        .iter_mut()
-                        .for_each(|claims| claims.retain(|claim| claim.rate.failed > 0));
+                // The controls about faults are obsolete if the failure needs none.
+                if case.plan.stimulus.schedule.is_empty()
+                    && let Some(claims) = &mut self.claims
+                {
+                    claims
+                        .retain(|claim| claim.rate.failed > 0 || !claim.control.is_about_faults());
                 }
                 self.accepted.push(reduction);
                 self.cases.push(case);
@@ -284,7 +312,13 @@ impl Examination {
                     self.rejected.push(Reduction::NoFaults);
                 }
 
+                // A longer control that had to give up says less than the first one.
+                if claim.rate.failed == 0 && !claim.is_conclusive() && self.needs(control) {
+                    return;
+                }
+
                 let claims = self.claims.get_or_insert_default();
+                claims.retain(|earlier| earlier.control != control);
                 claims.push(claim);
                 claims.sort_by_key(|claim| claim.control);
             }
@@ -346,6 +380,15 @@ impl Examination {
         self.accepted.clear();
     }
 
+    /// Returns true if the runs are so slow that the controls wait for no further reduction.
+    fn is_due_for_controls(&self) -> bool {
+        let original = self.original().map(|case| &case.plan);
+        let has_shrunk = self.cases.last().map(|case| &case.plan) != original;
+
+        self.overhead_s >= CONTROLS_AFTER_S
+            && (has_shrunk || self.rejected.len() >= FIRST_REDUCTIONS)
+    }
+
     fn can_triple(&self, plan: &Plan) -> bool {
         !self.has_tripled && plan.stimulus.schedule.len() == 1
     }
@@ -364,8 +407,7 @@ impl Examination {
         let reduction = self
             .next_reduction(&smallest.plan.stimulus, &freedom)
             .filter(|(reduction, _)| {
-                self.claims.is_some()
-                    || !reduction.is_detail() && self.overhead_s < CONTROLS_AFTER_S
+                self.claims.is_some() || !reduction.is_detail() && !self.is_due_for_controls()
             });
         let is_rare = self.is_measured && self.measured.share() < CONVENIENT;
         let tripled =
@@ -387,18 +429,47 @@ impl Examination {
                 smallest.plan.clone().into(),
                 self.measured,
             );
-        } else if self.claims.is_none()
-            && let Some(failure) = &smallest.failure
-        {
+        } else if self.claims.is_none() && smallest.failure.is_some() {
             self.claims = Some(Vec::new());
             for control in Control::ALL {
-                if let Some(stimulus) =
-                    control.stimulus(&smallest.plan, &failure.circumstances, &freedom)
-                {
-                    self.ask(Question::Control(control), case_of(stimulus), self.measured);
-                }
+                self.ask_control(control, 0);
             }
         }
+    }
+
+    /// Gives the controls that have passed enough tries to show a need, once the rest is done.
+    pub fn extend_controls(&mut self) {
+        let tries = self.measured.passes_for_need();
+        if !self.open.is_empty() || self.has_extended || tries > MOST_TRIES_FOR_NEED {
+            return;
+        }
+
+        // To empty the machine so often would cost the night too much.
+        for claim in self.claims().to_vec() {
+            if claim.shows_need() && !claim.is_conclusive() && claim.control != Control::Alone {
+                self.has_extended = true;
+                self.ask_control(claim.control, tries);
+            }
+        }
+    }
+
+    /// Opens a control of the smallest plan, if it applies.
+    fn ask_control(&mut self, control: Control, least_tries: u32) -> Option<()> {
+        let smallest = self.cases.last()?;
+        let circumstances = &smallest.failure.as_ref()?.circumstances;
+        let mut stimulus = control.stimulus(&smallest.plan, circumstances, self.freedom()?)?;
+
+        // A slow restart may have been all that a fault did for the failure, so the control lasts as long.
+        if control != Control::Alone {
+            let overtime = smallest.exercise.as_ref().map(|failed| failed.overtime);
+            stimulus.time +=
+                whole_seconds(overtime.unwrap_or_default().saturating_sub(USUAL_RECOVERY));
+        }
+
+        let case = Case::from(smallest.plan.with(stimulus));
+        self.ask(Question::Control(control), case, self.measured);
+        self.open.last_mut()?.least_tries = least_tries;
+        Some(())
     }
 
     /// Gives the next round to the most promising original.
@@ -454,6 +525,7 @@ impl Examination {
             case,
             baseline,
             inconclusive: 0,
+            least_tries: 0,
         });
     }
 }

@@ -5,8 +5,10 @@ use serde::{Deserialize, Serialize};
 use crate::findings::control::Control;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::Reduction;
+use crate::store::exercise::{Doubt, Exercise};
 use crate::store::failures::RunFailure;
 use crate::store::plan::Plan;
+use crate::store::record::Record;
 
 /// Rates are measured in rounds of this many runs. A failing run may end sooner than a valid one, so a part of a
 /// round would be biased.
@@ -37,6 +39,9 @@ pub struct Case {
     pub failure: Option<RunFailure>,
     /// Directory of that run.
     pub run: Option<String>,
+    /// What all of its failing runs did. `None` if it has not failed, or only in an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exercise: Option<Exercise>,
 }
 
 impl From<Plan> for Case {
@@ -46,29 +51,36 @@ impl From<Plan> for Case {
             rate: Rate::default(),
             failure: None,
             run: None,
+            exercise: None,
         }
     }
 }
 
 /// What one run says about a finding.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub enum Answer<'a> {
-    /// It had this failure, in this directory.
-    Failed(&'a RunFailure, Option<&'a str>),
-    /// It had all its evidence, and did not have the failure.
+    /// It had this failure.
+    Failed(&'a RunFailure, &'a Record),
+    /// It could have shown the failure, and did not.
     Passed,
-    /// It lacked evidence, or had another failure that may hide this one.
-    Inconclusive,
+    /// It may have missed the failure.
+    Inconclusive(Doubt),
 }
 
 impl Case {
     /// Counts a run.
-    pub fn count(&mut self, answer: Answer<'_>) {
+    pub fn count(&mut self, answer: &Answer<'_>) {
         self.rate.count(matches!(answer, Answer::Failed(..)));
+        let Answer::Failed(failure, record) = answer else {
+            return;
+        };
 
-        if let Answer::Failed(failure, run) = answer {
-            self.failure = Some(failure.clone().abridged());
-            self.run = run.map(String::from);
+        self.failure = Some((*failure).clone().abridged());
+        self.run.clone_from(&record.run);
+        match (&mut self.exercise, &record.exercise) {
+            (Some(common), Some(exercise)) => common.keep_common(exercise),
+            (common @ None, exercise) => common.clone_from(exercise),
+            (Some(_), None) => {}
         }
     }
 }
@@ -102,14 +114,17 @@ pub struct Experiment {
     pub baseline: Rate,
     /// Number of a control's runs that had no verdict.
     pub inconclusive: u32,
+    /// Fewest valid runs of a control, if it shall show more than that the failure is rarer.
+    #[serde(default)]
+    pub least_tries: u32,
 }
 
 impl Experiment {
     /// Counts a run.
-    pub fn count(&mut self, answer: Answer<'_>) {
+    pub fn count(&mut self, answer: &Answer<'_>) {
         // A control claims that a failure is absent, and only a run with evidence can show that.
         match (&self.question, answer) {
-            (Question::Control(_), Answer::Inconclusive) => self.inconclusive += 1,
+            (Question::Control(_), Answer::Inconclusive(_)) => self.inconclusive += 1,
             _ => self.case.count(answer),
         }
     }
@@ -143,7 +158,10 @@ impl Experiment {
                     (fewest..most).find(|passes| self.baseline.chance_of(*passes) < CONTROL_CHANCE);
 
                 // One failure answers the question, so further runs wait until some have passed.
-                let left = enough.unwrap_or(most).saturating_sub(tries);
+                let left = enough
+                    .unwrap_or(most)
+                    .max(self.least_tries)
+                    .saturating_sub(tries);
                 left.min(tries_for(1.0) + tries)
             }
         }

@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::findings::control::Control;
 use crate::findings::examination::Examination;
 use crate::findings::experiment::{Answer, MOST_INCONCLUSIVE};
+use crate::store::build::Build;
+use crate::store::exercise::Doubt;
 use crate::store::failures::{Entry, Known, Needs, RunFailure, Symptom};
 use crate::store::record::{Purpose, Record};
 use crate::util::word::word_enum;
@@ -25,7 +27,7 @@ word_enum! {
         Back = "back",
         /// It was seen in an earlier night, and is not shown to be gone.
         Open = "open",
-        /// So many repeats were valid that chance does not explain them.
+        /// The build has changed, and so many repeats were valid that chance does not explain them.
         Gone = "gone",
     }
 }
@@ -82,6 +84,21 @@ pub struct Finding {
     pub tonight: Counts,
     /// Number of valid repeats since the last sighting.
     pub passes: u32,
+    /// Number of those that tested the build of the last sighting. They do not help to make it gone.
+    #[serde(default)]
+    pub unchanged_passes: u32,
+    /// The build of the last sighting. `None` if an earlier release saw it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<Build>,
+    /// True if tonight tests that build.
+    #[serde(default)]
+    pub is_unchanged: bool,
+    /// Number of earlier nights that saw it.
+    #[serde(default)]
+    pub nights_seen: u32,
+    /// The reason why the latest of tonight's repeats without a verdict on it had none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<Doubt>,
     /// Number of runs of its system since the last night that saw it.
     pub runs_since: u64,
     /// Other symptoms of runs that had it. They evidently do not hide it.
@@ -118,6 +135,11 @@ impl Finding {
             nights: Vec::new(),
             tonight: Counts::default(),
             passes: 0,
+            unchanged_passes: 0,
+            build: None,
+            is_unchanged: false,
+            nights_seen: 0,
+            doubt: None,
             runs_since: 0,
             companions: BTreeSet::new(),
             misfit: None,
@@ -149,16 +171,26 @@ impl Finding {
         match self.before {
             None => State::New,
             Some(State::Gone) if self.is_seen() => State::Back,
+            Some(_) if self.is_unchanged => State::Open,
             Some(State::Gone) => State::Gone,
             Some(_) if !self.is_seen() && self.passes_missing() == Some(0) => State::Gone,
             Some(_) => State::Open,
         }
     }
 
+    /// Returns how many valid repeats of another build show that it is gone. `None` if it never reproduced.
+    pub fn passes_needed(&self) -> Option<u32> {
+        let rate = self.examination.repeated()?.rate;
+        let remembered = self.nights.iter().filter(|night| night.seen > 0).count();
+
+        // Earlier releases did not count the nights.
+        rate.passes_needed(self.nights_seen.max(remembered as u32))
+    }
+
     /// Returns how many more valid repeats it needs to be gone. `None` if it never reproduced.
     pub fn passes_missing(&self) -> Option<u32> {
-        let needed = self.examination.reproduced().passes_needed()?;
-        Some(needed.saturating_sub(self.passes))
+        let counting = self.passes.saturating_sub(self.unchanged_passes);
+        Some(self.passes_needed()?.saturating_sub(counting))
     }
 
     /// Returns how many more repeats it wants tonight.
@@ -173,11 +205,13 @@ impl Finding {
             return 0;
         }
 
-        match self.examination.reproduced().passes_needed() {
+        match self.passes_needed() {
+            // These repeats can only show it once more.
+            Some(needed) if self.is_unchanged => needed.saturating_sub(passed),
             Some(needed) if self.before == Some(State::Gone) => {
                 needed.min(REGRESSION_TRIES).saturating_sub(passed)
             }
-            Some(needed) => needed.saturating_sub(self.passes),
+            Some(_) => self.passes_missing().unwrap_or(0),
             None => 1u32.saturating_sub(passed + inconclusive),
         }
     }
@@ -193,9 +227,7 @@ impl Finding {
 
     /// Returns true if a failure has this symptom, and its run had all that the finding needs.
     pub fn explains(&self, failure: &RunFailure) -> bool {
-        let mut claims = self.examination.claims().iter();
-        let needs_fault =
-            claims.any(|claim| claim.control == Control::NoFaults && claim.shows_need());
+        let needs_fault = self.examination.needs(Control::NoFaults);
         let lacks_fault = needs_fault && failure.circumstances.faults.is_empty();
 
         failure.symptom == *self.symptom()
@@ -218,19 +250,20 @@ impl Finding {
             .try_fold(None, |_, failure| known.entry(failure).map(Some))?
     }
 
-    /// Returns what a run says about this finding.
-    pub fn answer<'a>(&self, record: &'a Record) -> Answer<'a> {
-        let failures = || record.failures.iter();
-        if let Some(failure) = failures().find(|failure| failure.symptom == *self.symptom()) {
-            return Answer::Failed(failure, record.run.as_deref());
+    /// Notes which build a run of its system has tested.
+    pub(super) fn note_build(&mut self, record: &Record) {
+        if let Some(tested) = &record.build {
+            self.is_unchanged = self
+                .build
+                .as_ref()
+                .is_some_and(|failed| failed.is_same_as(tested));
         }
+    }
 
-        let may_be_hidden = failures().any(|failure| !self.companions.contains(&failure.symptom));
-        if record.has_evidence() && !may_be_hidden {
-            Answer::Passed
-        } else {
-            Answer::Inconclusive
-        }
+    /// Notes that the build of this run has the bug.
+    pub(super) fn note_broken_build(&mut self, record: &Record) {
+        self.build.clone_from(&record.build);
+        self.is_unchanged = self.build.is_some();
     }
 
     /// Counts a repeat. A failure is also an occurrence, which the caller adds.
@@ -239,8 +272,12 @@ impl Finding {
             Answer::Passed => {
                 self.tonight.passed += 1;
                 self.passes += u32::from(!self.is_seen());
+                self.unchanged_passes += u32::from(!self.is_seen() && self.is_unchanged);
             }
-            Answer::Inconclusive => self.tonight.inconclusive += 1,
+            Answer::Inconclusive(doubt) => {
+                self.tonight.inconclusive += 1;
+                self.doubt = Some(doubt);
+            }
             failure => {
                 // Valid repeats of a fixed build say nothing about the rate of a broken one.
                 let was_fixed = self.before == Some(State::Gone);
@@ -250,15 +287,17 @@ impl Finding {
                     self.passes
                 };
 
-                self.examination.count_repeats(passes, failure);
-                self.passes = 0;
+                self.examination.count_repeats(passes, &failure);
+                self.forget_passes();
             }
         }
     }
 
     /// Adds a failure of this record.
     pub(super) fn add(&mut self, occurrence: Occurrence, record: &Record) {
-        if let Some(reproducer) = &record.reproducer {
+        let is_own_experiment =
+            matches!(&record.purpose, Purpose::Experiment { finding, .. } if *finding == self.id);
+        if let Some(reproducer) = record.reproducer.as_ref().filter(|_| !is_own_experiment) {
             let is_own_repeat = record.purpose == Purpose::Repeat(self.id.clone());
             if !is_own_repeat && self.has_stale_plan() {
                 self.examination.restart();
@@ -278,7 +317,8 @@ impl Finding {
 
         self.last = Sighting::of(&occurrence.failure, record);
         self.failure = occurrence.failure.clone().abridged();
-        self.passes = 0;
+        self.note_broken_build(record);
+        self.forget_passes();
         self.runs_since = 0;
         self.occurrences.push(occurrence);
         self.tonight.seen = self.records().len() as u32;
@@ -318,16 +358,27 @@ impl Finding {
     /// Forgets its valid repeats, because another build is tested.
     pub fn reopen(&mut self) {
         self.before = Some(State::Open);
+        self.forget_passes();
+    }
+
+    fn forget_passes(&mut self) {
         self.passes = 0;
+        self.unchanged_passes = 0;
     }
 
     /// Makes tonight the last night.
     pub(super) fn begin_night(&mut self) {
         self.before = Some(self.state());
+        self.nights_seen += u32::from(self.is_seen());
         self.nights.push(std::mem::take(&mut self.tonight));
         self.nights
             .drain(..self.nights.len().saturating_sub(NIGHTS));
         self.occurrences.clear();
         self.misfit = None;
+        self.doubt = None;
+
+        // Only a run shows which build tonight's is.
+        self.is_unchanged = false;
+        self.examination.extend_controls();
     }
 }

@@ -5,6 +5,7 @@
 mod agenda;
 mod avoidance;
 mod control;
+mod evidence;
 mod examination;
 mod experiment;
 mod finding;

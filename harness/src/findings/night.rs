@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::findings::experiment::Answer;
 use crate::findings::finding::{Finding, Occurrence, State};
 use crate::store;
 use crate::store::failures::{RunFailure, Symptom};
@@ -162,6 +163,12 @@ impl Night {
         let mut unfiled = Vec::new();
         let mut repeated = None;
 
+        for finding in &mut self.findings {
+            if finding.system == record.system {
+                finding.note_build(&record);
+            }
+        }
+
         match record.purpose.clone() {
             Purpose::Search | Purpose::Survey => self
                 .tried
@@ -181,17 +188,26 @@ impl Night {
                 finding: id,
                 number,
             } => {
-                if let Some(finding) = self.findings.iter_mut().find(|finding| finding.id == id) {
+                repeated = self.findings.iter().position(|finding| finding.id == id);
+                if let Some(finding) = repeated.map(|at| &mut self.findings[at]) {
                     if !record.lacked_time {
                         let answer = finding.answer(&record);
-                        finding.examination.count(number, answer, record.took_s);
+                        if matches!(answer, Answer::Failed(..)) {
+                            finding.note_broken_build(&record);
+                        }
+                        finding.examination.count(number, &answer, record.took_s);
                     }
                     unfiled = finding.take_unexplained();
+                    if finding.is_seen() {
+                        repeated = None;
+                    }
 
-                    // An experiment provokes these failures. They would only inflate the night's counts.
+                    // An experiment provokes these failures, and they would only inflate the night's counts. But the first
+                    // one of a night shows that the bug is still there.
                     record.failures.retain(|failure| {
-                        failure.symptom != *finding.symptom()
-                            && !finding.companions.contains(&failure.symptom)
+                        let is_own = failure.symptom == *finding.symptom();
+                        let is_provoked = is_own || finding.companions.contains(&failure.symptom);
+                        !is_provoked || is_own && !finding.is_seen()
                     });
                 }
             }
@@ -329,15 +345,21 @@ fn join_findings(ours: &mut Finding, mut theirs: Finding) {
     }
 
     let plans =
-        [&*ours, &theirs].map(|finding| finding.examination.smallest().map(|case| &case.plan));
+        [&*ours, &theirs].map(|finding| finding.examination.repeated().map(|case| &case.plan));
     if !ours.is_seen() && plans[0] == plans[1] {
         ours.passes += theirs.tonight.passed;
+        if theirs.is_unchanged {
+            ours.unchanged_passes += theirs.tonight.passed;
+        }
     }
+    ours.is_unchanged |= theirs.is_unchanged && theirs.build == ours.build;
+    ours.doubt = ours.doubt.take().or(theirs.doubt);
 
     if ours.before.is_none() && theirs.before.is_some() {
         ours.id = theirs.id;
         ours.before = theirs.before;
         ours.nights = theirs.nights;
+        ours.nights_seen = theirs.nights_seen;
     }
     if theirs.first.utc < ours.first.utc {
         ours.first = theirs.first;

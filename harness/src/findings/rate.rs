@@ -8,6 +8,8 @@ use crate::metrics::proportion;
 
 /// A claim needs a result that chance gives less often than this.
 pub const CHANCE: f64 = 0.05;
+/// A failure needs a thing if it is this much rarer without it.
+const NEGLIGIBLE: f64 = 0.1;
 
 /// Failures among the runs of one plan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,14 +33,25 @@ impl Rate {
     }
 
     /// Returns how many valid runs in a row show that the failure is gone. `None` if it never reproduced.
-    pub fn passes_needed(self) -> Option<u32> {
+    ///
+    /// Each night that sees a failure begins a new row, and so gives luck one more chance. The row after `nights` such
+    /// nights gets the share 1 / (n (n + 1)) of [`CHANCE`], so that the shares of all rows add up to it.
+    pub fn passes_needed(self, nights: u32) -> Option<u32> {
         if self.failed == 0 {
             return None;
         }
 
+        let row = f64::from(nights.max(1));
+        let chance = CHANCE / (row * (row + 1.0));
+
         // The measured share may be luck, so take the lower end of its 95 % interval.
         let [cautious, _] = proportion::interval(self.failed as usize, self.tries as usize);
-        Some((CHANCE.ln() / (1.0 - cautious).ln()) as u32 + 1)
+        Some(passes_to_reject(cautious, chance))
+    }
+
+    /// Returns how many valid runs of a control show that it fails in under a tenth as many runs as this plan.
+    pub fn passes_for_need(self) -> u32 {
+        passes_to_reject(self.share() * NEGLIGIBLE, CHANCE)
     }
 
     /// Returns the chance that a control passes `passes` times in a row, although it fails as often as this plan.
@@ -49,6 +62,12 @@ impl Rate {
             .map(|placed| f64::from(self.tries - placed) / f64::from(self.tries + passes - placed))
             .product()
     }
+}
+
+/// Returns the fewest valid runs in a row that a failure of this share gives with less than this chance.
+fn passes_to_reject(share: f64, chance: f64) -> u32 {
+    let passes = chance.ln() / (1.0 - share.max(1e-6)).ln();
+    passes as u32 + 1
 }
 
 impl fmt::Display for Rate {
@@ -87,7 +106,7 @@ mod tests {
                 let mut measured = Rate::default();
                 (0..10).for_each(|_| measured.count(rng.random_bool(share)));
 
-                if let Some(passes) = measured.passes_needed() {
+                if let Some(passes) = measured.passes_needed(1) {
                     wrongly_gone.count((0..passes).all(|_| !rng.random_bool(share)));
                 }
             }

@@ -82,6 +82,9 @@ impl Finding {
             _ if self.state() == State::Gone => {
                 format!("Gone after {passes}; chance explains that in under 5 %.")
             }
+            (None, Some(_)) if self.is_unchanged => format!(
+                "Not seen in {passes}, but it cannot be gone: the programs, the system file, the commands and the flags are those of its last sighting."
+            ),
             (None, Some(missing)) => {
                 format!("Not seen in {passes}; it is gone after {missing} more.")
             }
@@ -91,9 +94,11 @@ impl Finding {
             ),
         };
         if self.tonight.inconclusive > 0 {
+            let repeats = counted(self.tonight.inconclusive, "repeat");
+            let reason = self.doubt.as_ref().map(|doubt| format!(": {doubt}"));
             sentence += &format!(
-                " {} had no verdict on it.",
-                counted(self.tonight.inconclusive, "repeat")
+                " {repeats} had no verdict on it{}.",
+                reason.unwrap_or_default()
             );
         }
         Some(sentence)

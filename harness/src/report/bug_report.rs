@@ -251,7 +251,7 @@ mod tests {
             "Start 1 node",
             "--cache=on",
             "| power-loss",
-            "- Needs one node",
+            "- Much rarer with three nodes",
             "--replay lost-write-",
         ] {
             assert!(report.contains(part), "{part} is missing in {report}");

@@ -13,7 +13,7 @@ use crate::run::options::RunOptions;
 use crate::store;
 use crate::util::exit::Error;
 
-const FILE: &str = "images.json";
+pub(super) const FILE: &str = "images.json";
 
 /// Returns true if a value of `--binary` or `--upgrade-to` names an image.
 pub(super) fn is_one(binary: &Path) -> bool {

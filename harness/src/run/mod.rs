@@ -2,6 +2,7 @@
 
 mod after_heals;
 pub mod binaries;
+mod build_watch;
 mod calls;
 pub mod conclude;
 mod early_stop;
@@ -50,6 +51,7 @@ use crate::os::free_space;
 use crate::os::host_info;
 use crate::os::orphans;
 use crate::os::sparse_files;
+use crate::run::build_watch::BuildWatch;
 use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, live_page};
 use crate::store::plan::Plan;
@@ -273,10 +275,13 @@ fn run_in_sandbox(
         let results_disk = free_space::Watch::start(folder);
         let stamper = log_stamps::Stamper::start(folder, cluster.began(), plan)?;
         let phases = Phases::new(plan, folder, &cluster, progress, &stop, upgrade, known_deadline)?;
+        let build = BuildWatch::start(options, &binaries.system, &**cluster.deployment(), folder);
         let ending = panics::forbid(phases.run()).await;
         cluster.processes().end_for_good();
         drop(stamper);
+        let recorded = build.finish(folder);
         let (mut ending, error) = ending?;
+        recorded?;
         observations.check()?;
         if options.earlier.is_some() || support::sets_traps(plan) || support::needs(plan, Capability::Tracing) {
             let path = folder.join(seen::FILE);

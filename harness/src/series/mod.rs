@@ -7,6 +7,7 @@ mod again;
 mod budget;
 mod draws;
 mod episodes;
+mod exercise;
 mod follow_up;
 pub mod record;
 mod reproducer;
@@ -22,6 +23,7 @@ use serde::de::DeserializeOwned;
 use crate::os::cpu::{Pressure, Sample};
 use crate::run::options::RunOptions;
 use crate::scheduler::{Deadline, Outcome, Scheduler, Series};
+use crate::store::build::Build;
 use crate::store::journal::Journal;
 use crate::store::record::{Purpose, Record};
 use crate::util::exit::Error;
@@ -294,11 +296,15 @@ impl<S: Source> Series for Loop<'_, S> {
             self.broken = Some(Break::DiskFull);
         }
 
-        let record = Record {
+        let mut record = Record {
             worked_s: self.worked().as_secs_f64(),
             share_s: share.as_secs_f64(),
+            build: Build::of_run(&outcome.folder),
             ..record::of_job(&job, &outcome, starved_s)
         };
+        if matches!(job.purpose, Purpose::Repeat(_) | Purpose::Experiment { .. }) {
+            record.exercise = Some(exercise::of(&record, &outcome.folder));
+        }
         let entry = self.source.ended(&job, record, &outcome)?;
 
         if let (Some(journal), Some(entry)) = (&mut self.journal, entry) {

@@ -85,6 +85,13 @@ impl Assertion {
         format!("assertion \"{}\" failed", self.message)
     }
 
+    /// Returns the message in a result of [`Assertion::anomaly`].
+    pub fn message_in(anomaly: &str) -> Option<&str> {
+        anomaly
+            .strip_prefix("assertion \"")?
+            .strip_suffix("\" failed")
+    }
+
     fn key(&self) -> (Claim, String) {
         (self.claim, self.message.clone())
     }

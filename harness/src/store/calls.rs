@@ -72,7 +72,7 @@ pub fn is_call(verb: &str) -> bool {
 }
 
 /// Choices of the user or the swarm among the commands. The seed decides the rest.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommandLoad {
     /// Name of the template.
     pub template: Option<String>,

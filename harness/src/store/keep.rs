@@ -9,7 +9,13 @@ use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::files;
 
 /// Files that `--keep figures` keeps.
-const FIGURES: [&str; 4] = [store::PLAN, store::VERDICT, store::REPORT, seen::FILE];
+const FIGURES: [&str; 5] = [
+    store::build::FILE,
+    store::PLAN,
+    store::VERDICT,
+    store::REPORT,
+    seen::FILE,
+];
 
 /// Value of `--keep`: the files that stay in a run's folder after the checks.
 #[derive(

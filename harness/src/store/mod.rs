@@ -3,10 +3,12 @@
 //! In `plan.json`, the durations `time` and `interval` are objects with `secs` and `nanos`.
 
 pub mod assertions;
+pub mod build;
 pub mod calls;
 pub mod campaign;
 pub mod cause;
 pub mod client_load;
+pub mod exercise;
 pub mod failures;
 pub mod fault_spec;
 pub mod history;

@@ -7,6 +7,8 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::store::assertions::Assertion;
+use crate::store::build::Build;
+use crate::store::exercise::Exercise;
 use crate::store::failures::{Known, RunFailure};
 use crate::store::obligations::{NotTested, Shortfall, Subject, Unmet};
 use crate::store::plan::{Plan, ScheduledFault};
@@ -93,6 +95,12 @@ pub struct Record {
     /// IDs of the findings whose needs were left out of the episode.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub avoided: Vec<String>,
+    /// What it has tested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<Build>,
+    /// What it really did. Only repeats and experiments have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exercise: Option<Exercise>,
     /// All that a repeat needs. Only runs that failed or lacked time have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reproducer: Option<Box<Reproducer>>,

@@ -99,7 +99,7 @@ fn of_finding(
     args: &mut RunArgs,
     given: &Given,
 ) -> Result<Plan, Error> {
-    let Some(case) = finding.examination.smallest() else {
+    let Some(case) = finding.examination.repeated() else {
         let text = format!(
             "{} has no plan, because its run is gone: wait for its next sighting",
             finding.id

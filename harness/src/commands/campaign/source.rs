@@ -9,7 +9,7 @@ use workloads::bank;
 use crate::commands::campaign::plan::Combination;
 use crate::commands::campaign::queue::Queue;
 use crate::commands::morning::Morning;
-use crate::findings::{Agenda, FollowUp, Night, Summary};
+use crate::findings::{Agenda, Finding, FollowUp, Night, Summary};
 use crate::scheduler::{Outcome, short_jobs, usual_jobs};
 use crate::series::{self, Budget, Job, Retention, Slot, Source};
 use crate::store::assertions::Reach;
@@ -60,25 +60,27 @@ pub struct Campaign<'a> {
 impl Campaign<'_> {
     /// Marks the findings whose plans cannot run tonight, and drops such retries.
     pub fn note_misfits(&mut self) {
-        let misfit = |system: &str, plan: &Plan| match self.combination_for(system, &plan.stimulus)
-        {
-            Ok(position) => series::misfit(plan, &self.combinations[position].draws.options),
-            Err(reason) => Some(reason),
+        let misfit = |system: &str, plan: &Plan, finding: Option<&Finding>| {
+            let today = match self.combination_for(system, &plan.stimulus) {
+                Ok(position) => &self.combinations[position].draws.options,
+                Err(reason) => return Some(reason),
+            };
+            series::misfit(plan, today).or_else(|| finding?.ruled_out_by(&today.plan.contract))
         };
 
         let findings = self.night.findings.iter();
         let misfits = Vec::from_iter(findings.map(|finding| {
-            let smallest = finding
+            let repeated = finding
                 .examination
-                .smallest()
+                .repeated()
                 .filter(|_| !finding.is_seen())?;
-            misfit(&finding.system, &smallest.plan)
+            misfit(&finding.system, &repeated.plan, Some(finding))
         }));
         let retries = self
             .night
             .retries
             .iter()
-            .filter(|retry| misfit(&retry.plan.target.system, &retry.plan).is_none());
+            .filter(|retry| misfit(&retry.plan.target.system, &retry.plan, None).is_none());
 
         self.night.retries = retries.cloned().collect();
         for (finding, misfit) in self.night.findings.iter_mut().zip(misfits) {
@@ -227,7 +229,10 @@ impl Campaign<'_> {
         let used = self.used(slot, EXPERIMENTS_WITHOUT_BUDGET, |purpose| {
             matches!(purpose, Purpose::Experiment { .. })
         });
-        if self.settings.examines && used <= 1.0 {
+
+        // A finding without a control says little, so the search gives it a second share.
+        let is_urgent = used <= 2.0 && agenda.lacks_first_control(self.known);
+        if self.settings.examines && (used <= 1.0 || is_urgent) {
             follow_ups
                 .extend(agenda.experiments(self.known, if used < 0.5 { SIDE_BY_SIDE } else { 1 }));
         }

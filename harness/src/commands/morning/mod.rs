@@ -179,7 +179,7 @@ impl Morning {
 /// Returns a finding's entry in `findings.json`.
 fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
     let controls = finding.examination.claims().iter().map(|claim| {
-        json!({"control": claim.control, "failed": claim.rate.failed, "tries": claim.rate.tries, "shows_need": claim.shows_need()})
+        json!({"control": claim.control, "failed": claim.rate.failed, "tries": claim.rate.tries, "shows_need": claim.shows_need(), "conclusive": claim.is_conclusive()})
     });
     let smallest = finding.examination.smallest().map(|case| {
         json!({"faults": case.plan.stimulus.schedule.len(), "nodes": case.plan.stimulus.nodes, "seconds": case.plan.stimulus.time.as_secs_f64()})
@@ -203,6 +203,8 @@ fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
         "valid_repeats": finding.passes,
         "runs_since": finding.runs_since,
         "misfit": finding.misfit,
+        "same_build": finding.is_unchanged,
+        "doubt": finding.doubt.as_ref().map(ToString::to_string),
     })
 }
 

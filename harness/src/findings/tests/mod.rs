@@ -117,6 +117,31 @@ fn an_examination_finds_the_fault_the_flag_and_the_needs() {
 }
 
 #[test]
+fn a_control_says_rarer_until_it_has_enough_tries_for_a_need() {
+    let sentence = |night: &Night| {
+        let mut claims = night.findings[0].examination.claims().iter();
+        claims
+            .find(|claim| claim.control == Control::NoFaults)
+            .unwrap()
+            .sentence()
+    };
+
+    let mut database = Database::broken(1.0, 1);
+    let first = database.first_night();
+    assert_eq!(
+        sentence(&first),
+        "Much rarer without a fault (0 of 4, against 5 of 5)."
+    );
+
+    let second = database.next_night(&first, ALL);
+    assert_eq!(
+        sentence(&second),
+        "Needs a fault: failed in 0 of 29 tries without faults."
+    );
+    assert_eq!(database.next_night(&second, ALL).records.len(), 1);
+}
+
+#[test]
 fn rare_failures_are_shrunk_and_false_needs_are_rare() {
     for chance in [0.1, 0.3, 0.6] {
         let mut small = Rate::default();
@@ -167,11 +192,27 @@ fn an_examination_resumes_but_not_on_a_fixed_build() {
     let fixed = Database::broken(0.0, 3).next_night(&night, ALL);
     assert_eq!(fixed.findings[0].examination.claims(), []);
 
-    for _ in 0..20 {
+    for _ in 0..40 {
         night = database.next_night(&night, 7);
     }
     assert_eq!(night.findings[0].needs().nodes, Some(1));
-    assert_eq!(night.findings[0].examination.experiments(), []);
+    assert!(night.findings[0].examination.has_controls());
+}
+
+#[test]
+fn an_unconfirmed_finding_is_examined_in_a_night_whose_repeat_misses_it() {
+    let mut database = Database::broken(0.0, 3);
+    let first = Night::default().with([database.sighting()]);
+    let mut night = database.next_night(&first, 1);
+    assert_eq!(verdict(&night), RunVerdict::Valid);
+
+    database.chance = 1.0;
+    database.follow_up(&mut night, ALL);
+    assert!(night.findings[0].examination.has_controls());
+    assert_eq!(
+        (states(&night), verdict(&night)),
+        (vec![State::Open], RunVerdict::Invalid)
+    );
 }
 
 #[test]
@@ -190,12 +231,8 @@ fn a_failure_that_never_reproduces_stays_open() {
         night = database.next_night(&night, ALL);
     }
     assert_eq!(states(&night), [State::Open]);
-    assert!(
-        night.findings[0]
-            .absence()
-            .unwrap()
-            .contains("not seen for 50 runs")
-    );
+    let absence = night.findings[0].absence().unwrap();
+    assert!(absence.contains("not seen for 50 runs"), "{absence}");
 }
 
 #[test]
@@ -296,7 +333,7 @@ fn valid_repeats_of_shards_add_up() {
     let mut merged = Night::default();
 
     for state in [State::Open, State::Gone] {
-        merged.join(Database::broken(0.0, 9).next_night(&first, 2));
+        merged.join(Database::broken(0.0, 9).next_night(&first, 3));
         assert_eq!(states(&merged), [state]);
     }
 }

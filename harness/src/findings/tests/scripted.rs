@@ -8,6 +8,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::findings::{Agenda, Memory, Night, with_faults};
 use crate::report::fixture;
+use crate::store::build::Build;
 use crate::store::failures::{Class, Known, RunFailure};
 use crate::store::plan::{FaultSpec, Plan, ScheduledFault, Stimulus};
 use crate::store::record::{Freedom, Purpose, Record, Reproducer};
@@ -46,6 +47,12 @@ pub fn failed(class: Class, key: &str) -> Record {
 pub struct Database {
     /// Chance of the loss at each power loss.
     pub chance: f64,
+    /// True if a run has that chance once, however many power losses it has.
+    pub has_one_chance: bool,
+    /// True if the bug shows only beside other runs.
+    pub needs_crowd: bool,
+    /// Number of its build. Each night has a new one.
+    pub build: u32,
     /// Records of all its runs.
     pub journal: Vec<Record>,
     rng: StdRng,
@@ -56,6 +63,9 @@ impl Database {
     pub fn broken(chance: f64, seed: u64) -> Database {
         Database {
             chance,
+            has_one_chance: false,
+            needs_crowd: false,
+            build: 0,
             journal: Vec::new(),
             rng: StdRng::seed_from_u64(seed),
         }
@@ -93,6 +103,12 @@ impl Database {
 
     /// Does the night after another one, with nothing but its stored memory and `runs` follow-ups.
     pub fn next_night(&mut self, last: &Night, runs: usize) -> Night {
+        self.build += 1;
+        self.same_build_again(last, runs)
+    }
+
+    /// Does the same as [`Database::next_night`] without a new build.
+    pub fn same_build_again(&mut self, last: &Night, runs: usize) -> Night {
         let memory: Memory = serde_json::from_value(serde_json::json!(last.memory())).unwrap();
         let mut night = Night::after(memory, &[]);
         self.follow_up(&mut night, runs);
@@ -119,16 +135,22 @@ impl Database {
                     break;
                 };
                 running.push(next.purpose);
-                plans.push(next.stimulus);
+                plans.push((next.stimulus, next.is_alone));
             }
             if running.is_empty() {
                 return;
             }
 
             let ended = self.rng.random_range(0..running.len());
+            let (stimulus, is_alone) = plans.remove(ended);
+            let result = if is_alone && self.needs_crowd {
+                valid()
+            } else {
+                self.run(&stimulus)
+            };
             let record = Record {
                 purpose: running.remove(ended),
-                ..self.run(&plans.remove(ended))
+                ..result
             };
             self.add(night, record);
         }
@@ -136,6 +158,10 @@ impl Database {
 
     fn add(&mut self, night: &mut Night, mut record: Record) {
         record.worked_s = self.journal.len() as f64;
+        record.build = Some(Build {
+            named: self.build,
+            ..Build::default()
+        });
         self.journal.push(record.clone());
         night.add(record);
     }
@@ -147,7 +173,8 @@ impl Database {
         let mut losses = stimulus
             .schedule
             .iter()
-            .filter(|fault| fault.spec.row().ends_nodes);
+            .filter(|fault| fault.spec.row().ends_nodes)
+            .take(if self.has_one_chance { 1 } else { usize::MAX });
         let record = if is_exposed && losses.any(|_| self.rng.random_bool(self.chance)) {
             loss(stimulus)
         } else {

@@ -276,7 +276,7 @@ mod tests {
             profile.add(&plan, &seen(1.0, time), Usage::default());
         }
         assert_eq!(profile.failover(&plan), Some(Duration::from_secs(2)));
-        plan.node_flags()[0] = "--a=1".into();
+        plan.target.node_flags[0] = "--a=1".into();
         assert_eq!(profile.failover(&plan), Some(Duration::from_millis(500)));
     }
 }

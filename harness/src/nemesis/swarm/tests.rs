@@ -209,7 +209,7 @@ fn other_databases_get_one_flag_of_each_group() {
             .collect()
     };
     assert_eq!(modes(&base), ["off", "on"].map(String::from).into());
-    base.settings().insert("mode".into(), "mine".into());
+    base.target.settings.insert("mode".into(), "mine".into());
     assert_eq!(modes(&base), ["mine".to_owned()].into());
 }
 

@@ -27,6 +27,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::store::assertions::Assertion;
 use crate::store::calls::Prefix;
 use crate::store::injection::Injection;
 use crate::store::load::StoredRun;
@@ -55,6 +56,17 @@ pub struct RunFailure {
     pub circumstances: Circumstances,
     /// What the checks said. The first report is a direct one.
     reports: Vec<Report>,
+}
+
+/// The part of a test that has revealed a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Witness<'a> {
+    /// The check with this name.
+    Check(&'a str),
+    /// The user's command with this name.
+    Command(&'a str),
+    /// The assertion with this message.
+    Assertion(&'a str),
 }
 
 /// What one check said about one occurrence of a failure.
@@ -185,6 +197,26 @@ impl RunFailure {
             }
         }
         checks
+    }
+
+    /// Returns what has revealed the failure. A run in which that did not decide says nothing about it.
+    pub fn witness(&self) -> Option<Witness<'_>> {
+        let report = self.reports.first()?;
+        let command = report
+            .what
+            .split(' ')
+            .next()
+            .filter(|name| Prefix::of(name).is_some());
+
+        match self.symptom.class {
+            Class::Assertion => Assertion::message_in(&report.what).map(Witness::Assertion),
+            Class::Command => Some(command.map_or(Witness::Check(&report.check), Witness::Command)),
+            Class::LostWrite | Class::Anomaly | Class::Invariant | Class::ServiceLevel => {
+                Some(Witness::Check(&report.check))
+            }
+            // The checks for these may say nothing if they find nothing.
+            Class::Damage | Class::Crash | Class::Stuck | Class::NoRecovery | Class::Outage => None,
+        }
     }
 
     /// Returns the failure with only its first occurrence, to be kept as an example.

@@ -1,0 +1,235 @@
+//! Takes the digests of what a run tests, on a thread of its own.
+//!
+//! The program that a system file names is often only a script, so the watch also looks at what the processes really run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
+
+use crate::cluster::deployment::Deployment;
+use crate::os::program_files;
+use crate::run::images;
+use crate::run::options::RunOptions;
+use crate::store::build::{self, Build};
+use crate::store::{self, cannot_write};
+use crate::util::exit::Error;
+use crate::util::sync::lock;
+
+/// Time until the first look at the processes. Each further look waits twice as long.
+const FIRST_LOOK: Duration = Duration::from_millis(200);
+/// A larger file is data, and no program.
+const LARGEST_BYTES: u64 = 1 << 30;
+/// Endings of scripts that import others from their directory.
+const IMPORTING: [&str; 7] = ["py", "rb", "js", "mjs", "php", "pl", "lua"];
+/// Most entries of a directory and those below it that a search for helpers visits.
+const MOST_VISITED: usize = 2000;
+
+/// The watch of one run.
+pub(super) struct BuildWatch {
+    build: Build,
+    seen: Arc<Mutex<BTreeMap<String, u32>>>,
+    /// Dropping it ends the thread.
+    _running: mpsc::Sender<()>,
+}
+
+impl BuildWatch {
+    /// Begins before the nodes do. `binary` is the program under test.
+    pub(super) fn start(
+        options: &RunOptions,
+        binary: &Path,
+        deployment: &dyn Deployment,
+        directory: &Path,
+    ) -> BuildWatch {
+        let plan = &options.plan;
+        let results = std::path::absolute(&options.out).unwrap_or_default();
+        let results = results.canonicalize().unwrap_or(results);
+
+        let mut named = vec![binary.to_path_buf()];
+        named.extend(plan.target.upgrade_to.clone());
+        named.extend(
+            [store::SYSTEM, store::COMPOSE, store::SLO, images::FILE]
+                .map(|name| directory.join(name)),
+        );
+        named.extend(files_of_tests(options, deployment, &results));
+
+        // Few bits of the variables, so that the digest gives no password away.
+        let variables = options.variables.pairs().into_iter();
+        let of_values = variables.fold(0, |sum, (_, value)| {
+            crc32c::crc32c_append(sum, value.as_bytes())
+        });
+        let build = Build {
+            choices: Build::digest_of_choices(plan) ^ (of_values & 0xffff),
+            named: digest_of_all(&named),
+            seen: BTreeMap::new(),
+        };
+
+        let seen = Arc::default();
+        let (running, has_ended) = mpsc::channel();
+        let looker = Looker {
+            seen: Arc::clone(&seen),
+            done: named.into_iter().chain(std::env::current_exe()).collect(),
+            run: directory.canonicalize().unwrap_or(directory.into()),
+            results,
+            began: SystemTime::now(),
+        };
+        // Without the thread, the named files still count.
+        let _ = std::thread::Builder::new().spawn(move || looker.look_until(&has_ended));
+
+        BuildWatch {
+            build,
+            seen,
+            _running: running,
+        }
+    }
+
+    /// Writes the digests into the run's directory. It does not wait for the thread, which a stuck process may hold up.
+    pub(super) fn finish(mut self, directory: &Path) -> Result<(), Error> {
+        self.build.seen = lock(&self.seen).clone();
+
+        let path = directory.join(build::FILE);
+        store::write_json(&path, &self.build).map_err(|error| cannot_write(&path, &error))
+    }
+}
+
+/// Returns the user's commands with the helpers beside them, and the programs of the user's checks.
+fn files_of_tests(
+    options: &RunOptions,
+    deployment: &dyn Deployment,
+    results: &Path,
+) -> BTreeSet<PathBuf> {
+    let Some(suite) = deployment.suite() else {
+        return BTreeSet::new();
+    };
+
+    let commands = suite
+        .templates()
+        .iter()
+        .flat_map(|template| &template.commands);
+    let on_host = commands.filter(|command| !command.is_of_image());
+    let directories = BTreeSet::from_iter(on_host.filter_map(|command| command.path.parent()));
+    let mut files = BTreeSet::from_iter(
+        directories
+            .into_iter()
+            .flat_map(|directory| files_below(directory, results)),
+    );
+
+    for (check, _) in options
+        .plan
+        .contract
+        .checks
+        .iter()
+        .filter_map(|name| suite.check(name))
+    {
+        let words = [check.get_program()].into_iter().chain(check.get_args());
+        files.extend(
+            words
+                .map(PathBuf::from)
+                .filter(|path| path.is_absolute() && !path.starts_with(results)),
+        );
+    }
+    files
+}
+
+struct Looker {
+    seen: Arc<Mutex<BTreeMap<String, u32>>>,
+    /// Paths that need no further look.
+    done: BTreeSet<PathBuf>,
+    run: PathBuf,
+    /// Directory of all runs.
+    results: PathBuf,
+    began: SystemTime,
+}
+
+impl Looker {
+    fn look_until(mut self, has_ended: &mpsc::Receiver<()>) {
+        let mut pause = FIRST_LOOK;
+        while has_ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+            pause *= 2;
+
+            // The run's own files are data, and a look at a stalled disk would not return.
+            for path in program_files::below_this_process() {
+                if !path.starts_with(&self.run) && self.done.insert(path.clone()) {
+                    self.add(&path);
+                }
+            }
+        }
+    }
+
+    fn add(&self, path: &Path) -> Option<()> {
+        // A file that the run has written is no part of the build.
+        let metadata = fs::metadata(path).ok()?;
+        if !metadata.is_file() || metadata.modified().ok()? > self.began {
+            return None;
+        }
+
+        let ending = path.extension().unwrap_or_default();
+        let mut files = BTreeSet::from([path.to_path_buf()]);
+        if IMPORTING.iter().any(|importing| ending == *importing) {
+            let beside = files_below(path.parent()?, &self.results).into_iter();
+            files.extend(beside.filter(|file| file.extension() == Some(ending)));
+        }
+
+        let digest = digest_of_all(&files);
+        let name = path.file_name()?.to_string_lossy().into_owned();
+        *lock(&self.seen).entry(name).or_default() ^= digest;
+        Some(())
+    }
+}
+
+/// Returns the files in a directory and below it, without hidden ones, caches and results.
+fn files_below(directory: &Path, results: &Path) -> Vec<PathBuf> {
+    let mut waiting = vec![directory.to_path_buf()];
+    let mut files = Vec::new();
+
+    for _ in 0..MOST_VISITED {
+        let Some(path) = waiting.pop() else {
+            break;
+        };
+        let Ok(entries) = fs::read_dir(&path) else {
+            files.push(path);
+            continue;
+        };
+
+        let is_source = |entry: &fs::DirEntry| {
+            let name = entry.file_name();
+            !name.as_bytes().starts_with(b".") && name != "__pycache__" && entry.path() != results
+        };
+        let mut below = Vec::from_iter(
+            entries
+                .flatten()
+                .filter(is_source)
+                .map(|entry| entry.path()),
+        );
+
+        // Files come last, and so are visited before the limit.
+        below.sort_by_cached_key(|path| (!path.is_dir(), path.clone()));
+        waiting.extend(below);
+    }
+    files
+}
+
+/// Returns a digest of the contents, which depends neither on the paths nor on their order.
+fn digest_of_all<'a>(paths: impl IntoIterator<Item = &'a PathBuf>) -> u32 {
+    let digests = paths.into_iter().filter_map(|path| digest(path));
+    digests.fold(0, u32::wrapping_add)
+}
+
+fn digest(path: &Path) -> Option<u32> {
+    let metadata = fs::metadata(path).ok()?;
+    if !metadata.is_file() || metadata.len() > LARGEST_BYTES {
+        return None;
+    }
+
+    let mut file = File::open(path).ok()?;
+    let mut buffer = vec![0; 1 << 16];
+    let mut digest = 0;
+    while let length @ 1.. = file.read(&mut buffer).ok()? {
+        digest = crc32c::crc32c_append(digest, &buffer[..length]);
+    }
+    Some(digest)
+}
