@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use checker::history::{MISMATCH, Operation, Outcome};
 use checker::{History, Involved, Kind, Process, Valid, Verdict, Violation};
 
+use crate::store::verdict::DOUBT;
+
 /// Largest number of events that are checked again for one violation.
 const MOST_EVENTS: usize = 500_000;
 /// Number of errors whose operations get a check of their own.
@@ -182,7 +184,7 @@ fn sentence(history: &History, doubted: &[usize]) -> String {
         ),
     };
     format!(
-        "Your client or the database? This rests on {which} the {verb} of process {process}, begun at {begun:.3} s. \
+        "{DOUBT}This rests on {which} the {verb} of process {process}, begun at {begun:.3} s. \
          If an operation can take effect after that answer, the client is wrong and must answer info. \
          If not, the database is."
     )

@@ -191,7 +191,9 @@ impl Diagnosis<'_> {
                 (None, true) => Sign::Error,
                 (None, false) => Sign::Fatal,
             };
-            let line = self.why_silent(node).filter(|line| line.sign >= least);
+            let is_telling =
+                |sign: Sign| sign >= least || sign == Sign::Warning && least < Sign::Fatal;
+            let line = self.why_silent(node).filter(|line| is_telling(line.sign));
             if waits_for.is_some() || line.is_some() {
                 causes.push(Cause {
                     kind,

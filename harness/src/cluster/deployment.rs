@@ -23,6 +23,7 @@ use crate::cluster::suite::Suite;
 use crate::cluster::white_box::WhiteBox;
 use crate::cluster::{Cluster, recovery};
 use crate::network::addresses::NodeId;
+use crate::store::account::NodeSetup;
 use crate::store::not_tested::NotTested;
 use crate::store::observation::NodeStatus;
 use crate::store::run_end::AppliedLog;
@@ -74,6 +75,19 @@ pub trait Deployment: Send + Sync {
         let mut command = self.command(node);
         command.args(flags);
         command
+    }
+    /// Describes how a node starts, for readers who do not have Ordeal.
+    fn node_setup(&self, node: NodeId) -> NodeSetup {
+        let command = self.command(node);
+        let words = [command.get_program()]
+            .into_iter()
+            .chain(command.get_args());
+
+        NodeSetup {
+            node: node.to_string(),
+            commands: vec![NodeSetup::command(words)],
+            ..NodeSetup::default()
+        }
     }
     /// Returns true if every node of a recovered cluster must answer reads.
     fn reads_everywhere(&self) -> bool {

@@ -117,9 +117,19 @@ impl Finding {
 
         let mut sentence = format!("Smallest run: {}; fails in {rate}.", size(plan));
         if (1..=MOST_LISTED).contains(&plan.stimulus.schedule.len()) {
-            let mut faults = Vec::from_iter(plan.stimulus.schedule.iter().map(fault));
+            // A schedule has roles, such as the leader, even where the database has none.
+            let mut faults: Vec<String> = match &self.example().account {
+                Some(account) => account
+                    .faults
+                    .iter()
+                    .map(|fault| fault.words.clone())
+                    .collect(),
+                None => plan.stimulus.schedule.iter().map(fault).collect(),
+            };
             faults.dedup();
-            sentence += &format!(" Faults: {}", faults.join("; "));
+            if !faults.is_empty() {
+                sentence += &format!(" Faults: {}", faults.join("; "));
+            }
         }
         Some(sentence)
     }

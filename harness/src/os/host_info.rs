@@ -9,6 +9,9 @@ use sandbox::isolation;
 /// Label of the time when the run ended.
 pub const FINISHED: &str = "finished (UTC)";
 
+/// Label of the name and the release of the kernel.
+pub const KERNEL: &str = "kernel";
+
 /// Label of the build under test.
 pub const BUILD: &str = "build under test";
 
@@ -29,7 +32,7 @@ pub fn facts(build: Option<String>) -> Vec<(String, String)> {
             .map(|cores| cores.to_string()),
     );
     add(
-        "kernel",
+        KERNEL,
         nix::sys::utsname::uname().ok().map(|name| {
             format!(
                 "{} {}",

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use checker::{Verdict, terminal};
 
 use crate::findings::{Finding, State, Summary};
+use crate::report::account::words;
 use crate::store::assertions::Unreached;
 use crate::store::failures::{Entry, Known};
 use crate::store::node_names::NodeNames;
@@ -58,10 +59,23 @@ impl CiFinding {
     /// Describes a finding. `out` has its directory, if it has one.
     pub fn of(finding: &Finding, summary: &Summary<'_>, out: Option<&Path>) -> CiFinding {
         let title = finding.symptom().title();
-        let evidence = Vec::from_iter(finding.example().evidence().split_whitespace()).join(" ");
+        let example = finding.example();
+        let incident = example.account.as_ref().map(|account| &account.incident);
+
+        // The line of a log says more than how its node ended.
+        let explained = incident
+            .filter(|incident| incident.wrong.is_some())
+            .and_then(words::explanation);
+        let evidence = explained.as_deref().unwrap_or(example.evidence());
+        let evidence = Vec::from_iter(evidence.split_whitespace()).join(" ");
         let mut details = summary.details(finding);
         if summary.fails(finding) && !title.contains(&*evidence) {
             details.insert(0, terminal::shortened(&evidence, LONGEST_EVIDENCE).into());
+        }
+        if let Some(incident) =
+            incident.filter(|incident| summary.fails(finding) && incident.at_ns.is_some())
+        {
+            details.insert(0, words::headline(incident));
         }
 
         let first_run = finding

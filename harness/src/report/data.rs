@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use checker::{Valid, Verdict, Violation};
+use checker::{Valid, Verdict};
 
 use crate::metrics::fault_windows::Window;
 use crate::metrics::leaders::{Leaders, Role};
@@ -11,8 +11,10 @@ use crate::metrics::outages::Outages;
 use crate::metrics::rollbacks::Rollbacks;
 use crate::network::addresses;
 use crate::report::Run;
-use crate::report::incident::{self, Incident};
+use crate::report::account;
+use crate::report::account::incidents::{self, Found};
 use crate::report::plots::{self, Panel};
+use crate::store::account::Account;
 use crate::store::node_names::NodeNames;
 use crate::store::observation::{self, Observation};
 
@@ -37,7 +39,9 @@ pub struct Data<'a> {
     /// Log entries that nodes rolled back.
     pub rollbacks: Rollbacks,
     /// Everything that went wrong, the simplest explanation first.
-    pub incidents: Vec<Incident<'a>>,
+    pub incidents: Vec<Found<'a>>,
+    /// Account of the first of them.
+    pub account: Option<Account>,
     /// Names of all nodes, in order.
     pub nodes: Vec<String>,
     /// Names to show for them.
@@ -64,6 +68,8 @@ impl<'a> Data<'a> {
             .filter_map(|injection| injection.healed_ns);
         let healed = healed.map(|healed| healed[1]).max().unwrap_or(0);
         let end_ns = samples.end_ns.max(observed).max(healed);
+        let incidents = incidents::all(run);
+
         Data {
             run,
             counts: samples.iter().collect(),
@@ -74,7 +80,8 @@ impl<'a> Data<'a> {
                 .among(&run.plan.layout().led()),
             leaders: Leaders::new(&run.observations, &run.node_events, end_ns),
             rollbacks: Rollbacks::new(&run.history, &run.observations),
-            incidents: incident::all(run),
+            account: incidents.first().map(|first| account::of(run, first)),
+            incidents,
             nodes: (1..=run.plan.stimulus.nodes)
                 .map(|node| format!("n{node}"))
                 .collect(),
@@ -103,14 +110,8 @@ impl<'a> Data<'a> {
     }
 
     /// Returns the incident of the headline.
-    pub fn first(&self) -> Option<&Incident<'a>> {
-        incident::first(self.run, &self.incidents)
-    }
-
-    /// Returns the violation of the headline, with the verdict that contains it.
-    pub fn violation(&self) -> Option<(&'a Verdict, &'a Violation)> {
-        let first = self.first()?;
-        Some((first.verdict, first.violation()?))
+    pub fn first(&self) -> Option<&Found<'a>> {
+        self.incidents.first()
     }
 
     /// Returns the faults that were active in `[from_ns, to_ns]`.
@@ -164,10 +165,9 @@ impl<'a> Data<'a> {
             .any(|reign| reign.role == Role::Leader)
     }
 
-    /// Returns true if two nodes belong to one group, so that their terms can be compared.
-    pub fn are_peers(&self, one: &str, other: &str) -> bool {
-        let both = addresses::node(one).zip(addresses::node(other));
-        both.is_none_or(|(one, other)| self.run.plan.layout().peers_of(one).contains(&other))
+    /// Returns true if the database numbers the times of its leaders.
+    pub fn has_terms(&self) -> bool {
+        self.leaders.highest_term > 0
     }
 
     /// Returns the position of a node in `nodes`, which determines its colour.

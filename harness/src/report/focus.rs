@@ -46,20 +46,8 @@ pub fn moment_ns(history: &History, violation: &Violation) -> Option<u64> {
 }
 
 /// Returns the operation whose write is lost. `None` for other violations.
-pub fn lost_write(violation: &Violation) -> Option<&Involved> {
+fn lost_write(violation: &Violation) -> Option<&Involved> {
     (violation.operations.first()).filter(|_| violation.anomaly == LOST_WRITE)
-}
-
-/// Returns the operation that made the history wrong. It is the essential operation with the latest
-/// completion, or else the write that is lost.
-pub fn wrong(violation: &Violation) -> Option<&Involved> {
-    let mut operations = violation.operations.iter();
-    lost_write(violation)
-        .or_else(|| operations.find(|operation| violation.is_last(operation)))
-        .or_else(|| {
-            let essential = violation.operations.iter().filter(|o| o.essential);
-            essential.max_by_key(|operation| operation.complete)
-        })
 }
 
 /// Returns the start of the first essential operation of a violation, or `moment_ns` if that is

@@ -4,6 +4,7 @@ mod fault_styles;
 mod focus;
 pub mod terminal;
 
+mod account;
 mod artifacts;
 mod bug_report;
 mod campaign;
@@ -11,7 +12,6 @@ mod ci_job;
 mod data;
 mod embed;
 mod html;
-mod incident;
 mod junit;
 mod modes;
 mod naming;
@@ -20,7 +20,6 @@ mod page;
 mod palette;
 mod pictures;
 mod plots;
-mod power_loss;
 mod run;
 mod sections;
 mod small_page;
@@ -37,6 +36,7 @@ use std::path::Path;
 use crate::store;
 use crate::util::exit::Error;
 
+pub use account::words::headline;
 pub use artifacts::{artifacts, with_local_commands};
 pub use bug_report::bug_report;
 pub use campaign::{CampaignPage, campaign, failure_rate, tally};
@@ -58,7 +58,7 @@ pub fn render(run: &Run) -> String {
     page::page(&data::Data::new(run))
 }
 
-/// Writes the report and its plots into the run's folder.
+/// Writes the accounts of the failures, the report and its plots into the run's folder.
 ///
 /// # Errors
 /// Exit code 73 if a file cannot be written.
@@ -67,6 +67,8 @@ pub fn draw(run: &Run, folder: &Path) -> Result<(), Error> {
         store::write_whole(path, content.as_bytes())
             .map_err(|error| store::cannot_write(path, &error))
     };
+    store::account::write(folder, &account::of_failures(run))?;
+
     let plots = folder.join(store::PLOTS);
     std::fs::create_dir_all(&plots).map_err(|error| store::cannot_write(&plots, &error))?;
     let data = data::Data::new(run);

@@ -3,6 +3,7 @@
 use checker::{Valid, Verdict};
 
 use crate::checks::catalogue;
+use crate::metrics::leaders::Leaders;
 use crate::nemesis::faults;
 use crate::report::Run;
 use crate::store::node_names::NodeNames;
@@ -16,8 +17,13 @@ impl Run {
     /// Changes only sentences. The fields by which records refer to a node keep `n2`.
     pub(super) fn with_names(mut self) -> Run {
         let names = self.names();
+        let leaders = Leaders::new(&self.observations, &self.node_events, u64::MAX);
 
         for injection in &mut self.injections {
+            // Where no node leads, a scenario about the leader has taken any node.
+            if leaders.by_term.is_empty() && faults::find(&injection.fault).is_some() {
+                injection.description = without_leader(&injection.description);
+            }
             injection.description = names.in_sentence(&injection.description);
             // The effect of an action is the output of the user's program.
             if faults::find(&injection.fault).is_some() {
@@ -39,6 +45,13 @@ impl Run {
         }
         self
     }
+}
+
+/// Rewords the description of a scenario. Its name in brackets stays, because flags have it.
+fn without_leader(description: &str) -> String {
+    description
+        .replace("the leader", "one node")
+        .replace(" leader ", " node ")
 }
 
 fn name_in_check(verdict: &mut Verdict, names: &NodeNames) {

@@ -7,7 +7,10 @@ use checker::{History, Verdict, Violation};
 
 use super::focus;
 use crate::checks::{JudgedRun, catalogue};
+use crate::store::account::NodeSetup;
 use crate::store::assertions::Counterexample;
+use crate::store::cause::LogLine;
+use crate::store::failures::RunFailure;
 use crate::store::injection::Injection;
 use crate::store::load::{self, StoredRun};
 use crate::store::logs::Log;
@@ -43,6 +46,10 @@ pub struct Run {
     pub verdicts: Vec<Verdict>,
     /// Verdict of the run.
     pub verdict: RunVerdict,
+    /// What went wrong, the gravest first.
+    pub failures: Vec<RunFailure>,
+    /// How the first node of each service starts.
+    pub setups: Vec<NodeSetup>,
     /// Notes that a reader needs in addition to the verdict, as sentences. For example, the run was
     /// interrupted.
     pub notes: Vec<String>,
@@ -78,6 +85,8 @@ impl Run {
         });
         let judgement = inside.map(|judged| judged.judgement);
         Run {
+            failures: RunFailure::all_of(folder, &recorded.plan, &file),
+            setups: (recorded.ending.as_ref()).map_or(Vec::new(), |ending| ending.setups.clone()),
             plan: recorded.plan,
             history: recorded.history,
             injections: recorded.injections,
@@ -106,8 +115,12 @@ impl Run {
     /// The plan or the verdict is missing (exit code 66), or a file is damaged (65).
     pub fn of_failed_start(folder: &Path) -> Result<Run, Error> {
         let file: VerdictFile = store::read_json(&folder.join(store::VERDICT))?;
+        let plan = load::plan(folder)?;
+
         Ok(Run {
-            plan: load::plan(folder)?,
+            failures: RunFailure::all_of(folder, &plan, &file),
+            setups: Vec::new(),
+            plan,
             history: History::default(),
             injections: Vec::new(),
             observations: load::observations(folder)?,
@@ -138,6 +151,13 @@ impl Run {
                 let at_ns = self.breach(violation)?.place.at_ns;
                 Some(at_ns.saturating_sub(self.began_monotonic_ns?))
             })
+    }
+
+    /// Returns when a line was logged. `None` if the run did not record that.
+    pub fn logged_ns(&self, line: &LogLine) -> Option<u64> {
+        let log = self.logs.iter().find(|log| log.name() == line.log)?;
+        let stamp = log.stamps().find(|stamp| stamp.bytes > line.offset)?;
+        Some(stamp.time_ns)
     }
 
     /// Returns the record behind a violation. `None` if it is no broken assertion.

@@ -6,10 +6,11 @@ use std::path::Path;
 use checker::{Valid, Verdict};
 
 use crate::checks::plain;
-use crate::metrics::fault_windows::Window;
-use crate::report::incident;
-use crate::report::{self, Run, power_loss};
+use crate::report::account::incidents::{self, Found};
+use crate::report::account::{losses, words};
+use crate::report::{self, Run, account};
 use crate::store;
+use crate::store::account::{Account, Kind, Role};
 use crate::util::exit::RunVerdict;
 use crate::util::program;
 use crate::util::stdout::shown;
@@ -24,8 +25,11 @@ pub(crate) fn print(run: &Run, folder: &Path) {
 
 /// Says what went wrong first in a run, when, and under which fault.
 pub fn first_incident(run: &Run) -> Option<String> {
-    let windows = Window::all(&run.injections, u64::MAX);
-    Some(incident::first(run, &incident::all(run))?.clause(&windows))
+    let all = incidents::all(run);
+    let first = all
+        .first()
+        .filter(|first| first.incident.kind != Kind::Other)?;
+    Some(words::clause(&first.incident))
 }
 
 pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Result<()> {
@@ -38,9 +42,8 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         RunVerdict::Aborted(_) => ("FAILED", Colour::Bad),
     };
     writeln!(out, "{}", paint(word, colour))?;
-    let incidents = incident::all(run);
-    let windows = Window::all(&run.injections, u64::MAX);
-    let first = incident::first(run, &incidents);
+    let incidents = incidents::all(run);
+    let first = incidents.first();
     for note in &run.notes {
         line(out, &format!("  {note}"))?;
     }
@@ -54,7 +57,7 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         line(out, &format!("  {}", report::planted(&run.plan, valid)))?;
     }
     let mut verdicts: Vec<&Verdict> = run.verdicts.iter().collect();
-    verdicts.sort_by_key(|verdict| !first.is_some_and(|one| std::ptr::eq(one.verdict, *verdict)));
+    verdicts.sort_by_key(|verdict| !first.is_some_and(|first| first.is_of(verdict)));
     for verdict in verdicts {
         let mark = match verdict.valid {
             // This check only reports figures, so it can neither pass nor fail.
@@ -65,26 +68,25 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         };
         let (checker, summary) = (&verdict.checker, plain(&verdict.summary));
         line(out, &format!("  {mark} {checker}: {summary}"))?;
+
         // Of many violations the simplest is enough. Each node that is down has its own cause.
-        let mut own = (incidents.iter()).filter(|one| std::ptr::eq(one.verdict, verdict));
         let most = if verdict.violations.is_empty() {
             usize::MAX
         } else {
             1
         };
-        for incident in own.clone().take(most) {
-            if incident.at_ns.is_some() {
-                line(out, &format!("     {}", incident.clause(&windows)))?;
-            }
-            if let Some(loss) = power_loss::behind(run, incident).first() {
-                line(out, &format!("     {}", loss.sentence(incident.said())))?;
+        for found in incidents
+            .iter()
+            .filter(|found| found.is_of(verdict))
+            .take(most)
+        {
+            for text in in_short(run, found) {
+                line(out, &format!("     {text}"))?;
             }
         }
-        let simplest = own.find_map(|incident| incident.violation());
-        if let Some(violation) = simplest.or(verdict.violations.first()) {
-            let (anomaly, explanation) = (&violation.anomaly, &violation.explanation);
-            for part in format!("{anomaly}: {explanation}").lines() {
-                line(out, &format!("     {part}"))?;
+        if let Some(first) = first.filter(|first| first.is_of(verdict)) {
+            for text in details(&account::of(run, first)) {
+                line(out, &format!("     {text}"))?;
             }
         }
     }
@@ -109,6 +111,61 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
     };
     line(out, &format!("  report: {report}"))?;
     line(out, &format!("  repeat: {}", run.plan.origin.command))
+}
+
+/// Returns the lines that each failed check gets: when and where, the likeliest power loss, and why it is wrong.
+fn in_short(run: &Run, found: &Found<'_>) -> Vec<String> {
+    let incident = &found.incident;
+
+    let mut lines = Vec::from_iter(incident.at_ns.map(|_| words::clause(incident)));
+    lines.extend(losses::suspects(run, found).first().map(words::loss));
+
+    // Without a violation, the summary of the check has the explanation.
+    if let Some(explanation) = found.violation.and(words::explanation(incident)) {
+        let named = format!("{}: {explanation}", words::name(incident));
+        lines.extend(named.lines().map(String::from));
+    }
+    lines
+}
+
+/// Returns the lines that only the first incident gets: the operations on its key, rival leaders, and what still held.
+fn details(account: &Account) -> Vec<String> {
+    let mut lines = Vec::new();
+
+    // The clause has said all about a single operation.
+    if account.operations.len() > 1 {
+        let rows = words::table(account);
+        let width = |cell: fn(&words::Row) -> &str| {
+            rows.iter()
+                .map(|row| cell(row).chars().count())
+                .max()
+                .unwrap_or(0)
+        };
+        let (times, nodes) = (width(|row| &row.time), width(|row| &row.node));
+
+        for row in &rows {
+            let mark = match row.role {
+                Some(Role::Wrong) => '!',
+                Some(Role::Involved) => '*',
+                _ => ' ',
+            };
+            lines.push(format!(
+                "{mark} {:>times$}  {:nodes$}  {}",
+                row.time, row.node, row.words
+            ));
+        }
+    }
+
+    if account
+        .leaders
+        .iter()
+        .flatten()
+        .any(|leader| leader.rival.is_some())
+    {
+        lines.extend(words::leaders(account));
+    }
+    lines.extend(words::held(account).map(|held| format!("still held: {held}")));
+    lines
 }
 
 /// Prints a line. It can contain keys, names and errors from outside, so it is made safe for

@@ -84,12 +84,12 @@ fn an_invalid_run_says_what_broke_when_and_under_which_fault() {
         &page,
         &[
             "<body class=\"invalid\">",
-            "is not linearizable — stale read at 1",
-            "<strong>Invalid:</strong> key k",
+            "<strong>Invalid:</strong> stale read at 1",
+            "(key k",
             "while n",
             "was cut off from all other nodes",
-            "Wrong operation",
-            "<dd>read → ",
+            "The last operations on key k",
+            "<td>read → ",
             "Which fault acted",
             "Clients without service",
             "--seed 42",
@@ -133,8 +133,7 @@ fn what_no_client_saw_is_told_with_its_moment_and_fault() {
         &[
             "a node broke an invariant — V02",
             &format!("at {}", units::moment(at_ns)),
-            "What went wrong",
-            "was cut off from all other nodes, from",
+            "Which fault acted</dt><dd>partition: ",
             "a disk was full</li>",
         ],
     );

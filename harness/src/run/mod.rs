@@ -289,6 +289,7 @@ fn run_in_sandbox(
         }
         ending.environment = host_info::facts(version(&binaries.system));
         ending.environment.extend(digests);
+        ending.setups = setups(&cluster, folder);
         // The new program of an upgrade reads the files of both.
         let newest = plan.target.upgrade_to.as_ref().unwrap_or(&binaries.system);
         verify(&cluster, newest, &mut ending);
@@ -375,4 +376,18 @@ fn first_line(command: Command, file: &Path) -> Option<String> {
     let line = text.lines().next()?.trim();
     let succeeded = exit.ok()??.status.success();
     (succeeded && !line.is_empty()).then(|| line.chars().take(100).collect())
+}
+
+/// Describes how the first node of each service starts, that under test first.
+fn setups(cluster: &Cluster, directory: &Path) -> Vec<store::account::NodeSetup> {
+    const MOST_SERVICES: usize = 3;
+
+    let mut nodes = Vec::from_iter(cluster.addresses().layout().all());
+    nodes.dedup_by_key(|(_, service)| &service.name);
+    nodes.sort_by_key(|(_, service)| !service.is_tested);
+
+    let firsts = nodes.into_iter().take(MOST_SERVICES);
+    firsts
+        .map(|(node, _)| cluster.deployment().node_setup(node).shareable(directory))
+        .collect()
 }

@@ -170,6 +170,7 @@ impl Retention {
         let mut kept = vec![
             MARKER,
             store::VERDICT,
+            store::ACCOUNTS,
             store::PLAN,
             store::INJECTIONS,
             store::SLO,

@@ -132,6 +132,8 @@ pub struct LogLine {
 pub enum Sign {
     /// None: the program only printed it last.
     LastLine,
+    /// It is a warning that a program which still runs has given up, or is its last line and complains.
+    Warning,
     /// It has words such as "cannot", or is an error that other failures often cause.
     Complaint,
     /// It has the level "error".

@@ -64,6 +64,15 @@ impl Injection {
         self.effect.is_some() || self.has_provoked
     }
 
+    /// Returns its description, or else its name and its variant.
+    pub fn words(&self) -> String {
+        if self.description.is_empty() {
+            format!("{} ({}) acted", self.fault, self.shape)
+        } else {
+            self.description.clone()
+        }
+    }
+
     /// Returns its own name, and those of the faults of which it consists.
     pub fn names(&self) -> impl Iterator<Item = &String> {
         [&self.fault].into_iter().chain(&self.acts_as)

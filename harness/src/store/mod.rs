@@ -2,6 +2,7 @@
 //!
 //! In `plan.json`, the durations `time` and `interval` are objects with `secs` and `nanos`.
 
+pub mod account;
 pub mod assertions;
 pub mod build;
 pub mod calls;
@@ -91,6 +92,8 @@ pub const ASSERTIONS: &str = "assertions.jsonl";
 pub const SDK: &str = "sdk";
 /// Results of all checks, and the exit code.
 pub const VERDICT: &str = "verdict.json";
+/// The account of each failure. Missing if the run has none.
+pub const ACCOUNTS: &str = "accounts.json";
 /// Report for people.
 pub const REPORT: &str = "report.html";
 /// Folder of the plots, which are SVG files.

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::store::account::NodeSetup;
 use crate::store::calls::CheckResult;
 use crate::store::cause::{Cause, Obstacle};
 use crate::store::obligations::{NotTested, Obligation};
@@ -120,6 +121,9 @@ pub struct RunEnd {
     /// Trouble for which the database is not to blame.
     #[serde(default)]
     pub machine: MachineTrouble,
+    /// How the first node of each service starts. Files of earlier releases lack it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub setups: Vec<NodeSetup>,
     /// Facts about the machine, as pairs of label and value.
     pub environment: Vec<(String, String)>,
 }

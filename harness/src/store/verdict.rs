@@ -205,6 +205,9 @@ pub struct FaultFigures {
 /// Beginning of the last line of an explanation.
 pub const FAULTS_THEN: &str = "\nFaults at that time: ";
 
+/// Beginning of the line of an explanation that doubts the client.
+pub const DOUBT: &str = "Your client or the database? ";
+
 /// Name of the anomaly that a [`LostWrite`] is.
 pub const LOST_WRITE: &str = "acknowledged write lost";
 

@@ -60,6 +60,10 @@ pub(super) struct Candidates<'a> {
     /// Offset of the last line that said anything, and whether it may be the cause.
     last: Option<(u64, bool)>,
     traceback: Traceback,
+    /// Offset of the last warning after which the program may have given up.
+    gave_up: Option<u64>,
+    /// Text of the line at `last`.
+    last_text: Vec<u8>,
 }
 
 /// Place in a Python traceback that belongs to the line before it.
@@ -83,6 +87,8 @@ impl<'a> Candidates<'a> {
             ready: 0,
             last: None,
             traceback: Traceback::Outside,
+            gave_up: None,
+            last_text: Vec::new(),
         }
     }
 
@@ -129,6 +135,11 @@ impl<'a> Candidates<'a> {
         if meaning != Meaning::Ending || self.last.is_none() {
             let may_be_cause = matches!(meaning, Meaning::Plain | Meaning::Symptom);
             self.last = Some((offset, may_be_cause));
+            line.clone_into(&mut self.last_text);
+        }
+        if matches!(meaning, Meaning::Routine | Meaning::Ending) && signs::warns_of_giving_up(line)
+        {
+            self.gave_up = Some(offset);
         }
         let Some(sign) = sign else {
             return;
@@ -280,7 +291,19 @@ impl<'a> Candidates<'a> {
         first_of_gravest(&mut open.iter().copied().filter(grave))
             .or_else(|| first_of_gravest(&mut deaths.chain(recent).filter(grave)))
             .or_else(|| first_of_gravest(&mut passed.iter().copied().filter(grave)))
+            .or_else(|| self.warning())
             .or_else(|| first_of_gravest(&mut open.iter().copied()))
+    }
+
+    /// Returns the warning that best explains why a program no longer works.
+    fn warning(&self) -> Option<(u64, Sign)> {
+        let gave_up = self.gave_up.filter(|offset| *offset >= self.ready);
+        let last = self
+            .last
+            .filter(|_| signs::warns_of_failure(&self.last_text));
+
+        let offset = gave_up.or(last.map(|(offset, _)| offset))?;
+        Some((offset, Sign::Warning))
     }
 }
 

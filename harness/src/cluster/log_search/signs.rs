@@ -134,6 +134,14 @@ static SYMPTOM: LazyLock<Regex> = LazyLock::new(|| {
     ])
 });
 
+/// Troubles after which a program often stops its work, although it only warns.
+static GIVES_UP: LazyLock<Regex> = LazyLock::new(|| {
+    any(&[
+        r"(?i)i/o error|input/output error|no space|disk (?:is )?full|space exceeded|read-only (?:mode|file)|failure mode",
+        r"(?i)corrupt|giving up|gave up|out of memory|too many open files",
+    ])
+});
+
 static READY: LazyLock<Regex> = LazyLock::new(|| {
     any(&[
         r"(?i)\bready (?:to|for) |\b(?:is ready|startup complete|waiting for connections|listening (?:on|for|at))\b",
@@ -250,6 +258,20 @@ pub(super) fn meaning(line: &[u8], patterns: &Patterns) -> Meaning {
     } else {
         Meaning::Cause(sign)
     }
+}
+
+/// Returns true for a warning about a trouble that may have ended the program's work.
+pub(super) fn warns_of_giving_up(line: &[u8]) -> bool {
+    GIVES_UP.is_match(line) && is_warning(line)
+}
+
+/// Returns true for a warning that something failed.
+pub(super) fn warns_of_failure(line: &[u8]) -> bool {
+    COMPLAINT.is_match(line) && is_warning(line)
+}
+
+fn is_warning(line: &[u8]) -> bool {
+    matches!(level(line), Some((Level::Warning, _))) && !SYMPTOM.is_match(line)
 }
 
 static ASSERTS: LazyLock<Regex> =

@@ -370,3 +370,26 @@ fn a_line_after_which_the_program_went_on_explains_no_end() {
         Sign::Panic
     );
 }
+
+#[test]
+fn a_warning_explains_a_silence_if_the_program_gave_up_or_said_no_more() {
+    let quoted = |text: &str| {
+        let line = found(text, Question::Silence, &Patterns::default())?;
+        Some((line.number, line.sign))
+    };
+
+    let gave_up =
+        "00028|raft|WARN|entering failure mode due to I/O error\n00029|rpc|INFO|a client left\n";
+    assert_eq!(quoted(gave_up), Some((1, Sign::Warning)));
+    assert_eq!(
+        quoted(&format!("{gave_up}00030|rpc|INFO|ready to serve\n")),
+        None
+    );
+
+    assert_eq!(
+        quoted("WARN cannot elect a leader\n"),
+        Some((1, Sign::Warning))
+    );
+    assert_eq!(quoted("WARN cannot elect a leader\nINFO elected\n"), None);
+    assert_eq!(quoted("WARN cannot dial: connection refused\n"), None);
+}

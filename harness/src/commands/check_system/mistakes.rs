@@ -17,6 +17,17 @@ pub struct Found {
     pub mistakes: Vec<String>,
 }
 
+/// What can explain a read that returns an old value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OldReads {
+    /// No way to read helps: the database has lost data, or has only one node.
+    Database,
+    /// The client may have asked a replica.
+    Replica,
+    /// The client may have asked another node than the leader.
+    Follower,
+}
+
 /// Life of one written value.
 struct Written {
     verb: SmolStr,
@@ -40,7 +51,7 @@ struct Latest {
 }
 
 /// Looks for mistakes. Time grows linearly with the history, apart from the lookup of a value.
-pub fn find(events: impl Iterator<Item = Event>) -> Found {
+pub fn find(events: impl Iterator<Item = Event>, old_reads: OldReads) -> Found {
     let mut written: BTreeMap<(SmolStr, i64), Written> = BTreeMap::new();
     let mut latest: BTreeMap<SmolStr, Latest> = BTreeMap::new();
     let mut reads: BTreeMap<Process, Latest> = BTreeMap::new();
@@ -144,7 +155,16 @@ pub fn find(events: impl Iterator<Item = Event>) -> Found {
             name(write), write.error.as_deref().unwrap_or(""), uncertain.len()
         )
     }));
-    found.mistakes.extend(stale);
+    let advice = match old_reads {
+        OldReads::Database => None,
+        OldReads::Replica => Some("ask for linearizable reads"),
+        OldReads::Follower => Some("ask for linearizable reads, or read from the leader"),
+    };
+    if let Some((stale, advice)) = stale.zip(advice) {
+        found
+            .mistakes
+            .push(format!("{stale}; {advice}, if the database can do that"));
+    }
     found
 }
 
@@ -168,7 +188,7 @@ fn old_read(event: &Event, found: Option<i64>, newer: i64) -> String {
     let key = event.key.as_deref().unwrap_or("a key");
     let found = found.map_or("nothing".into(), |value| value.to_string());
     format!(
-        "reads return old values: {node} answered that {key} holds {found}, after {newer} had been written and acknowledged; ask for linearizable reads, or read from the leader, if the database can do that"
+        "reads return old values: {node} answered that {key} holds {found}, after {newer} had been written and acknowledged"
     )
 }
 
@@ -195,7 +215,7 @@ mod tests {
     }
 
     fn only(lines: &[(u64, Kind, &str, Value, &str)]) -> String {
-        let found = find(history(lines).into_iter());
+        let found = find(history(lines).into_iter(), OldReads::Follower);
         assert_eq!(found.mistakes.len(), 1, "{found:?}");
         found.mistakes[0].clone()
     }
@@ -218,10 +238,16 @@ mod tests {
         };
         assert!(only(&write(Fail, "status 500")).contains("'status 500', yet 5 was read"));
         assert_eq!(
-            find(history(&write(Info, "timed out")).into_iter()),
+            find(
+                history(&write(Info, "timed out")).into_iter(),
+                OldReads::Follower
+            ),
             Found::default()
         );
-        let refused = find(history(&write(Fail, "full")[..2]).into_iter());
+        let refused = find(
+            history(&write(Fail, "full")[..2]).into_iter(),
+            OldReads::Follower,
+        );
         assert_eq!((refused.refused, refused.mistakes.len()), (1, 0));
     }
 
@@ -264,7 +290,15 @@ mod tests {
             lines
         };
         assert!(only(&lines([0, 1, 2, 3])).contains("holds 5, after 6"));
-        let concurrent = find(history(&lines([0, 2, 1, 3])).into_iter());
+        let lost = find(
+            history(&lines([0, 1, 2, 3])).into_iter(),
+            OldReads::Database,
+        );
+        assert_eq!(lost, Found::default(), "no read brings lost data back");
+        let concurrent = find(
+            history(&lines([0, 2, 1, 3])).into_iter(),
+            OldReads::Follower,
+        );
         assert_eq!(concurrent, Found::default(), "6 may have come first");
     }
 }

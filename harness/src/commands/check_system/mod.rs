@@ -17,7 +17,9 @@ use crate::databases::file::{Guess, compose};
 use crate::nemesis::faults::{self, FaultSpec, PARTITION, View};
 use crate::network::layout::{FaultClass, Layout};
 use crate::run::progress;
+use crate::store::account::{self, OfFailure};
 use crate::store::calls;
+use crate::store::failures::Class;
 use crate::store::injection::Injection;
 use crate::store::load::{StoredRun, Verdicts};
 use crate::store::node_names::NodeNames;
@@ -26,6 +28,7 @@ use crate::util::debug_log;
 use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::stdout::print_line;
 use crate::{checks, databases, store};
+use mistakes::OldReads;
 
 /// Length of a run, and its mean time between faults, both in seconds.
 #[derive(Clone, Copy)]
@@ -65,6 +68,24 @@ struct Done {
     folder: PathBuf,
     stored: StoredRun,
     problems: Vec<String>,
+    accounts: Vec<OfFailure>,
+}
+
+impl Done {
+    fn old_reads(&self) -> OldReads {
+        let has_loss = self
+            .accounts
+            .iter()
+            .any(|stored| stored.symptom.class == Class::LostWrite);
+
+        if has_loss || self.stored.plan.layout().serving() == 1 {
+            OldReads::Database
+        } else if has_leader(&self.stored) {
+            OldReads::Follower
+        } else {
+            OldReads::Replica
+        }
+    }
 }
 
 /// Flags of `ordeal check-system`.
@@ -249,6 +270,7 @@ impl Trials<'_> {
                     .history
                     .events()
                     .filter(|event| !calls::is_call(&event.f)),
+                done.old_reads(),
             ),
             _ => mistakes::Found::default(),
         };
@@ -367,6 +389,14 @@ fn report(step: &str, done: &Done, mistakes: &[String], known: &mut BTreeSet<Str
             false => print_line!("      {kind}: as above"),
         }
     }
+    // The fault of a step need not be the cause of its failure.
+    if let Some(first) = done
+        .accounts
+        .first()
+        .filter(|first| first.account.incident.wrong.is_some())
+    {
+        print_line!("      {}", crate::report::headline(&first.account.incident));
+    }
     if done.verdict != RunVerdict::Valid {
         print_line!("      see {}", done.folder.join("report.html").display());
     }
@@ -403,11 +433,16 @@ fn verbs(stored: &StoredRun) -> Vec<RunVerdict> {
         .collect()
 }
 
-fn leader(stored: &StoredRun) {
+fn has_leader(stored: &StoredRun) -> bool {
     let leads = |observation: &Observation| matches!(observation, Observation::Status { status: Some(status), .. } if status.role.leads());
-    match stored.observations.iter().any(leads) {
-        true => print_line!("ok  the leader is found"),
-        false => print_line!("--  no leader is known: faults on the leader choose a random node"),
+    stored.observations.iter().any(leads)
+}
+
+fn leader(stored: &StoredRun) {
+    if has_leader(stored) {
+        print_line!("ok  the leader is found");
+    } else {
+        print_line!("--  no leader is known: faults on the leader choose a random node");
     }
 }
 
@@ -469,6 +504,7 @@ impl Trials<'_> {
                 })
                 .collect(),
             stored: StoredRun::read(&folder)?,
+            accounts: account::read(&folder),
             folder,
         })
     }

@@ -325,37 +325,63 @@ impl Commands {
     /// Returns the command that starts the program with this name, or else the node. The program under
     /// test also gets the user's flags, and then `added`.
     pub fn program(&self, node: NodeId, name: Option<&str>, added: &[String]) -> Command {
-        let described = self.described(node);
-        let (words, is_tested) = (described.command_of(name), name == described.tested());
-        let mut command =
-            if let Some((image, container)) = self.image(node).zip(self.container(node)) {
+        let mut command = match self.image(node).zip(self.container(node)) {
+            Some((image, container)) => {
                 let mut command = container.command(Entry::Start);
                 command.args(self.first_words(node, &image));
                 command
-            } else {
-                let program = match described.binary {
-                    None if is_tested => self.binary(node),
-                    _ => self.path(&words[0], node),
-                };
-                let own = name.and_then(|name| described.programs.get(name));
-                self.command_of(own, &program, &words[1..], node)
-            };
-        if !is_tested {
-            return command;
+            }
+            None => self.plain_command(node, name),
+        };
+
+        command.args(self.arguments(node, name, added));
+        command
+    }
+
+    /// Returns the command of a program outside a container, as the file has it.
+    pub(super) fn plain_command(&self, node: NodeId, name: Option<&str>) -> Command {
+        let described = self.described(node);
+        let words = described.command_of(name);
+        let program = match described.binary {
+            None if name == described.tested() => self.binary(node),
+            _ => self.path(&words[0], node),
+        };
+
+        let own = name.and_then(|name| described.programs.get(name));
+        self.command_of(own, &program, &words[1..], node)
+    }
+
+    /// Returns the arguments that follow that command. Only the program under test has any.
+    pub(super) fn arguments(
+        &self,
+        node: NodeId,
+        name: Option<&str>,
+        added: &[String],
+    ) -> Vec<String> {
+        let described = self.described(node);
+        let mut arguments = Vec::new();
+        if name != described.tested() {
+            return arguments;
         }
+
         for peer in self.peers(node, described.only_other_peers) {
             let texts = described.peer_arguments.iter();
-            command.args(texts.map(|text| self.of_peer(text, node, peer)));
+            arguments.extend(texts.map(|text| self.of_peer(text, node, peer)));
         }
+
         let parts = if described.split_flags { 2 } else { 1 };
         let flags = self
             .flags
             .iter()
             .filter(|_| self.is_tested(node))
             .chain(added);
-        command.args(flags.flat_map(|flag| flag.splitn(parts, '=')));
-        command.args(self.changed(node).flags);
-        command
+        arguments.extend(
+            flags
+                .flat_map(|flag| flag.splitn(parts, '='))
+                .map(String::from),
+        );
+        arguments.extend(self.changed(node).flags);
+        arguments
     }
 
     /// Returns the user of a program, or else that of the node.

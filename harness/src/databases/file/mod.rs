@@ -22,6 +22,7 @@ mod install;
 mod kernel_settings;
 mod levels;
 mod names;
+mod node_setup;
 mod operator;
 mod places;
 mod ports;

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::findings::{Claim, Counts, Finding, State};
+use crate::report::account::{html, words};
 use crate::report::campaign::{CampaignPage, list};
 use crate::report::html::{Html, Table, code, text};
 use crate::store;
 use crate::store::campaign::BUG_REPORT;
+use crate::store::failures::RunFailure;
 use crate::util::counts::counted;
 
 /// Number of cards that begin unfolded. The others take a line each, so that many findings fit on a screen.
@@ -79,13 +81,13 @@ fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> String
     let mut out = format!(
         "<details class=\"finding {tone}\" id=\"{}\"{}>\n\
          <summary><b>{}</b><h3>{}</h3><small>{share}</small>{}</summary>\n\
-         <blockquote><pre tabindex=\"0\">{}</pre></blockquote>\n{}{}",
+         {}{}{}",
         text(&finding.id),
         if is_unfolded { " open" } else { "" },
         summary.label(finding),
         text(title),
         nights(finding),
-        text(finding.example().evidence()),
+        what_happened(finding.example()),
         answers(page, finding),
         to_copy(&finding.command(page.out)),
     );
@@ -98,6 +100,37 @@ fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> String
         );
     }
     out + "</details>\n"
+}
+
+/// Returns the account of a failure. The journal of an earlier release has only the words of its check.
+fn what_happened(failure: &RunFailure) -> String {
+    let Some(account) = &failure.account else {
+        return format!(
+            "<blockquote><pre tabindex=\"0\">{}</pre></blockquote>\n",
+            text(failure.evidence())
+        );
+    };
+    let incident = &account.incident;
+
+    format!(
+        "<p class=\"headline\">{}.</p>\n{}{}{}",
+        text(words::headline(incident)),
+        html::explanation(incident),
+        html::picture(incident, &account.operations),
+        html::table(account)
+    )
+}
+
+/// Returns the cause of a finding. While no experiment has proven one, that is the suspects of its example.
+fn cause(finding: &Finding) -> String {
+    let losses = finding
+        .example()
+        .account
+        .iter()
+        .flat_map(|account| &account.losses);
+    let suspects = losses.filter(|loss| loss.is_suspect);
+
+    list(suspects.map(|loss| format!("Suspect: {}.", words::loss(loss))))
 }
 
 /// Answers the questions of the morning, as far as the campaign can.
@@ -115,7 +148,14 @@ fn answers(page: &CampaignPage<'_>, finding: &Finding) -> String {
         .sightings()
         .unwrap_or_else(|| format!("First seen: {}.", finding.first));
 
+    let observed = finding.example().account.as_deref().map(html::answers);
+    let observed = observed
+        .into_iter()
+        .flatten()
+        .map(|(question, answer)| (question, answer.to_string()));
+
     let rows = [
+        ("Cause", cause(finding)),
         (
             "Accepted because",
             list(entry.map(|entry| entry.reason.as_str())),
@@ -136,8 +176,8 @@ fn answers(page: &CampaignPage<'_>, finding: &Finding) -> String {
         ("Since when", list([sightings])),
         ("More", links(page, finding)),
     ];
-    let rows: String = rows
-        .iter()
+    let rows: String = observed
+        .chain(rows)
         .filter(|(_, answer)| !answer.is_empty())
         .map(|(question, answer)| format!("<div><dt>{question}</dt><dd>{answer}</dd></div>\n"))
         .collect();

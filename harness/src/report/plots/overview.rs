@@ -2,6 +2,7 @@
 //! time axis.
 
 use crate::metrics::outages::Outage;
+use crate::report::account::words;
 use crate::report::data::Data;
 use crate::report::html::Html;
 use crate::report::palette::Colour;
@@ -86,10 +87,10 @@ fn outages(data: &Data<'_>) -> Vec<Row> {
 /// Returns the row with the moment of the headline. `None` if it has none.
 fn anomaly(data: &Data<'_>) -> Option<Row> {
     let first = data.first()?;
-    let moment_ns = first.at_ns?;
-    let name = units::shortened(&first.name(), 40);
+    let moment_ns = first.incident.at_ns?;
+    let name = units::shortened(&words::name(&first.incident), 40);
     Some(Row {
-        label: first.violation().map_or("failure", |_| "anomaly").into(),
+        label: first.violation.map_or("failure", |_| "anomaly").into(),
         bars: vec![Bar {
             from: seconds(moment_ns),
             to: seconds(moment_ns),

@@ -24,6 +24,7 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
             continue;
         };
         let (colour, opacity, words) = match reign.role {
+            Role::Leader if !data.has_terms() => (Colour::node(at), 0.75, Words::None),
             Role::Leader => {
                 let words = Words::Inside(reign.term.to_string());
                 (Colour::node(at), 0.75, words)
@@ -39,7 +40,12 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
             words,
         });
     }
-    let (title, about) = if data.has_leaders() {
+    let (title, about) = if data.has_leaders() && !data.has_terms() {
+        (
+            "Leader",
+            "Solid while a node claimed to lead; grey while its process did not run. Two solid bars of one service at one time are two nodes that both claimed it.",
+        )
+    } else if data.has_leaders() {
         (
             "Leader and term",
             "Solid while a node led, with its term; pale while it asked for votes; grey while its process did not run. Two solid bars of one service at one time are a leader that did not know yet that it was deposed.",

@@ -14,7 +14,7 @@ function momentWords(us) {
   const counts = OUTCOMES.map(([name], answer) => [name, bins.ended[answer][at] * second]).filter(([name, value]) => value || name === 'ok');
   const parts = [moment(us, view.to - view.from), counts.map(([name, value]) => `${number(value)} ${name}/s`).join(', ')];
   if (three) parts.push(`p50 ${took(three[0])}, p99 ${took(three[2])}`);
-  if (D.reigns.length) parts.push(leaderAt(us));
+  if (hasLeaders()) parts.push(leaderAt(us));
   const outage = inside(D.outages, us);
   if (outage) parts.push(`nobody is served for ${took(outage[1] - outage[0])}`);
   if (inside(D.stalls, us)) parts.push('the harness itself was not scheduled');
@@ -86,7 +86,7 @@ function pinned() {
   box.append(...[
     make('h3', {}, `Pinned: ${saying(i)}`),
     make('p', {}, operationWords(i)),
-    make('p', { class: 'note' }, `Event ${D.invoke[i]} of history.jsonl. ${D.reigns.length ? `${leaderAt(D.start[i])}. ` : ''}${faults.length ? `Meanwhile ${faults.map(f => f.words || f.kind).join('; ')}.` : 'No fault acted meanwhile.'}` +
+    make('p', { class: 'note' }, `Event ${D.invoke[i]} of history.jsonl. ${hasLeaders() ? `${leaderAt(D.start[i])}. ` : ''}${faults.length ? `Meanwhile ${faults.map(f => f.words || f.kind).join('; ')}.` : 'No fault acted meanwhile.'}` +
       `${D.weight[i] > 1 ? ` It stands for ${D.weight[i]} operations like it.` : ''}`),
     violation ? make('p', { class: 'prose' }, violation.words) : null,
     make('p', { class: 'buttons' },

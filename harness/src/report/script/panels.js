@@ -49,9 +49,11 @@ function gather(width) {
 function bin(us) { return Math.max(0, Math.min(bins.count - 1, Math.floor(us / bins.step) - bins.first)); }
 
 function acting(us) { return D.faults.filter(fault => fault.from <= us && us <= fault.to); }
+function hasLeaders() { return D.reigns.some(([, role]) => role === 'leader'); }
+function hasTerms() { return D.reigns.some(([, , term]) => term > 0); }
 function leaderAt(us) {
   const reigns = D.reigns.filter(r => r[1] === 'leader' && r[3] <= us && us <= r[4]).sort((a, b) => b[2] - a[2]);
-  return reigns.map(r => `${r[0]} leads in term ${r[2]}`).join(', ') || 'nobody leads';
+  return reigns.map(r => `${r[0]} leads${r[2] ? ` in term ${r[2]}` : ''}`).join(', ') || 'nobody leads';
 }
 function nodeName(node) { return D.names[node] ?? node; }
 function nodeColour(name) { return colour(`n${(D.cluster.indexOf(name) % 9 + 9) % 9 + 1}`); }
@@ -215,7 +217,7 @@ function roleRows() {
       const fill = role === 'leader' ? nodeColour(node) : role === 'down' ? colour('ink') : colour('heat2');
       plot.bar(from, to, top, height, fill, role === 'leader' ? 0.9 : 0.55);
       const left = Math.max(plot.left, plot.x(from)), room = Math.min(plot.right, plot.x(to)) - left;
-      if (role === 'leader' && room > 22) plot.words(`${term}`, left + 4, top + height / 2, 'card');
+      if (role === 'leader' && term && room > 22) plot.words(`${term}`, left + 4, top + height / 2, 'card');
     }
     for (const [name, at] of D.rollbacks) if (name === node) plot.bar(at, at, top - 1, height + 2, colour('moment'), 1);
   } }));
@@ -272,7 +274,7 @@ function allPanels() {
   panels.push(quantiles, rate);
   panels.push({ ...rowsPanel('Availability by node', 'Of the operations sent to a node, how many were served.', availabilityRows()),
     legend: [['heat0', 'none'], ['heat1', 'less than half'], ['heat2', 'less than all'], ['ok', 'all']] });
-  if (D.reigns.some(([, role]) => role === 'leader')) panels.push({ ...rowsPanel('Leader and term', 'Coloured: it led, in the term written there. Dark: its process did not run. Red ticks: it dropped log entries.', roleRows()),
+  if (hasLeaders()) panels.push({ ...rowsPanel(hasTerms() ? 'Leader and term' : 'Leader', `Coloured: it led${hasTerms() ? ', in the term written there' : ''}. ` + 'Dark: its process did not run. Red ticks: it dropped log entries.', roleRows()),
     legend: [['heat2', 'candidate'], ['ink', 'down']] });
   else if (D.reigns.length) panels.push(rowsPanel('Nodes down', 'Dark: its process did not run.', roleRows()));
   if (D.upgrade) panels.push({ ...rowsPanel('Version', 'The program that each node ran.', versionRows()), legend: [['stall', D.upgrade.from], ['n1', D.upgrade.to]] });

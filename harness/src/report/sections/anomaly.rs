@@ -1,15 +1,14 @@
 //! Section about violations. Each violation has an explanation, a drawing, and a table of the
 //! operations involved.
 
-use checker::explain::lanes_svg;
 use checker::isolation::drawing::Drawn;
-use checker::{Involved, Valid, Verdict, Violation};
+use checker::{Valid, Verdict, Violation};
 use serde::Deserialize as _;
 
-use crate::checks::catalogue::is_users_own;
+use crate::report::account::incidents::Found;
+use crate::report::account::{self, html, words};
 use crate::report::data::Data;
 use crate::report::html::{Html, Table, text};
-use crate::report::incident::Incident;
 use crate::report::sections::{self, crashes, lost};
 use crate::report::{operation, units};
 use crate::store::verdict::LOST_WRITE;
@@ -22,14 +21,14 @@ const ROWS: usize = 40;
 /// Returns the section: the violations, the nodes that are down, and the result of every check.
 pub fn anomaly(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
     let mut out = String::new();
-    let mut violations: Vec<(&Incident<'_>, &Violation)> = (data.incidents.iter())
-        .filter_map(|incident| Some((incident, incident.violation()?)))
+    let mut violations: Vec<(&Found<'_>, &Violation)> = (data.incidents.iter())
+        .filter_map(|found| Some((found, found.violation?)))
         .collect();
     // One lost write stands for all, which have a table. So the other checks keep their room.
     let is_lost = |violation: &Violation| violation.anomaly == LOST_WRITE;
     violations.dedup_by(|(_, one), (_, other)| is_lost(one) && is_lost(other));
-    for (incident, violation) in violations.iter().take(SHOWN) {
-        out.push_str(&one(data, incident, violation, left_out));
+    for (found, violation) in violations.iter().take(SHOWN) {
+        out.push_str(&one(data, found, violation, left_out));
     }
     if violations.len() > SHOWN {
         let rest = (violations.len() - SHOWN) as u64;
@@ -95,33 +94,33 @@ fn checks(caption: &str, verdicts: &[&Verdict]) -> String {
 
 fn one(
     data: &Data<'_>,
-    incident: &Incident<'_>,
+    found: &Found<'_>,
     violation: &Violation,
     left_out: &mut Vec<String>,
 ) -> String {
-    let verdict = incident.verdict;
+    let (verdict, incident) = (found.verdict, &found.incident);
     let mut title = violation.anomaly.clone();
     if let Some(key) = &violation.key {
         title.push_str(&format!(" on key {key}"));
     }
     let mut out = format!(
-        "<article class=\"violation\">\n<h3>{}</h3>\n<p class=\"prose\">{}</p>\n<p class=\"note\">Found by the checker {}.{}</p>\n",
+        "<article class=\"violation\">\n<h3>{}</h3>\n<p class=\"note\">{}.</p>\n{}<p class=\"note\">Found by the checker {}.{}</p>\n",
         text(title),
-        text(&violation.explanation),
+        text(words::clause(incident)),
+        html::explanation(incident),
         text(&verdict.checker),
         gloss(verdict, violation),
     );
     // The drawing of the first violation is already directly below the verdict.
-    let is_first = |(_, first): (&Verdict, &Violation)| std::ptr::eq(first, violation);
-    if !data.violation().is_some_and(is_first) {
-        out.push_str(&lanes(data, violation));
+    if !data.first().is_some_and(|first| std::ptr::eq(first, found)) {
+        out.push_str(&html::picture(
+            incident,
+            &account::operations::around(data.run, found),
+        ));
     }
     out.push_str(&cycle(verdict, violation));
     out.push_str(&operations(data, violation, left_out));
-    if !is_users_own(verdict) {
-        out.push_str(&faults(data, violation));
-    }
-    out.push_str(&crashes::power_losses(data, incident));
+    out.push_str(&crashes::power_losses(data, found));
     out.push_str("</article>\n");
     out
 }
@@ -154,71 +153,6 @@ fn cycle(verdict: &Verdict, violation: &Violation) -> String {
          ww: the second wrote a later state, wr: it read what the first wrote, rw: it replaced what the first read. \
          Hold the pointer over an arrow for the reason.</figcaption></figure>\n"
     )
-}
-
-/// Returns a copy for the checker's drawing, which knows no containers.
-fn with_names(data: &Data<'_>, violation: &Violation) -> Violation {
-    let mut named = violation.clone();
-    for node in named
-        .operations
-        .iter_mut()
-        .flat_map(|operation| &mut operation.node)
-    {
-        *node = data.names.of(node).into();
-    }
-    named
-}
-
-/// Returns the checker's drawing of the operations, with a lane for each process.
-pub fn lanes(data: &Data<'_>, violation: &Violation) -> String {
-    let violation = &with_names(data, violation);
-    if violation.operations.is_empty() {
-        return String::new();
-    }
-    // SVG inside an HTML page needs no namespace. The namespace would look like an address that the
-    // page loads.
-    let svg = lanes_svg(violation).replacen(" xmlns=\"http://www.w3.org/2000/svg\"", "", 1);
-    format!(
-        "<figure class=\"lanes\"><div class=\"scroll\" tabindex=\"0\" role=\"group\" aria-label=\"drawing\">{svg}</div><figcaption>{}</figcaption></figure>\n",
-        text(legend(violation, svg.contains(">//</text>")))
-    )
-}
-
-/// Returns an explanation of the colours and signs that the drawing contains. `cut` is true if the
-/// drawing leaves out periods without events.
-fn legend(violation: &Violation, cut: bool) -> String {
-    let all = &violation.operations;
-    let is_wrong = |one: &Involved| violation.is_last(one);
-    let labels: Vec<String> = all.iter().map(operation::words).collect();
-    let says = |sign: &str| labels.iter().any(|label| label.contains(sign));
-    let mut legend =
-        String::from("Each lane is a process, which is one client; time runs from left to right");
-    let signs = [
-        (
-            cut,
-            ", and // stands where a stretch in which nothing happened was left out",
-        ),
-        (true, "."),
-        (all.iter().any(is_wrong), " Red: the wrong operation."),
-        (
-            all.iter().any(|one| one.essential && !is_wrong(one)),
-            " Orange: what it contradicts.",
-        ),
-        (
-            all.iter().any(|one| !one.essential && !is_wrong(one)),
-            " Outlined: what happened around them.",
-        ),
-        (says(" → "), " k → v: k was read, and held v."),
-        (says(" := "), " k := v: k was set to v."),
-        (
-            says("[made revision") || says("[at revision"),
-            " A revision counts the transactions that wrote: one that wrote made its own, one that only read tells at which it looked.",
-        ),
-    ];
-    for (_, words) in signs.iter().filter(|(occurs, _)| *occurs) {
-        legend.push_str(words);
-    }
-    legend
 }
 
 fn operations(data: &Data<'_>, violation: &Violation, left_out: &mut Vec<String>) -> String {
@@ -265,46 +199,6 @@ fn operations(data: &Data<'_>, violation: &Violation, left_out: &mut Vec<String>
             "{} of a violation beyond the first {ROWS}: verdict.json has them.",
             units::counted((violation.operations.len() - ROWS) as u64, "operation")
         ));
-    }
-    table.to_string()
-}
-
-/// Returns a table of the faults that were active from the first essential operation to the end of
-/// the violation.
-fn faults(data: &Data<'_>, violation: &Violation) -> String {
-    let Some(moment_ns) = data.run.moment_ns(violation) else {
-        return String::new();
-    };
-    // The moment of a lost write is its acknowledgement, but only the end of the run proves the loss.
-    let moment_ns = if violation.anomaly == LOST_WRITE {
-        data.end_ns + 1
-    } else {
-        moment_ns
-    };
-    let essential = violation.operations.iter().filter(|o| o.essential);
-    let from_ns = essential.map(|o| o.start_ns).min().unwrap_or(moment_ns);
-    let mut table = Table::new(
-        "Faults that acted between the first marked operation and the moment the contradiction was complete",
-        &["Fault", "In words", "#From", "#To", "At the moment itself"],
-    );
-    // If there are too many faults, the table contains the latest, which are nearest to the
-    // violation. For a lost write those are the first.
-    let mut active: Vec<_> = data.active(from_ns, moment_ns).collect();
-    if violation.anomaly != LOST_WRITE {
-        active.reverse();
-    }
-    for window in active.iter().take(12) {
-        let acting = window.meets(moment_ns, moment_ns);
-        table.row(vec![
-            window.injection.fault.as_str().into(),
-            window.injection.description.as_str().into(),
-            units::moment(window.from_ns).into(),
-            units::moment(window.to_ns).into(),
-            if acting { "acting" } else { "healed before" }.into(),
-        ]);
-    }
-    if table.is_empty() {
-        return "<p>No fault acted between the first marked operation and the moment the contradiction was complete; one that ended shortly before may still be its cause.</p>\n".into();
     }
     table.to_string()
 }

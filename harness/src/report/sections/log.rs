@@ -15,6 +15,14 @@ pub fn log(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
         return None;
     }
     let leaders = &data.leaders_in_time;
+    if !data.has_terms() && data.rollbacks.all.is_empty() {
+        let changes = units::counted(leaders.changes(), "time");
+        return Some(Html::raw(format!(
+            "<p>The leader changed {changes} in {}.</p>\n",
+            units::duration(data.end_ns)
+        )));
+    }
+
     let mut out = format!(
         "<p>Elections won: {} in {}, {} of them by another node than the one before; the highest term was {}.</p>\n",
         units::count(leaders.elections()),

@@ -86,15 +86,17 @@ pub fn tiles(data: &Data<'_>) -> Html {
         },
     ));
     if data.has_leaders() {
-        tiles.push((
-            "Leader changes",
-            units::count(data.leaders_in_time.changes()),
+        let leaders = &data.leaders_in_time;
+        let more = if data.has_terms() {
+            let elections = units::counted(leaders.elections(), "election");
             format!(
-                "{}, highest term {}",
-                units::counted(data.leaders_in_time.elections(), "election"),
-                units::count(data.leaders_in_time.highest_term)
-            ),
-        ));
+                "{elections}, highest term {}",
+                units::count(leaders.highest_term)
+            )
+        } else {
+            "times that another node began to lead".into()
+        };
+        tiles.push(("Leader changes", units::count(leaders.changes()), more));
     }
 
     let mut out = String::from("<ul class=\"tiles\">\n");

@@ -5,16 +5,15 @@ use checker::Valid;
 
 use crate::databases::STORE;
 use crate::os::host_info;
+use crate::report::account::{html, words};
 use crate::report::data::Data;
 use crate::report::html::{Html, text};
-use crate::report::sections::anomaly::lanes;
-use crate::report::sections::crashes;
 use crate::report::sections::explanation::answers;
 use crate::report::sections::tiles::tiles;
-use crate::report::{plots, power_loss, units};
+use crate::report::{bug_report, plots, units};
 use crate::store::plan::Plan;
 use crate::util::exit::{self, RunVerdict};
-use crate::util::markdown::{block, cell, code};
+use crate::util::markdown::{block, cell};
 
 /// Returns the word for a verdict.
 pub fn word(valid: Valid) -> &'static str {
@@ -44,8 +43,14 @@ pub fn verdict(data: &Data<'_>) -> Html {
         headline(data),
         text(sentence(data)),
     );
-    if let Some(first) = data.first() {
-        out.push_str(&crashes::cause(data, first));
+    if let Some(account) = &data.account {
+        out.push_str(&html::explanation(&account.incident));
+        if let Some(loss) = account.losses.first().filter(|loss| loss.is_suspect) {
+            out += &format!(
+                "<p class=\"loss\">{}. <a href=\"#anomaly\">All files</a></p>\n",
+                text(words::loss(loss))
+            );
+        }
     } else if let Some(warning) = beyond(data.run.verdict) {
         out.push_str(&format!("<p class=\"warning\">{}</p>\n", text(warning)));
     }
@@ -63,8 +68,9 @@ pub fn verdict(data: &Data<'_>) -> Html {
         ));
     }
     out.push_str("</div>\n");
-    if let Some((_, violation)) = data.violation() {
-        out.push_str(&lanes(data, violation));
+    if let Some(account) = &data.account {
+        out.push_str(&html::picture(&account.incident, &account.operations));
+        out.push_str(&html::table(account));
     }
     out.push_str(&answers(data).to_string());
     out.push_str(&tiles(data).to_string());
@@ -112,31 +118,17 @@ fn facts(data: &Data<'_>) -> Vec<String> {
 
 /// Returns the verdict as Markdown for an issue tracker.
 fn markdown(data: &Data<'_>) -> String {
-    let mut out = format!(
-        "**{}:** {}\n\n{}\n",
+    let (plan, command) = (&data.run.plan, to_repeat(&data.run.plan));
+    if let Some(account) = &data.account {
+        return bug_report::of_run(&plan.target.system, account, &command);
+    }
+
+    format!(
+        "**{}:** {}\n\n{}\n\nRepeat it:\n\n{}",
         headline(data),
         cell(&sentence(data)),
-        cell(&facts(data).join(" · "))
-    );
-    if let Some((verdict, violation)) = data.violation() {
-        out += &format!(
-            "\n{} (found by the check {})\n\n{}",
-            cell(&violation.anomaly),
-            code(&verdict.checker),
-            block("text", &violation.explanation)
-        );
-    }
-    if let Some(first) = data.first() {
-        if let Some(line) = &first.line {
-            out += &format!("\n{}", block("text", &line.text));
-        }
-        if let Some(loss) = power_loss::behind(data.run, first).first() {
-            out += &format!("\nBefore that, {}.\n", cell(&loss.sentence(first.said())));
-        }
-    }
-    out + &format!(
-        "\nRepeat it:\n\n{}",
-        block("sh", &to_repeat(&data.run.plan))
+        cell(&facts(data).join(" · ")),
+        block("sh", &command)
     )
 }
 
@@ -179,7 +171,7 @@ pub fn planted(plan: &Plan, valid: Valid) -> String {
 /// Returns the verdict in one sentence, without its first word.
 fn sentence(data: &Data<'_>) -> String {
     if let Some(first) = data.first() {
-        return first.sentence(&data.windows);
+        return words::headline(&first.incident);
     }
     let summary = data.worst().map_or_else(
         || "nothing was checked, because no check ran.".to_string(),

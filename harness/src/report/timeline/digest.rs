@@ -7,12 +7,15 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
 use std::ops::RangeInclusive;
 
+use crate::metrics::fault_windows::Window;
+use crate::report::account::incidents::Found;
+use crate::report::account::losses;
 use crate::report::data::Data;
-use crate::report::incident::{Incident, What};
 use crate::report::timeline::events::Event;
 use crate::report::timeline::excerpt::Excerpt;
 use crate::report::timeline::line::{self, Tone};
-use crate::report::{focus, power_loss};
+use crate::report::{Run, focus};
+use crate::store::account::Kind;
 use crate::store::logs::Log;
 
 const SECOND: u64 = 1_000_000_000;
@@ -61,42 +64,63 @@ pub struct Focus {
 
 impl Focus {
     /// Returns the focus of an incident. `None` if its time is unknown.
-    pub fn on(data: &Data<'_>, incident: &Incident<'_>) -> Option<Focus> {
+    pub fn on(run: &Run, found: &Found<'_>) -> Option<Focus> {
+        let incident = &found.incident;
         let (at_ns, began_ns) = (incident.at_ns?, incident.began_ns()?);
-        let fault = incident.fault(&data.windows);
-        let first_ns = (incident.violation()).map_or(at_ns, |one| focus::first_ns(one, at_ns));
+        let fault = incident.fault();
+        let first_ns =
+            (found.violation).map_or(at_ns, |violation| focus::first_ns(violation, at_ns));
         let from_ns = fault
             .map_or(0, |fault| fault.from_ns)
             .min(first_ns)
             .min(began_ns);
-        let periods = match (incident.what, fault) {
-            (What::FailedStart, _) => vec![0..=u64::MAX],
+
+        let periods = match (&incident.kind, fault) {
+            (Kind::FailedStart, _) => vec![0..=u64::MAX],
             // A node that an earlier fault broke can go on answering for a while.
-            (What::NoRecovery, _) => {
-                let node = incident.node.as_ref();
-                let mut earlier = data.windows.iter().rev().filter(|one| one.from_ns <= at_ns);
-                let hit =
-                    earlier.find(|one| node.is_some_and(|n| one.injection.targets.contains(n)));
+            (Kind::NoRecovery, _) => {
+                let hits = |window: &Window<'_>| {
+                    found
+                        .node
+                        .iter()
+                        .any(|node| window.injection.targets.contains(node))
+                };
+                let windows = Window::all(&run.injections, u64::MAX);
+                let hit = windows
+                    .iter()
+                    .rfind(|window| window.from_ns <= at_ns && hits(window));
                 vec![hit.map_or(from_ns, |hit| hit.from_ns.min(from_ns))..=u64::MAX]
             }
+            (Kind::Other, _) => vec![from_ns..=incident.certain_ns.unwrap_or(at_ns)],
             // Nodes roll writes back when they meet again, long before a final read shows it.
-            (_, Some(fault)) if incident.acknowledged.is_some() => {
-                let met_ns = fault.to_ns.max(began_ns) + 5 * SECOND;
+            (_, Some(fault)) if incident.lost_write().is_some() => {
+                let met_ns = fault
+                    .to_ns
+                    .unwrap_or(u64::MAX)
+                    .max(began_ns)
+                    .saturating_add(5 * SECOND);
                 let shown = at_ns.saturating_sub(SECOND / 4)..=at_ns + SECOND / 4;
                 vec![fault.from_ns.min(began_ns)..=met_ns, shown]
             }
             _ => vec![from_ns..=at_ns + SECOND / 4],
         };
+
         let mut moments = vec![at_ns, began_ns];
         moments.dedup();
-        let acknowledged = incident.acknowledged.iter().map(|write| &write.node);
-        let nodes = acknowledged.chain([&incident.node]).flatten().cloned();
-        let losses = power_loss::behind(data.run, incident);
+        let suspects = losses::suspects(run, found);
+        let changes = suspects.iter().flat_map(|loss| &loss.changes);
         Some(Focus {
             moments,
             periods,
-            nodes: nodes.collect(),
-            files: losses.iter().flat_map(|loss| loss.file_names()).collect(),
+            nodes: [&found.holder, &found.node]
+                .into_iter()
+                .flatten()
+                .cloned()
+                .collect(),
+            files: changes
+                .flat_map(losses::file_names)
+                .map(String::from)
+                .collect(),
         })
     }
 
@@ -132,7 +156,10 @@ pub fn rows<'a>(
         let causes = causes(data, log, excerpt);
         let is_concerned = focus.nodes.iter().any(|node| node == log.source.owner());
         let most = if is_concerned { STRIKING.0 } else { STRIKING.1 };
-        let mut chosen: BTreeSet<usize> = striking(&lines, focus).take(most).collect();
+        let mut chosen: BTreeSet<usize> = striking(&lines, focus)
+            .take(most)
+            .map(|(_, at)| at)
+            .collect();
         for moment_ns in &focus.moments {
             let at = lines.partition_point(|(time_ns, _)| time_ns <= moment_ns);
             let near = at.saturating_sub(NEXT_TO.0)..lines.len().min(at + NEXT_TO.1);
@@ -155,15 +182,18 @@ pub fn rows<'a>(
 
 /// Returns the positions of the lines of a log that explain incidents.
 pub fn causes(data: &Data<'_>, log: &Log, excerpt: &Excerpt) -> Vec<usize> {
-    let lines = data.incidents.iter().filter_map(|one| one.line.as_ref());
+    let lines = data
+        .incidents
+        .iter()
+        .filter_map(|found| found.incident.line.as_ref());
     let own = lines.filter(|line| line.log == log.name());
     own.filter_map(|line| excerpt.position(line.offset))
         .collect()
 }
 
-/// Returns the positions of the striking lines in the focus, the most striking first, and only the
+/// Returns the tones and positions of the striking lines in the focus, the most striking first, and only the
 /// first line of each message.
-fn striking(lines: &[(u64, &str)], focus: &Focus) -> impl Iterator<Item = usize> {
+pub fn striking(lines: &[(u64, &str)], focus: &Focus) -> impl Iterator<Item = (Tone, usize)> {
     let (mut before, mut within) = (HashSet::new(), HashSet::new());
     let mut found = Vec::new();
     for (at, (time_ns, text)) in lines.iter().enumerate() {
@@ -186,5 +216,5 @@ fn striking(lines: &[(u64, &str)], focus: &Focus) -> impl Iterator<Item = usize>
         }
     }
     found.sort_unstable();
-    found.into_iter().map(|(_, at)| at)
+    found.into_iter().map(|(Reverse((_, tone)), at)| (tone, at))
 }

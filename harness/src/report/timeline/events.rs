@@ -1,9 +1,11 @@
 //! Rows of the timeline that come from the harness: faults, processes, leaders and incidents.
 
 use crate::metrics::leaders::Role;
+use crate::report::account::incidents::Found;
+use crate::report::account::{losses, words};
 use crate::report::data::Data;
-use crate::report::incident::{Incident, What, during};
-use crate::report::{operation, power_loss, units};
+use crate::report::{operation, units};
+use crate::store::account;
 use crate::store::observation::Observation;
 
 /// Most incidents that have rows.
@@ -70,7 +72,7 @@ fn event(time_ns: u64, kind: Kind, nodes: &[String], words: &str) -> Event {
 pub fn all(data: &Data<'_>) -> Vec<Event> {
     let mut all = Vec::new();
     for window in &data.windows {
-        let (fault, words) = (window.injection, during(window));
+        let (fault, words) = (window.injection, window.injection.words());
         let of_fault = |time_ns, words: String| event(time_ns, Kind::Fault, &fault.targets, &words);
         all.push(of_fault(
             window.from_ns,
@@ -82,14 +84,9 @@ pub fn all(data: &Data<'_>) -> Vec<Event> {
             all.push(of_fault(healed_ns, words));
         }
     }
-    for loss in power_loss::all(data.run) {
-        let words = format!("lost power, and with it {}", loss.words(""));
-        all.push(event(
-            loss.time_ns,
-            Kind::Fault,
-            &[loss.node.into()],
-            &words,
-        ));
+    for (node, loss) in losses::all(data.run) {
+        let words = format!("lost power, and with it {}", words::changes(&loss));
+        all.push(event(loss.at_ns, Kind::Fault, &[node.into()], &words));
     }
     all.extend(data.run.observations.iter().filter_map(process));
     let mut leaders: Vec<_> = data.leaders.reigns.iter().collect();
@@ -133,16 +130,18 @@ fn process(observation: &Observation) -> Option<Event> {
     Some(event(*time_ns, kind, std::slice::from_ref(node), &words))
 }
 
-fn of_incident(incident: &Incident<'_>) -> Vec<Event> {
+fn of_incident(found: &Found<'_>) -> Vec<Event> {
+    let incident = &found.incident;
     let itself = |words: &str| {
-        let nodes = incident.node.as_slice();
+        let nodes = found.node.as_slice();
         (incident.at_ns).map(|at_ns| event(at_ns, Kind::Incident, nodes, words))
     };
-    let violation = match incident.what {
-        What::Violation(violation) => violation,
+    let violation = match (found.violation, &incident.kind) {
+        (Some(violation), _) => violation,
         // The end of the process has a row already.
-        What::Crash => return Vec::new(),
-        What::NoRecovery | What::FailedStart => return Vec::from_iter(itself(&incident.name())),
+        (None, account::Kind::Crash) => return Vec::new(),
+        (None, account::Kind::Other) => return Vec::from_iter(itself(&words::headline(incident))),
+        (None, _) => return Vec::from_iter(itself(&words::name(incident))),
     };
     let key = violation.key.as_ref();
     let key = key.map_or(String::new(), |key| format!(" on key {key}"));

@@ -5,6 +5,7 @@
 //! The timeline holds up to 4 MB or 100,000 lines, of 2,000 bytes each at most. From longer logs it keeps the lines
 //! around failures and faults.
 
+mod decisive;
 mod digest;
 mod events;
 mod excerpt;
@@ -19,10 +20,13 @@ use crate::report::embed::columns;
 use crate::report::html::{Html, code, text};
 use crate::report::units;
 use crate::store::logs::Log;
+use crate::store::node_names::NodeNames;
 use digest::{Focus, Row};
 use events::Event;
 use excerpt::{Excerpt, Wanted};
 use line::Tone;
+
+pub use decisive::decisive_lines;
 
 /// Bytes of all logs together that the page holds, before compression.
 const BYTES: u64 = 4_000_000;
@@ -38,7 +42,7 @@ const END: u64 = 4_000;
 /// Returns the section, in at most `room` bytes if the events leave any for the logs.
 pub fn section(data: &Data<'_>, room: usize, left_out: &mut Vec<String>) -> Html {
     let events = events::all(data);
-    let focus = data.first().and_then(|first| Focus::on(data, first));
+    let focus = data.first().and_then(|first| Focus::on(data.run, first));
     let wanted = wanted(data, focus.as_ref(), &events);
     let written = data.run.logs.iter().filter(|log| log.bytes > 0);
     let (stamped, unstamped): (Vec<&Log>, Vec<&Log>) =
@@ -63,14 +67,17 @@ pub fn section(data: &Data<'_>, room: usize, left_out: &mut Vec<String>) -> Html
 fn wanted(data: &Data<'_>, focus: Option<&Focus>, events: &[Event]) -> Wanted {
     let incidents = || data.incidents.iter().take(INCIDENTS);
     let mut failures: Vec<u64> = incidents()
-        .flat_map(|incident| [incident.at_ns, incident.began_ns()])
+        .flat_map(|found| [found.incident.at_ns, found.incident.began_ns()])
         .flatten()
         .collect();
     failures.dedup();
     let first_ns = focus.map_or(0, |focus| focus.moments[0]);
     let mut events: Vec<u64> = events.iter().map(|event| event.time_ns).collect();
     events.sort_by_key(|time_ns| time_ns.abs_diff(first_ns));
-    let lines = data.incidents.iter().filter_map(|one| one.line.as_ref());
+    let lines = data
+        .incidents
+        .iter()
+        .filter_map(|found| found.incident.line.as_ref());
     Wanted {
         failures,
         events,
@@ -148,11 +155,12 @@ fn markup(
     let began = logs.iter().find_map(|(log, _)| log.stamps().next()?.utc);
     let began = began.map_or(String::new(), |utc| format!(" Second 0 is {utc}."));
     let rows = focus.map_or(Vec::new(), |focus| digest::rows(data, focus, events, logs));
+    let leaders = if data.has_leaders() { ", leaders" } else { "" };
     let about = match focus {
-        Some(_) => {
-            "What led to it: faults, processes, leaders and operations, with the log lines that are closest, alarming or new."
-        }
-        None => "Faults, processes, leaders and the lines of all logs.",
+        Some(_) => format!(
+            "What led to it: faults, processes{leaders} and operations, with the log lines that are closest, alarming or new."
+        ),
+        None => format!("Faults, processes{leaders} and the lines of all logs."),
     };
     let rows: String = rows.iter().map(|one| row(data, one)).collect();
     format!(
@@ -164,11 +172,9 @@ fn markup(
 }
 
 /// Names the writer of a log: its node, and perhaps a program.
-fn source(data: &Data<'_>, log: &Log) -> String {
+fn source(names: &NodeNames, log: &Log) -> String {
     let owner = log.source.owner();
-    log.source
-        .to_string()
-        .replacen(owner, data.names.of(owner), 1)
+    log.source.to_string().replacen(owner, names.of(owner), 1)
 }
 
 fn row(data: &Data<'_>, row: &Row<'_>) -> String {
@@ -196,7 +202,7 @@ fn row(data: &Data<'_>, row: &Row<'_>) -> String {
                 Tone::Calm => "line",
             };
             let words = units::shortened(text, IN_DIGEST);
-            (class, log.source.owner(), source(data, log), words)
+            (class, log.source.owner(), source(&data.names, log), words)
         }
     };
     let colour = data.node(owner).map(|at| at % 9 + 1);
@@ -229,7 +235,7 @@ fn packed(
             json!([gap.after, gap.from_ns / 1_000, words])
         });
         json!({
-            "source": source(data, log),
+            "source": source(&data.names, log),
             "owner": log.source.owner(),
             "rises": rises.collect::<Vec<_>>(),
             "gaps": gaps.collect::<Vec<_>>(),

@@ -107,10 +107,7 @@ fn a_lost_write_comes_before_other_violations_with_time_node_and_fault() {
     let headline = format!("lost element at {} on n", units::moment(moment_ns(&run)));
     let lines = printed(&run);
     assert!(lines[3].contains(&headline), "{lines:#?}");
-    assert!(
-        lines[3].contains("had acknowledged the write at"),
-        "{lines:#?}"
-    );
+    assert!(lines[3].contains(" the write at"), "{lines:#?}");
     assert!(lines[3].contains("was cut off"), "{lines:#?}");
     let checks: Vec<&String> = lines.iter().filter(|l| l.starts_with("XX")).collect();
     assert!(checks[0].starts_with("XX later check"), "{lines:#?}");
@@ -158,7 +155,7 @@ fn the_files_of_a_power_loss_stand_beside_the_failure_that_followed() {
             "recovery",
             "failed-recovery",
             "the cluster did not recover: n2 did not answer",
-            "n2 counted as up for the last time at ",
+            "n2 answered for the last time at ",
         ),
     ] {
         let folder = tempfile::tempdir().unwrap();

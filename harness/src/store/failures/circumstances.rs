@@ -6,11 +6,12 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::os::host_info::BUILD;
-use crate::store::failures::{Class, Detection, Records, versions};
+use crate::store::failures::{Class, Detection, Records, RunFailure, versions};
 use crate::store::injection::Injection;
 use crate::store::observation::{Harm, Observation};
-use crate::store::upgrade;
+use crate::store::plan::Plan;
 use crate::store::verdict::Figures;
+use crate::store::{load, upgrade};
 
 /// This fault stops a node for milliseconds at a time, which nobody would call a pause.
 const SLOW_CPU: &str = "slow-cpu";
@@ -95,6 +96,52 @@ impl Circumstances {
             None | Some("") => self.system.clone(),
             Some(variant) => format!("{}:{variant}", self.system),
         }
+    }
+}
+
+/// Removes from the circumstances of each failure the faults that first acted after it was certain.
+pub(super) fn forget_later_faults(failures: &mut [RunFailure], directory: &Path, plan: &Plan) {
+    let has_later = |failure: &RunFailure| {
+        failure
+            .account
+            .as_ref()
+            .is_some_and(|account| account.later_faults > 0)
+    };
+    if !failures.iter().any(has_later) {
+        return;
+    }
+    let (Ok(injections), Ok(observations)) =
+        (load::injections(directory), load::observations(directory))
+    else {
+        return;
+    };
+
+    let names_until = |until_ns: u64| {
+        let mut begun = injections.clone();
+        begun.retain(|injection| {
+            injection
+                .injected_ns
+                .is_some_and(|[from_ns, _]| from_ns <= until_ns)
+        });
+
+        let mut names = harmful_faults(Records {
+            directory,
+            plan,
+            ending: None,
+            injections: &begun,
+            observations: &observations,
+        });
+        names.extend(begun.iter().flat_map(Injection::names).cloned());
+        names
+    };
+
+    let all = names_until(u64::MAX);
+    for failure in failures {
+        let later = &all - &names_until(failure.certain_ns().unwrap_or(u64::MAX));
+        failure
+            .circumstances
+            .faults
+            .retain(|name| !later.contains(name));
     }
 }
 

@@ -7,6 +7,7 @@ use checker::{Valid, Verdict, Violation};
 use serde::Deserialize;
 use serde_json::json;
 
+use crate::store::account::Account;
 use crate::store::assertions::{Assertion, Assertions};
 use crate::store::cause::{self, End, Kind, LogLine, Obstacle, Sign, Status, Unrecovered};
 use crate::store::failures::detection::{anomaly_symptom, call_key, obstacle_key, with_cause};
@@ -264,6 +265,8 @@ pub(super) enum StoredFailure {
         symptom: Symptom,
         circumstances: Circumstances,
         reports: Vec<Report>,
+        #[serde(default)]
+        account: Option<Box<Account>>,
     },
     Signature(Signature),
 }
@@ -287,10 +290,12 @@ impl From<StoredFailure> for RunFailure {
                 symptom,
                 circumstances,
                 reports,
+                account,
             } => RunFailure {
                 symptom,
                 circumstances,
                 reports,
+                account,
             },
             StoredFailure::Signature(signature) => signature.into_failure(),
         }
@@ -320,6 +325,7 @@ impl Signature {
             symptom,
             circumstances,
             reports: vec![report],
+            account: None,
         }
     }
 

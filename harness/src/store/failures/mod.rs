@@ -27,6 +27,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::store::account::{self, Account};
 use crate::store::assertions::Assertion;
 use crate::store::calls::Prefix;
 use crate::store::injection::Injection;
@@ -56,6 +57,9 @@ pub struct RunFailure {
     pub circumstances: Circumstances,
     /// What the checks said. The first report is a direct one.
     reports: Vec<Report>,
+    /// What its run shows about it. [`RunFailure::all_of`] adds it. Runs and journals of earlier releases have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account: Option<Box<Account>>,
 }
 
 /// The part of a test that has revealed a failure.
@@ -141,6 +145,7 @@ impl RunFailure {
                     symptom,
                     circumstances: circumstances.clone(),
                     reports,
+                    account: None,
                 }
                 .with_names(&names)
             })
@@ -170,11 +175,39 @@ impl RunFailure {
     ///
     /// A run in which no client worked has none, so that no list of known failures can let it pass.
     pub fn all_of(directory: &Path, plan: &Plan, file: &VerdictFile) -> Vec<RunFailure> {
-        if file.failures.is_empty() {
+        let mut failures = if file.failures.is_empty() {
             legacy::failures_of_run(directory, plan, file)
         } else {
             file.failures.clone()
+        };
+
+        for stored in account::read(directory) {
+            if let Some(failure) = failures
+                .iter_mut()
+                .find(|failure| failure.symptom == stored.symptom)
+            {
+                failure.account = Some(Box::new(stored.account));
+            }
         }
+        circumstances::forget_later_faults(&mut failures, directory, plan);
+        failures
+    }
+
+    /// Returns the first moment at which the failure was certain, in nanoseconds since its run began.
+    ///
+    /// A fault that began later cannot be its cause. `None` if only the whole run shows it, or if it has no account.
+    pub fn certain_ns(&self) -> Option<u64> {
+        self.account.as_ref()?.incident.certain_ns
+    }
+
+    /// Returns true if this check has seen the failure itself, and not just a consequence.
+    pub fn is_seen_by(&self, check: &str) -> bool {
+        self.direct_reports().any(|report| report.check == check)
+    }
+
+    /// Returns true if a check has this name for it, such as that of an anomaly.
+    pub fn is_called(&self, name: &str) -> bool {
+        self.direct_reports().any(|report| report.what == name)
     }
 
     /// Returns the explanation or the log line.
@@ -250,6 +283,7 @@ impl RunFailure {
             symptom,
             circumstances,
             reports: vec![report],
+            account: None,
         }
     }
 }

@@ -62,9 +62,37 @@ pub(super) fn find(line: &str) -> Option<String> {
     let words = line
         .split_whitespace()
         .filter(|word| !word.starts_with(['/', '.']));
+    let words = words.flat_map(|word| {
+        word.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '.')
+    });
+    let words = words.filter(|word| !is_commit(word));
     let runs = words.flat_map(|word| word.split(|letter| !matches!(letter, '0'..='9' | '.')));
     let runs = runs
         .map(|run| run.trim_matches('.'))
         .filter(|run| numbers(run).is_some());
     runs.min_by_key(|run| !run.contains('.')).map(String::from)
+}
+
+/// Returns true for the hash of a commit, whose first digits are no version. `git describe` puts a `g` before it.
+fn is_commit(word: &str) -> bool {
+    let hash = word.trim_matches('.');
+    let hash = hash.strip_prefix('g').unwrap_or(hash);
+    let is_date = hash.len() == 8 && hash.starts_with("20") && numbers(hash).is_some();
+
+    hash.len() >= 7 && hash.bytes().all(|byte| byte.is_ascii_hexdigit()) && !is_date
+}
+
+#[test]
+fn the_digits_of_a_commit_are_no_version() {
+    for (line, version) in [
+        ("db git:31415ad-modified", None),
+        ("db (commit 3141592)", None),
+        ("db g31415ad", None),
+        ("db 31415ad v2.2.0", Some("2.2.0")),
+        ("db v2-14-g31415ad", Some("2")),
+        ("postgres (PostgreSQL) 18beta1", Some("18")),
+        ("db 20260301", Some("20260301")),
+    ] {
+        assert_eq!(find(line).as_deref(), version, "{line}");
+    }
 }

@@ -228,7 +228,7 @@ impl<'a> Case<'a> {
             }
         };
         let value = self.write.wrote.as_ref().unwrap_or(&Value::Null);
-        format!(" The acknowledged write of {value} was rolled back: {why}.")
+        format!("\nThe acknowledged write of {value} was rolled back: {why}.")
     }
 }
 

@@ -46,6 +46,7 @@ use crate::databases::file::{ClientProgram, template};
 use crate::databases::http::http_from;
 use crate::databases::messages;
 use crate::network::addresses::NodeId;
+use crate::store::account::NodeSetup;
 use crate::store::client_load::ClientLoad;
 use crate::store::not_tested::NotTested;
 use crate::store::observation::NodeStatus;
@@ -467,6 +468,10 @@ impl Deployment for Cluster {
         }
         self.probes[&node].starts.count.fetch_add(1, Relaxed);
         self.commands.program(node, program, flags)
+    }
+
+    fn node_setup(&self, node: NodeId) -> NodeSetup {
+        self.commands.node_setup(node)
     }
 
     fn reads_everywhere(&self) -> bool {

@@ -1,0 +1,116 @@
+//! Chooses the fault that is closest to an incident. That is a hint, and no proof.
+
+use crate::metrics::fault_windows::Window;
+use crate::nemesis::faults::took_power;
+use crate::report::account::incidents::Found;
+use crate::report::{Run, units};
+use crate::store::account::{Blame, Fault, Kind};
+use crate::store::injection::LEFT_OUT;
+
+/// Time that a slow database may need after a restart until it reads a damaged file.
+const STARTS_WITHIN_NS: u64 = 30_000_000_000;
+/// Time after a power loss in which it explains a crash better than any other fault.
+const CRASHES_WITHIN_NS: u64 = 3_000_000_000;
+/// Time from a node's last answer to the fault that silenced it. A client may take a second to answer.
+const SILENCED_WITHIN_NS: u64 = 2_000_000_000;
+/// Most characters of a fault's effect. That of an action is a program's output.
+const LONGEST_EFFECT: usize = 300;
+
+/// Returns the faults that were injected. One that was never healed has no end.
+pub(super) fn windows(run: &Run) -> Vec<Window<'_>> {
+    let mut windows = Window::all(&run.injections, u64::MAX);
+    windows.retain(|window| window.injection.shape != LEFT_OUT);
+    windows
+}
+
+/// Describes a fault with its real times. The planned end of a scenario is only a limit.
+pub(super) fn fault(window: &Window<'_>) -> Fault {
+    let injection = window.injection;
+
+    Fault {
+        name: injection.fault.clone(),
+        words: injection.words(),
+        effect: (injection.effect.as_deref())
+            .map(|effect| units::shortened(effect, LONGEST_EFFECT)),
+        from_ns: window.from_ns,
+        to_ns: injection.healed_ns.map(|_| window.to_ns),
+    }
+}
+
+/// Returns how an incident relates to the faults.
+pub(super) fn of(found: &Found<'_>, windows: &[Window<'_>]) -> Blame {
+    let Some(began_ns) = found
+        .incident
+        .began_ns()
+        .filter(|_| found.incident.kind != Kind::FailedStart)
+    else {
+        return Blame::Unknown;
+    };
+    if windows.is_empty() {
+        return Blame::NoFaults;
+    }
+    let Some(closest) = closest(found, began_ns, windows) else {
+        return Blame::BeforeAnyFault;
+    };
+
+    let acting = windows
+        .iter()
+        .filter(|window| window.meets(began_ns, began_ns));
+    Blame::Fault {
+        fault: fault(closest),
+        others: acting
+            .filter(|window| !std::ptr::eq(*window, closest))
+            .count(),
+    }
+}
+
+/// Returns a fault that acted, if possible on the incident's node. Otherwise the next one after a lost write or a last
+/// answer, or else the last one before.
+fn closest<'w>(
+    found: &Found<'_>,
+    from_ns: u64,
+    windows: &'w [Window<'w>],
+) -> Option<&'w Window<'w>> {
+    let incident = &found.incident;
+    let node = found.holder.as_ref().or(found.node.as_ref());
+    let hits =
+        |window: &&Window<'_>| node.is_some_and(|node| window.injection.targets.contains(node));
+
+    let until_ns = match incident.kind {
+        Kind::NoRecovery => from_ns.saturating_add(SILENCED_WITHIN_NS),
+        Kind::Gone { .. } | Kind::Undone(_) | Kind::Other => {
+            incident.certain_ns.unwrap_or(u64::MAX)
+        }
+        _ => from_ns,
+    };
+    let acting = || {
+        windows
+            .iter()
+            .filter(|window| window.meets(from_ns, until_ns))
+    };
+    let ended = || windows.iter().filter(|window| window.to_ns < from_ns);
+    let has_begun = |window: &&Window<'_>| window.from_ns <= from_ns;
+    let is_calm = !acting().any(|window| has_begun(&window));
+
+    // Other faults often end together with a power loss, but only that one changes the files.
+    let power_losses = || windows.iter().filter(|window| took_power(window.injection));
+
+    let likeliest = match incident.kind {
+        // A node usually crashes over its own files, whatever happens to the others meanwhile.
+        Kind::Crash => {
+            let is_within =
+                |window: &Window<'_>, ns: u64| from_ns < window.to_ns.saturating_add(ns);
+            let last_on_node = ended().filter(hits).max_by_key(|window| window.to_ns);
+
+            (power_losses().filter(hits).filter(has_begun))
+                .rfind(|window| is_within(window, CRASHES_WITHIN_NS))
+                .or_else(|| acting().find(hits))
+                .or(last_on_node.filter(|last| is_calm || is_within(last, STARTS_WITHIN_NS)))
+        }
+        Kind::NoRecovery | Kind::Other => acting().find(hits),
+        _ => acting().find(hits).filter(|hit| has_begun(hit) || is_calm),
+    };
+    likeliest
+        .or_else(|| acting().next())
+        .or_else(|| ended().max_by_key(|window| window.to_ns))
+}

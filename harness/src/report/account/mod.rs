@@ -1,0 +1,135 @@
+//! Builds the [`Account`] of a failure from the files of its run. Outputs choose how much of it they show, and work out no
+//! fact of their own.
+//!
+//! ```text
+//! verdicts ─► incidents, ranked ─► account ─► words ─► terminal, report.html, card, report.md
+//! ```
+
+mod blame;
+mod held;
+pub(super) mod html;
+pub(super) mod incidents;
+mod leaders;
+pub(super) mod losses;
+pub(super) mod operations;
+#[cfg(test)]
+pub(super) mod tests;
+pub(super) mod words;
+
+use crate::metrics::fault_windows::Window;
+use crate::os::host_info;
+use crate::report::account::incidents::Found;
+use crate::report::{Run, timeline};
+use crate::store::account::{Account, Fault, Load, OfFailure, ProcessChange, Setup};
+use crate::store::observation::Observation;
+
+/// Most faults of an account.
+const MOST_FAULTS: usize = 10;
+/// Most starts and ends of nodes in an account.
+const MOST_PROCESSES: usize = 10;
+
+/// Returns the account of one incident.
+pub fn of(run: &Run, found: &Found<'_>) -> Account {
+    let incident = &found.incident;
+    let certain_ns = incident.certain_ns.unwrap_or(u64::MAX);
+
+    let (before, later): (Vec<_>, Vec<_>) = blame::windows(run)
+        .into_iter()
+        .partition(|window| window.from_ns <= certain_ns);
+    let faults = nearest_faults(
+        &before,
+        incident.began_ns().unwrap_or(certain_ns),
+        incident.fault(),
+    );
+
+    Account {
+        incident: incident.clone(),
+        operations: operations::around(run, found),
+        earlier_faults: before.len() - faults.len(),
+        later_faults: later.len(),
+        next_fault: later.first().map(blame::fault),
+        processes: processes(run, &faults, certain_ns),
+        faults,
+        losses: losses::before(run, found),
+        leaders: leaders::around(run, incident),
+        lines: timeline::decisive_lines(run, found),
+        held: held::guarantees(run, found),
+        setup: setup(run),
+    }
+}
+
+/// Returns the account of each failure of a run.
+pub fn of_failures(run: &Run) -> Vec<OfFailure> {
+    if run.failures.is_empty() {
+        return Vec::new();
+    }
+
+    let all = incidents::ranked(run);
+    let account = |failure| {
+        Some(OfFailure {
+            account: of(run, incidents::of_failure(&all, failure)?),
+            symptom: failure.symptom.clone(),
+        })
+    };
+    run.failures.iter().filter_map(account).collect()
+}
+
+/// Returns the faults that are nearest to a moment, and the blamed one in any case.
+fn nearest_faults(windows: &[Window<'_>], at_ns: u64, blamed: Option<&Fault>) -> Vec<Fault> {
+    let distance = |fault: &Fault| {
+        let since_end = at_ns.saturating_sub(fault.to_ns.unwrap_or(u64::MAX));
+        since_end.max(fault.from_ns.saturating_sub(at_ns))
+    };
+
+    let mut faults = Vec::from_iter(windows.iter().map(blame::fault));
+    faults.sort_by_key(|fault| (Some(fault) != blamed, distance(fault)));
+    faults.truncate(MOST_FAULTS);
+    faults.sort_by_key(|fault| fault.from_ns);
+    faults
+}
+
+/// Returns the last starts and ends of nodes during these faults and after them.
+fn processes(run: &Run, faults: &[Fault], certain_ns: u64) -> Vec<ProcessChange> {
+    let Some(first) = faults.first() else {
+        return Vec::new();
+    };
+    let names = run.names();
+
+    let all = run
+        .observations
+        .iter()
+        .filter_map(Observation::start_or_end);
+    let mut changes: Vec<ProcessChange> = all
+        .rev()
+        .filter(|(at_ns, ..)| (first.from_ns..certain_ns).contains(at_ns))
+        .take(MOST_PROCESSES)
+        .map(|(at_ns, node, is_up)| ProcessChange {
+            at_ns,
+            node: names.of(node).into(),
+            is_up,
+        })
+        .collect();
+    changes.reverse();
+    changes
+}
+
+fn setup(run: &Run) -> Setup {
+    let fact = |label: &str| {
+        let (_, value) = run.environment.iter().find(|(name, _)| name == label)?;
+        Some(value.clone())
+    };
+    let first = run.history.operations().first();
+
+    let mut nodes = run.setups.clone();
+    for setup in &mut nodes {
+        setup.node = run.names().of(&setup.node).into();
+    }
+
+    Setup {
+        build: fact(host_info::BUILD),
+        kernel: fact(host_info::KERNEL),
+        load: Load::of(&run.plan),
+        load_began_ns: first.map(|operation| run.history.columns().time_ns(operation.invoke())),
+        nodes,
+    }
+}

@@ -1,0 +1,236 @@
+//! Tests of the facts that an account has, on made-up runs.
+
+use std::time::Duration;
+
+use checker::linearizable::Linearizable;
+use checker::{Checker as _, Event, History, Kind as EventKind, Process, Valid, Verdict};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::report::{fixture, render};
+use crate::store::account::{self, Blame, Held, Kind, NodeSetup, Outcome, Role};
+use crate::store::failures::{Class, RunFailure};
+use crate::store::injection::Injection;
+use crate::store::verdict::VerdictFile;
+use crate::store::{self, Lines};
+
+const SECOND: u64 = 1_000_000_000;
+
+/// An operation on the key `k`: its start in milliseconds, its verb, its value, and whether it got an answer.
+type Step = (u64, &'static str, Value, bool);
+
+/// Returns a run of one node without leaders. It is paused for half a second from the second `paused_at`.
+fn run_of(steps: &[Step], paused_at: u64) -> Run {
+    let mut events = Vec::new();
+    for (process, (at_ms, verb, value, is_answered)) in (0..).zip(steps) {
+        let end = if *is_answered {
+            EventKind::Ok
+        } else {
+            EventKind::Info
+        };
+        let asked = if *verb == "read" { &Value::Null } else { value };
+
+        for (kind, value, after_ms) in [(EventKind::Invoke, asked, 0), (end, value, 10)] {
+            events.push(Event {
+                time: Duration::from_millis(at_ms + after_ms),
+                key: Some("k".into()),
+                node: Some("n1".into()),
+                error: (kind == EventKind::Info).then(|| "timed out".into()),
+                ..Event::new(
+                    events.len() as u64,
+                    Process::Client(process),
+                    kind,
+                    verb,
+                    value.clone(),
+                )
+            });
+        }
+    }
+    let history = History::new(events).unwrap();
+
+    let (from_ns, to_ns) = (paused_at * SECOND, paused_at * SECOND + SECOND / 2);
+    let pause = Injection {
+        fault: "pause".into(),
+        description: "the leader stood still".into(),
+        planned_ns: [from_ns, from_ns + 600 * SECOND],
+        injected_ns: Some([from_ns; 2]),
+        healed_ns: Some([to_ns; 2]),
+        effect: Some("it stood still".into()),
+        ..Injection::default()
+    };
+    let setup = NodeSetup {
+        node: "n1".into(),
+        commands: vec!["db --sync=off".into()],
+        ..NodeSetup::default()
+    };
+
+    let mut run = fixture::empty();
+    run.verdicts = vec![Linearizable::default().check(&history)];
+    run.history = history;
+    run.injections = vec![pause];
+    run.setups = vec![setup];
+    run.environment = vec![(host_info::BUILD.into(), "db git:31415ad".into())];
+    run.with_names()
+}
+
+/// Returns a run whose key is written each second, and is gone at 21 s. Each other second a write times out.
+pub(in crate::report) fn vanished_key(paused_at: u64) -> Run {
+    let mut steps = Vec::new();
+    for second in 1..=20 {
+        steps.push((second * 1_000, "write", json!(100 + second), true));
+        if second % 2 == 1 {
+            steps.push((second * 1_000 + 200, "write", json!(500 + second), false));
+        }
+    }
+
+    steps.extend([
+        (20_500, "read", json!(120), true),
+        (21_000, "read", Value::Null, true),
+    ]);
+    run_of(&steps, paused_at)
+}
+
+pub(in crate::report) fn account_of(run: &Run) -> Account {
+    of(run, &incidents::all(run)[0])
+}
+
+#[test]
+fn a_vanished_key_is_told_from_its_last_value_with_the_unknown_outcomes() {
+    let account = account_of(&vanished_key(15));
+
+    assert_eq!(account.incident.certain_ns, Some(21_010_000_000));
+    assert_eq!(
+        words::explanation(&account.incident).unwrap(),
+        "n1 answered \"read → no value\" at 21.010 s, although n1 had answered \"read → 120\" at 20.510 s, before that request began."
+    );
+
+    let unknown =
+        (account.operations.iter()).filter(|operation| operation.outcome == Outcome::Unknown);
+    let unknown = Vec::from_iter(unknown.map(|operation| operation.words.as_str()));
+    assert_eq!(unknown, ["write 515", "write 517", "write 519"]);
+    assert_eq!(account.operations.last().unwrap().role, Role::Wrong);
+    assert!(account.operations.len() <= 10, "{:#?}", account.operations);
+}
+
+#[test]
+fn a_fault_has_its_real_times_and_none_counts_that_began_later() {
+    let before = account_of(&vanished_key(15));
+    assert_eq!(before.faults[0].to_ns, Some(15_500_000_000));
+
+    let later = account_of(&vanished_key(22));
+    assert_eq!((later.faults.len(), later.later_faults), (0, 1));
+    assert_eq!(later.incident.blame, Blame::BeforeAnyFault);
+}
+
+#[test]
+fn a_failure_does_not_count_a_later_fault_among_its_circumstances() {
+    for (paused_at, has_pause) in [(15, true), (22, false)] {
+        let (directory, run) = (tempfile::tempdir().unwrap(), vanished_key(paused_at));
+        let mut failure = RunFailure::example(Class::Anomaly, "stale read");
+        failure.circumstances.faults.insert("pause".into());
+
+        let stored = OfFailure {
+            symptom: failure.symptom.clone(),
+            account: account_of(&run),
+        };
+        account::write(directory.path(), &[stored]).unwrap();
+        Lines::create(directory.path().join(store::INJECTIONS))
+            .unwrap()
+            .append(&run.injections[0]);
+
+        let file = json!({"format": 1, "valid": "no", "exit_code": 1, "verdicts": [], "failures": [failure]});
+        let file: VerdictFile = serde_json::from_value(file).unwrap();
+        let read = RunFailure::all_of(directory.path(), &run.plan, &file);
+        assert_eq!(read[0].circumstances.faults.contains("pause"), has_pause);
+    }
+}
+
+#[test]
+fn read_after_write_holds_only_if_no_read_missed_an_acknowledged_write() {
+    let steps = |is_answered| {
+        [
+            (1_000, "write", json!(1), true),
+            (2_000, "write", json!(2), is_answered),
+            (3_000, "read", json!(2), true),
+            (4_000, "read", json!(1), true),
+        ]
+    };
+
+    assert_eq!(
+        account_of(&run_of(&steps(false), 9)).held,
+        [Held::ReadAfterWrite(2)]
+    );
+    assert_eq!(
+        account_of(&run_of(&steps(true), 9)).held,
+        [Held::ReadYourWrites]
+    );
+}
+
+#[test]
+fn a_read_that_last_showed_a_lost_element_is_no_acknowledgement() {
+    let mut run = vanished_key(22);
+    let violation = &mut run.verdicts[0].violations[0];
+    violation.anomaly = "lost element".into();
+    violation.operations[0].f = "read".into();
+    violation.operations.retain(|operation| operation.essential);
+
+    let clause = words::clause(&account_of(&run).incident);
+    assert!(
+        clause.contains("n1 had still shown the write at 1.010 s"),
+        "{clause}"
+    );
+}
+
+#[test]
+fn a_page_speaks_of_no_leader_and_no_term_that_the_database_lacks() {
+    let mut run = vanished_key(15);
+    run.verdicts[0].checker = "mix".into();
+
+    let page = render(&run);
+    let (_, body) = page.split_once("<main>").unwrap();
+    let (body, _) = body.split_once("</main>").unwrap();
+    for word in ["leader", " term", "fails the check"] {
+        assert!(!body.to_lowercase().contains(word), "{word} is in {body}");
+    }
+}
+
+#[test]
+fn each_crash_of_a_node_gets_the_account_of_its_own_line() {
+    let crash = |second: u64, text: &str| {
+        let line = json!({"log": "nodes/n1.log", "offset": 0, "number": 1, "text": text, "message": text, "sign": "panic"});
+        json!({"kind": "crash", "node": "n1", "time_ns": second * SECOND, "exit": "exited with 2", "line": line})
+    };
+    let failure = |text: &str| {
+        let report = json!({"check": "nodes", "what": text, "lines": [text]});
+        let symptom = json!({"class": "crash", "key": text});
+        serde_json::from_value(
+            json!({"symptom": symptom, "circumstances": {}, "reports": [report]}),
+        )
+        .unwrap()
+    };
+
+    let mut run = vanished_key(15);
+    run.failures = vec![failure("torn page"), failure("no quorum")];
+    run.verdicts = vec![Verdict {
+        checker: "nodes".into(),
+        valid: Valid::No,
+        summary: String::new(),
+        violations: Vec::new(),
+        details: json!({"causes": [crash(3, "no quorum"), crash(16, "torn page")]}),
+    }];
+
+    let accounts = of_failures(&run);
+    let facts = accounts.iter().map(|stored| {
+        let Account {
+            incident, faults, ..
+        } = &stored.account;
+        (incident.kind.clone(), incident.certain_ns, faults.len())
+    });
+    assert_eq!(
+        Vec::from_iter(facts),
+        [
+            (Kind::Crash, Some(16 * SECOND), 1),
+            (Kind::Crash, Some(3 * SECOND), 0)
+        ]
+    );
+}

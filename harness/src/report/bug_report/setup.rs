@@ -1,0 +1,198 @@
+//! The parts of a bug report that let its reader set up the same test: the steps, the version and the configuration.
+
+use crate::findings::Finding;
+use crate::nemesis::faults;
+use crate::report::account::words;
+use crate::report::bug_report::{OBSERVED, observed, paragraphs, quotation};
+use crate::store::account::{Account, Load, NodeSetup};
+use crate::store::observation::Harm;
+use crate::store::plan::{Plan, ScheduledFault};
+use crate::util::counts::counted;
+use crate::util::markdown::{cell, code};
+use crate::util::word::Word as _;
+
+/// Most faults of a plan that the report lists.
+const MOST_FAULTS: usize = 20;
+
+const POWER_LOSS: &str = "A power loss kills the node with SIGKILL, and takes some or all of what it had not synced to its disk. \
+What it had synced always stays.\n";
+
+/// Returns the steps of the finding's example.
+pub(super) fn steps(finding: &Finding) -> String {
+    let failure = finding.example();
+
+    let steps = match (&failure.account, finding.examination.smallest()) {
+        (Some(account), _) => steps_of_run(account),
+        (None, Some(case)) => paragraphs([load(&Load::of(&case.plan)), planned_faults(&case.plan)]),
+        (None, None) => return String::new(),
+    };
+    let has_power_loss = failure
+        .circumstances
+        .faults
+        .contains(Harm::PowerLoss.word());
+    paragraphs([steps, if has_power_loss { POWER_LOSS } else { "" }.into()])
+}
+
+/// Returns the steps of a run, with the times at which they really happened.
+pub(super) fn steps_of_run(account: &Account) -> String {
+    let rows = words::steps(account);
+
+    let mut caption = match account.faults.len() + account.earlier_faults {
+        0 => format!("{OBSERVED} no fault came before the failure."),
+        _ => format!("{OBSERVED} these steps came before the failure."),
+    };
+    if account.earlier_faults > 0 {
+        caption += &format!(
+            " The table lacks {} further from it.",
+            counted(account.earlier_faults, "fault")
+        );
+    }
+
+    paragraphs([
+        load(&account.setup.load),
+        caption + "\n",
+        observed::table(&rows),
+    ])
+}
+
+fn load(load: &Load) -> String {
+    let start = format!("Start {}, and run", counted(load.nodes, "node"));
+
+    match workloads::find(&load.workload) {
+        Some(workload) => format!(
+            "{start} {} on {}. The workload is {}: {}.\n",
+            counted(load.clients, "client"),
+            counted(load.keys, "key"),
+            code(&load.workload),
+            cell(workload.about())
+        ),
+        None => format!("{start} the test commands.\n"),
+    }
+}
+
+/// Returns the faults of a plan. The journal of an earlier release has no account, and so no real times.
+fn planned_faults(plan: &Plan) -> String {
+    let stimulus = &plan.stimulus;
+    if stimulus.schedule.is_empty() && stimulus.specs.is_empty() {
+        return "Inject no faults.\n".into();
+    }
+    if stimulus.schedule.is_empty() {
+        return format!(
+            "Inject these faults at random: {}.\n",
+            cell(&stimulus.nemesis.join(", "))
+        );
+    }
+
+    let mut table = "| after the load began | for | fault |\n|--:|--:|---|\n".to_owned();
+    for fault in stimulus.schedule.iter().take(MOST_FAULTS) {
+        // The time of a scenario is only a limit.
+        let lasts = if fault.lasts > stimulus.time {
+            "until its last step, or the end".into()
+        } else {
+            format!("{:.2} s", fault.lasts.as_secs_f64())
+        };
+        table += &format!(
+            "| {:.2} s | {lasts} | {} |\n",
+            fault.at.as_secs_f64(),
+            cell(&meaning(fault))
+        );
+    }
+    if stimulus.schedule.len() > MOST_FAULTS {
+        table += &format!(
+            "| | | and {} more, in `finding.json` |\n",
+            stimulus.schedule.len() - MOST_FAULTS
+        );
+    }
+    table
+}
+
+fn meaning(fault: &ScheduledFault) -> String {
+    match (&fault.drawn, faults::find(&fault.spec.fault)) {
+        (Some(drawn), _) => drawn.description.clone(),
+        (None, Some(known)) => format!("{}: {}", fault.spec, known.about),
+        (None, None) => format!("{}: an operator's action", fault.spec),
+    }
+}
+
+/// Returns the version and the configuration with which a finding was seen.
+pub(super) fn of_finding(finding: &Finding) -> String {
+    let failure = finding.example();
+    let account = failure.account.as_deref();
+    let plan = finding.examination.smallest().map(|case| &case.plan);
+
+    // The program's own words also have its commit. An upgrade has two versions.
+    let versions = &failure.circumstances.versions;
+    let build = account.and_then(|account| account.setup.build.clone());
+    let version = build
+        .filter(|_| versions.len() < 2)
+        .unwrap_or(versions.join(", upgraded to "));
+
+    let settings =
+        (failure.circumstances.settings.iter()).map(|(name, value)| format!("{name}={value}"));
+    let facts = list([
+        ("Version", Some(version)),
+        (
+            "Kernel",
+            account.and_then(|account| account.setup.kernel.clone()),
+        ),
+        ("Settings", Some(Vec::from_iter(settings).join(", "))),
+        ("Extra flags", plan.map(|plan| plan.node_flags().join(" "))),
+        ("First seen", Some(finding.first.to_string())),
+        (
+            "Last seen",
+            finding.before.map(|_| finding.last.to_string()),
+        ),
+        ("Ordeal", plan.map(|plan| plan.origin.version.clone())),
+    ]);
+
+    let nodes = account.into_iter().flat_map(|account| &account.setup.nodes);
+    paragraphs([facts].into_iter().chain(nodes.map(node)))
+}
+
+/// Returns the version and the configuration of a single run.
+pub(super) fn of_run(account: &Account) -> String {
+    let setup = &account.setup;
+    let facts = list([
+        ("Version", setup.build.clone()),
+        ("Kernel", setup.kernel.clone()),
+    ]);
+
+    paragraphs([facts].into_iter().chain(setup.nodes.iter().map(node)))
+}
+
+fn list<const N: usize>(facts: [(&str, Option<String>); N]) -> String {
+    let item = |(name, value): (&str, Option<String>)| {
+        let value = value.filter(|value| !value.is_empty())?;
+        Some(format!("- {name}: {}\n", cell(&value)))
+    };
+    facts.into_iter().filter_map(item).collect()
+}
+
+fn node(setup: &NodeSetup) -> String {
+    let name = cell(&setup.node);
+    let image = (setup.image.as_ref()).map_or(String::new(), |image| {
+        format!(" in the image {}", code(image))
+    });
+
+    let part = |caption: String, lines: &[String]| match lines {
+        [] => String::new(),
+        lines => format!("{caption}:\n\n{}", quotation(&lines.join("\n"))),
+    };
+    let parts = [
+        part(
+            format!("Before its first start, {name} was set up with"),
+            &setup.preparation,
+        ),
+        part(format!("{name} started{image} with"), &setup.commands),
+        part("Its environment had".into(), &setup.environment),
+    ];
+    let files = (setup.files.iter()).map(|(path, text)| {
+        part(
+            format!("Its file {} had", code(path)),
+            std::slice::from_ref(text),
+        )
+    });
+    let client = part("Its clients had the settings".into(), &setup.client);
+
+    paragraphs(parts.into_iter().chain(files).chain([client]))
+}

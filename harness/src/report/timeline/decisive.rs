@@ -1,0 +1,134 @@
+//! Chooses the few lines of the logs that go into the account of an incident.
+
+use std::collections::BTreeSet;
+
+use crate::report::account::incidents::Found;
+use crate::report::timeline::digest::{Focus, striking};
+use crate::report::timeline::excerpt::{Excerpt, Wanted};
+use crate::report::timeline::line::Tone;
+use crate::report::timeline::source;
+use crate::report::{Run, units};
+use crate::store::account::{Kind, Line};
+use crate::store::cause::{self, LogLine};
+use crate::store::logs::{Log, Source};
+
+/// Bytes of each log that the search reads, around the moments of the incident.
+const BYTES: u64 = 400_000;
+/// Most lines of an account.
+const MOST: usize = 20;
+/// Most characters of a line.
+const LONGEST: usize = 400;
+/// Lines before the one that says why, and lines after it. Those have the stack trace.
+const AROUND_CAUSE: (usize, usize) = (2, 10);
+/// Last lines of a silent node that has logged no cause.
+const LAST: usize = 4;
+/// Most alarming lines of a node that the incident concerns, and of another one.
+const ALARMING: (usize, usize) = (3, 1);
+
+/// Returns the line that says why with its neighbours, and alarming lines that were new at that time.
+pub fn decisive_lines(run: &Run, found: &Found<'_>) -> Vec<Line> {
+    let incident = &found.incident;
+    let focus = Focus::on(run, found);
+
+    // Each node that keeps a cluster from recovering has a line of its own.
+    let mut causes = Vec::from_iter(incident.line.clone());
+    if incident.kind == Kind::NoRecovery {
+        causes.extend(
+            cause::of(found.verdict)
+                .into_iter()
+                .filter_map(|cause| cause.line),
+        );
+    }
+    let wanted = Wanted {
+        failures: [incident.began_ns(), incident.certain_ns]
+            .into_iter()
+            .flatten()
+            .collect(),
+        events: Vec::from_iter(incident.fault().map(|fault| fault.from_ns)),
+        causes: causes
+            .iter()
+            .map(|line| (line.log.clone(), line.offset))
+            .collect(),
+        end_ns: incident.certain_ns.unwrap_or_default(),
+    };
+
+    // The logs that matter most come first, so that the limit cuts the others.
+    let is_concerned = |log: &Log| {
+        [&found.node, &found.holder]
+            .into_iter()
+            .flatten()
+            .any(|node| node == log.source.owner())
+    };
+    let mut logs = Vec::from_iter(
+        run.logs
+            .iter()
+            .filter(|log| matches!(log.source, Source::Node { .. })),
+    );
+    logs.sort_by_key(|log| {
+        (
+            causes.first().is_none_or(|line| line.log != log.name()),
+            !is_concerned(log),
+        )
+    });
+
+    let mut lines = Vec::new();
+    for log in logs {
+        let Ok(excerpt) = Excerpt::read(log, BYTES, &wanted) else {
+            continue;
+        };
+        let all: Vec<(u64, &str)> = excerpt.lines().collect();
+        let has_times = log.stamps().next().is_some();
+
+        let mut chosen = of_causes(&excerpt, log, &causes);
+        let is_down = matches!(
+            incident.kind,
+            Kind::NoRecovery | Kind::Crash | Kind::FailedStart
+        );
+        if chosen.is_empty() && is_down && is_concerned(log) {
+            let until_ns = incident.certain_ns.unwrap_or(u64::MAX);
+            let end = all.partition_point(|(at_ns, _)| *at_ns <= until_ns);
+            chosen.extend(end.saturating_sub(LAST)..end);
+        }
+        if let Some(focus) = focus.as_ref().filter(|_| has_times) {
+            let alarming = striking(&all, focus).filter(|(tone, _)| *tone > Tone::Calm);
+            let most = if is_concerned(log) {
+                ALARMING.0
+            } else {
+                ALARMING.1
+            };
+            chosen.extend(alarming.take(most).map(|(_, position)| position));
+        }
+
+        lines.extend(
+            chosen
+                .into_iter()
+                .filter_map(|position| all.get(position))
+                .map(|(at_ns, text)| Line {
+                    at_ns: has_times.then_some(*at_ns),
+                    source: source(&run.names(), log),
+                    text: units::shortened(text, LONGEST),
+                }),
+        );
+    }
+
+    lines.truncate(MOST);
+    lines.sort_by_key(|line| line.at_ns);
+    lines
+}
+
+/// Returns the positions of the causes in a log. The first cause also gets its neighbours.
+fn of_causes(excerpt: &Excerpt, log: &Log, causes: &[LogLine]) -> BTreeSet<usize> {
+    let mut chosen = BTreeSet::new();
+
+    for (number, cause) in causes
+        .iter()
+        .enumerate()
+        .filter(|(_, cause)| cause.log == log.name())
+    {
+        let (before, after) = if number == 0 { AROUND_CAUSE } else { (0, 0) };
+        if let Some(position) = excerpt.position(cause.offset) {
+            chosen.extend(position.saturating_sub(before)..=position + after);
+        }
+    }
+    chosen
+}

@@ -1,0 +1,184 @@
+//! What a database's maker needs to set up the same test: the build, the load, and how the nodes start.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::path::Path;
+use std::sync::LazyLock;
+
+use checker::terminal;
+use regex::Regex;
+use serde::{Deserialize, Serialize};
+
+use crate::store::plan::Plan;
+use crate::util::program::quoted;
+
+/// Most characters of a command or a file.
+const LONGEST: usize = 3_000;
+/// Most characters of all texts of one node.
+const ROOM: usize = 8_000;
+/// Stands for a value that may be a secret.
+const HIDDEN: &str = "******";
+
+/// What was tested.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Setup {
+    /// The line that the program prints about its version.
+    pub build: Option<String>,
+    /// The kernel of the machine.
+    pub kernel: Option<String>,
+    /// The cluster and its clients.
+    pub load: Load,
+    /// When the clients began, in nanoseconds since the run began.
+    pub load_began_ns: Option<u64>,
+    /// The first node of each service, that under test first.
+    pub nodes: Vec<NodeSetup>,
+}
+
+/// The size of a cluster, and the work of its clients.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Load {
+    /// Number of nodes.
+    pub nodes: u16,
+    /// Name of the workload.
+    pub workload: String,
+    /// Number of clients.
+    pub clients: usize,
+    /// Number of keys.
+    pub keys: usize,
+}
+
+impl Load {
+    /// Returns the load of a plan.
+    pub fn of(plan: &Plan) -> Load {
+        Load {
+            nodes: plan.stimulus.nodes,
+            workload: plan.stimulus.workload.clone(),
+            clients: plan.stimulus.concurrency,
+            keys: plan.stimulus.keys,
+        }
+    }
+}
+
+/// How one node starts. Part of `ending.json`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeSetup {
+    /// Name of the node.
+    pub node: String,
+    /// Its image, if it is a container.
+    pub image: Option<String>,
+    /// Commands that run once before its first start.
+    pub preparation: Vec<String>,
+    /// The command of each of its programs.
+    pub commands: Vec<String>,
+    /// Its environment variables, each as `NAME=VALUE`, or as `NAME` alone.
+    pub environment: Vec<String>,
+    /// Settings of its clients, each as `NAME=VALUE`.
+    pub client: Vec<String>,
+    /// Its configuration files by their paths.
+    pub files: BTreeMap<String, String>,
+}
+
+impl NodeSetup {
+    /// Joins words into a command that a shell takes.
+    pub fn command(words: impl IntoIterator<Item: AsRef<OsStr>>) -> String {
+        let words = words.into_iter().map(|word| quoted(word.as_ref()));
+        Vec::from_iter(words).join(" ")
+    }
+
+    /// Makes it fit to pass on: short, without passwords, and with paths that are relative to `directory`.
+    #[must_use]
+    pub fn shareable(self, directory: &Path) -> NodeSetup {
+        let prefix = format!("{}/", directory.display());
+        let mut room = ROOM;
+        let mut share = |text: &str| {
+            let text = without_passwords(&text.replace(&prefix, ""));
+            let text = terminal::shortened(&text, LONGEST).into_owned();
+            room = room.checked_sub(text.chars().count())?;
+            Some(text)
+        };
+        let mut share_all =
+            |texts: &[String]| Vec::from_iter(texts.iter().filter_map(|text| share(text)));
+
+        // The first fields matter most, so they get their room first.
+        NodeSetup {
+            commands: share_all(&self.commands),
+            client: share_all(&self.client),
+            environment: share_all(&self.environment),
+            preparation: share_all(&self.preparation),
+            files: (self.files.iter())
+                .filter_map(|(path, text)| Some((share(path)?, share(text)?)))
+                .collect(),
+            ..self
+        }
+    }
+}
+
+/// Hides the value after each name such as `password`, and the password in a URL.
+fn without_passwords(text: &str) -> String {
+    static NAMED: LazyLock<Regex> = LazyLock::new(|| {
+        let name = r"pass(?:word|wd|phrase)|requirepass|masterauth|_pass\b|secret|token|credential|(?:access|api|private)[_.-]?key";
+        let pattern = format!(
+            r#"((?i-u:{name})[A-Za-z0-9_.-]*["']?(?: *[=:] *| +)["']?)[^ \t\n"'-][^ \t\n"']*"#
+        );
+        Regex::new(&pattern).expect("a test uses it")
+    });
+    static IN_URL: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(://[^ \n:/@]*:)[^ \n/@]+@").expect("a test uses it"));
+
+    let text = NAMED.replace_all(text, format!("${{1}}{HIDDEN}"));
+    IN_URL.replace_all(&text, format!("${{1}}{HIDDEN}@")).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shared_setup_has_no_passwords_and_no_paths_of_the_run() {
+        let setup = NodeSetup {
+            commands: vec![
+                "db --dir /runs/7/nodes/n1 --requirepass hunter2 --no-password --sync off".into(),
+            ],
+            environment: vec![
+                "DB_URL=db://me:hunter2@host/x".into(),
+                "ACCESS_KEY=hunter2".into(),
+            ],
+            files: [(
+                "db.toml".into(),
+                "admin_token = \"hunter2\"\nsync = false".into(),
+            )]
+            .into(),
+            ..NodeSetup::default()
+        };
+
+        let shared = setup.shareable(Path::new("/runs/7"));
+        assert_eq!(
+            shared.commands,
+            ["db --dir nodes/n1 --requirepass ****** --no-password --sync off"]
+        );
+        assert_eq!(
+            shared.environment,
+            ["DB_URL=db://me:******@host/x", "ACCESS_KEY=******"]
+        );
+        assert_eq!(
+            shared.files["db.toml"],
+            "admin_token = \"******\"\nsync = false"
+        );
+    }
+
+    #[test]
+    fn large_files_cannot_displace_the_command() {
+        let files = (0..100).map(|number| (format!("{number}.conf"), "x ".repeat(10_000)));
+        let setup = NodeSetup {
+            commands: vec!["db".into()],
+            files: files.collect(),
+            ..NodeSetup::default()
+        };
+
+        let shared = setup.shareable(Path::new("/runs/7"));
+        assert_eq!(shared.commands, ["db"]);
+        assert_eq!(shared.files.len(), 2);
+    }
+}
