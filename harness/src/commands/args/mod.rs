@@ -12,6 +12,8 @@ pub mod paths;
 pub mod plan;
 mod refusal;
 mod replay;
+#[cfg(test)]
+mod round_trip;
 mod swarm;
 
 use std::ffi::OsString;

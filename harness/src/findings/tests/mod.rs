@@ -1,5 +1,6 @@
 //! Tests of findings and of a night's exit code, on scripted results.
 
+mod gone;
 mod obligations;
 pub mod scripted;
 
