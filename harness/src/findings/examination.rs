@@ -15,7 +15,8 @@ use crate::findings::experiment::{
 };
 use crate::findings::rate::Rate;
 use crate::findings::reduction::{self, Reduction};
-use crate::store::plan::{Plan, Stimulus};
+use crate::store::failures::RunFailure;
+use crate::store::plan::{Plan, ScheduledFault, Stimulus};
 use crate::store::record::{Freedom, Reproducer};
 use crate::util::clock::whole_seconds;
 
@@ -72,6 +73,33 @@ pub struct Examination {
     overhead_s: f64,
 }
 
+/// Returns the plans that may show a failure again: one by roles that ends with it, and the exact one. Neither has a
+/// fault that began after the failure was certain.
+fn first_plans(reproducer: &Reproducer, failure: &RunFailure) -> Vec<Plan> {
+    let recorded = &reproducer.plan.stimulus;
+    let certain = failure.certain_ns().zip(reproducer.faults_began_ns);
+    let certain = certain
+        .map(|(certain_ns, began_ns)| Duration::from_nanos(certain_ns.saturating_sub(began_ns)));
+    let moment = certain.or(reproducer.failed_by).unwrap_or(Duration::MAX);
+
+    let with_earlier = |faults: &[ScheduledFault]| {
+        let earlier = faults.iter().filter(|fault| fault.at <= moment);
+        reduction::with_faults(recorded, earlier.cloned().collect())
+    };
+    let end = moment.saturating_add(AFTER_FAILURE).min(recorded.time);
+    let mut stimuli = vec![
+        reduction::until(&with_earlier(&reproducer.by_roles), end),
+        with_earlier(&recorded.schedule),
+    ];
+
+    stimuli.dedup();
+    Vec::from_iter(
+        stimuli
+            .into_iter()
+            .map(|stimulus| reproducer.plan.with(stimulus)),
+    )
+}
+
 impl Serialize for Examination {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         Examination::serialize(self, serializer)
@@ -112,7 +140,7 @@ impl Examination {
     }
 
     /// Takes a failed run as one more original, unless the finding is confirmed.
-    pub fn offer(&mut self, reproducer: &Reproducer) {
+    pub fn offer(&mut self, reproducer: &Reproducer, failure: &RunFailure) {
         // An earlier release may have left only a command. Recorded faults are better.
         let lacks_faults = |plan: &Plan| !plan.stimulus.specs.is_empty();
         let is_given_up = self.open.is_empty() && self.cases.is_empty() && self.experiments > 0;
@@ -123,16 +151,11 @@ impl Examination {
             return;
         }
 
-        let mut plans = vec![reproducer.plan.clone()];
-        if !lacks_faults(&reproducer.plan) {
-            let by_roles =
-                reduction::with_faults(&reproducer.plan.stimulus, reproducer.by_roles.clone());
-            let end = reproducer
-                .failed_by
-                .map_or(by_roles.time, |moment| moment + AFTER_FAILURE);
-            plans.insert(0, reproducer.plan.with(reduction::until(&by_roles, end)));
-            plans.dedup();
-        }
+        let plans = if lacks_faults(&reproducer.plan) {
+            vec![reproducer.plan.clone()]
+        } else {
+            first_plans(reproducer, failure)
+        };
 
         self.originals
             .extend(plans.into_iter().map(|plan| Original {
@@ -480,7 +503,8 @@ impl Examination {
 
         let cases = self.originals.iter().map(|original| &original.case);
         let next = cases.enumerate().min_by_key(|(_, case)| {
-            // This is the rule of succession. Among equals, many crashes give many chances, and only roles allow all controls.
+            // This is the rule of succession. Among equals, no faults leave least to shrink, only roles allow all controls,
+            // and many crashes give many chances.
             let tries_per_failure = 1000 * (case.rate.tries + 2) / (case.rate.failed + 1);
             let crashes = case
                 .plan
@@ -492,6 +516,7 @@ impl Examination {
             (
                 tries_per_failure,
                 case.rate.failed == 0,
+                !case.plan.stimulus.schedule.is_empty(),
                 !reduction::is_by_roles(&case.plan.stimulus),
                 Reverse(crashes),
             )

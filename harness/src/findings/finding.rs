@@ -304,7 +304,7 @@ impl Finding {
                 self.misfit = None;
             }
             if !is_own_repeat || self.examination.experiments().is_empty() {
-                self.examination.offer(reproducer);
+                self.examination.offer(reproducer, &occurrence.failure);
             }
         }
 

@@ -65,8 +65,9 @@ pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Error> {
     // A run that stopped early has no later faults, so its planned time would only use up the budget.
     let faults_began_ns = injections
         .first()
-        .map_or(0, |first| first.planned_ns[0].saturating_sub(first.at_ns));
-    let since_faults = |time_ns: u64| Duration::from_nanos(time_ns.saturating_sub(faults_began_ns));
+        .map(|first| first.planned_ns[0].saturating_sub(first.at_ns));
+    let since_faults =
+        |time_ns: u64| Duration::from_nanos(time_ns.saturating_sub(faults_began_ns.unwrap_or(0)));
     if let Some(ending) = load::ending(directory)? {
         let ran = Duration::from_secs(since_faults(ending.main_phase_ended_ns).as_secs() + 2);
         exact.stimulus.time = plan.stimulus.time.min(ran);
@@ -79,6 +80,7 @@ pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Error> {
         failed_by: verdict
             .and_then(|verdict| failed_by_ns(&verdict))
             .map(since_faults),
+        faults_began_ns,
         freedom: freedom(plan),
     })
 }

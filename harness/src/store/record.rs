@@ -155,6 +155,9 @@ pub struct Reproducer {
     pub by_roles: Vec<ScheduledFault>,
     /// Time at which the history had shown every failure, counted from the start of the faults.
     pub failed_by: Option<Duration>,
+    /// Start of the faults, in nanoseconds since the run began. `None` without faults, and in earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub faults_began_ns: Option<u64>,
     /// Parts of the plan that an experiment may change.
     pub freedom: Freedom,
 }

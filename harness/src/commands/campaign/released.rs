@@ -66,6 +66,7 @@ fn from_command(command: &str) -> Option<Reproducer> {
     Some(Reproducer {
         by_roles: plan.stimulus.schedule.clone(),
         failed_by: None,
+        faults_began_ns: None,
         freedom: series::freedom(&plan),
         plan,
     })

@@ -217,6 +217,23 @@ fn an_unconfirmed_finding_is_examined_in_a_night_whose_repeat_misses_it() {
 }
 
 #[test]
+fn no_experiment_has_a_fault_that_began_after_the_failure() {
+    for (failed_by_ms, faults) in [(500, 0), (5900, 3), (6900, 3)] {
+        let mut sighting = Database::broken(1.0, 1).sighting();
+        sighting.reproducer.as_mut().unwrap().failed_by =
+            Some(std::time::Duration::from_millis(failed_by_ms));
+
+        let examination = &Night::default().with([sighting]).findings[0].examination;
+        for case in [
+            &examination.experiments()[0].case,
+            examination.original().unwrap(),
+        ] {
+            assert_eq!(case.plan.stimulus.schedule.len(), faults);
+        }
+    }
+}
+
+#[test]
 fn a_failure_that_never_reproduces_stays_open() {
     let mut database = Database::broken(0.0, 4);
     let mut night = database.first_night();

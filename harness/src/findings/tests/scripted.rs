@@ -198,6 +198,7 @@ fn loss(stimulus: &Stimulus) -> Record {
         plan: BASE.with(stimulus.clone()),
         by_roles: stimulus.schedule.clone(),
         failed_by: None,
+        faults_began_ns: None,
         freedom: Freedom {
             sizes: Some(1..=5),
             released_drawn: None,
