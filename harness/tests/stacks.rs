@@ -47,11 +47,16 @@ fn a_node_that_does_not_come_back_shows_where_it_waits() {
     let Some((directory, code, said)) = restart(&store("stays-down"), "--time 1") else {
         return;
     };
-    assert_eq!(code, 3, "{said}");
+    assert!(
+        code == 3 && said.contains("park < store::hang < store::serve"),
+        "{said}"
+    );
 
     let run = directory.path().join("results/latest");
     assert_eq!(only_dump(&run).occasion, Occasion::FailedRecovery);
     let text = fs::read_to_string(run.join(stacks::TEXT)).expect("the stacks");
+    let page = fs::read_to_string(run.join("report.html")).expect("a report");
+    assert!(page.contains("store::hang (store)"));
     assert!(
         text.contains("store::hang (store)\n    store::serve"),
         "{text}"
@@ -90,6 +95,9 @@ fn an_experiment_ends_at_its_crash_and_has_the_stack() {
         ending.stopped_by_violation && !ending.reads_every_key,
         "{said}"
     );
+
+    let report = fs::read_to_string(directory.path().join("small/report.md")).expect("a report");
+    assert!(report.contains("store::Store::show_flaws"), "{report}");
 
     let dump = only_dump(&run);
     assert_eq!(dump.occasion, Occasion::Crash(nix::libc::SIGABRT));

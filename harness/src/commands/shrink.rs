@@ -14,7 +14,7 @@ use crate::store::campaign::DISK_LIMIT_MB;
 use crate::store::failures::Known;
 use crate::store::plan::Plan;
 use crate::store::record::Record;
-use crate::store::{self, cannot_write, load, summary};
+use crate::store::{self, cannot_write, load, stacks, summary};
 use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::program::{self, quoted_path};
 use crate::util::stdout::{self, print_line};
@@ -87,6 +87,13 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
     if let Some(run) = smallest.run.as_ref().map(|run| out.join(run)) {
         // The run that began last may be deleted.
         store::make_latest(&run).map_err(|error| cannot_write(&run, &error))?;
+
+        // The bug report beside it names this file.
+        let copy = out.join(stacks::TEXT);
+        if run.join(stacks::TEXT).exists() {
+            std::fs::copy(run.join(stacks::TEXT), &copy)
+                .map_err(|error| cannot_write(&copy, &error))?;
+        }
     }
     print(finding, &smallest.plan, &out);
 
@@ -161,6 +168,12 @@ fn print(finding: &Finding, plan: &Plan, out: &Path) {
             .for_each(|fault| print_line!("  fault: {}", words::fault(fault)));
     }
 
+    if let Some(account) = &finding.example().account {
+        for line in crate::report::stacks::lines(&account.stacks) {
+            print_line!("  {line}");
+        }
+    }
+
     let original = finding
         .examination
         .original()
@@ -178,6 +191,7 @@ fn print(finding: &Finding, plan: &Plan, out: &Path) {
     for (label, file) in [
         ("schedule", Path::new(SCHEDULE)),
         ("report", &report),
+        ("stacks", Path::new(stacks::TEXT)),
         ("bug report", Path::new(BUG_REPORT)),
     ] {
         if out.join(file).exists() {

@@ -23,6 +23,7 @@ mod plots;
 mod run;
 mod sections;
 mod small_page;
+pub mod stacks;
 mod timeline;
 mod units;
 

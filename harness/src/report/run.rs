@@ -19,6 +19,7 @@ use crate::store::node_events::{self, NodeEvent};
 use crate::store::not_tested::NotTested;
 use crate::store::observation::Observation;
 use crate::store::plan::Plan;
+use crate::store::stacks::{self, Dump};
 use crate::store::verdict::{Evidence, VerdictFile};
 use crate::store::{self, repeats};
 use crate::util::exit::{Error, RunVerdict};
@@ -50,6 +51,8 @@ pub struct Run {
     pub failures: Vec<RunFailure>,
     /// How the first node of each service starts.
     pub setups: Vec<NodeSetup>,
+    /// Stacks of the nodes that hung or crashed.
+    pub stacks: Vec<Dump>,
     /// Notes that a reader needs in addition to the verdict, as sentences. For example, the run was
     /// interrupted.
     pub notes: Vec<String>,
@@ -94,6 +97,7 @@ impl Run {
             messages: recorded.messages,
             node_events: node_events.unwrap_or_default(),
             logs: Log::all(folder),
+            stacks: stacks::read(folder),
             main_phase_ended_ns: (recorded.ending.as_ref()).map(|end| end.main_phase_ended_ns),
             verdicts: file.verdicts,
             verdict: file.verdict,
@@ -127,6 +131,7 @@ impl Run {
             messages: Messages::default(),
             node_events: Vec::new(),
             logs: Log::all(folder),
+            stacks: stacks::read(folder),
             main_phase_ended_ns: None,
             verdicts: file.verdicts,
             verdict: file.verdict,

@@ -8,7 +8,7 @@ use checker::{Valid, Verdict};
 use crate::checks::plain;
 use crate::report::account::incidents::{self, Found};
 use crate::report::account::{losses, words};
-use crate::report::{self, Run, account};
+use crate::report::{self, Run, account, stacks};
 use crate::store;
 use crate::store::account::{Account, Kind, Role};
 use crate::util::exit::RunVerdict;
@@ -89,6 +89,9 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
                 line(out, &format!("     {text}"))?;
             }
         }
+    }
+    for text in stacks::lines(&stacks::of_run(run)) {
+        line(out, &format!("  {text}"))?;
     }
     let acted = run
         .injections

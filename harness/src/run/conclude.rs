@@ -44,9 +44,13 @@ pub fn conclude(folder: &Path, progress: &Progress, budget: u32) -> Result<RunVe
 pub fn report_failed_start(folder: &Path, progress: &Progress) {
     let run = Run::of_failed_start(folder).ok();
     let run = run.filter(|run| run.verdicts.iter().any(|one| one.valid == Valid::No));
-    let is_drawn = run.is_some_and(|run| report::draw(&run, folder).is_ok());
+    let is_drawn = (run.as_ref()).is_some_and(|run| report::draw(run, folder).is_ok());
     // For programs the verdict is the last line.
     if is_drawn && progress.style() != Style::JsonLines {
+        let dumps = run.as_ref().map(report::stacks::of_run).unwrap_or_default();
+        for line in report::stacks::lines(&dumps) {
+            progress.say(&line);
+        }
         progress.say(&format!("report: {}", folder.join(store::REPORT).display()));
     }
 }

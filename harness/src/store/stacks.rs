@@ -108,8 +108,9 @@ impl Frame {
 }
 
 impl Dump {
-    /// Says whose stacks these are, and of which moment. `node` is the name by which the reader knows the node.
-    pub fn heading(&self, node: &str) -> String {
+    /// Says whose stacks these are, and of which moment.
+    pub fn heading(&self) -> String {
+        let node = &self.node;
         let at = format!("at {:.1} s", self.time_ns as f64 / 1e9);
 
         match self.occasion {
@@ -180,6 +181,24 @@ impl Group {
         }
     }
 
+    /// Returns its label, and an indented line for each frame. None has a control character.
+    pub fn lines(&self) -> Vec<String> {
+        let frames = self.frames.iter().map(|Frame { function, place }| {
+            if function.starts_with(&format!("{place}+")) {
+                format!("    {function}")
+            } else {
+                format!("    {function} ({place})")
+            }
+        });
+        let end = self.lack().or_else(|| self.is_cut.then(|| "…".into()));
+
+        std::iter::once(self.label())
+            .chain(frames)
+            .chain(end.map(|end| format!("    {end}")))
+            .map(|line| terminal::one_line(&line).into())
+            .collect()
+    }
+
     /// Says why it has no stack. `None` if it has one.
     pub fn lack(&self) -> Option<String> {
         let remedy = match self.missing? {
@@ -192,23 +211,10 @@ impl Group {
 
 impl fmt::Display for Dump {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "== {}\n", self.heading(&self.node))?;
+        writeln!(f, "== {}\n", self.heading())?;
 
         for group in &self.groups {
-            writeln!(f, "{}", terminal::one_line(&group.label()))?;
-            for Frame { function, place } in &group.frames {
-                writeln!(
-                    f,
-                    "    {}",
-                    terminal::one_line(&format!("{function} ({place})"))
-                )?;
-            }
-            if let Some(lack) = group.lack() {
-                writeln!(f, "    {lack}")?;
-            } else if group.is_cut {
-                writeln!(f, "    (further callers are unknown)")?;
-            }
-            writeln!(f)?;
+            writeln!(f, "{}\n", group.lines().join("\n"))?;
         }
 
         if self.omitted > 0 {

@@ -19,7 +19,7 @@ pub(super) mod words;
 use crate::metrics::fault_windows::Window;
 use crate::os::host_info;
 use crate::report::account::incidents::Found;
-use crate::report::{Run, timeline};
+use crate::report::{Run, stacks, timeline};
 use crate::store::account::{Account, Fault, Load, OfFailure, ProcessChange, Setup};
 use crate::store::observation::Observation;
 
@@ -53,6 +53,7 @@ pub fn of(run: &Run, found: &Found<'_>) -> Account {
         losses: losses::before(run, found),
         leaders: leaders::around(run, incident),
         lines: timeline::decisive_lines(run, found),
+        stacks: stacks::of_incident(run, incident),
         held: held::guarantees(run, found),
         setup: setup(run),
     }

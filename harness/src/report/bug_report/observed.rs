@@ -2,6 +2,7 @@
 
 use crate::report::account::words::{self, Row};
 use crate::report::bug_report::{OBSERVED, paragraphs, quotation};
+use crate::report::stacks;
 use crate::report::units::{counted, moment};
 use crate::store::account::{Account, Incident, Kind, Operation, Outcome, PowerLoss, Role};
 use crate::store::verdict::DOUBT;
@@ -27,6 +28,7 @@ pub(super) fn what_happened(account: &Account) -> String {
         observed(&words::headline(incident)),
         explanation(incident),
         (incident.line.as_ref()).map_or(String::new(), |line| quotation(&line.text)),
+        stacks::markdown(&account.stacks, OBSERVED),
         caption,
         table(&rows),
         leaders.as_deref().map(observed).unwrap_or_default(),

@@ -7,6 +7,7 @@ use crate::findings::{Claim, Counts, Finding, State};
 use crate::report::account::{html, words};
 use crate::report::campaign::{CampaignPage, list};
 use crate::report::html::{Html, Table, code, text};
+use crate::report::stacks;
 use crate::store;
 use crate::store::campaign::BUG_REPORT;
 use crate::store::failures::RunFailure;
@@ -113,11 +114,12 @@ fn what_happened(failure: &RunFailure) -> String {
     let incident = &account.incident;
 
     format!(
-        "<p class=\"headline\">{}.</p>\n{}{}{}",
+        "<p class=\"headline\">{}.</p>\n{}{}{}{}",
         text(words::headline(incident)),
         html::explanation(incident),
         html::picture(incident, &account.operations),
-        html::table(account)
+        html::table(account),
+        stacks::html(&account.stacks)
     )
 }
 

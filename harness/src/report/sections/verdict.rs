@@ -10,7 +10,7 @@ use crate::report::data::Data;
 use crate::report::html::{Html, text};
 use crate::report::sections::explanation::answers;
 use crate::report::sections::tiles::tiles;
-use crate::report::{bug_report, plots, units};
+use crate::report::{bug_report, plots, stacks, units};
 use crate::store::plan::Plan;
 use crate::util::exit::{self, RunVerdict};
 use crate::util::markdown::{block, cell};
@@ -72,6 +72,7 @@ pub fn verdict(data: &Data<'_>) -> Html {
         out.push_str(&html::picture(&account.incident, &account.operations));
         out.push_str(&html::table(account));
     }
+    out.push_str(&stacks::html(&stacks::of_run(data.run)));
     out.push_str(&answers(data).to_string());
     out.push_str(&tiles(data).to_string());
     out.push_str(&plots::overview(data).to_string());

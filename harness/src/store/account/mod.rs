@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::store;
 use crate::store::cause::LogLine;
 use crate::store::failures::Symptom;
+use crate::store::stacks::Dump;
 use crate::util::exit::Error;
 use crate::util::files;
 
@@ -44,6 +45,9 @@ pub struct Account {
     pub leaders: Option<Vec<Leader>>,
     /// The decisive lines of the logs.
     pub lines: Vec<Line>,
+    /// Where its nodes waited or crashed: the most telling stacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stacks: Vec<Dump>,
     /// Guarantees that the run did not break.
     pub held: Vec<Held>,
     /// What was tested.

@@ -1,0 +1,255 @@
+//! Shows where a node waited or crashed: in a few lines for the terminal, and with whole stacks for pages and reports.
+
+use crate::report::Run;
+use crate::report::html::text;
+use crate::store::account::{self, Incident};
+use crate::store::stacks::{self, Dump, Frame, Group, Kind, Occasion};
+use crate::util::counts::counted;
+use crate::util::markdown;
+
+/// Most dumps that an account shows. The file has all.
+const MOST_DUMPS: usize = 2;
+/// Most stacks that it shows of each.
+const MOST_GROUPS: usize = 8;
+/// Most frames of a stack in one line, and in a block.
+const FRAMES_IN_LINE: usize = 5;
+const FRAMES_IN_BLOCK: usize = 14;
+
+/// Returns the most telling stacks of a run, with the names that readers know.
+pub fn of_run(run: &Run) -> Vec<Dump> {
+    chosen(run, |_, _| true)
+}
+
+/// Returns those that bear on one incident.
+pub fn of_incident(run: &Run, incident: &Incident) -> Vec<Dump> {
+    use account::Kind::{Crash, FailedStart, NoRecovery, Other, OwnTest};
+
+    chosen(run, |occasion, node| match occasion {
+        Occasion::Crash(_) => {
+            matches!(incident.kind, Crash | FailedStart | NoRecovery)
+                && incident.node.as_deref() == Some(node)
+        }
+        Occasion::FailedStart => incident.kind == FailedStart,
+        // An outage or a command that hangs may be the beginning of the failed recovery.
+        Occasion::FailedRecovery => matches!(incident.kind, NoRecovery | Other | OwnTest(_)),
+        Occasion::Shutdown | Occasion::Bystander => false,
+    })
+}
+
+fn chosen(run: &Run, is_wanted: impl Fn(Occasion, &str) -> bool) -> Vec<Dump> {
+    let names = run.names();
+    let mut dumps = Vec::from_iter(
+        run.stacks
+            .iter()
+            .filter(|dump| dump.occasion != Occasion::Bystander),
+    );
+    // A shutdown that hangs comes earliest, and is the least grave.
+    dumps.sort_by_key(|dump| dump.occasion == Occasion::Shutdown);
+
+    let mut chosen: Vec<Dump> = Vec::new();
+    for dump in dumps {
+        let dump = abridged(dump, names.of(&dump.node));
+        // A node that starts again mostly crashes in the same way.
+        let is_new = chosen.iter().all(|known| known.groups != dump.groups);
+
+        if is_new && is_wanted(dump.occasion, &dump.node) && chosen.len() < MOST_DUMPS {
+            chosen.push(dump);
+        }
+    }
+    chosen
+}
+
+fn abridged(dump: &Dump, node: &str) -> Dump {
+    // The threads below goroutines and methods only run those.
+    let is_printed = dump.groups.iter().any(|group| group.kind != Kind::Thread);
+    let is_of_machine =
+        |frame: &Frame| frame.place == "libjvm.so" || frame.function.starts_with("runtime.");
+    let is_below = |group: &Group| {
+        is_printed
+            && group.kind == Kind::Thread
+            && (group.is_cut || group.frames.iter().any(is_of_machine))
+    };
+
+    let shorten = |group: &Group| {
+        let frames = telling(group);
+        Group {
+            frames: frames.iter().take(FRAMES_IN_BLOCK).cloned().collect(),
+            is_cut: group.is_cut || frames.len() > FRAMES_IN_BLOCK,
+            ..group.clone()
+        }
+    };
+    let telling = dump.groups.iter().filter(|group| !is_below(group));
+    let groups = Vec::from_iter(telling.take(MOST_GROUPS).map(shorten));
+
+    Dump {
+        node: node.into(),
+        time_ns: dump.time_ns,
+        occasion: dump.occasion,
+        omitted: dump
+            .omitted
+            .saturating_add(dump.groups.len() - groups.len()),
+        groups,
+    }
+}
+
+/// Returns a heading for each dump, and an indented line for each stack.
+pub fn lines(dumps: &[Dump]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for dump in dumps {
+        lines.push(format!("{}:", dump.heading()));
+        lines.extend(
+            (dump.groups.iter()).map(|group| format!("   {}: {}", group.label(), gist(group))),
+        );
+        lines.push(format!("   {}", rest(dump)));
+    }
+    lines
+}
+
+/// Returns markup for a page. It is empty without dumps.
+pub fn html(dumps: &[Dump]) -> String {
+    let section = |dump: &Dump| {
+        format!(
+            "<p>{}:</p>\n<blockquote><pre tabindex=\"0\">{}</pre><small>{}</small></blockquote>\n",
+            text(dump.heading()),
+            text(block(dump)),
+            text(rest(dump))
+        )
+    };
+    dumps.iter().map(section).collect()
+}
+
+/// Returns paragraphs for a bug report, each after a `mark`. They are empty without dumps.
+pub fn markdown(dumps: &[Dump], mark: &str) -> String {
+    let section = |dump: &Dump| {
+        format!(
+            "{mark} {}. The innermost call comes first.\n\n{}\n{}\n",
+            markdown::cell(&dump.heading()),
+            markdown::block("text", &block(dump)),
+            rest(dump)
+        )
+    };
+    Vec::from_iter(dumps.iter().map(section)).join("\n")
+}
+
+fn block(dump: &Dump) -> String {
+    Vec::from_iter(dump.groups.iter().flat_map(Group::lines)).join("\n")
+}
+
+fn rest(dump: &Dump) -> String {
+    match dump.omitted {
+        0 => format!("{} has the whole stacks.", stacks::TEXT),
+        more => format!(
+            "{} has the whole stacks, and {}.",
+            stacks::TEXT,
+            counted(more, "other")
+        ),
+    }
+}
+
+/// Returns the frames from the call into the runtime, such as `epoll_wait`, to the program's outermost function.
+fn telling(group: &Group) -> &[Frame] {
+    let is_own = |frame: &Frame| !frame.is_of_runtime();
+    let frames = &group.frames[..];
+
+    match (
+        frames.iter().position(is_own),
+        frames.iter().rposition(is_own),
+    ) {
+        (Some(first), Some(last)) => &frames[first.saturating_sub(1)..=last],
+        _ => frames,
+    }
+}
+
+/// Describes a stack in a line: `epoll_wait < wait < main`.
+fn gist(group: &Group) -> String {
+    let frames = &group.frames;
+    let mut names = Vec::from_iter(
+        frames
+            .iter()
+            .take(FRAMES_IN_LINE)
+            .map(|frame| without_directory(&frame.function)),
+    );
+    if frames.len() > FRAMES_IN_LINE || group.is_cut {
+        names.push("…");
+    }
+
+    group.lack().unwrap_or_else(|| names.join(" < "))
+}
+
+/// Shortens `example.org/db/wal.(*Log).Save` to `wal.(*Log).Save`.
+fn without_directory(function: &str) -> &str {
+    let package = function
+        .split(['(', '[', '<', ':'])
+        .next()
+        .unwrap_or(function);
+    &function[package.rfind('/').map_or(0, |slash| slash + 1)..]
+}
+
+#[cfg(test)]
+mod tests {
+    use sandbox::stacks::Missing;
+
+    use super::*;
+    use crate::report::fixture;
+
+    fn group(kind: Kind, name: &str, functions: &str) -> Group {
+        let frame = |function: &str| Frame {
+            function: function.into(),
+            place: "db.go:1".into(),
+        };
+
+        Group {
+            kind,
+            count: 1,
+            names: vec![name.into()],
+            state: None,
+            frames: functions.split_whitespace().map(frame).collect(),
+            is_cut: false,
+            missing: functions.is_empty().then_some(Missing::Refused),
+        }
+    }
+
+    fn shown(occasion: Occasion, groups: Vec<Group>) -> Vec<Dump> {
+        let mut run = fixture::valid();
+        run.stacks = vec![Dump {
+            node: "n1".into(),
+            time_ns: 2_000_000_000,
+            occasion,
+            groups,
+            omitted: 0,
+        }];
+        of_run(&run)
+    }
+
+    #[test]
+    fn a_line_has_the_own_calls_or_says_what_is_lacking() {
+        let calls = "runtime.gopark runtime.chanrecv example.org/db/wal.(*Log).Save main.main runtime.goexit";
+        let groups = vec![
+            group(Kind::Goroutine, "db", calls),
+            group(Kind::Thread, "db", "runtime.futex runtime.mstart"),
+            group(Kind::Thread, "proxy", ""),
+        ];
+        assert_eq!(shown(Occasion::Bystander, groups.clone()), []);
+
+        assert_eq!(
+            lines(&shown(Occasion::Shutdown, groups)),
+            [
+                "Where n1 waited at 2.0 s, when it had not shut down:",
+                "   1 goroutine of db: runtime.chanrecv < wal.(*Log).Save < main.main",
+                "   proxy: no stack, because ptrace was refused; a container needs --cap-add SYS_PTRACE",
+                "   stacks.txt has the whole stacks, and 1 other.",
+            ]
+        );
+    }
+
+    #[test]
+    fn names_stay_text() {
+        let dumps = shown(
+            Occasion::Shutdown,
+            vec![group(Kind::Thread, "<b>\n```", "main")],
+        );
+
+        assert!(!html(&dumps).contains("<b>"));
+        assert!(markdown(&dumps, "").contains("````text\n<b>"));
+    }
+}
