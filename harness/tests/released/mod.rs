@@ -41,3 +41,10 @@ release!(of_955184fc, "955184fc");
 release!(of_eacfe93f, "eacfe93f");
 release!(of_588d74c1, "588d74c1");
 release!(of_70b6890b, "70b6890b");
+
+/// This release documented no new calls of the libraries.
+#[test]
+#[ignore = "needs jq and the sandbox"]
+fn the_findings_and_command_lines_of_d3fa4393_work() {
+    check("d3fa4393");
+}
