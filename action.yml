@@ -18,6 +18,8 @@ inputs:
     description: Keeps apart the journals and artifacts of jobs that test the same system
   drivers:
     description: Drivers to install beside those that the system file names
+  journal:
+    description: A journal to begin with if the cache has none, such as that of an earlier night's artifact
 
 runs:
   using: composite
@@ -62,6 +64,7 @@ runs:
     - shell: bash
       run: |
         "$GITHUB_ACTION_PATH/scripts/nightly-job" prepare
+        "$GITHUB_ACTION_PATH/scripts/nightly-job" journal
         exec "$GITHUB_ACTION_PATH/scripts/nightly-job" campaign
       env:
         NIGHTLY_SYSTEM: ${{ inputs.system }}
@@ -69,11 +72,13 @@ runs:
         NIGHTLY_BUDGET: ${{ inputs.budget }}
         NIGHTLY_KNOWN: ${{ inputs.known }}
         NIGHTLY_FLAGS: ${{ inputs.flags }}
+        NIGHTLY_JOURNAL: ${{ inputs.journal }}
     - if: always() && steps.journal.outcome == 'success'
       uses: actions/cache/save@v6
       with:
         path: ordeal-nightly/campaign/campaign.jsonl
         key: ${{ steps.keys.outputs.name }}-${{ github.run_id }}-${{ github.run_attempt }}
+    # GitHub deletes a cache after seven days without use, so the journal is also an artifact.
     - if: always() && steps.journal.outcome == 'success'
       uses: actions/upload-artifact@v7
       with:
@@ -81,3 +86,4 @@ runs:
         path: |
           ordeal-nightly/artifacts
           ordeal-nightly/junit.xml
+          ordeal-nightly/campaign/campaign*.jsonl

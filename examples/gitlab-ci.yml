@@ -25,5 +25,7 @@ ordeal:
     when: always
     paths:
       - ordeal-nightly/artifacts
+      # Without a distributed cache, only the runner that wrote the journal has it.
+      - ordeal-nightly/campaign/campaign*.jsonl
     reports:
       junit: ordeal-nightly/junit.xml

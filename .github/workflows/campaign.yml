@@ -22,6 +22,7 @@ jobs:
         if: always()
         with:
           name: campaign
+          overwrite: true
           path: |
             artifacts
             junit.xml

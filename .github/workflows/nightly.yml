@@ -26,17 +26,21 @@ jobs:
       - uses: actions/cache/restore@v6
         with:
           path: last/campaign.jsonl
-          key: campaign-${{ github.run_id }}
+          key: campaign-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: campaign-
-      - run: mkdir -p part && cp last/campaign.jsonl part || echo "This is the first night."
+      - run: scripts/nightly-job journal
+        env:
+          NIGHTLY_SYSTEM: node
+          NIGHTLY_JOURNAL: last/campaign.jsonl
       # The job `result` fails if a run failed.
       - run: >-
-          ordeal campaign --preset nightly --shard ${{ matrix.number }}/3 --out part
+          ordeal campaign --preset nightly --shard ${{ matrix.number }}/3 --out ordeal-nightly/campaign
           --label "commit=$GITHUB_SHA" || echo "exit code $?"
       - uses: actions/upload-artifact@v7
         with:
           name: part-${{ matrix.number }}
-          path: part
+          overwrite: true
+          path: ordeal-nightly/campaign
           retention-days: 3
 
   recall:
@@ -55,7 +59,7 @@ jobs:
       - uses: actions/cache@v6
         with:
           path: recall/recall.jsonl
-          key: recall-${{ matrix.name }}-${{ github.run_id }}
+          key: recall-${{ matrix.name }}-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: recall-${{ matrix.name }}-
       # Exit code 2 means that the time was over. An alarm on the healthy node gives 1.
       - run: >-
@@ -65,6 +69,7 @@ jobs:
         if: always()
         with:
           name: recall-${{ matrix.name }}
+          overwrite: true
           path: |
             recall/recall.md
             recall/recall.jsonl
@@ -90,13 +95,14 @@ jobs:
       - uses: actions/cache@v6
         with:
           path: recall/*.jsonl
-          key: published-${{ github.run_id }}
+          key: published-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: published-
       - run: timeout --foreground --preserve-status -s INT 5h ordeal recall --published bugs --out recall || test $? = 2
       - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: recall-published
+          overwrite: true
           path: |
             recall/*.md
             recall/*.jsonl
@@ -211,11 +217,13 @@ jobs:
         if: always()
         with:
           path: last/campaign.jsonl
-          key: campaign-${{ github.run_id }}
+          key: campaign-${{ github.run_id }}-${{ github.run_attempt }}
       - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: result
+          overwrite: true
           path: |
             artifacts
             junit.xml
+            last/campaign.jsonl
