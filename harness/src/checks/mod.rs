@@ -48,7 +48,7 @@ use crate::store;
 use crate::store::assertions::Assertions;
 use crate::store::failures::{Detection, Records, RunFailure};
 use crate::store::load;
-use crate::store::obligations::Obligation;
+use crate::store::obligations::{NotTested, Obligation};
 use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
 use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
@@ -172,6 +172,7 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
     clients::add_own_errors(&mut verdicts, &recorded.history);
 
     let mut not_tested = obligations::without_result(&recorded);
+    not_tested.extend(checked.not_tested);
     not_tested.extend(
         recorded
             .ending
@@ -278,6 +279,7 @@ struct Checked {
     verdicts: Vec<Verdict>,
     detections: Vec<Detection>,
     answers: Vec<Obligation>,
+    not_tested: Vec<NotTested>,
     /// Details of the check `enough`.
     work: serde_json::Value,
 }
@@ -346,8 +348,13 @@ fn run_all(
         }
     }
 
+    let coverage = input
+        .workload
+        .map(|_| obligations::Coverage::of_kinds(&run.history))
+        .unwrap_or_default();
     Ok(Checked {
-        answers: obligations::answers(&input),
+        answers: [obligations::answers(&input), coverage.obligations].concat(),
+        not_tested: coverage.not_tested,
         work: obligations::details(&input),
         verdicts: input.verdicts,
         detections: all_detections,

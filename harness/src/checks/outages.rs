@@ -192,7 +192,11 @@ mod tests {
             let stalls = [stall..stall + 3, 200..201];
             let found = unserved(
                 &periods,
-                &[Outage { from_ns, to_ns }],
+                &[Outage {
+                    from_ns,
+                    to_ns,
+                    paused_ns: 0,
+                }],
                 &stalls,
                 &Duty {
                     groups: vec![(

@@ -5,9 +5,10 @@ use checker::{Valid, Verdict};
 use serde_json::json;
 
 use crate::checks::{Output, StoredRun, verdict};
+use crate::metrics::rivals;
 use crate::store::cause::{self, Cause, Kind};
 use crate::store::failures::{Class, Detection, Records};
-use crate::store::obligations::{Obligation, Shortfall, Subject};
+use crate::store::obligations::{NotTested, Obligation, Shortfall, Subject};
 use crate::store::run_end::RunEnd;
 use crate::util::counts::counted;
 
@@ -15,7 +16,7 @@ use crate::util::counts::counted;
 pub(super) fn recovery(run: Records<'_>) -> Option<Output> {
     let ending = run.ending?;
     let Some(problem) = &ending.not_recovered else {
-        return Some(verdict(Valid::Yes, signs_of_recovery(ending)).into());
+        return Some(verdict(Valid::Yes, signs_of_recovery(run, ending)).into());
     };
 
     let causes = causes(ending, Kind::FailedRecovery);
@@ -39,7 +40,11 @@ pub(super) fn recovery(run: Records<'_>) -> Option<Output> {
 }
 
 /// Answers whether somebody saw how the recovery ended. `load_follows` is true if a call ended after the last heal.
-pub(super) fn recovery_observed(ending: &RunEnd, load_follows: bool) -> Obligation {
+pub(super) fn recovery_observed(
+    run: Records<'_>,
+    ending: &RunEnd,
+    load_follows: bool,
+) -> Obligation {
     let subject = Subject::Recovery;
     if let Some(problem) = &ending.not_recovered {
         subject.met(format!("it failed: {problem}"))
@@ -53,28 +58,43 @@ pub(super) fn recovery_observed(ending: &RunEnd, load_follows: bool) -> Obligati
     } else if ending.wrote_again == Some(false) {
         let reason = format!(
             "{}, but no write succeeded or failed after the last heal",
-            state_of_nodes(ending)
+            state_of_nodes(run, ending)
         );
         subject.unmet(Shortfall::Chance, reason)
     } else if ending.asked.as_ref().is_some_and(Vec::is_empty) && !load_follows {
         subject.unmet(Shortfall::Missing, "nobody asked the servers after the last heal: add a health check (`ready`) or an eventually_ command")
     } else {
-        subject.met(signs_of_recovery(ending))
+        subject.met(signs_of_recovery(run, ending))
     }
 }
 
-fn signs_of_recovery(ending: &RunEnd) -> String {
+fn signs_of_recovery(run: Records<'_>, ending: &RunEnd) -> String {
     format!(
         "{} {:.2} s after the last heal, without new writes{}",
-        state_of_nodes(ending),
+        state_of_nodes(run, ending),
         ending.recovered_after_ns.unwrap_or_default() as f64 / 1e9,
         ending.wrote_again.map_or("", |_| "; writes work")
     )
 }
 
-fn state_of_nodes(ending: &RunEnd) -> String {
+fn state_of_nodes(run: Records<'_>, ending: &RunEnd) -> String {
+    let groups = run.plan.layout().groups();
+    let mut claims = groups
+        .iter()
+        .map(|group| rivals::since(run.observations, &group.nodes, ending.main_phase_ended_ns));
+    if let Some(rivals) = claims.find(|rivals| !rivals.is_empty()) {
+        return format!(
+            "{} claimed to lead at the same time; all nodes answered again",
+            rivals.join(" and ")
+        );
+    }
+
+    let is_of_port = |gap: &NotTested| matches!(gap, NotTested::Answers { .. });
     match ending.asked.as_deref() {
         _ if ending.compares_positions => "one leader, and all nodes caught up".into(),
+        _ if ending.not_tested.iter().any(is_of_port) => {
+            "all processes ran, and their ports were open again".into()
+        }
         None => "all nodes answered again".into(),
         Some([]) => "no node could be asked, but all processes ran".into(),
         Some(asked) => format!(

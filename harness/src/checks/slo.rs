@@ -64,7 +64,11 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let Output {
         mut verdict,
         detections,
-    } = slo.judge(&summary::service(&input.run.history, &input.run.injections));
+    } = slo.judge(&summary::service(
+        &input.run.history,
+        &input.run.injections,
+        &input.run.observations,
+    ));
     // A part of the run may be better or worse than the whole.
     if let Some(gap) = &input.gap {
         verdict.valid = Valid::Unknown;

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use sandbox::links::Rule;
 
-use crate::cluster::MemberControl;
+use crate::cluster::{Cluster, MemberControl};
 use crate::network::addresses::{CLIENTS, NodeId};
 use crate::network::layout::Group;
 use crate::store::majority::{Duty, Period};
@@ -21,7 +21,8 @@ pub struct Serving {
     writes: Mutex<BTreeMap<NodeId, Instant>>,
     periods: Mutex<Vec<Period>>,
     duty: OnceLock<Duty>,
-    is_quiet: AtomicBool,
+    /// Time since which the workload must begin no operation.
+    quiet_since_ns: Mutex<Option<u64>>,
     is_awaited: AtomicBool,
     is_stopped: AtomicBool,
     is_repair_due: AtomicBool,
@@ -60,14 +61,9 @@ impl Serving {
             .any(|node| writes.get(node).is_some_and(|asked| *asked > since))
     }
 
-    /// Stops the workload, or lets it go on.
-    pub fn set_quiet(&self, is_quiet: bool) {
-        self.is_quiet.store(is_quiet, Relaxed);
-    }
-
     /// Returns true while the workload must begin no operation.
     pub fn is_quiet(&self) -> bool {
-        self.is_quiet.load(Relaxed)
+        lock(&self.quiet_since_ns).is_some()
     }
 
     /// Keeps the clients at work after the end of their time, or releases them and the fault that waits.
@@ -108,6 +104,26 @@ impl Serving {
     /// Returns the number of such steps.
     pub fn steps(&self) -> u64 {
         self.steps.load(Relaxed)
+    }
+}
+
+impl Cluster {
+    /// Stops the workload, or lets it go on. The pause is recorded, because it is no outage.
+    pub fn set_quiet(&self, is_quiet: bool) {
+        let time_ns = self.now_ns();
+
+        if is_quiet {
+            lock(&self.serving.quiet_since_ns).get_or_insert(time_ns);
+            return;
+        }
+
+        let since_ns = lock(&self.serving.quiet_since_ns).take();
+        if let Some(since_ns) = since_ns {
+            self.observe(&Observation::Quiet {
+                time_ns,
+                duration_ns: time_ns.saturating_sub(since_ns),
+            });
+        }
     }
 }
 

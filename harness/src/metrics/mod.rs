@@ -7,6 +7,8 @@ pub mod mann_whitney;
 pub mod names;
 pub mod operations;
 pub mod outages;
+pub mod pauses;
 pub mod proportion;
+pub mod rivals;
 pub mod rollbacks;
 pub mod summary;

@@ -1,6 +1,7 @@
 //! Outages: periods in which clients waited and the whole cluster served none of them.
 
 use crate::metrics::operations::{Samples, quantile};
+use crate::metrics::pauses::Pauses;
 
 /// Shortest outage in nanoseconds. For slow workloads the limit is higher (see [`Outages::new`]).
 const SHORTEST_NS: u64 = 100_000_000;
@@ -13,12 +14,14 @@ pub struct Outage {
     pub from_ns: u64,
     /// End: the first served completion after the outage, or the end of the history.
     pub to_ns: u64,
+    /// Part of that time for which Ordeal itself is to blame.
+    pub paused_ns: u64,
 }
 
 impl Outage {
-    /// Returns the length in nanoseconds.
+    /// Returns the length in nanoseconds, without the pauses.
     pub fn length_ns(self) -> u64 {
-        self.to_ns - self.from_ns
+        self.to_ns - self.from_ns - self.paused_ns
     }
 }
 
@@ -73,10 +76,23 @@ impl Outages {
                 all.push(Outage {
                     from_ns,
                     to_ns: next_ns,
+                    paused_ns: 0,
                 });
             }
         }
         Outages { all, shortest_ns }
+    }
+
+    /// Takes Ordeal's own pauses out of the outages. One that a pause interrupts stays one outage.
+    #[must_use]
+    pub fn without(mut self, pauses: &Pauses) -> Outages {
+        for outage in &mut self.all {
+            outage.paused_ns = pauses.within_ns(outage.from_ns, outage.to_ns);
+        }
+
+        self.all
+            .retain(|outage| outage.length_ns() >= self.shortest_ns);
+        self
     }
 
     /// Returns the longest outage, or `None` if there is none.
@@ -94,7 +110,9 @@ impl Outages {
     /// Returns the total time in `[from_ns, to_ns)` that was part of an outage, in nanoseconds.
     pub fn inside_ns(&self, from_ns: u64, to_ns: u64) -> u64 {
         (self.overlapping(from_ns, to_ns).iter())
-            .map(|outage| outage.to_ns.min(to_ns) - outage.from_ns.max(from_ns))
+            .map(|outage| {
+                (outage.to_ns.min(to_ns) - outage.from_ns.max(from_ns)).min(outage.length_ns())
+            })
             .sum()
     }
 }

@@ -2,6 +2,7 @@
 
 use checker::History;
 
+use crate::metrics::pauses::Pauses;
 use crate::metrics::{fault_windows, leaders, operations, outages};
 use crate::network::addresses::NodeId;
 use crate::store::injection::Injection;
@@ -26,25 +27,39 @@ pub struct Service {
     pub never_recovered: bool,
 }
 
-/// Measures the service in a run. O(n log n) in operations.
-pub fn service(history: &History, injections: &[Injection]) -> Service {
+/// Measures the service in a run, without the time of Ordeal's own pauses. O(n log n) in operations.
+pub fn service(
+    history: &History,
+    injections: &[Injection],
+    observations: &[Observation],
+) -> Service {
+    let pauses = Pauses::of(observations);
     let samples = operations::Samples::new(history);
-    let outages = outages::Outages::new(&samples);
+    let outages = outages::Outages::new(&samples).without(&pauses);
     let windows = fault_windows::Window::all(injections, samples.end_ns);
+
+    let unpaused = samples.iter().map(|sample| operations::Sample {
+        end_ns: sample.end_ns - pauses.within_ns(sample.due_ns, sample.end_ns),
+        ..sample
+    });
     let mut service = Service {
         longest_outage_ns: outages.longest().map_or(0, |outage| outage.length_ns()),
         outage_ns: outages.inside_ns(0, samples.end_ns),
-        length_ns: samples.length_ns(),
-        p99_ns: operations::Latencies::of(samples.iter()).map(|latencies| latencies.p99),
+        length_ns: samples.length_ns() - pauses.within_ns(samples.begin_ns, samples.end_ns),
+        p99_ns: operations::Latencies::of(unpaused).map(|latencies| latencies.p99),
         ..Service::default()
     };
+
     for window in windows {
         // If no client worked after the heal, the time to recover is unknown.
         if samples.invoked_in(window.to_ns, u64::MAX).next().is_none() {
             continue;
         }
         match fault_windows::Felt::during(&window, &samples, &outages).recovery_ns {
-            Some(ns) => service.worst_recovery_ns = service.worst_recovery_ns.max(Some(ns)),
+            Some(ns) => {
+                let own_ns = ns - pauses.within_ns(window.to_ns, window.to_ns + ns);
+                service.worst_recovery_ns = service.worst_recovery_ns.max(Some(own_ns));
+            }
             None if window.injection.healed_ns.is_some() => service.never_recovered = true,
             None => {}
         }
@@ -89,7 +104,7 @@ pub fn measured(
     const SECOND: u64 = 1_000_000_000;
     let ms = |ns: u64| ns as f64 / 1e6;
     let samples = operations::Samples::new(history);
-    let outages = outages::Outages::new(&samples);
+    let outages = outages::Outages::new(&samples).without(&Pauses::of(observations));
     let windows = fault_windows::Window::all(injections, samples.end_ns);
     let latencies = operations::Latencies::of(samples.iter());
     let counts: operations::Counts = samples.iter().collect();

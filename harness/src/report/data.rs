@@ -8,6 +8,7 @@ use crate::metrics::fault_windows::Window;
 use crate::metrics::leaders::{Leaders, Role};
 use crate::metrics::operations::{Counts, Latencies, Samples};
 use crate::metrics::outages::Outages;
+use crate::metrics::pauses::Pauses;
 use crate::metrics::rollbacks::Rollbacks;
 use crate::network::addresses;
 use crate::report::Run;
@@ -74,7 +75,7 @@ impl<'a> Data<'a> {
             run,
             counts: samples.iter().collect(),
             latencies: Latencies::of(samples.iter()),
-            outages: Outages::new(&samples),
+            outages: Outages::new(&samples).without(&Pauses::of(&run.observations)),
             windows: Window::all(&run.injections, end_ns),
             leaders_in_time: Leaders::new(&run.observations, &run.node_events, samples.end_ns)
                 .among(&run.plan.layout().led()),

@@ -3,12 +3,18 @@
 use crate::cluster::Cluster;
 use crate::cluster::deployment::Witness;
 use crate::nemesis::faults;
+use crate::store::calls::Prefix;
 use crate::store::injection::Injection;
 use crate::store::not_tested::NotTested;
 use crate::store::plan::Plan;
 
-/// Returns what the faults could not reach, and whose recovery nobody could see.
-pub(super) fn of(plan: &Plan, cluster: &Cluster, injections: &[Injection]) -> Vec<NotTested> {
+/// Returns what the faults could not reach, and whose recovery nobody could see. `commands` are those of the run.
+pub(super) fn of(
+    plan: &Plan,
+    cluster: &Cluster,
+    injections: &[Injection],
+    commands: &[String],
+) -> Vec<NotTested> {
     let deployment = cluster.deployment();
     let mut untested = deployment.not_tested();
 
@@ -16,6 +22,10 @@ pub(super) fn of(plan: &Plan, cluster: &Cluster, injections: &[Injection]) -> Ve
     if plan.stimulus.nemesis.is_empty() && !plan.is_aimed() {
         return untested;
     }
+
+    // A deadlocked server still accepts connections, and drivers tolerate that it never answers.
+    let is_last = |name: &String| Prefix::of(name).is_some_and(Prefix::is_last);
+    let demands_answers = plan.has_clients() || commands.iter().any(is_last);
 
     let layout = cluster.addresses().layout();
     for (node, described) in layout.all() {
@@ -35,11 +45,12 @@ pub(super) fn of(plan: &Plan, cluster: &Cluster, injections: &[Injection]) -> Ve
             untested.push(NotTested::Exempt { service });
         } else if described.spared && !injections.iter().any(has_ended_it) {
             untested.push(NotTested::Spared { service });
-        } else if deployment.witness(node) == Witness::Nobody
-            && !described.is_load
-            && !injections.is_empty()
-        {
-            untested.push(NotTested::Recovery { service });
+        } else if !described.is_load && !injections.is_empty() {
+            match deployment.witness(node) {
+                Witness::Nobody => untested.push(NotTested::Recovery { service }),
+                Witness::Port if !demands_answers => untested.push(NotTested::Answers { service }),
+                _ => {}
+            }
         }
     }
 

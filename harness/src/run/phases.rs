@@ -200,6 +200,7 @@ impl<'a> Phases<'a> {
             self.plan,
             self.cluster,
             &nemesis.injections(),
+            &ending.commands,
         ));
         drop(phases);
         let recorder = interpreter.await.map_err(|error| {
@@ -519,7 +520,7 @@ impl<'a> Phases<'a> {
         let recovered = async {
             let after = recovery::wait(cluster, limit).await?;
             // A scenario may have stopped the clients, so that the nodes had to catch up without new writes.
-            cluster.serving().set_quiet(false);
+            cluster.set_quiet(false);
             let mut has_worked = false;
             let work = async || {
                 let load = clients.load.get().filter(|_| !*self.stop.sender.borrow())?;

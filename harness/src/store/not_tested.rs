@@ -36,6 +36,16 @@ pub enum NotTested {
         /// Its name.
         service: String,
     },
+    /// After the faults, only an open port has shown that a service serves.
+    Answers {
+        /// Its name.
+        service: String,
+    },
+    /// Clients tried a kind of operation often, and it never succeeded.
+    Operation {
+        /// Its verb.
+        name: String,
+    },
     /// No call of a command ended by itself.
     Command {
         /// Its file name.
@@ -107,6 +117,14 @@ impl NotTested {
                 service.clone(),
                 "no client, health check or open port shows it",
             ),
+            NotTested::Answers { service } => (
+                "the recovery of ",
+                service.clone(),
+                "only an open port shows it: add a health check or an eventually_ command",
+            ),
+            NotTested::Operation { name } => {
+                ("the operation ", name.clone(), "none succeeded in a run")
+            }
             NotTested::Command { name, reason } => {
                 let reason = match reason {
                     Omission::NoTurn => "never got a turn",

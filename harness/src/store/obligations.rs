@@ -16,6 +16,8 @@ pub enum Subject {
     Effect(String),
     /// Enough operations of the clients succeeded.
     Operations,
+    /// An operation with this verb succeeded.
+    Operation(String),
     /// Some fault had a measured effect.
     AnyEffect,
     /// A driver finished.
@@ -43,6 +45,7 @@ impl fmt::Display for Subject {
             Subject::Records => f.write_str("the run reached its end"),
             Subject::Effect(fault) => write!(f, "{fault} had an effect"),
             Subject::Operations => f.write_str("enough operations succeeded"),
+            Subject::Operation(verb) => write!(f, "a {verb} succeeded"),
             Subject::AnyEffect => f.write_str("a fault had an effect"),
             Subject::Drivers => f.write_str("a driver finished"),
             Subject::EntryPoint => f.write_str("the load did anything"),

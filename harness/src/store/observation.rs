@@ -29,6 +29,13 @@ pub enum Observation {
         /// Length of the period in nanoseconds.
         duration_ns: u64,
     },
+    /// Period in which a scenario kept the clients from beginning operations.
+    Quiet {
+        /// End of the period.
+        time_ns: u64,
+        /// Length of the period in nanoseconds.
+        duration_ns: u64,
+    },
     /// Period in which the machine had more than ten runnable threads for each core.
     Overload {
         /// End of the period.
@@ -195,6 +202,7 @@ pub fn time_ns(observation: &Observation) -> u64 {
     match observation {
         Observation::Status { time_ns, .. }
         | Observation::Stall { time_ns, .. }
+        | Observation::Quiet { time_ns, .. }
         | Observation::Overload { time_ns, .. }
         | Observation::OutOfDescriptors { time_ns, .. }
         | Observation::Transition { time_ns, .. }

@@ -51,6 +51,24 @@ fn a_load_that_ends_before_the_first_fault_proves_too_little() {
 }
 
 #[test]
+fn an_open_port_alone_leaves_the_recovery_untested() {
+    let suite = with_kill("", &[("parallel_driver_a", "")]);
+    let file = std::fs::read_to_string(suite.path("db.toml")).expect("the system file");
+    let server = format!(
+        "[{:?}, '--id=1', '--cluster=c', '--data-dir={{data}}', '--listen-client={{client}}', '--listen-peer={{peer}}']",
+        env!("CARGO_BIN_EXE_ordeal-node")
+    );
+    suite.write("db.toml", &file.replace("['./server']", &server), 0o644);
+
+    let said = suite.run(
+        ONE_KILL,
+        0,
+        &["not tested: the recovery of node (only an open port"],
+    );
+    assert!(!said.contains("answered"), "{said}");
+}
+
+#[test]
 fn an_eventually_command_does_not_hide_a_deadlock() {
     let driver = "if [ -e ~/restarted ]; then echo waiting for the lock; sleep 600; fi";
     let suite = with_kill("", &[("parallel_driver_a", driver), ("eventually_a", "")]);

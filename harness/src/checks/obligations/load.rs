@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use checker::{Operation, Outcome};
 
-use super::commands;
+use super::{commands, kinds};
 use crate::checks::Input;
 use crate::nemesis::faults;
 use crate::store::injection::Injection;
@@ -27,19 +27,7 @@ pub(super) fn met_faults(input: &Input<'_>) -> Option<Obligation> {
     };
 
     if run.plan.has_clients() {
-        let columns = run.history.columns();
-        let served = run.history.operations().iter().filter(|operation| {
-            operation.outcome == Outcome::Ok
-                && !columns.is_final(operation.invoke())
-                && columns.time_ns(operation.invoke()) >= since_ns
-        });
-        return match served.count() {
-            0 => unmet("no operation succeeded after the first fault"),
-            count => Some(Subject::LoadMetFaults.met(format!(
-                "{} succeeded after the first fault",
-                counted(count, "operation")
-            ))),
-        };
+        return Some(kinds::met_faults(&run.history, &run.injections, since_ns));
     }
 
     let columns = input.with_calls.columns();

@@ -5,6 +5,7 @@
 mod clients;
 mod commands;
 mod effects;
+mod kinds;
 mod load;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ use crate::util::exit::RunVerdict;
 
 pub(super) use clients::details;
 pub(super) use commands::without_result;
+pub(super) use kinds::Coverage;
 
 /// Result of a run.
 pub(super) struct Decision {
@@ -73,6 +75,7 @@ pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
     if let Some(ending) = &run.ending {
         answers.extend(ending.obligations.iter().cloned());
         answers.push(run_end::recovery_observed(
+            input.records,
             ending,
             load::follows_last_heal(input),
         ));

@@ -6,6 +6,7 @@
 use super::link_faults::effect_on;
 use super::membership::restored;
 use super::prelude::*;
+use crate::cluster::actions::OF_MEMBERS;
 use crate::cluster::deployment::Change;
 use crate::cluster::membership;
 
@@ -144,7 +145,6 @@ impl Evict {
         }
         let before = cluster.members().leader_and_term();
         self.links.cut_off_from_others(cluster, fault, &side);
-        fault.count(1);
         if kind != Side::Learners {
             remove(cluster, leader, &side, &others, rng).await;
         }
@@ -153,6 +153,13 @@ impl Evict {
             .elects(&others, before, ELECTS_WITHIN)
             .await;
         tokio::time::sleep(step).await;
+
+        if has_taken_change(cluster, leader).await {
+            fault.count(1);
+        } else {
+            note_refusal(cluster, fault);
+        }
+
         // A node that knows of the removal changes sides. Together with the removed ones it was a majority before.
         let follower = side.iter().copied().find(|node| *node != leader);
         if kind == Side::Majority
@@ -196,6 +203,30 @@ pub(super) async fn remove(
     }
     for change in &changes {
         membership::request(cluster, leader, change).await;
+    }
+}
+
+/// Returns false if a node has refused all that an operator's actions asked of it. They may not work at all.
+pub(super) async fn has_taken_change(cluster: &Cluster, asked: NodeId) -> bool {
+    if cluster.deployment().operator().is_none() {
+        return true;
+    }
+
+    // A node that is cut off cannot finish a change, so a request that still waits counts too.
+    let members = cluster.members().listed_by(asked).await;
+    members.is_none_or(|members| {
+        !members.settled || members.voters.len() < cluster.members().led().len()
+    })
+}
+
+/// Notes why the actions have changed no member. The cut has still happened.
+pub(super) fn note_refusal(cluster: &Cluster, fault: &Active) {
+    fault.provoked();
+    if let Some(failure) = OF_MEMBERS
+        .iter()
+        .find_map(|name| cluster.actions().failure_of(name))
+    {
+        fault.failed(failure);
     }
 }
 

@@ -103,7 +103,7 @@ impl<'a> Stage<'a> {
         if cluster.serving().is_quiet() {
             // New writes would hide that a node has still not caught up.
             self.recovers().await.then_some(())?;
-            cluster.serving().set_quiet(false);
+            cluster.set_quiet(false);
         }
         let is_up = |node: &NodeId| cluster.processes().is_up(*node);
         self.until(|| self.nodes.iter().all(is_up)).await;

@@ -115,7 +115,6 @@ pub(super) async fn broken_transfer(stage: &mut Stage<'_>) -> Result<(), String>
 /// A leader collects writes that it cannot copy, and must roll them back. The clients wait until it has restarted and the
 /// cluster depends on it, because new writes would cover a wrong end of its log.
 pub(super) async fn rollback(stage: &mut Stage<'_>) -> Result<(), String> {
-    let service = stage.cluster.serving();
     let leader = stage.nodes[0];
     let others = stage.others(leader);
 
@@ -128,7 +127,7 @@ pub(super) async fn rollback(stage: &mut Stage<'_>) -> Result<(), String> {
         }
     });
     stage.wait(0.5..0.9).await;
-    service.set_quiet(true);
+    stage.cluster.set_quiet(true);
 
     // Without a reset, the old writes could still arrive.
     stage.wire(|from, to| {
@@ -160,7 +159,7 @@ pub(super) async fn rollback(stage: &mut Stage<'_>) -> Result<(), String> {
     stage.connect(&side);
     stage.restart(&[leader]).await?;
 
-    service.set_quiet(false);
+    stage.cluster.set_quiet(false);
     if stage.serves(&side).await {
         stage.work(0.3..1.0).await;
     }
@@ -299,8 +298,7 @@ pub(super) async fn quiet(stage: &mut Stage<'_>) -> Result<(), String> {
     let Some(laggard) = fall_behind(stage).await? else {
         return Ok(());
     };
-    let service = stage.cluster.serving();
-    service.set_quiet(true);
+    stage.cluster.set_quiet(true);
     stage.work(0.3..1.0).await;
     let restarted = match stage.rng.random_range(0..4) {
         0 => stage.nodes.clone(),
@@ -312,7 +310,7 @@ pub(super) async fn quiet(stage: &mut Stage<'_>) -> Result<(), String> {
     stage.start(&[laggard])?;
     if stage.recovers().await {
         stage.work(0.3..1.0).await;
-        service.set_quiet(false);
+        stage.cluster.set_quiet(false);
     }
     Ok(())
 }

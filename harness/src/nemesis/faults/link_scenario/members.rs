@@ -107,14 +107,16 @@ async fn evict_others(stage: &mut Stage<'_>, side: &[NodeId]) {
     // A node that does not lead refuses the request, so that tests no change of members.
     let leads = stage.cluster.members().leader_among(&[asked]).is_some();
     evict::remove(stage.cluster, asked, side, &others, &mut stage.rng).await;
-    if leads {
+    stage.wait(0.1..0.3).await;
+
+    if leads && evict::has_taken_change(stage.cluster, asked).await {
         stage.fault.count(1);
         stage
             .fault
             .note(format!("{asked} was asked to remove {}", list(&others)));
+    } else if leads {
+        evict::note_refusal(stage.cluster, stage.fault);
     }
-
-    stage.wait(0.1..0.3).await;
 }
 
 async fn let_both_sides_work(stage: &mut Stage<'_>) {
