@@ -52,8 +52,7 @@ const SYSTEM_FILES: build::Carried = system_files![
 fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<RunVerdict, Error> {
     let ci = flags.ci.clone();
     let mut options = args::options(flags, given, in_all_modes)?;
-    let mut ci = Ci::new(&ci, None)?;
-    ci.secrets = options.variables.secrets();
+    let ci = Ci::new(&ci, None)?;
     options.known = ci.known.clone();
     options.say_notes();
 

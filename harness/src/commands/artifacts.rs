@@ -5,7 +5,6 @@ use std::{fs, io};
 
 use crate::commands::morning::directory::ESSENTIAL;
 use crate::findings::Finding;
-use crate::os::secrets::Secrets;
 use crate::report::{self, CiRun};
 use crate::store::{self, campaign, cannot_write, write_whole};
 use crate::util::exit::{Error, RunVerdict};
@@ -31,7 +30,6 @@ pub fn write(
     limit_mb: u64,
     runs: &[CiRun],
     morning: Option<(&Path, &[&Finding])>,
-    secrets: &Secrets,
 ) -> Result<(), Error> {
     let mut left = limit_mb * 1_000_000;
     if let Some((out, findings)) = morning {
@@ -63,7 +61,7 @@ pub fn write(
             .map(PathBuf::from);
         if let (Some(source), Some(name)) = (&copied, &name) {
             let to = folder.join(name);
-            copy(source, &to, secrets).map_err(|error| cannot_write(&to, &error))?;
+            copy(source, &to).map_err(|error| cannot_write(&to, &error))?;
         }
         listed.push((run, name));
     }
@@ -134,15 +132,10 @@ fn size(run: &Path) -> u64 {
     sizes.flatten().map(|file| file.len()).sum()
 }
 
-fn copy(run: &Path, to: &Path, secrets: &Secrets) -> io::Result<()> {
+fn copy(run: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for name in FILES.iter().filter(|name| run.join(name).is_file()) {
-        let mut content = fs::read(run.join(name))?;
-        // A plan has only the names of variables, and must stay as it is for a replay.
-        if *name != store::PLAN {
-            content = secrets.masked_bytes(&content);
-        }
-        fs::write(to.join(name), content)?;
+        store::copy_masked(&run.join(name), &to.join(name))?;
     }
     Ok(())
 }
@@ -177,7 +170,7 @@ mod tests {
             run("unknown", RunVerdict::Unknown, 400_000),
         ];
         let folder = out.path().join("artifacts");
-        write(&folder, 1, &runs, None, &Secrets::default()).unwrap();
+        write(&folder, 1, &runs, None).unwrap();
         let there = |name: &str| folder.join(name).join(store::REPORT).is_file();
         let names = ["valid", "large", "small", "unknown"];
         assert_eq!(names.map(there), [false, false, true, true]);

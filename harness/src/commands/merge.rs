@@ -49,6 +49,11 @@ pub fn merge(args: &MergeArgs) -> Result<RunVerdict, Error> {
     parts.sort_by_key(|part| part.shard);
     let gaps = gaps(&parts)?;
 
+    let systems = parts[0].description.systems.clone();
+    for part in &mut parts {
+        part.read_night(&systems)?;
+    }
+
     let out = &args.out;
     if fs::read_dir(out).is_ok_and(|mut entries| entries.next().is_some()) {
         let text = format!(
@@ -117,7 +122,9 @@ fn gaps(parts: &[Part]) -> Result<String, Error> {
     let first = &parts[0];
     let mut missing: BTreeSet<u32> = (1..=first.shard.count).collect();
     for part in parts {
-        if part.description != first.description || part.shard.count != first.shard.count {
+        if part.description.without_machine() != first.description.without_machine()
+            || part.shard.count != first.shard.count
+        {
             let (one, other) = (first.folder.display(), part.folder.display());
             let text =
                 format!("{one} and {other} are no parts of the same campaign: merge them apart");
@@ -154,6 +161,21 @@ fn listed(numbers: &BTreeSet<u32>) -> String {
 }
 
 impl Part {
+    /// Reads its night, and gives its systems these names. Another machine may have their files in other directories.
+    fn read_night(&mut self, systems: &[String]) -> Result<(), Error> {
+        for record in self.current.results.values_mut() {
+            let mut own = self.description.systems.iter();
+            if let Some(position) = own.position(|system| *system == record.system) {
+                record.system.clone_from(&systems[position]);
+            }
+        }
+
+        self.description.systems = systems.to_vec();
+        self.current.series = serde_json::to_string(&self.description).unwrap_or_default();
+        self.night = nights::read(&self.earlier, &self.current, &self.folder)?;
+        Ok(())
+    }
+
     /// Copies its runs, and the directories of the findings whose plans the merged night has taken from it.
     fn copy_into(&self, out: &Path, merged: &Night) -> Result<(), Error> {
         let runs = self
@@ -204,7 +226,7 @@ impl Part {
         let whole = Shard { index: 1, count: 1 };
         Ok(Part {
             folder: folder.to_owned(),
-            night: nights::read(&earlier, &current, folder)?,
+            night: Night::default(),
             left_out: std::mem::take(&mut description.left_out),
             shard: description.shard.take().unwrap_or(whole),
             description,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::network::layout::Layout;
 use crate::os::environment::{self, Variables};
-use crate::os::orphans;
+use crate::os::{orphans, temporary};
 use crate::util::exit::{self, Error};
 
 /// Ports for runs. They lie below the ports that the system uses for outgoing connections.
@@ -54,6 +54,8 @@ pub struct RunAddresses {
     variables: Variables,
     /// Folder in which the episodes of a swarm share the results of slow setups.
     prepared: Option<PathBuf>,
+    /// Directory with the temporary directories of the programs.
+    temporary: Option<PathBuf>,
     _marks: Vec<TcpListener>,
 }
 
@@ -75,6 +77,7 @@ impl RunAddresses {
                 client_links: false,
                 variables: Variables::default(),
                 prepared: None,
+                temporary: None,
                 _marks: Vec::new(),
             });
         }
@@ -94,6 +97,7 @@ impl RunAddresses {
                     client_links: false,
                     variables: Variables::default(),
                     prepared: None,
+                    temporary: None,
                     _marks: marks,
                 });
             }
@@ -143,18 +147,35 @@ impl RunAddresses {
         self.prepared.as_deref()
     }
 
+    /// Adds the directory with the temporary directories of the programs.
+    #[must_use]
+    pub fn with_temporary(mut self, directory: Option<&Path>) -> RunAddresses {
+        self.temporary = directory.map(Path::to_owned);
+        self
+    }
+
     /// Creates the command for a program of the run. Everything that a run starts must use it. The
     /// program gets the run's environment instead of the user's, and the mark by which
     /// `ordeal heal` finds it.
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
-        self.command_at_home(program, &self.folder.join(environment::HOME))
+        self.command_at_home(program, &self.folder.join(environment::HOME), None)
     }
 
     /// Does the same with another path to the home folder, for a user who cannot reach it by the
-    /// normal one.
-    pub fn command_at_home(&self, program: impl AsRef<OsStr>, home: &Path) -> Command {
+    /// normal one. A program of a node gets the temporary directory of that node.
+    pub fn command_at_home(
+        &self,
+        program: impl AsRef<OsStr>,
+        home: &Path,
+        node: Option<NodeId>,
+    ) -> Command {
+        let name = node.map_or(temporary::SHARED.into(), |node| node.to_string());
+        let temporary = self.temporary.as_ref().map(|all| all.join(name));
+
         let mut command = Command::new(program);
-        command.env_clear().envs(self.variables.environment(home));
+        command
+            .env_clear()
+            .envs(self.variables.environment(home, temporary.as_deref()));
         orphans::tag_command(&mut command);
         command
     }

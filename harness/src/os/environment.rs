@@ -9,7 +9,6 @@ use std::path::Path;
 
 use clap::Args;
 
-use crate::os::secrets::Secrets;
 use crate::util::exit::{self, Error};
 
 /// The flags that add variables to the environment of nodes and helper programs.
@@ -101,13 +100,11 @@ impl Variables {
         Ok(Variables { given })
     }
 
-    /// Returns their values, to keep them out of files.
-    pub fn secrets(&self) -> Secrets {
-        Secrets::of(
-            self.given
-                .values()
-                .map(|value| value.to_string_lossy().into_owned()),
-        )
+    /// Returns their values, to keep them out of all output.
+    pub fn secrets(&self) -> impl Iterator<Item = String> {
+        self.given
+            .values()
+            .map(|value| value.to_string_lossy().into_owned())
     }
 
     /// Returns the variables with their values, which may be secrets.
@@ -127,13 +124,18 @@ impl Variables {
         self.given.keys().map(OsString::as_os_str)
     }
 
-    /// Returns the complete environment of a program whose home folder is `home`.
-    pub fn environment(&self, home: &Path) -> BTreeMap<OsString, OsString> {
+    /// Returns the complete environment of a program with these directories.
+    pub fn environment(
+        &self,
+        home: &Path,
+        temporary: Option<&Path>,
+    ) -> BTreeMap<OsString, OsString> {
         let path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
         let mut all = BTreeMap::from([
             ("PATH".into(), path),
             ("HOME".into(), home.as_os_str().to_owned()),
         ]);
+        all.extend(temporary.map(|directory| ("TMPDIR".into(), directory.into())));
         all.extend(FIXED.map(|(name, value)| (name.into(), value.into())));
         all.extend(self.given.clone());
         all
@@ -174,7 +176,7 @@ mod tests {
     #[test]
     fn programs_get_the_runs_variables_and_those_that_the_user_names() {
         let variables = read(&["A=1=2", "TZ=Asia/Tokyo", "EMPTY="], &["PATH"]).unwrap();
-        let all = variables.environment(Path::new("/run/nodes"));
+        let all = variables.environment(Path::new("/run/nodes"), None);
         let names: Vec<&str> = all.keys().filter_map(|name| name.to_str()).collect();
         assert_eq!(names, ["A", "EMPTY", "HOME", "LANG", "PATH", "TZ"]);
         let value = |name: &str| all[OsStr::new(name)].to_str().unwrap();

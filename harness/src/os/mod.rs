@@ -8,5 +8,5 @@ pub mod memory;
 pub mod orphans;
 pub mod program_files;
 pub mod scheduling_gaps;
-pub mod secrets;
 pub mod sparse_files;
+pub mod temporary;

@@ -46,11 +46,12 @@ use crate::cluster::disks::Disks;
 use crate::cluster::sdk::Sdk;
 use crate::databases;
 use crate::nemesis::support;
-use crate::network::addresses::RunAddresses;
+use crate::network::addresses::{NodeId, RunAddresses};
 use crate::os::free_space;
 use crate::os::host_info;
 use crate::os::orphans;
 use crate::os::sparse_files;
+use crate::os::temporary::TemporaryDirectories;
 use crate::run::build_watch::BuildWatch;
 use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, live_page};
@@ -197,6 +198,11 @@ fn run_in_sandbox(
         live_page::start(again, progress.clone())?;
     }
     let layers = images::place_layers(options, database, folder)?;
+    // Where that fails, the programs cannot share files in /tmp either.
+    let temporary = TemporaryDirectories::create(
+        (1..=plan.stimulus.nodes).map(|node| NodeId(node).to_string()),
+    )
+    .ok();
     let ended = runtime.block_on(async {
         let stop = Stop::new(options.known.clone(), options.sought.clone());
         tokio::spawn(stop::on_interrupt(
@@ -208,6 +214,7 @@ fn run_in_sandbox(
         let addresses = RunAddresses::allocate(plan.stimulus.nodes, folder, plan.target.links)?.with_layout(plan.layout());
         let earlier = options.earlier.clone().unwrap_or_default();
         let addresses = addresses.with_variables(options.variables.clone()).with_prepared(earlier.prepared);
+        let addresses = addresses.with_temporary(temporary.as_ref().map(TemporaryDirectories::path));
         let addresses = Arc::new(addresses.with_client_links(support::needs(plan, Capability::Clients)));
         let mut disks = match support::needs_disks(plan, database) {
             true => Disks::mount(&addresses, plan.disk_model(), plan.stimulus.seed)?,
@@ -316,6 +323,7 @@ fn run_in_sandbox(
         error.map_or(Ok(()), Err)
     });
     drop(layers);
+    drop(temporary);
     if isolation::ids::is_borrowed_root() {
         sandbox::container::tidy(folder);
     }

@@ -20,6 +20,7 @@ use crate::store::replication::Replication;
 use crate::store::seen::{self, Earlier, Kinds, Seen};
 use crate::store::tried::Tried;
 use crate::util::files;
+use crate::util::secrets;
 
 /// Run that the user asked for.
 #[derive(Clone, Debug)]
@@ -61,6 +62,50 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
+    /// Makes this process keep the values of the user's variables out of its output. The run's names stay readable.
+    pub fn hide_secrets(&self) {
+        let Plan {
+            target,
+            contract,
+            stimulus,
+            ..
+        } = &*self.plan;
+        let system = Path::new(&target.system);
+
+        let mut names = vec![store::short_name(&target.system), stimulus.workload.clone()];
+        names.extend(system.file_stem().map(|stem| stem.display().to_string()));
+        names.extend(stimulus.nemesis.iter().chain(&contract.checks).cloned());
+        names.extend(
+            self.plan
+                .layout()
+                .all()
+                .map(|(_, service)| service.name.clone()),
+        );
+        names.extend(
+            self.variables
+                .names()
+                .map(|name| name.display().to_string()),
+        );
+
+        let files = [&self.binary, &self.folder, &self.command.replay];
+        for path in files
+            .into_iter()
+            .flatten()
+            .map(PathBuf::as_path)
+            .chain([system, &self.out])
+        {
+            let forms = [Ok(path.to_owned()), std::path::absolute(path)];
+            names.extend(
+                forms
+                    .iter()
+                    .flatten()
+                    .map(|path| path.display().to_string()),
+            );
+        }
+
+        secrets::add(self.variables.secrets(), names);
+    }
+
     /// Prints the notes about flags that have no effect, and the warnings.
     pub fn say_notes(&self) {
         let progress = Progress::new(self.shown.style);

@@ -134,5 +134,6 @@ pub fn execute() -> Result<RunVerdict, Error> {
         known: Known::from_text(handed.known),
         sought: handed.sought,
     };
+    options.hide_secrets();
     run::run(&options).map(|(verdict, _)| verdict)
 }

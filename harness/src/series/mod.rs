@@ -5,6 +5,7 @@
 
 mod again;
 mod budget;
+mod copies;
 mod draws;
 mod episodes;
 mod exercise;

@@ -5,7 +5,6 @@ use std::time::{Duration, SystemTime};
 
 use crate::checks;
 use crate::report;
-use crate::run::options::RunOptions;
 use crate::scheduler::Outcome;
 use crate::series::{Job, reproducer};
 use crate::store::assertions::Assertions;
@@ -17,6 +16,7 @@ use crate::store::record::{Purpose, Record};
 use crate::store::verdict::VerdictFile;
 use crate::store::{self, repeats};
 use crate::util::exit::RunVerdict;
+use crate::util::secrets;
 
 /// Time after the recovery from which last commands that a limit interrupts count as hung.
 const HUNG_AFTER: Duration = Duration::from_secs(10);
@@ -134,12 +134,12 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome, starved_s: u32) -> Record {
         retry.plan.stimulus.time = plan.stimulus.time;
     }
 
-    without_secrets(record, &job.options)
+    without_secrets(record)
 }
 
 /// Masks the values of the user's variables, because a record goes into a CI system's cache and onto its pages.
-pub fn without_secrets(mut record: Record, options: &RunOptions) -> Record {
-    let secrets = options.variables.secrets();
+pub fn without_secrets(mut record: Record) -> Record {
+    let secrets = secrets::current();
     secrets.mask_in(&mut record.sentence);
     secrets.mask_in(&mut record.failures);
     secrets.mask_in(&mut record.start_crashes);

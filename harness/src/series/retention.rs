@@ -7,7 +7,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::findings::{Night, words};
+use crate::findings::Night;
+use crate::series::copies;
 use crate::store::record::Purpose;
 use crate::store::{self, cannot_write, keep};
 use crate::util::exit::Error;
@@ -125,9 +126,12 @@ impl Retention {
             }
         }
 
-        let room =
-            (self.limit_bytes / 2).saturating_sub(disk_use(&self.out.join(words::DIRECTORY)));
-        while self.runs.values().map(|run| run.bytes).sum::<u64>() > room {
+        // Runs and findings each get half of the room, and what the others leave.
+        let room = self.limit_bytes / 2;
+        let for_findings = room.saturating_sub(self.bytes()).max(room / 2);
+        let room = room.saturating_sub(copies::thin(&self.out, night, for_findings)?);
+
+        while self.bytes() > room {
             let candidates = self.runs.iter().map(|(name, run)| {
                 let worth = worths
                     .get(name.as_str())
@@ -154,6 +158,10 @@ impl Retention {
             self.thin(&name.clone(), less)?;
         }
         Ok(())
+    }
+
+    fn bytes(&self) -> u64 {
+        self.runs.values().map(|run| run.bytes).sum()
     }
 
     fn thin(&mut self, name: &str, extent: Extent) -> Result<(), Error> {

@@ -13,6 +13,10 @@ pub const KNOWN: &str = "known.copy.toml";
 pub const INDEX: &str = "index.html";
 /// File name of the bug report in the directory of a finding.
 pub const BUG_REPORT: &str = "report.md";
+/// File name of the finding itself in its directory, which `--replay` reads.
+pub const FINDING: &str = "finding.json";
+/// File name of the faults of its smallest plan.
+pub const SCHEDULE: &str = "schedule.toml";
 /// File name of the list of findings.
 pub const FINDINGS: &str = "findings.json";
 /// Default limit of a campaign's directory in megabytes. It fits a hosted CI runner.
@@ -35,11 +39,38 @@ pub struct Description {
     pub rounds: Option<u32>,
     /// Checksums of the system files.
     pub files: Vec<u32>,
+    /// Digest of the labels and the programs. Earlier releases lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tested: Option<u32>,
     /// Part of the campaign that this machine does. `None` for all of it.
     pub shard: Option<Shard>,
     /// Combinations that cannot run on this machine, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<(String, String)>,
+}
+
+impl Description {
+    /// Returns what all its shards have in common, wherever their machines keep the files.
+    #[must_use]
+    pub fn without_machine(&self) -> Description {
+        let file_name = |path: &str| path.rsplit('/').next().unwrap_or(path).to_owned();
+        let flag = |flag: &String| match flag.split_once('=') {
+            Some((name, value)) => format!("{name}={}", file_name(value)),
+            None => flag.clone(),
+        };
+
+        Description {
+            systems: self
+                .systems
+                .iter()
+                .map(|system| file_name(system))
+                .collect(),
+            flags: self.flags.iter().map(flag).collect(),
+            // Each machine may have its own build and its own labels.
+            tested: None,
+            ..self.clone()
+        }
+    }
 }
 
 /// Part of a campaign: every `count`-th run, beginning with the run `index`, which counts from 1.

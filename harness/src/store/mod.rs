@@ -56,6 +56,7 @@ use serde::de::DeserializeOwned;
 use crate::store::plan::Plan;
 use crate::store::replication::Replication;
 use crate::util::exit::{self, Error};
+use crate::util::secrets;
 use crate::util::sync::lock;
 
 /// Names of the evidence files, in which nodes record their own events.
@@ -355,11 +356,34 @@ pub fn write_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
 }
 
 /// Writes a temporary file and renames it. Readers therefore never see an incomplete file.
+///
+/// It masks the secrets in the verdict and in all that is for people. Other JSON and TOML is read again, and must be exact.
 pub fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let is_data = path
+        .extension()
+        .is_some_and(|extension| extension == "json" || extension == "toml");
+    let bytes = if is_data && !path.ends_with(VERDICT) {
+        bytes.into()
+    } else {
+        secrets::current().masked_file(path, bytes)
+    };
+
     // Two swarms may write their pages into one directory.
     let aside = path.with_extension(format!("{}.tmp", std::process::id()));
     fs::write(&aside, bytes)?;
     fs::rename(aside, path)
+}
+
+/// Copies a file of a run to a place from which it may leave the machine, and masks its secrets.
+pub fn copy_masked(from: &Path, to: &Path) -> io::Result<()> {
+    let content = fs::read(from)?;
+
+    // A plan has only the names of variables, and must stay as it is for a replay.
+    if from.ends_with(PLAN) {
+        fs::write(to, content)
+    } else {
+        fs::write(to, secrets::current().masked_file(from, &content))
+    }
 }
 
 /// Reads a JSON file of a run folder.

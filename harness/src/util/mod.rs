@@ -13,6 +13,7 @@ pub mod median;
 pub mod panics;
 pub mod pattern;
 pub mod program;
+pub mod secrets;
 pub mod servers;
 pub mod signals;
 pub mod stdout;

@@ -1,5 +1,5 @@
 //! Output for users and programs. It escapes control characters, so names and errors from outside
-//! cannot move the cursor or start a new line.
+//! cannot move the cursor or start a new line. It masks secrets.
 
 use std::borrow::Cow;
 use std::fmt::Arguments;
@@ -8,7 +8,7 @@ use std::io::Write as _;
 use checker::terminal;
 use serde_json::Value;
 
-use crate::util::program;
+use crate::util::{program, secrets};
 
 /// Prints one line on standard output, with the arguments of `println!`. It ignores a closed
 /// output, such as a pipe to `head`.
@@ -30,16 +30,24 @@ pub fn complain(text: &str) {
 
 /// Prints a JSON object as one line on standard output.
 pub fn json(value: &Value) {
-    let _ = writeln!(std::io::stdout(), "{}", terminal::json(value));
+    let line = terminal::json(value);
+    let _ = writeln!(
+        std::io::stdout(),
+        "{}",
+        secrets::current().masked_json(&line)
+    );
 }
 
 /// Makes a line safe for a terminal. In advice it also replaces `ordeal …` by the command that
 /// works here.
 pub fn shown(text: &str) -> Cow<'_, str> {
-    match text.contains("`ordeal ") {
-        true => terminal::one_line(&program::advice(text))
+    let masked = secrets::current().masked_output(text);
+
+    if masked.contains("`ordeal ") {
+        terminal::one_line(&program::advice(&masked))
             .into_owned()
-            .into(),
-        false => terminal::one_line(text),
+            .into()
+    } else {
+        terminal::one_line(&masked).into_owned().into()
     }
 }

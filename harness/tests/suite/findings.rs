@@ -118,6 +118,25 @@ fn a_replay_says_gone_only_if_it_could_have_shown_the_bug() {
 }
 
 #[test]
+fn shards_from_two_directories_share_their_finding() {
+    let suite = Suite::new(
+        "",
+        &[("parallel_driver_write", ""), ("finally_verify", "exit 1")],
+    );
+    let campaign = "format = 1\nsystems = ['db.toml']\nfaults = ['none']\nrounds = 2\n[run]\ntime = 1\nrate = 20";
+    suite.write("night.toml", campaign, 0o644);
+
+    let absolute = suite.path("night.toml");
+    suite.harness("campaign night.toml --shard 1/2 --out one", 1, &[]);
+    suite.harness(
+        &format!("campaign {} --shard 2/2 --out two", absolute.display()),
+        1,
+        &[],
+    );
+    suite.harness("merge two one --out both", 1, &["1 finding in 2 runs"]);
+}
+
+#[test]
 fn three_panics_under_any_faults_are_three_findings() {
     let suite = Suite::new("", &[("parallel_driver_write", "true")]);
     let counter = suite.path("starts");

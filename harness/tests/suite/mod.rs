@@ -9,6 +9,7 @@ mod findings;
 mod nights;
 mod obligations;
 mod sdks;
+mod secrets;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

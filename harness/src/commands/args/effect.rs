@@ -65,6 +65,9 @@ const WITH_FINDING: &[&str] = &[
     "command-timeout",
 ];
 
+/// Flags that a single run refuses unless its faults or its workload give them an effect.
+const CONDITIONAL: &[&str] = &["crash-model", "disk-model", "lasting-writes"];
+
 /// Long names, without dashes, of the flags that the user gave.
 pub struct Given(BTreeSet<String>);
 
@@ -76,6 +79,13 @@ impl Given {
         });
         let long = given.filter_map(|argument| argument.get_long());
         Given(long.map(String::from).collect())
+    }
+
+    /// Forgets the flags that act only with certain faults or workloads, so that a run without those accepts them.
+    #[must_use]
+    pub fn without_conditional(mut self) -> Given {
+        self.0.retain(|flag| !CONDITIONAL.contains(&flag.as_str()));
+        self
     }
 
     /// Returns whether the user gave this flag.

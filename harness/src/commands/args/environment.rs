@@ -15,7 +15,12 @@ use crate::util::exit::{self, Error};
 /// recorded by name only, because their values may be secrets.
 pub fn note(variables: &Variables, plan: &mut Plan) {
     let fixed = FIXED.map(|(name, value)| (name, Some(value)));
-    let others = [("HOME", Some(HOME)), ("PATH", None), (orphans::MARK, None)];
+    let others = [
+        ("HOME", Some(HOME)),
+        ("PATH", None),
+        ("TMPDIR", None),
+        (orphans::MARK, None),
+    ];
     let preloads =
         databases::built_in_of(plan).is_some_and(|system| system.has(Capability::Preload));
     let preloaded = shim::VARIABLES.into_iter().filter(|_| preloads);
@@ -38,7 +43,7 @@ pub fn note(variables: &Variables, plan: &mut Plan) {
 /// # Errors
 /// A variable is missing: exit code 64.
 pub fn check_replay(variables: &Variables, replayed: &Plan) -> Result<(), Error> {
-    let own = [&["PATH", orphans::MARK], &shim::VARIABLES[..]].concat();
+    let own = [&["PATH", "TMPDIR", orphans::MARK], &shim::VARIABLES[..]].concat();
     let missing = replayed.target.environment.iter().find(|(name, value)| {
         let given = variables.names().any(|given| given == OsStr::new(name));
         value.is_none() && !given && !own.contains(&name.as_str())
@@ -76,7 +81,7 @@ mod tests {
         let all = [
             &["HOME", "LANG", "LD_PRELOAD"],
             &own[..],
-            &["PATH", "TOKEN", "TZ"],
+            &["PATH", "TMPDIR", "TOKEN", "TZ"],
         ];
         assert_eq!(names, all.concat());
         assert_eq!(plan.target.environment["LANG"], None);

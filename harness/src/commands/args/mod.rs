@@ -178,6 +178,17 @@ pub fn read_run(flags: impl IntoIterator<Item = OsString>) -> Result<RunOptions,
     }
 }
 
+/// Does the same for a run of a campaign, whose flags may be meant for its other faults and workloads.
+///
+/// # Errors
+/// As for [`read_run`].
+pub fn read_combination(flags: impl IntoIterator<Item = OsString>) -> Result<RunOptions, Error> {
+    match read(std::iter::once("ordeal".into()).chain(flags))? {
+        (UserCommand::Run(args), given) => options(*args, &given.without_conditional(), false),
+        _ => Err(usage("the flags of a run are no run")),
+    }
+}
+
 /// Reads the flags of one run among many, whose output goes to a log. Also checks that everything is
 /// installed.
 ///
@@ -256,7 +267,7 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
         Keep::All
     };
     let slo = args.slo.as_deref().map(slo::read).transpose()?;
-    Ok(RunOptions {
+    let options = RunOptions {
         plan: Box::new(plan),
         binary: args.binary,
         out: args.out,
@@ -274,7 +285,10 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
         earlier: None,
         known: Default::default(),
         sought: None,
-    })
+    };
+
+    options.hide_secrets();
+    Ok(options)
 }
 
 /// A plan, and what else its flags have asked for.

@@ -84,6 +84,8 @@ pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, 
     let mut reader = Reader {
         text,
         systems: Vec::new(),
+        workloads: Vec::new(),
+        faults: Vec::new(),
         mistakes: Mistakes::new(file),
     };
     let (table, errors) = DeTable::parse_recoverable(text);
@@ -122,11 +124,14 @@ pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, 
         .iter()
         .flat_map(|system| support::actions(&**system))
         .collect();
+    reader.workloads = reader.names(&table, "workloads", "mix", "--workload");
+    reader.faults = reader.faults(&table, &actions);
+
     let campaign = CampaignFile {
         systems,
-        workloads: reader.names(&table, "workloads", "mix", "--workload"),
+        workloads: reader.workloads.clone(),
         draws_workloads: !table.contains_key("workloads"),
-        faults: reader.faults(&table, &actions),
+        faults: reader.faults.clone(),
         rounds: reader.value(&table, "rounds", whole::<u32>(1, 1_000_000)),
         budget: reader.value(&table, "budget", time(BUDGET[0], BUDGET[1])),
         jobs: reader.value(&table, "jobs", whole::<u16>(1, 64)),
@@ -146,6 +151,9 @@ struct Reader<'a> {
     mistakes: Mistakes<'a>,
     /// The campaign's systems, once they are read.
     systems: Vec<String>,
+    /// Its workloads and faults, once they are read. A flag may need one of them.
+    workloads: Vec<String>,
+    faults: Vec<String>,
 }
 
 impl Reader<'_> {
@@ -159,22 +167,34 @@ impl Reader<'_> {
         self.mistakes.add(line, error);
     }
 
-    /// Checks a flag of a run by itself. Whether it works with each database is checked later.
+    /// Checks a flag of a run by itself. Whether it works in each combination is checked later.
     fn check(&mut self, at: usize, flag: &str) {
         let refusal = |flags: &[&str]| {
             let error = args::read_run(flags.iter().map(OsString::from)).err();
             error.filter(|error| error.code != exit::UNAVAILABLE)
         };
+        let Some(error) = refusal(&[flag]) else {
+            return;
+        };
 
         // The defaults of a run, the built-in store under partitions, may be all that is wrong.
-        let quiet = "--nemesis=none";
-        if let Some(error) = refusal(&[flag])
-            && refusal(&[flag, quiet]).is_some()
-            && self
-                .systems
-                .iter()
-                .all(|system| refusal(&[flag, quiet, "--system", system]).is_some())
-        {
+        let mut settings = vec![vec![flag, "--nemesis=none"]];
+        for system in &self.systems {
+            for faults in ["none"]
+                .into_iter()
+                .chain(self.faults.iter().map(String::as_str))
+            {
+                let setting = vec![flag, "--system", system, "--nemesis", faults];
+                let with_workload = self
+                    .workloads
+                    .iter()
+                    .map(|workload| [&setting[..], &["--workload", workload]].concat());
+
+                settings.extend([setting.clone()].into_iter().chain(with_workload));
+            }
+        }
+
+        if settings.iter().all(|flags| refusal(flags).is_some()) {
             self.refused(at, error);
         }
     }
@@ -362,6 +382,8 @@ mod tests {
         let mut reader = Reader {
             text,
             systems: Vec::new(),
+            workloads: Vec::new(),
+            faults: Vec::new(),
             mistakes: Mistakes::new("x.toml"),
         };
         let table = DeTable::parse(text).unwrap().into_inner();
@@ -386,6 +408,22 @@ mod tests {
         let refused = read("x.toml", text, &[]).unwrap_err();
         assert_eq!(refused.code, exit::DAMAGED);
         assert!(refused.message.contains("these 9 mistakes"), "{refused}");
+    }
+
+    #[test]
+    fn a_flag_needs_an_effect_under_one_of_the_faults() {
+        let file = |faults: &str| {
+            let text = format!("format = 1\nfaults = {faults}\nrun.crash-model = 'process'");
+            read("x.toml", &text, &[])
+        };
+
+        assert!(file("['partition', 'kill']").is_ok());
+        assert!(
+            file("['partition']")
+                .unwrap_err()
+                .message
+                .contains("acts only on kill")
+        );
     }
 
     #[test]

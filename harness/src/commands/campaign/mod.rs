@@ -8,6 +8,7 @@ mod plan;
 mod queue;
 mod released;
 mod source;
+mod tested;
 
 use std::fs;
 use std::path::Path;
@@ -55,7 +56,7 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
         .file
         .as_ref()
         .map(|file| file.with_extension("known.toml"));
-    let mut ci = Ci::new(&args.ci, beside.as_deref())?;
+    let ci = Ci::new(&args.ci, beside.as_deref())?;
     let file = read(args, &source)?;
 
     let usual_out = || Path::new("results/campaigns").join(&source.name);
@@ -64,9 +65,13 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
     let mut combinations = plan::combine(&source.place, &file, &out, args.keep, jobs)?;
     check(&combinations, file.budget)?;
 
+    for Combination { draws, .. } in &mut combinations.all {
+        let labels = &mut draws.options.plan.origin.labels;
+        labels.extend(args.labels.given.iter().cloned());
+    }
+
     let description = describe(args, &file, &source.name, &combinations);
-    let series = serde_json::to_string(&description).unwrap_or_default();
-    let mut journal = nights::open(&out, &series)?;
+    let mut journal = nights::open(&out, &description)?;
     if args.fresh && !journal.results().is_empty() {
         journal.begin_anew()?;
     }
@@ -75,15 +80,8 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
     morning.shard = args.shard;
     morning.left_out = combinations.left_out;
     for Combination { draws, .. } in &mut combinations.all {
-        draws
-            .options
-            .plan
-            .origin
-            .labels
-            .extend(args.labels.given.iter().cloned());
         draws.options.known = ci.known.clone();
         morning.expect(&draws.options);
-        ci.secrets = draws.options.variables.secrets();
     }
 
     let names = combinations.all.iter().map(Combination::name).collect();
@@ -312,6 +310,12 @@ fn describe(
         flags: file.flags.clone(),
         rounds: file.rounds,
         files: files.collect(),
+        tested: Some(tested::digest(
+            combinations
+                .all
+                .iter()
+                .map(|combination| &*combination.draws.options.plan),
+        )),
         shard: args.shard,
         left_out: combinations.left_out.clone(),
     }

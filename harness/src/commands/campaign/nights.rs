@@ -19,12 +19,29 @@ const TREND_NIGHTS: usize = 9;
 ///
 /// # Errors
 /// As for [`Journal::open`].
-pub fn open(out: &Path, series: &str) -> Result<Journal<Record>, Error> {
+pub fn open(out: &Path, description: &Description) -> Result<Journal<Record>, Error> {
     let path = out.join(JOURNAL);
-    for stored in journal::load::<serde::de::IgnoredAny>(&path).unwrap_or_default() {
-        stored_memory(&stored, out)?;
+    let all = journal::load::<serde::de::IgnoredAny>(&path).unwrap_or_default();
+    for stored in &all {
+        stored_memory(stored, out)?;
     }
-    Journal::open(&path, series)
+
+    // A night that an earlier release has stopped does not say what it tested, and still resumes.
+    let released = Description {
+        tested: None,
+        ..description.clone()
+    };
+    let [series, released] =
+        [description, &released].map(|text| serde_json::to_string(text).unwrap_or_default());
+
+    if all
+        .last()
+        .is_some_and(|last| !last.finished && last.series == released)
+    {
+        Journal::open(&path, &released)
+    } else {
+        Journal::open(&path, &series)
+    }
 }
 
 /// Returns the night of the series `current`. `out` is the campaign's directory.

@@ -10,6 +10,7 @@ use crate::databases;
 use crate::databases::Database;
 use crate::nemesis::swarm;
 use crate::nemesis::{faults, support};
+use crate::run;
 use crate::run::options::RunOptions;
 use crate::series::Draws;
 use crate::store::calls;
@@ -77,7 +78,10 @@ pub fn combine(
             flags.push(format!("--keep={}", keep.name()));
             flags.extend(links.map(|links| format!("--links={links}")));
             let flags = flags.into_iter().map(OsString::from);
-            args::one_of_many(flags.chain(["--out".into(), out.into()]))
+
+            let options = args::read_combination(flags.chain(["--out".into(), out.into()]))?;
+            run::check_installed(&options)?;
+            Ok::<_, Error>(options)
         };
         // A run without faults finds the usual links of this database, and what is not installed.
         let usual = databases::named(system).and_then(|database| {

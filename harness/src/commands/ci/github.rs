@@ -10,8 +10,8 @@ use crate::report::{CiFinding, CiJob, CiRun};
 use crate::store::assertions::Unreached;
 use crate::store::cannot_write;
 use crate::util::exit::{Error, RunVerdict};
-use crate::util::markdown;
 use crate::util::stdout::print_line;
+use crate::util::{markdown, secrets};
 
 /// Environment variable with the path of the file to which GitHub Actions expects a summary to be added.
 const SUMMARY: &str = "GITHUB_STEP_SUMMARY";
@@ -41,6 +41,7 @@ pub(super) fn publish(job: &CiJob<'_>) -> Result<(), Error> {
         let _ = writeln!(std::io::stdout(), "{line}");
     }
     let summary = summary(job);
+    let summary = secrets::current().masked_output(&summary);
     let Some(path) = std::env::var_os(SUMMARY) else {
         summary.lines().for_each(|line| print_line!("{line}"));
         return Ok(());
@@ -100,7 +101,8 @@ fn annotations(job: &CiJob<'_>) -> Vec<String> {
             vec![entry.name()],
         ));
     }
-    let escaped = |text: &String| terminal::one_line(text).replace('%', "%25");
+    let secrets = secrets::current();
+    let escaped = |text: &String| terminal::one_line(&secrets.masked(text)).replace('%', "%25");
     let mut lines = Vec::new();
     for level in ["error", "warning", "notice"] {
         let mut of_level = Vec::from_iter(all.iter().filter(|one| one.0 == level));

@@ -8,7 +8,6 @@ use std::path::Path;
 use crate::commands::args::{CiArgs, UnknownIs};
 use crate::commands::artifacts;
 use crate::findings::{Night, Summary, Tolerance};
-use crate::os::secrets::Secrets;
 use crate::report::{CiFinding, CiJob, CiRun, junit};
 use crate::run::options::RunOptions;
 use crate::series::record;
@@ -26,8 +25,6 @@ pub struct Ci<'a> {
     args: &'a CiArgs,
     /// Known failures.
     pub known: Known,
-    /// Values to keep out of the artifacts.
-    pub secrets: Secrets,
 }
 
 /// How a command ends. Commands differ in this on purpose.
@@ -53,11 +50,7 @@ impl<'a> Ci<'a> {
             (None, Some(path)) => Known::read_if_there(path)?,
             (None, None) => Known::default(),
         };
-        Ok(Ci {
-            args,
-            known,
-            secrets: Secrets::default(),
-        })
+        Ok(Ci { args, known })
     }
 
     /// Publishes the runs of one plan. Each is a directory and its verdict.
@@ -72,7 +65,7 @@ impl<'a> Ci<'a> {
         let records = runs.into_iter().map(|(directory, reported)| {
             let plan = load::plan(directory).ok();
             let stored = record::read(directory, plan.as_ref().unwrap_or(&options.plan), reported);
-            record::without_secrets(stored, options)
+            record::without_secrets(stored)
         });
         self.publish_records(&options.out, records.collect())
     }
@@ -137,13 +130,7 @@ impl<'a> Ci<'a> {
             let morning = ending
                 .has_page
                 .then_some((ending.out, &summary.findings[..]));
-            artifacts::write(
-                folder,
-                args.artifacts_limit,
-                &job.runs,
-                morning,
-                &self.secrets,
-            )?;
+            artifacts::write(folder, args.artifacts_limit, &job.runs, morning)?;
         }
         if args.github {
             github::publish(&job)?;

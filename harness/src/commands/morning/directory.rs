@@ -8,18 +8,14 @@ use serde::{Deserialize, Serialize};
 use crate::commands::morning::write;
 use crate::findings::{Finding, is_by_roles};
 use crate::nemesis::portable;
-use crate::os::secrets::Secrets;
 use crate::report;
-use crate::store::campaign::BUG_REPORT;
+pub use crate::store::campaign::SCHEDULE;
+use crate::store::campaign::{BUG_REPORT, FINDING};
 use crate::store::plan::Plan;
 use crate::store::{self, cannot_write, logs};
 use crate::util::exit::{self, Error};
 use crate::util::files;
 
-/// File with the finding itself, which `--replay` reads.
-const FINDING: &str = "finding.json";
-/// File with the faults of the smallest plan.
-pub const SCHEDULE: &str = "schedule.toml";
 /// Files without which a finding is of no use elsewhere.
 pub const ESSENTIAL: [&str; 3] = [FINDING, BUG_REPORT, store::SLO];
 /// Version of the format of `finding.json`.
@@ -105,7 +101,9 @@ pub(super) fn has_copy(directory: &Path, run: &Path) -> bool {
 }
 
 /// Replaces the directory's content by a run's own files and its logs. The nodes' data may hold anything, and stays out.
-pub(super) fn copy_run(run: &Path, directory: &Path, secrets: &Secrets) -> Result<(), Error> {
+///
+/// `twin` is the directory of another finding of this run. They share its files, so that a large log takes its space once.
+pub(super) fn copy_run(run: &Path, directory: &Path, twin: Option<&Path>) -> Result<(), Error> {
     let copy = || -> io::Result<()> {
         files::remove(directory)?;
         fs::create_dir_all(directory.join("nodes"))?;
@@ -124,11 +122,13 @@ pub(super) fn copy_run(run: &Path, directory: &Path, secrets: &Secrets) -> Resul
                     logs::belongs_to_log(&name)
                 };
 
-                if is_wanted && metadata.is_file() && metadata.len() <= LARGEST_FILE_BYTES {
-                    fs::write(
-                        directory.join(&name),
-                        secrets.masked_bytes(&fs::read(entry.path())?),
-                    )?;
+                if !is_wanted || !metadata.is_file() || metadata.len() > LARGEST_FILE_BYTES {
+                    continue;
+                }
+
+                let copy = directory.join(&name);
+                if twin.is_none_or(|twin| fs::hard_link(twin.join(&name), &copy).is_err()) {
+                    store::copy_masked(&entry.path(), &copy)?;
                 }
             }
         }

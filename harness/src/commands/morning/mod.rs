@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use crate::findings::{Finding, Summary};
-use crate::os::secrets::Secrets;
 use crate::report::{self, CampaignPage};
 use crate::run::options::RunOptions;
 use crate::store::campaign::{self, Shard};
@@ -37,9 +36,10 @@ pub struct Morning {
     earlier: Vec<Vec<Record>>,
     faults: Vec<String>,
     workloads: Vec<String>,
-    secrets: Secrets,
     /// Runs that the findings' directories have, by ID.
     copied: BTreeMap<String, Option<String>>,
+    /// The directory with the newest copy of each run, by the name of the run.
+    directories: BTreeMap<String, PathBuf>,
 }
 
 impl Morning {
@@ -58,10 +58,8 @@ impl Morning {
         }
     }
 
-    /// Notes the faults and workloads that runs with these options could test, and their secrets.
+    /// Notes the faults and workloads that runs with these options could test.
     pub fn expect(&mut self, options: &RunOptions) {
-        self.secrets = options.variables.secrets();
-
         match &options.swarm {
             Some(swarm) => {
                 self.faults.extend(swarm.faults.iter().cloned());
@@ -165,7 +163,11 @@ impl Morning {
             && let Some(run) = &run
             && !directory::has_copy(&directory, &self.out.join(run))
         {
-            directory::copy_run(&self.out.join(run), &directory, &self.secrets)?;
+            let twin = self.directories.get(run).map(PathBuf::as_path);
+            directory::copy_run(&self.out.join(run), &directory, twin)?;
+
+            self.directories.retain(|_, other| *other != directory);
+            self.directories.insert(run.clone(), directory.clone());
         }
 
         // Most findings of a long memory do not change during a night.

@@ -1,6 +1,6 @@
 //! Commands of a system file: how they are filled in for each node, and how they start.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -45,6 +45,8 @@ pub struct Commands {
     users: BTreeMap<String, ServerUser>,
     /// Folder with the data of all nodes, by a path that the servers' user can enter.
     pub(super) nodes: PathBuf,
+    /// Names of the `sysctls` that this machine cannot set.
+    pub(super) refused_sysctls: BTreeSet<String>,
     /// What an upgrade or an action has changed in the start of each node.
     changed: Mutex<BTreeMap<NodeId, Changed>>,
 }
@@ -89,6 +91,7 @@ impl Commands {
             flags,
             users,
             nodes,
+            refused_sysctls: BTreeSet::new(),
             changed: Mutex::default(),
         };
         commands.volumes = (commands.place_volumes(&folder))
@@ -305,7 +308,9 @@ impl Commands {
         arguments: &[String],
         node: NodeId,
     ) -> Command {
-        let mut command = self.addresses.command_at_home(program, &self.nodes);
+        let mut command = self
+            .addresses
+            .command_at_home(program, &self.nodes, Some(node));
         self.search(node).set_path(&mut command);
         if let Some(user) = self.user(node, own) {
             user.run(&mut command);

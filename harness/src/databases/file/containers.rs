@@ -79,10 +79,11 @@ impl Commands {
                 .iter()
                 .map(|group| group.0.clone())
                 .collect(),
-            ulimits: service.ulimits(),
+            ulimits: service.granted_ulimits(),
             sysctls: service
                 .sysctls
                 .iter()
+                .filter(|(name, _)| !self.refused_sysctls.contains(*name))
                 .map(|(name, value)| (name.clone(), value.0.clone()))
                 .collect(),
             stdin_open: service.stdin_open,

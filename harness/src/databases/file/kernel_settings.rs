@@ -11,6 +11,7 @@ use super::commands::Commands;
 use super::config::Node;
 use crate::util::closest::no_such;
 use crate::util::exit::{self, Error};
+use crate::util::stdout;
 
 /// Entry of `ulimits`. A negative number is no limit.
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -41,6 +42,16 @@ impl Node {
             }
         };
         self.ulimits.iter().map(convert).collect()
+    }
+
+    /// Returns the same limits, as far as this machine grants them.
+    pub(super) fn granted_ulimits(&self) -> Vec<Ulimit> {
+        let mut limits = self.ulimits();
+        for limit in &mut limits {
+            limit.hard = limit.ceiling().unwrap_or(limit.hard);
+            limit.soft = limit.soft.min(limit.hard);
+        }
+        limits
     }
 }
 
@@ -77,24 +88,26 @@ pub fn check(node: &Node) -> Result<(), Mistake> {
 impl Commands {
     /// Tries both fields of all services. In a container's start, a refusal would look like a crash.
     ///
+    /// Docker's daemon can grant more than a user, and most servers do without. So a shortfall gets only a warning.
+    ///
     /// # Errors
-    /// Exit code 69 if the kernel refuses a value.
-    pub(super) fn try_kernel_settings(&self) -> Result<(), Error> {
+    /// Exit code 69 if a value is wrong on any machine.
+    pub(super) fn try_kernel_settings(&mut self) -> Result<(), Error> {
         for service in &self.config.services {
-            let refuse = |field: &str, problem: String| {
-                let refusal = self.config.places.refuse(&service.field(field), &problem);
-                Err(Error::new(exit::UNAVAILABLE, refusal.message))
+            let placed = |field: &str, problem: String| {
+                self.config
+                    .places
+                    .refuse(&service.field(field), &problem)
+                    .message
             };
 
             for limit in service.ulimits() {
                 if let Some(ceiling) = limit.ceiling() {
-                    let name = limit.name;
-                    return refuse(
-                        "ulimits",
-                        format!(
-                            "'{name}' cannot be raised above {ceiling} here: lower it, or start Ordeal with a higher hard limit"
-                        ),
+                    let problem = format!(
+                        "'{}' cannot be raised above {ceiling} here, so the container gets that; for more, start Ordeal with a higher hard limit",
+                        limit.name
                     );
+                    stdout::complain(&placed("ulimits", problem));
                 }
             }
 
@@ -102,14 +115,20 @@ impl Commands {
                 let shares_network =
                     name.starts_with("net.") && self.addresses.way() != LinkBackend::Packets;
                 let problem = match sysctl::try_out(name, &value.0).map_err(|error| error.kind()) {
-                    Ok(()) if shares_network => {
-                        "needs a network for each container: use --links packets"
-                    }
+                    Ok(()) if shares_network => "needs --links packets",
                     Ok(()) => continue,
-                    Err(ErrorKind::InvalidInput) => "cannot have this value: correct it",
-                    Err(_) => "cannot be set for a container on this kernel: correct or remove it",
+                    Err(ErrorKind::InvalidInput) => {
+                        let problem = format!("'{name}' cannot have this value: correct it");
+                        return Err(Error::new(exit::UNAVAILABLE, placed("sysctls", problem)));
+                    }
+                    Err(_) => "cannot be set for a container on this kernel",
                 };
-                return refuse("sysctls", format!("'{name}' {problem}"));
+
+                stdout::complain(&placed(
+                    "sysctls",
+                    format!("'{name}' {problem}, so it is left out"),
+                ));
+                self.refused_sysctls.insert(name.clone());
             }
         }
         Ok(())

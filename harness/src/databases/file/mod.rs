@@ -524,7 +524,7 @@ impl Database for Described {
             service.may_complete = Some(role.may_complete());
         }
 
-        let commands = Commands::new(
+        let mut commands = Commands::new(
             addresses.clone(),
             Arc::new(config),
             self.file.folder(),
@@ -532,10 +532,10 @@ impl Database for Described {
             std::path::absolute(&binary).unwrap_or(binary),
             plan.node_flags(),
         )?;
+        commands.try_kernel_settings()?;
         let commands = Arc::new(commands);
         let suite = suite::OwnSuite::new(&self.file, commands.clone(), &templates)?;
         commands.publish_names()?;
-        commands.try_kernel_settings()?;
         commands.create_volumes(|_| true)?;
         // The others are prepared when their wait is over.
         for node in addresses

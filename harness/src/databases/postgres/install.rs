@@ -100,7 +100,7 @@ impl Install {
 
     fn program(&self, name: &str) -> Command {
         let program = self.bin.join(name);
-        let mut command = self.addresses.command_at_home(program, &self.nodes);
+        let mut command = self.addresses.command_at_home(program, &self.nodes, None);
         if let Some(user) = &self.user {
             user.run(&mut command);
         }

@@ -27,6 +27,7 @@ use crate::report::html::Html;
 use crate::report::palette::Colour;
 use crate::report::{fault_styles, focus, units};
 use crate::store::upgrade;
+use crate::util::secrets;
 
 /// Maximum size in bytes of the operations' descriptions, before compression.
 const WORDS: usize = 6_000_000;
@@ -155,6 +156,11 @@ pub fn embed(data: &Data<'_>) -> (Html, Vec<String>) {
     });
     // Converting a JSON value to text cannot fail.
     let header = header.to_string();
+
+    // Nobody can find a secret in packed data later.
+    let secrets = secrets::current();
+    let header = secrets.masked_json(&header);
+    let words = secrets.masked(&words);
     let mut bytes = Vec::with_capacity(header.len() + 16 * choice.chosen.len() + words.len());
     bytes.extend((header.len() as u32).to_le_bytes());
     bytes.extend(header.as_bytes());

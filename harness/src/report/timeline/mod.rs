@@ -21,6 +21,7 @@ use crate::report::html::{Html, code, text};
 use crate::report::units;
 use crate::store::logs::Log;
 use crate::store::node_names::NodeNames;
+use crate::util::secrets;
 use digest::{Focus, Row};
 use events::Event;
 use excerpt::{Excerpt, Wanted};
@@ -260,7 +261,13 @@ fn packed(
         "events": events.collect::<Vec<_>>(),
         "logs": described.collect::<Vec<_>>(),
     });
-    let mut all = format!("{header}\n");
-    all.extend(logs.iter().map(|(_, excerpt)| excerpt.text.as_str()));
+
+    // Nobody can find a secret in packed data later.
+    let secrets = secrets::current();
+    let mut all = format!("{}\n", secrets.masked_json(&header.to_string()));
+    all.extend(
+        logs.iter()
+            .map(|(_, excerpt)| secrets.masked(&excerpt.text)),
+    );
     columns::pack(all.as_bytes())
 }

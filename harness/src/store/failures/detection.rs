@@ -167,7 +167,8 @@ impl Detection {
 
     /// Describes a counterexample of the assertion with this message.
     pub fn assertion(message: &str, example: &Counterexample, violation: &Violation) -> Detection {
-        let key = with_cause(message, &output::cause_in_details(&example.details));
+        let cause = output::cause_in_details(&example.details);
+        let key = with_cause(&wording::with_secrets_as_data(message), &cause);
         let symptom = Symptom::new(Class::Assertion, key);
 
         Detection {

@@ -1,13 +1,17 @@
 //! The one matcher of failures. Files of known failures and of published bugs both consist of its entries.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Deserializer, de};
 
 use crate::store::failures::anomalies::Loss;
 use crate::store::failures::versions::Range;
-use crate::store::failures::{Circumstances, Class, Needs, Report, RunFailure, Symptom, legacy};
+use crate::store::failures::{
+    Circumstances, Class, Needs, Report, RunFailure, Symptom, legacy, wording,
+};
 use crate::util::pattern::Pattern;
+use crate::util::secrets;
 
 /// Description of a failure. Each field that it has narrows it.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -63,12 +67,7 @@ impl Entry {
     }
 
     pub(super) fn matches_report(&self, failure: &RunFailure, report: &Report) -> bool {
-        let has_line = |pattern: &Pattern| {
-            report
-                .lines
-                .iter()
-                .any(|line| pattern.is_match(line.as_bytes()))
-        };
+        let has_line = |pattern: &Pattern| report.lines.iter().any(|line| is_match(pattern, line));
         // The space keeps `exited with 1` from matching `exited with 134`.
         let has_exit = |words: &String| {
             report
@@ -122,11 +121,13 @@ impl Entry {
     fn matches_symptom(&self, symptom: &Symptom) -> bool {
         self.class.is_none_or(|class| class == symptom.class)
             && (self.service.is_none() || self.service == symptom.service)
-            && self.key().is_none_or(|key| key == symptom.key)
+            && self.key().is_none_or(|key| {
+                key == symptom.key || wording::with_secrets_as_data(key) == symptom.key
+            })
             && self
                 .what_pattern
                 .as_ref()
-                .is_none_or(|pattern| pattern.is_match(symptom.key.as_bytes()))
+                .is_none_or(|pattern| is_match(pattern, &symptom.key))
     }
 
     fn matches_system(&self, run: &Circumstances) -> bool {
@@ -230,6 +231,17 @@ impl Entry {
             None => kind,
         }
     }
+}
+
+/// A pattern may spell out the value of a variable, such as the name of a user. Keys and stored lines no longer have it.
+fn is_match(pattern: &Pattern, text: &str) -> bool {
+    let is_match = |pattern: &Pattern| pattern.is_match(text.as_bytes());
+
+    is_match(pattern)
+        || matches!(
+            secrets::current().replaced(pattern.as_str(), r"(?:\bN\b|\*+)"),
+            Cow::Owned(wider) if Pattern::try_from(wider.clone()).as_ref().is_ok_and(is_match)
+        )
 }
 
 fn number_or_range<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Range>, D::Error> {

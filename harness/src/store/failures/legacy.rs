@@ -245,7 +245,11 @@ pub(super) fn has_name(
             !what.bytes().any(|byte| byte.is_ascii_digit()) && wording::normalized(what) == own_what
         };
         check.is_none_or(|check| check == own_check)
-            && what.is_none_or(|what| what == own_what || is_dated(what))
+            && what.is_none_or(|what| {
+                what == own_what
+                    || is_dated(what)
+                    || wording::with_secrets_as_data(what) == own_what
+            })
     };
 
     is(&report.check, &report.what)

@@ -516,6 +516,7 @@ fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
             "power-loss",
         ),
         ("zookeeper", "3.8.0", Class::LostWrite, "", 3, "kill"),
+        ("zookeeper", "3.9.1", Class::LostWrite, "", 3, "kill"),
         ("zookeeper", "3.9.3", Class::LostWrite, "", 1, "power-loss"),
         ("zookeeper", "3.9.3", Class::LostWrite, "", 3, "disk-full"),
     ] {

@@ -1,8 +1,11 @@
 //! Removes from a message what differs between runs, days and machines.
 
+use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
+
+use crate::util::secrets;
 
 /// Most characters of a log line that `what` keeps. Later ones are mostly data.
 const LONGEST: usize = 160;
@@ -63,7 +66,8 @@ pub(super) fn key(message: &str) -> String {
     static LIST: LazyLock<Regex> =
         LazyLock::new(|| ascii(r#"\bN(?:['"]?(?:, ?| and | )['"]?N\b)+"#));
 
-    let message = SPEAKER.replace(message, "$1");
+    let message = without_secrets(message);
+    let message = SPEAKER.replace(&message, "$1");
     let message = RANDOM.replace_all(&message, "${1}0${2}");
     let head = before_cut(&message);
 
@@ -94,18 +98,40 @@ fn before_cut(message: &str) -> String {
 
 /// Returns a log line as the field `what` of an entry has it.
 pub(super) fn normalized(line: &str) -> String {
-    shortened(&without_data(&without_names(line)))
+    shortened(&without_data(&without_names(&without_secrets(line))))
 }
 
 /// Does the same, but keeps dates and hosts. Entries from earlier releases have this form.
 pub(super) fn with_names(line: &str) -> String {
-    shortened(&without_data(line))
+    shortened(&without_data(&without_secrets(line)))
 }
 
 /// Does the same for a sentence of a verdict, in which a list of nodes may have any length.
 pub(super) fn of_sentence(sentence: &str) -> String {
     static LIST: LazyLock<Regex> = LazyLock::new(|| ascii(r"\bN(?:(?:,| and) N\b)+"));
-    shortened(&LIST.replace_all(&without_data(sentence), "N"))
+    shortened(&LIST.replace_all(&without_data(&without_secrets(sentence)), "N"))
+}
+
+/// Turns each secret into a number. That comes first, because nobody could find it once it has lost its digits.
+fn without_secrets(text: &str) -> Cow<'_, str> {
+    secrets::current().replaced(text, "0")
+}
+
+/// Returns a text with `N` in place of each word that has a secret. That is today's form of a key from an entry, which
+/// may have the secret itself, its mask, or its words without their digits.
+pub(super) fn with_secrets_as_data(text: &str) -> String {
+    static WORD: LazyLock<Regex> = LazyLock::new(|| ascii(r"[[:alnum:]]*\x00[[:alnum:]\x00]*"));
+
+    let secrets = secrets::current();
+    let mut marked = secrets.replaced(text, "\0").into_owned();
+    for without_digits in secrets.values().map(without_data) {
+        if without_digits.len() >= secrets::SHORTEST
+            && secrets.values().all(|value| value != without_digits)
+        {
+            marked = marked.replace(&without_digits, "\0");
+        }
+    }
+    WORD.replace_all(&marked, "N").into()
 }
 
 fn shortened(text: &str) -> String {

@@ -34,10 +34,10 @@ fn settings_and_hooks_hold_after_a_slow_stop() {
 
 #[test]
 #[ignore = "needs scripts/test-images"]
-fn what_cannot_be_applied_ends_the_run_with_its_line() {
+fn what_cannot_be_applied_is_named_with_its_line() {
     let place = Place::new();
     for (lines, code, cause) in [
-        ("ulimits:\n      nofile: -1", 69, "cannot be raised above"),
+        ("ulimits:\n      nofile: -1", 0, "cannot be raised above"),
         (
             "sysctls:\n      net.core.somaxconn: many",
             69,

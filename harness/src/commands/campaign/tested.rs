@@ -1,0 +1,103 @@
+//! Tells before the first run whether a stopped night has tested the same build.
+//!
+//! Otherwise the failures of a broken build would fail the job of its fix.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::databases;
+use crate::series;
+use crate::store::plan::Plan;
+
+/// Endings of programs that need no run bit.
+const SCRIPTS: [&str; 9] = ["jar", "js", "lua", "mjs", "php", "pl", "py", "rb", "sh"];
+
+/// Returns a digest of the labels of these plans, and of the programs that they and their system files name.
+pub fn digest<'a>(plans: impl IntoIterator<Item = &'a Plan>) -> u32 {
+    let mut digest = crc32c::Crc32cWriter::new(io::sink());
+    let mut systems = BTreeSet::new();
+
+    for plan in plans {
+        if !systems.insert(&plan.target.system) {
+            continue;
+        }
+
+        let _ = serde_json::to_writer(&mut digest, &plan.origin.labels);
+        for program in programs(plan).iter().filter(|path| path.is_file()) {
+            // A run reports what it cannot read.
+            let _ = File::open(program).and_then(|mut file| io::copy(&mut file, &mut digest));
+        }
+    }
+    digest.crc32c()
+}
+
+fn programs(plan: &Plan) -> BTreeSet<PathBuf> {
+    let target = &plan.target;
+    let mut programs = BTreeSet::from_iter(target.binary.iter().chain(&target.upgrade_to).cloned());
+
+    if let Ok(system) = series::system_of(target) {
+        programs.extend(system.executable().path);
+
+        let templates = system.capabilities().templates.iter();
+        let commands = templates.flat_map(|template| &template.commands);
+        programs.extend(commands.map(|command| command.path.clone()));
+    }
+
+    programs.extend(
+        databases::file::path_in(&target.system)
+            .into_iter()
+            .flat_map(named_in),
+    );
+    programs
+}
+
+/// Returns the programs that any word of a system file names, such as the script of `["python3", "db.py"]`.
+fn named_in(file: &Path) -> Vec<PathBuf> {
+    let text = fs::read_to_string(file).unwrap_or_default();
+    let words = text.split(|letter: char| letter.is_whitespace() || "\"',[]=".contains(letter));
+
+    let is_program = |path: &PathBuf| {
+        let is_script = SCRIPTS
+            .iter()
+            .any(|ending| path.extension().is_some_and(|own| own == *ending));
+        path.metadata()
+            .is_ok_and(|metadata| metadata.is_file() && (is_script || metadata.mode() & 0o111 != 0))
+    };
+    words
+        .map(|word| file.with_file_name(word))
+        .filter(is_program)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::fixture;
+
+    #[test]
+    fn labels_and_programs_change_the_digest_but_data_does_not() {
+        let directory = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
+        write(
+            "db.toml",
+            "format = 1\nnode.command = ['sh', 'db.sh', 'state']",
+        );
+
+        let mut plan = fixture::calm().plan;
+        plan.target.system = directory.path().join("db.toml").display().to_string();
+        let first = digest([&plan]);
+
+        write("state", "1");
+        assert_eq!(digest([&plan]), first);
+
+        write("db.sh", "sleep 1");
+        let second = digest([&plan]);
+        assert_ne!(second, first);
+
+        plan.origin.labels.insert("commit".into(), "fixed".into());
+        assert_ne!(digest([&plan]), second);
+    }
+}

@@ -1,0 +1,89 @@
+//! Tests of what a run's programs get in their environment, and of what may become of it.
+
+use std::fs;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use super::{CALM, Suite};
+
+/// Returns the content of all files below a path, with the packed data of pages.
+fn content(path: &Path) -> String {
+    if let Ok(entries) = fs::read_dir(path) {
+        return entries
+            .flatten()
+            .map(|entry| content(&entry.path()))
+            .collect();
+    }
+
+    let text = String::from_utf8_lossy(&fs::read(path).expect("a file")).into_owned();
+    let unpacked = text.split(['<', '>']).filter_map(|part| {
+        let bytes = miniz_oxide::inflate::decompress_to_vec(&STANDARD.decode(part).ok()?).ok()?;
+        Some(String::from_utf8_lossy(&bytes).into_owned())
+    });
+    String::from_iter(unpacked) + &text
+}
+
+#[test]
+fn a_secret_reaches_no_output_and_entries_that_have_it_still_match() {
+    let check = r#"printf 'me:%s' "$PASSWORD" | base64; echo "error: the login with $PASSWORD was refused"; exit 1"#;
+    let suite = Suite::new(
+        "",
+        &[("parallel_driver_write", ""), ("finally_verify", check)],
+    );
+    suite.script(
+        "server",
+        "echo \"started with ${PASSWORD/&/%26}\"; exec sleep 600",
+    );
+    let flags = format!("{CALM} --env PASSWORD=maple&river-7");
+
+    let said = suite.run(
+        &format!("{flags} --junit out/junit.xml --artifacts out --github"),
+        1,
+        &["the login with N was refused"],
+    );
+    let published = said + &content(&suite.path("out"));
+    assert!(published.contains("started with ***"));
+    for spelling in ["maple", "river", "bWFwbGUmcml2"] {
+        assert!(!published.contains(spelling), "{spelling} is published");
+    }
+
+    let key = |password: &str| {
+        format!(
+            "what = 'finally_verify exited with 1: error: the login with {password} was refused'"
+        )
+    };
+    for field in [
+        key("maple&river-N"),
+        key("*************"),
+        "line = 'with maple&river-7 was'".into(),
+    ] {
+        suite.write(
+            "known.toml",
+            &format!("[[known]]\nclass = 'command'\n{field}\nreason = 'accepted'"),
+            0o644,
+        );
+        suite.run(&format!("{flags} --known known.toml"), 0, &[]);
+    }
+}
+
+#[test]
+fn each_node_has_a_short_temporary_directory_until_the_run_ends() {
+    let suite = Suite::new("", &[("parallel_driver_write", "")]);
+    let file = fs::read_to_string(suite.path("db.toml")).expect("the system file");
+    suite.write(
+        "db.toml",
+        &file.replace("max_nodes = 1", "nodes = 2"),
+        0o644,
+    );
+    suite.script(
+        "server",
+        "mkdir \"$TMPDIR/lock\" && echo \"$TMPDIR\" && exec sleep 600",
+    );
+    suite.run(CALM, 0, &[]);
+
+    let directory = suite.read("nodes/n2.log");
+    assert!((1..50).contains(&directory.len()), "{directory}");
+    assert!(!Path::new(directory.trim()).exists());
+}
