@@ -122,6 +122,18 @@ impl Diagnosis<'_> {
         span: Span,
         reach: Reach,
     ) -> Option<LogLine> {
+        let log = self.log_of(node, end.program.name.as_deref());
+        self.why_ended_in(&log, end, span, reach)
+    }
+
+    /// Does the same for any log in the run's directory.
+    pub(super) fn why_ended_in(
+        self,
+        log: &Path,
+        end: &End,
+        span: Span,
+        reach: Reach,
+    ) -> Option<LogLine> {
         // A program has no last words for SIGKILL, and a clean end needs none.
         let least = match end.exit.signal() {
             Some(signal) if signal == Signal::SIGKILL as i32 => Sign::Fatal,
@@ -133,8 +145,7 @@ impl Diagnosis<'_> {
             Some(signal) if signal != Signal::SIGABRT as i32 => Question::Signal,
             _ => Question::End,
         };
-        let log = self.log_of(node, end.program.name.as_deref());
-        let line = self.search(&log, span, question, reach);
+        let line = self.search(log, span, question, reach);
         line.filter(|line| line.sign >= least)
     }
 

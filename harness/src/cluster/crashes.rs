@@ -22,7 +22,7 @@ const MOST: usize = 5;
 pub struct Crash {
     /// Name of the node.
     pub node: NodeId,
-    exit: End,
+    pub(super) exit: End,
     /// True if the harness had asked the node to end.
     was_asked: bool,
     /// Output of the process that ended.
@@ -148,6 +148,17 @@ impl Diagnosis<'_> {
         let crashes = lock(&self.0.crashes);
         let lasts = |crash: &&Crash| crash.node == node && !crash.is_over;
         crashes.iter().find(lasts).cloned()
+    }
+
+    /// Returns the crash of a node that has ended during its start, and was not started again.
+    pub(super) fn failed_start(self) -> Option<Crash> {
+        let nodes = self.0.nodes().into_iter();
+        let starting = nodes.filter(|node| self.0.member(*node).starting.is_some());
+
+        starting
+            .filter_map(|node| self.lasting_crash(node))
+            .filter(|crash| !crash.was_asked)
+            .min_by_key(|crash| crash.at)
     }
 
     /// Returns true if the node crashed and has not been started again yet.

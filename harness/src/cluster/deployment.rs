@@ -66,6 +66,10 @@ pub trait Deployment: Send + Sync {
     fn storage(&self, _node: NodeId) -> Option<Storage> {
         None
     }
+    /// Returns the path at which a node's programs find its data. `None` unless plain commands start them.
+    fn data_path(&self, _node: NodeId) -> Option<String> {
+        None
+    }
     /// Returns the host name of a node. `None` is that of the machine.
     fn host_name(&self, _node: NodeId) -> Option<String> {
         None

@@ -5,17 +5,19 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use sandbox::disk::{Disk, DiskModel, Loss, Lost, Rule, StepKind, Syncs, Trouble};
+use sandbox::disk::{Disk, DiskModel, Loss, Lost, Rule, StepKind, Syncs, Trouble, pattern};
 use sandbox::isolation;
 use sandbox::shim::Shim;
 
 use crate::cluster::DiskControl;
 use crate::cluster::deployment::Deployment;
+use crate::cluster::inspection::Inspector;
 use crate::cluster::storage::Storage;
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::store;
 use crate::store::not_tested::NotTested;
 use crate::store::observation::{Harm, Observation};
+use crate::store::plan::{MilderCrashes, Spared};
 use crate::util::exit::{self, Error};
 use crate::util::sync::lock;
 
@@ -34,8 +36,9 @@ pub struct Disks {
     in_vain: Mutex<BTreeMap<u64, String>>,
     /// Seed of the choices what a power loss takes.
     seed: u64,
-    /// True if a power loss takes no writes.
-    pub keeps_unsynced: bool,
+    /// What a power loss leaves alone in a control.
+    pub milder: MilderCrashes,
+    pub(super) inspector: Inspector,
     losses: AtomicU64,
     /// Set by [`Disks::keep_first`].
     keeps_first: std::sync::OnceLock<()>,
@@ -251,26 +254,30 @@ impl<'a> DiskControl<'a> {
     /// # Errors
     /// A file of the node cannot be changed.
     pub fn lose_power(self, owner: u64, node: NodeId, loss: Option<Loss>) -> Result<(), String> {
-        if !self.0.disks.keeps_unsynced {
+        let milder = &self.0.disks.milder;
+        if !milder.keeps_unsynced {
             self.0.record_harm(owner, Harm::PowerLoss);
         }
         let Some(disk) = self.0.disks.of.get(&node) else {
             return Ok(());
         };
-        if self.0.disks.keeps_unsynced {
+        if milder.keeps_unsynced {
             disk.settle();
             // This loses nothing now, but keeps late calls of the dead node from the files.
-            return disk
-                .lose_power(Loss::All, 0)
+            return self
+                .recording_crash(node, || disk.lose_power(Loss::All, 0))
                 .map(drop)
                 .map_err(|error| error.to_string());
         }
         let spared = self.spare_housekeeping(owner, node).unwrap_or_default();
+        if milder.spared != Spared::Nothing {
+            disk.spare(|path| milder.spared.has(&pattern(path)));
+        }
 
         let draw = self.0.disks.seed ^ self.0.disks.losses.fetch_add(1, Relaxed);
         let drawn = [Loss::All, Loss::Some, Loss::Torn][(draw % 3) as usize];
-        let lost = disk
-            .lose_power(loss.unwrap_or(drawn), draw)
+        let lost = self
+            .recording_crash(node, || disk.lose_power(loss.unwrap_or(drawn), draw))
             .map_err(|error| format!("the power loss of {node}: {error}"))?;
         self.0
             .happened(node, "lost power", Some(format!("lost {lost}{spared}")));

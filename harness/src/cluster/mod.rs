@@ -3,6 +3,7 @@
 
 pub mod actions;
 pub mod behaviour;
+mod callers;
 mod causes;
 pub mod clocks;
 mod crashes;
@@ -11,6 +12,7 @@ pub mod disks;
 mod expected;
 pub mod guests;
 mod harms;
+mod inspection;
 mod leaders;
 mod links;
 mod log_marks;
@@ -20,6 +22,7 @@ pub mod monitor;
 mod processes;
 mod program_control;
 pub mod programs;
+mod proof;
 pub mod recipe;
 pub mod recovery;
 pub mod sdk;

@@ -84,6 +84,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
     }
 
     directory::describe(finding, &out)?;
+    directory::attach_proof(finding, &out, &out)?;
     if let Some(run) = smallest.run.as_ref().map(|run| out.join(run)) {
         // The run that began last may be deleted.
         store::make_latest(&run).map_err(|error| cannot_write(&run, &error))?;
@@ -185,6 +186,9 @@ fn print(finding: &Finding, plan: &Plan, out: &Path) {
     );
     for claim in finding.examination.claims() {
         print_line!("  {}", claim.sentence());
+    }
+    for line in crate::report::cause::lines(finding) {
+        print_line!("  {line}");
     }
 
     let report = Path::new("latest").join(store::REPORT);

@@ -180,6 +180,7 @@ impl Agenda<'_> {
             Question::Reduce(_) => format!("shrink to {size}"),
             Question::Measure | Question::Triple => format!("measure with {size}"),
             Question::Control(control) => format!("control {}", control.condition()),
+            Question::Cause(_) => words::trial(&next.case.plan.stimulus),
         };
         Some(FollowUp {
             purpose: purpose(next),

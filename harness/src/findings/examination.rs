@@ -13,6 +13,7 @@ use crate::findings::control::{Claim, Control};
 use crate::findings::experiment::{
     self, Answer, CONVINCING, Case, Experiment, MOST_TRIES, Question, ROUND,
 };
+use crate::findings::inquiry::Inquiry;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::{self, Reduction};
 use crate::store::failures::RunFailure;
@@ -67,6 +68,9 @@ pub struct Examination {
     /// True if the controls have got their further tries.
     #[serde(default)]
     has_extended: bool,
+    /// The search for the cause. It begins after the control with a killed process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) inquiry: Option<Inquiry>,
     /// Experiments that need more runs.
     open: Vec<Experiment>,
     experiments: u32,
@@ -196,6 +200,11 @@ impl Examination {
         self.claims.as_deref().unwrap_or_default()
     }
 
+    /// Returns the search for the cause, once it has begun.
+    pub fn inquiry(&self) -> Option<&Inquiry> {
+        self.inquiry.as_ref()
+    }
+
     /// Returns true if the controls have ended, so that only details are left.
     pub fn has_controls(&self) -> bool {
         let is_control =
@@ -244,6 +253,7 @@ impl Examination {
             .chain(open)
             .chain(&self.cases)
             .filter_map(|case| case.run.as_deref())
+            .chain(self.inquiry().and_then(Inquiry::run))
     }
 
     /// Counts a repeat that failed after `passes` valid ones.
@@ -314,6 +324,7 @@ impl Examination {
                 if case.plan.stimulus.schedule.is_empty()
                     && let Some(claims) = &mut self.claims
                 {
+                    self.inquiry = None;
                     claims
                         .retain(|claim| claim.rate.failed > 0 || !claim.control.is_about_faults());
                 }
@@ -339,13 +350,35 @@ impl Examination {
                 if claim.rate.failed == 0 && !claim.is_conclusive() && self.needs(control) {
                     return;
                 }
+                if self.inquiry.is_none()
+                    && let Some(inquiry) = self
+                        .smallest()
+                        .and_then(|case| Inquiry::after(&claim, case))
+                {
+                    self.inquire(inquiry);
+                }
 
                 let claims = self.claims.get_or_insert_default();
                 claims.retain(|earlier| earlier.control != control);
                 claims.push(claim);
                 claims.sort_by_key(|claim| claim.control);
             }
+            Question::Cause(_) => {
+                if let Some(mut inquiry) = self.inquiry.take() {
+                    inquiry.conclude(&case);
+                    self.inquire(inquiry);
+                }
+            }
         }
+    }
+
+    /// Opens the next trial of the inquiry. The cause says more than the remaining controls, so it comes first.
+    fn inquire(&mut self, inquiry: Inquiry) {
+        if let Some((trial, plan, baseline)) = inquiry.trial() {
+            self.ask(Question::Cause(trial), plan.into(), baseline);
+            self.open.rotate_right(1);
+        }
+        self.inquiry = Some(inquiry);
     }
 
     /// Chooses the original to shrink, if one has failed often enough.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::findings::control::Control;
+use crate::findings::inquiry::Trial;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::Reduction;
 use crate::store::exercise::{Doubt, Exercise};
@@ -99,6 +100,8 @@ pub enum Question {
     Triple,
     /// Does it fail under this control?
     Control(Control),
+    /// A question about its cause.
+    Cause(Trial),
 }
 
 /// Runs of one plan.
@@ -124,7 +127,9 @@ impl Experiment {
     pub fn count(&mut self, answer: &Answer<'_>) {
         // A control claims that a failure is absent, and only a run with evidence can show that.
         match (&self.question, answer) {
-            (Question::Control(_), Answer::Inconclusive(_)) => self.inconclusive += 1,
+            (Question::Control(_) | Question::Cause(_), Answer::Inconclusive(_)) => {
+                self.inconclusive += 1
+            }
             _ => self.case.count(answer),
         }
     }
@@ -150,6 +155,9 @@ impl Experiment {
                 } else {
                     left.min(tries_for(missing.into()))
                 }
+            }
+            Question::Cause(trial) => {
+                trial.wanted(self.case.rate, self.baseline, self.inconclusive)
             }
             Question::Control(_) if failed > 0 || self.inconclusive >= MOST_INCONCLUSIVE => 0,
             Question::Control(_) => {

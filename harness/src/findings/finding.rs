@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::findings::control::Control;
 use crate::findings::examination::Examination;
 use crate::findings::experiment::{Answer, MOST_INCONCLUSIVE};
+use crate::findings::inquiry::RootCause;
 use crate::store::build::Build;
 use crate::store::exercise::Doubt;
 use crate::store::failures::{Entry, Known, Needs, RunFailure, Symptom};
@@ -159,6 +160,11 @@ impl Finding {
         smallest
             .and_then(|case| case.failure.as_ref())
             .unwrap_or(&self.failure)
+    }
+
+    /// Returns what experiments have proven about its cause. `None` if they have proven nothing.
+    pub fn cause(&self) -> Option<RootCause<'_>> {
+        self.examination.inquiry()?.cause()
     }
 
     /// Returns true if a run had it tonight.

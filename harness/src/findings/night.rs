@@ -9,6 +9,7 @@ use crate::findings::experiment::Answer;
 use crate::findings::finding::{Finding, Occurrence, State};
 use crate::store;
 use crate::store::failures::{RunFailure, Symptom};
+use crate::store::plan::Spared;
 use crate::store::record::{Purpose, Record, Reproducer};
 use crate::store::tried::Tried;
 
@@ -190,10 +191,16 @@ impl Night {
             } => {
                 repeated = self.findings.iter().position(|finding| finding.id == id);
                 if let Some(finding) = repeated.map(|at| &mut self.findings[at]) {
+                    let inspection = record.inspection.take();
                     if !record.lacked_time {
                         let answer = finding.answer(&record);
                         if matches!(answer, Answer::Failed(..)) {
                             finding.note_broken_build(&record);
+                        }
+                        if let Some((inquiry, inspection)) =
+                            finding.examination.inquiry.as_mut().zip(inspection)
+                        {
+                            inquiry.note(*inspection, &answer);
                         }
                         finding.examination.count(number, &answer, record.took_s);
                     }
@@ -209,6 +216,18 @@ impl Night {
                         let is_provoked = is_own || finding.companions.contains(&failure.symptom);
                         !is_provoked || is_own && !finding.is_seen()
                     });
+
+                    // Spared files reach the disk out of order, which the disk model may not allow.
+                    let plan = record
+                        .reproducer
+                        .as_ref()
+                        .map(|reproducer| &reproducer.plan);
+                    if plan.is_some_and(|plan| plan.stimulus.milder.spared != Spared::Nothing) {
+                        record
+                            .failures
+                            .retain(|failure| failure.symptom == *finding.symptom());
+                        record.reproducer = None;
+                    }
                 }
             }
         }

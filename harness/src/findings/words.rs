@@ -7,7 +7,7 @@ use crate::findings::control::Claim;
 use crate::findings::finding::{Finding, Sighting, State};
 use crate::findings::summary::Summary;
 use crate::store::failures::entry_for;
-use crate::store::plan::{Plan, ScheduledFault};
+use crate::store::plan::{Plan, ScheduledFault, Spared, Stimulus};
 use crate::util::counts::counted;
 use crate::util::program::{self, quoted_path};
 
@@ -27,6 +27,20 @@ pub fn size(plan: &Plan) -> String {
         counted(plan.stimulus.nodes, "node"),
         plan.stimulus.time.as_secs_f64().ceil()
     )
+}
+
+/// Describes a trial of an inquiry: `spare wal`.
+pub(super) fn trial(stimulus: &Stimulus) -> String {
+    let listed = |files: &[String]| match files.len() {
+        0..=MOST_LISTED => files.join(", "),
+        count => format!("{count} kinds of files"),
+    };
+
+    match &stimulus.milder.spared {
+        Spared::Only(files) => format!("spare {}", listed(files)),
+        Spared::AllBut(files) => format!("lose only {}", listed(files)),
+        Spared::Nothing => "inspect the disks".into(),
+    }
 }
 
 /// Describes a fault of a schedule.

@@ -6,6 +6,7 @@ use checker::{Verdict, terminal};
 
 use crate::findings::{Finding, State, Summary};
 use crate::report::account::words;
+use crate::report::cause;
 use crate::store::assertions::Unreached;
 use crate::store::failures::{Entry, Known};
 use crate::store::node_names::NodeNames;
@@ -69,6 +70,9 @@ impl CiFinding {
         let evidence = explained.as_deref().unwrap_or(example.evidence());
         let evidence = Vec::from_iter(evidence.split_whitespace()).join(" ");
         let mut details = summary.details(finding);
+        if summary.fails(finding) {
+            details.splice(..0, cause::sentences(finding));
+        }
         if summary.fails(finding) && !title.contains(&*evidence) {
             details.insert(0, terminal::shortened(&evidence, LONGEST_EVIDENCE).into());
         }

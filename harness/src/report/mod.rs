@@ -1,5 +1,6 @@
 //! The report of a run: one self-contained HTML file that begins with the verdict.
 
+pub mod cause;
 mod fault_styles;
 mod focus;
 pub mod terminal;

@@ -57,7 +57,7 @@ use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, live_page};
 use crate::store::plan::Plan;
 use crate::store::run_end::{self, RunEnd};
-use crate::store::{self, Lines, keep, seen};
+use crate::store::{self, Lines, inspection, keep, seen};
 use crate::util::clock::nanos;
 use crate::util::debug_log;
 use crate::util::exit::{self, Error, RunVerdict};
@@ -220,7 +220,7 @@ fn run_in_sandbox(
             true => Disks::mount(&addresses, plan.disk_model(), plan.stimulus.seed)?,
             false => Disks::default(),
         };
-        disks.keeps_unsynced = plan.stimulus.milder.keeps_unsynced;
+        disks.milder = plan.stimulus.milder.clone();
         if options.earlier.is_some() {
             disks.sync_alone();
         }
@@ -275,6 +275,9 @@ fn run_in_sandbox(
             .after_episodes(earlier.kinds),
         );
         cluster.behaviour().note(|seen| seen.start_s = began.elapsed().as_secs_f64());
+        if let Some(patterns) = &plan.stimulus.traced_files {
+            cluster.disks().inspect(patterns);
+        }
         let is_named = options.binary.as_deref().is_some_and(|binary| !images::is_one(binary));
         for node in plan.layout().nodes_where(|one| is_named && one.is_tested && !one.once) {
             cluster.processes().expect(node, &binaries.system, database.executable().path.as_deref());
@@ -320,6 +323,10 @@ fn run_in_sandbox(
             sdk.finish()?;
         }
         write(&mut ending)?;
+        if let Some(found) = cluster.disks().inspection(&|| stop.by_user()) {
+            let path = folder.join(inspection::FILE);
+            store::write_json(&path, &found).map_err(|error| store::cannot_write(&path, &error))?;
+        }
         error.map_or(Ok(()), Err)
     });
     drop(layers);

@@ -106,6 +106,8 @@ impl RepeatCommand {
             schedule: _,
             // Only a swarm sets it, and it changes no verdict.
             stop_on_evidence: _,
+            // Only an examination sets it.
+            traced_files: _,
         } = &plan.stimulus;
 
         let mut flags = format!(" --workload {workload}");

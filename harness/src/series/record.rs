@@ -14,7 +14,7 @@ use crate::store::obligations::{Shortfall, Subject, Unmet};
 use crate::store::plan::Plan;
 use crate::store::record::{Purpose, Record};
 use crate::store::verdict::VerdictFile;
-use crate::store::{self, repeats};
+use crate::store::{self, inspection, repeats};
 use crate::util::exit::RunVerdict;
 use crate::util::secrets;
 
@@ -74,6 +74,7 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
         start_crashes: RunFailure::at_start(directory, plan, &verdict),
         not_tested: verdict.not_tested,
         figures: verdict.figures,
+        inspection: store::read_json(&directory.join(inspection::FILE)).ok(),
         ..record
     }
 }
@@ -145,6 +146,7 @@ pub fn without_secrets(mut record: Record) -> Record {
     secrets.mask_in(&mut record.start_crashes);
     secrets.mask_in(&mut record.assertions);
     secrets.mask_in(&mut record.unmet);
+    secrets.mask_in(&mut record.inspection);
     record
 }
 

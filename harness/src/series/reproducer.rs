@@ -59,6 +59,7 @@ pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Error> {
     };
     let mut exact = plan.with(with_faults(&plan.stimulus, faults));
     remember_commands(directory, &mut exact.stimulus)?;
+    exact.stimulus.traced_files = None;
     exact.origin.command.clear();
     exact.origin.repeats = None;
 

@@ -14,6 +14,7 @@ pub mod failures;
 pub mod fault_spec;
 pub mod history;
 pub mod injection;
+pub mod inspection;
 pub mod journal;
 pub mod keep;
 pub mod load;

@@ -10,6 +10,7 @@ use crate::store::assertions::Assertion;
 use crate::store::build::Build;
 use crate::store::exercise::Exercise;
 use crate::store::failures::{Known, RunFailure};
+use crate::store::inspection::Inspection;
 use crate::store::obligations::{NotTested, Shortfall, Subject, Unmet};
 use crate::store::plan::{Plan, ScheduledFault};
 use crate::store::tried::Tried;
@@ -101,6 +102,9 @@ pub struct Record {
     /// What it really did. Only repeats and experiments have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exercise: Option<Exercise>,
+    /// What the run found out about a finding that it inspected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inspection: Option<Box<Inspection>>,
     /// All that a repeat needs. Only runs that failed or lacked time have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reproducer: Option<Box<Reproducer>>,

@@ -1,5 +1,6 @@
 //! One small store with switches for flaws, and the ways to describe it to Ordeal.
 
+mod causes;
 mod table;
 
 use std::fs;

@@ -23,6 +23,8 @@ const HEALTHY_WRITES: u32 = 15;
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// File in which the drivers note their keys.
 const ACKNOWLEDGED: &str = "acknowledged";
+/// Files that both get each write with the switch `two-copies`, and never a sync.
+const COPIES: [&str; 2] = ["journal", "mirror"];
 
 fn main() -> io::Result<()> {
     let program = env::args().next().unwrap_or_default();
@@ -68,6 +70,26 @@ fn always(condition: bool, message: &str) -> io::Result<()> {
     ))
 }
 
+fn longer_copy() -> String {
+    let copies = COPIES.map(|copy| fs::read_to_string(Path::new(&variable("DATA")).join(copy)));
+    let copies = copies.into_iter().flatten();
+    copies.max_by_key(String::len).unwrap_or_default()
+}
+
+/// Refuses empty settings, and then replaces them without a sync of their data. It also leaves a harmless file unsynced.
+fn save_settings(data: &Path) -> io::Result<()> {
+    if fs::read(data.join("settings")).is_ok_and(|settings| settings.is_empty()) {
+        eprintln!("fatal: the settings are empty");
+        process::exit(1);
+    }
+
+    let aside = data.join(format!("settings.{}", process::id()));
+    fs::write(data.join("banner"), "hello")?;
+    fs::write(&aside, "size = 1")?;
+    fs::rename(aside, data.join("settings"))?;
+    File::open(data)?.sync_all()
+}
+
 struct Store {
     keys: PathBuf,
     /// It stays open, because a fault may take all free descriptors.
@@ -85,6 +107,17 @@ impl Store {
         File::create(mark(restarts))?;
         // This also saves a rename that a kill has left unsynced, before anybody reads it.
         File::open(&data)?.sync_all()?;
+
+        if is_on("two-copies") {
+            let whole = longer_copy();
+            for copy in COPIES {
+                fs::write(Path::new(&data).join(copy), &whole)?;
+                File::open(Path::new(&data).join(copy))?.sync_all()?;
+            }
+        }
+        if is_on("fragile-settings") {
+            save_settings(Path::new(&data))?;
+        }
 
         let keys = PathBuf::from(env::var("KEYS").unwrap_or(data));
         Ok(Store {
@@ -125,6 +158,13 @@ impl Store {
             return Err(io::ErrorKind::HostUnreachable.into());
         }
 
+        if is_on("two-copies") {
+            let copy = longer_copy();
+            let mut writes = copy.lines().filter_map(|line| line.split_once(' '));
+            let last = writes.rfind(|(written, _)| *written == key);
+            return Ok(last.map_or("null", |(_, value)| value).into());
+        }
+
         let text = match fs::read(self.file(key)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             result => result?,
@@ -140,6 +180,12 @@ impl Store {
             return Err(io::ErrorKind::ReadOnlyFilesystem.into());
         }
         self.writes += 1;
+
+        if is_on("two-copies") {
+            let line = format!("{key} {}", String::from_utf8_lossy(value));
+            let mut files = ["requests"].into_iter().chain(COPIES);
+            return files.try_for_each(|file| append(&format!("{}/{file}", variable("DATA")), &line));
+        }
 
         let sync = |file: &File| {
             if is_on("no-sync") {

@@ -19,6 +19,7 @@ use rand::rngs::StdRng;
 
 use super::attributes::hand_over;
 use super::authors::Author;
+use super::call_log::{self, CallLog, Outcome, Tracer};
 use super::lost::Lost;
 use super::model::{DiskModel, Loss};
 use super::names::Names;
@@ -79,6 +80,8 @@ impl Open {
 /// File of a step.
 pub(super) enum Subject<'a> {
     File(Id),
+    /// A file, and the bytes that are written.
+    Bytes(Id, Range<u64>),
     Name(&'a Name),
     /// The old and the new name.
     Renamed(&'a Name, &'a Name),
@@ -103,6 +106,9 @@ pub(super) struct Files {
     pub(super) learned: Mutex<Option<Learned>>,
     /// Traps by their owners, each with the number that it has for this disk.
     pub(super) traps: Mutex<BTreeMap<u64, (u16, Arc<Trap>)>>,
+    pub(super) calls: Mutex<CallLog>,
+    /// Set if calls get their stacks.
+    pub(super) tracer: OnceLock<Tracer>,
     /// True if the node is a container.
     pub(super) has_container: AtomicBool,
     /// Source of the root of this node's container.
@@ -133,6 +139,8 @@ impl Files {
             syncs_alone: AtomicBool::new(false),
             learned: Mutex::default(),
             traps: Mutex::default(),
+            calls: Mutex::default(),
+            tracer: OnceLock::new(),
             has_container: AtomicBool::new(false),
             container: overlay::root_source(folder),
             written: Mutex::default(),
@@ -221,36 +229,72 @@ impl Files {
         }
     }
 
-    /// Learns of a step, and asks the traps what happens to it. `None` if it may go on, and else the owner of
+    /// Logs a step of a thread, and asks the traps what happens to it. `None` if it may go on, and else the owner of
     /// the trap that acts.
     pub(super) fn step(
         &self,
+        thread: u32,
         author: Author,
         call: DiskCall,
         subject: &Subject<'_>,
     ) -> Option<(u64, Passage)> {
         let faults = self.faults_of(author);
-        let mut learned = lock(&faults.learned);
-        let learned = learned.as_mut()?;
-        let names = self.names();
-        let (path, from) = match subject {
-            Subject::File(id) => (names.tree.shown_paths(*id).pop()?, None),
-            Subject::Name(name) => (names.tree.shown(name)?, None),
-            Subject::Renamed(from, to) => (names.tree.shown(to)?, names.tree.shown(from)),
-        };
-        drop(names);
-        if from
-            .iter()
-            .chain([&path])
-            .any(|path| path.starts_with(WORK))
-        {
-            return None;
+        let mut entry = self.log_entry(thread, call, subject)?;
+
+        let trapped = faults.ask_traps(&entry);
+        match trapped {
+            Some((_, Passage::Held)) => entry.outcome = Outcome::Held,
+            Some(_) => entry.outcome = Outcome::Unfinished,
+            None => {}
         }
-        let step = learned.step(call, path, from.as_deref());
-        let traps = lock(&faults.traps);
-        let mut passages =
-            (traps.iter()).map(|(owner, (disk, trap))| (*owner, trap.pass(*disk, &step)));
-        passages.find(|(_, passage)| *passage != Passage::Free)
+
+        entry.callers = faults.tracer.get().and_then(|tracer| tracer.trace(&entry));
+        lock(&faults.calls).push(entry);
+        trapped
+    }
+
+    /// Logs the kernel's write of pages that a program has changed through a memory map.
+    pub(super) fn log_write_back(&self, opened: &Open, bytes: Range<u64>) {
+        if let Some(entry) = self.log_entry(0, DiskCall::Write, &Subject::Bytes(opened.id, bytes)) {
+            lock(&self.faults_of(opened.author).calls).push(entry);
+        }
+    }
+
+    /// Returns `None` for a removed file, and for the work of a container's overlay.
+    fn log_entry(
+        &self,
+        thread: u32,
+        call: DiskCall,
+        subject: &Subject<'_>,
+    ) -> Option<call_log::Entry> {
+        let tree = &self.names().tree;
+        let path = match subject {
+            Subject::File(id) | Subject::Bytes(id, _) => tree.shown_paths(*id).pop()?,
+            Subject::Name(name) | Subject::Renamed(_, name) => tree.shown(name)?,
+        };
+
+        let mut entry = call_log::Entry::new(call, path, thread);
+        match subject {
+            Subject::Bytes(_, bytes) => entry.bytes = Some(bytes.clone()),
+            Subject::Renamed(from, _) => entry.from = tree.shown(from),
+            Subject::File(_) | Subject::Name(_) => {}
+        }
+
+        let is_work = |path: &PathBuf| path.starts_with(WORK);
+        let is_of_overlay = is_work(&entry.path) || entry.from.as_ref().is_some_and(is_work);
+        (!is_of_overlay).then_some(entry)
+    }
+
+    fn ask_traps(&self, entry: &call_log::Entry) -> Option<(u64, Passage)> {
+        let mut learned = lock(&self.learned);
+        let step = learned
+            .as_mut()?
+            .step(entry.call, entry.path.clone(), entry.from.as_deref());
+
+        lock(&self.traps)
+            .iter()
+            .map(|(owner, (disk, trap))| (*owner, trap.pass(*disk, &step)))
+            .find(|(_, passage)| *passage != Passage::Free)
     }
 
     /// Calls a function with the path of a file below the mount. The file cannot move meanwhile.

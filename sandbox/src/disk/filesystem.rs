@@ -52,7 +52,7 @@ macro_rules! or_reply {
 /// Leaves the function if a trap fails this step or holds it.
 macro_rules! step {
     ($kernel:expr, $thread:expr, $author:expr, $call:ident, $subject:expr, $reply:ident) => {
-        if let Some(trapped) = $kernel.0.step($author, DiskCall::$call, &$subject) {
+        if let Some(trapped) = $kernel.0.step($thread, $author, DiskCall::$call, &$subject) {
             return $kernel.refuse(trapped, $thread, $author, move || $reply.error(Errno::EIO));
         }
     };
@@ -116,8 +116,12 @@ impl Kernel {
         done: impl FnOnce(io::Result<()>) + Send + 'static,
     ) {
         let files = self.0.clone();
-        if let Some(trapped) = files.step(opened.author, DiskCall::Sync, &Subject::File(opened.id))
-        {
+        if let Some(trapped) = files.step(
+            thread,
+            opened.author,
+            DiskCall::Sync,
+            &Subject::File(opened.id),
+        ) {
             if trapped.1 == Passage::Fails {
                 opened.fail(bytes);
             }
@@ -139,10 +143,11 @@ impl Kernel {
                     .waits_for_sync(fate, || files.faults_of(opened.author).rules.stalls(&paths))?;
             }
             fate.result().inspect_err(|_| opened.fail(bytes.clone()))?;
-            match fate.lies {
-                true => Ok(()),
-                false => files.sync(&opened, bytes, only_data),
+            if fate.lies {
+                return Ok(());
             }
+            lock(&files.faults_of(opened.author).calls).finish_sync(thread);
+            files.sync(&opened, bytes, only_data)
         };
         let work = move || done(sync());
         match fate.holds_up() {
@@ -297,7 +302,7 @@ impl Filesystem for Kernel {
                 request.pid(),
                 author,
                 Truncate,
-                Subject::File(id.0),
+                Subject::Bytes(id.0, length..length),
                 reply
             );
             let before = or_reply!(self.0.names().tree.attributes(id.0), reply).size;
@@ -577,9 +582,15 @@ impl Filesystem for Kernel {
         if flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
             or_reply!(self.0.at(id.0, attributes::drop_privileges), reply);
         }
+        let written = offset..offset + data.len() as u64;
         let fate = match flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
-            // On a shared disk no rule acts here, because the kernel would report the error to any container.
-            true => self.fate(None, Call::WriteBack, id.0),
+            true => {
+                if let Ok(opened) = self.0.opened(handle.0) {
+                    self.0.log_write_back(&opened, written);
+                }
+                // On a shared disk no rule acts here, because the kernel would report the error to any container.
+                self.fate(None, Call::WriteBack, id.0)
+            }
             false => {
                 // A write-back is no step. The end of a process waits for it, so no trap may hold it.
                 let author = or_reply!(self.0.opened(handle.0), reply).author;
@@ -588,7 +599,7 @@ impl Filesystem for Kernel {
                     request.pid(),
                     author,
                     Write,
-                    Subject::File(id.0),
+                    Subject::Bytes(id.0, written),
                     reply
                 );
                 self.fate(author, Call::Write, id.0)

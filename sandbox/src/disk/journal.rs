@@ -102,6 +102,11 @@ impl Journal {
         self.entries.push_back(entry);
     }
 
+    /// Returns the entries, the oldest first. They stay in the journal.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter()
+    }
+
     /// Returns the newest entry with such a step.
     pub(super) fn newest(&mut self, is_it: impl Fn(&Step) -> bool) -> Option<&mut Entry> {
         self.entries.iter_mut().rfind(|entry| is_it(&entry.step))

@@ -1,14 +1,18 @@
 //! Record of a power loss: which files lost what.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use super::model::DiskModel;
+use super::patterns::pattern;
 
 /// Changes that one record lists. It counts the others.
 const MOST_LISTED: usize = 50;
+/// Patterns of damaged files that one record has.
+const MOST_DAMAGED: usize = 200;
 /// Changes that a sentence names.
 const MOST_NAMED: usize = 3;
 
@@ -23,6 +27,9 @@ pub struct Lost {
     pub files: Vec<LostChange>,
     /// Number of further changes that `files` has no room for.
     pub unlisted: u64,
+    /// One damaged file for each [`pattern`], the worst first. A file goes by the last name that it had before the loss.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damaged: Vec<String>,
 }
 
 /// Lost change of one file or folder.
@@ -73,7 +80,7 @@ pub(super) fn text(path: &Path) -> String {
 
 impl LostChange {
     /// Returns a lower number for a change that explains more failures.
-    fn rank(&self) -> u8 {
+    pub fn rank(&self) -> u8 {
         match self.lost {
             Change::Data {
                 length_after: 0, ..
@@ -106,7 +113,11 @@ impl fmt::Display for LostChange {
 }
 
 impl Lost {
-    pub(super) fn new(changes: Vec<LostChange>) -> Lost {
+    /// Takes the changes, each with the last name of its file.
+    pub(super) fn new(mut changes: Vec<(LostChange, String)>) -> Lost {
+        changes.sort_by_key(|(change, _)| change.rank());
+        let (changes, damaged): (Vec<LostChange>, Vec<String>) = changes.into_iter().unzip();
+
         let mut lost = Lost::default();
         for change in &changes {
             match change.lost {
@@ -114,11 +125,17 @@ impl Lost {
                 _ => lost.names += 1,
             }
         }
-        lost.list(changes);
+        lost.list(changes, damaged);
         lost
     }
 
-    fn list(&mut self, changes: Vec<LostChange>) {
+    fn list(&mut self, changes: Vec<LostChange>, damaged: Vec<String>) {
+        let mut patterns = HashSet::new();
+        self.damaged.extend(damaged);
+        self.damaged
+            .retain(|path| patterns.insert(pattern(path.as_ref())));
+        self.damaged.truncate(MOST_DAMAGED);
+
         self.files.extend(changes);
         self.files.sort_by_key(LostChange::rank);
         self.unlisted += self.files.len().saturating_sub(MOST_LISTED) as u64;
@@ -130,7 +147,7 @@ impl Lost {
         self.pages += other.pages;
         self.names += other.names;
         self.unlisted += other.unlisted;
-        self.list(other.files);
+        self.list(other.files, other.damaged);
     }
 
     /// Returns whether nothing was lost.
@@ -162,10 +179,13 @@ mod tests {
 
     #[test]
     fn a_record_is_bounded_and_names_an_emptied_file_first() {
-        let change = |path: String, lost| LostChange {
-            path,
-            lost,
-            models: vec![DiskModel::Posix],
+        let change = |path: String, lost| {
+            let change = LostChange {
+                path: path.clone(),
+                lost,
+                models: vec![DiskModel::Posix],
+            };
+            (change, path)
         };
         let created = (0..1000).map(|number| change(format!("f{number}"), Change::Creation));
         let mut lost = Lost::new(created.collect());
@@ -183,6 +203,7 @@ mod tests {
             lost.to_string(),
             "all data of a\\nb, the creation of f0, the creation of f1 and 998 more changes"
         );
+        assert_eq!(lost.damaged, ["f0", "a\nb"]);
         let stored = serde_json::to_string(&lost).unwrap();
         assert!(stored.contains(r#"{"path":"f0","lost":"creation","models":["posix"]}"#));
         assert_eq!(serde_json::from_str::<Lost>(&stored).unwrap(), lost);

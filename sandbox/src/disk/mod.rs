@@ -8,6 +8,7 @@
 
 mod attributes;
 mod authors;
+mod call_log;
 mod caller;
 mod files;
 mod filesystem;
@@ -16,6 +17,7 @@ mod lost;
 mod model;
 mod names;
 pub(crate) mod overlay;
+mod patterns;
 mod replaced;
 mod rules;
 mod shared;
@@ -31,6 +33,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Instant;
 
 use fuser::{BackgroundSession, Config, FopenFlags, MountOption, Notifier, Session, SessionACL};
 use nix::mount::{MntFlags, umount2};
@@ -38,12 +41,15 @@ use nix::mount::{MntFlags, umount2};
 use crate::isolation;
 use crate::util::sync::lock;
 use crate::util::temporary;
+use call_log::Tracer;
 use files::Files;
 use filesystem::Kernel;
 use shared::Share;
 
+pub use call_log::{Callers, LoggedCall, Outcome, StackFrame, WHOLE_DISK};
 pub use lost::{Change, Lost, LostChange};
 pub use model::{DiskModel, Loss};
+pub use patterns::pattern;
 pub use rules::{Call, Rule, Trouble};
 pub use shared::Written;
 pub use steps::{DiskCall, Step, StepKind};
@@ -140,6 +146,43 @@ impl Disk {
             .iter()
             .flat_map(|(disk, author)| disk.names_as(*author).settle_where(&is_chosen))
             .collect()
+    }
+
+    /// Makes the chosen files durable: their data, all their names, and the directories above them. A file goes by the last
+    /// name that it had, as in [`Lost::damaged`].
+    pub fn spare(&self, is_chosen: impl Fn(&Path) -> bool) {
+        for (disk, author) in self.files.with_shared() {
+            disk.names_as(author).spare(&is_chosen);
+        }
+    }
+
+    /// Lets the next power loss copy each file to this directory before it takes its data, if the model would also have
+    /// allowed the file to stay intact.
+    pub fn copy_intact_files_to(&self, directory: PathBuf) {
+        self.files.names().intact_files = Some(directory);
+    }
+
+    /// Takes the stacks of the calls on files with these [patterns](pattern) from now on. `take` gets a thread that
+    /// waits for the disk, and must not wait for that thread.
+    pub fn trace(
+        &self,
+        patterns: Vec<String>,
+        take: impl Fn(u32) -> Callers + Send + Sync + 'static,
+    ) {
+        self.files
+            .tracer
+            .get_or_init(|| Tracer::new(patterns, take));
+    }
+
+    /// Empties the log of calls after a `crash`. Returns the last calls on these files with the syncs between them, and the
+    /// calls on either side of a trap that has stopped the disk.
+    pub fn take_calls(&self, files: &[PathBuf], crash: Instant) -> Vec<LoggedCall> {
+        let is_trapped = lock(&self.files.traps)
+            .values()
+            .any(|(number, trap)| trap.has_stopped(*number));
+
+        let log = std::mem::take(&mut *lock(&self.files.calls));
+        log.excerpt(files, is_trapped, crash)
     }
 
     /// Records from now on which volumes the node's container writes.

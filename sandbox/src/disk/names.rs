@@ -39,6 +39,8 @@ pub(super) struct Names {
     last_sync: Instant,
     /// Time until which syncs have committed the journal, in the models that have one.
     committed: Instant,
+    /// Directory to which the next power loss copies each file before it takes its data.
+    pub(super) intact_files: Option<PathBuf>,
 }
 
 impl Names {
@@ -52,6 +54,7 @@ impl Names {
             emptied: HashSet::new(),
             last_sync: Instant::now(),
             committed: Instant::now(),
+            intact_files: None,
         }
     }
 
@@ -374,6 +377,51 @@ impl Names {
         settled
     }
 
+    /// Makes the author's chosen files durable: their data, all their names, and the directories above them.
+    pub(super) fn spare(&mut self, is_chosen: &dyn Fn(&Path) -> bool) {
+        let mut spared = self.last_names();
+        spared.retain(|_, path| is_chosen(path));
+
+        let mut above: HashSet<Name> = HashSet::new();
+        for (file, unsynced) in self.tree.files(self.author) {
+            if spared.contains_key(&file) {
+                *lock(unsynced) = Unsynced::default();
+                above.extend(self.tree.names_above(file).skip(1).cloned());
+            }
+        }
+
+        let entries = self.journal.with_earlier(|entry| {
+            let file = entry.step.files().next();
+            let is_spared = file.is_some_and(|file| spared.contains_key(&file));
+            entry.author == self.author
+                && (is_spared || entry.step.names().any(|name| above.contains(name)))
+        });
+        self.commit(entries);
+    }
+
+    /// Returns the name of each file with unsynced changes. One that was removed or replaced has the last one that it had.
+    fn last_names(&self) -> HashMap<Id, PathBuf> {
+        let mut names = HashMap::new();
+        for Entry { step, record, .. } in self.journal.iter() {
+            if let Some((path, change)) = record {
+                let last = match change {
+                    Change::Rename { to } => to,
+                    _ => path,
+                };
+                names.extend(step.files().map(|file| (file, PathBuf::from(last))));
+            }
+        }
+
+        for (file, unsynced) in self.tree.files(self.author) {
+            if (names.contains_key(&file) || !lock(unsynced).is_empty())
+                && let Some(path) = self.tree.shown_paths(file).into_iter().min()
+            {
+                names.insert(file, path);
+            }
+        }
+        names
+    }
+
     /// Takes what is not durable, and forgets all files.
     pub(super) fn lose_power(&mut self, loss: Loss, rng: &mut StdRng) -> io::Result<Lost> {
         let lost = self.lose_own_changes(loss, rng)?;
@@ -396,6 +444,14 @@ impl Names {
     /// Takes the author's changes that are not durable. Those of other containers stay unsynced.
     pub(super) fn lose_own_changes(&mut self, loss: Loss, rng: &mut StdRng) -> io::Result<Lost> {
         self.age();
+        let last_names = self.last_names();
+        let named = |file: Option<Id>, change: LostChange| {
+            let last = file.and_then(|file| last_names.get(&file));
+            let last = last.map_or(change.path.clone(), |path| text(path));
+            (change, last)
+        };
+        let intact_files = self.intact_files.take();
+
         let entangled = self.journal.entangled(self.author, self.foreign_files());
         self.commit(entangled);
 
@@ -433,10 +489,17 @@ impl Names {
                     .read(true)
                     .write(true)
                     .open(self.tree.path(id)?)?;
-                let lost = unsynced.lose(&file, &crash, rng)?;
-                changes.extend(
-                    lost.map(|(lost, on_ext4)| self.record(text(&path), lost, [true, on_ext4])),
-                );
+                if let Some(directory) = &intact_files
+                    && self.can_survive_alone(id, &unsynced, &entries)
+                {
+                    // Without the copy, this file's damage stays as it is.
+                    let _ = copy_to(&self.tree.path(id)?, &directory.join(&path));
+                }
+
+                if let Some((lost, on_ext4)) = unsynced.lose(&file, &crash, rng)? {
+                    let change = self.record(text(&path), lost, [true, on_ext4]);
+                    changes.push(named(Some(id), change));
+                }
             }
         }
         for Entry {
@@ -444,13 +507,31 @@ impl Names {
         } in entries
         {
             let possible = [at > self.committed, at > ext4_committed];
-            changes.extend(record.map(|(path, lost)| self.record(path, lost, possible)));
+            if let Some((path, lost)) = record {
+                changes.push(named(
+                    step.files().next(),
+                    self.record(path, lost, possible),
+                ));
+            }
             for file in step.files() {
                 self.new.remove(&file);
                 self.tree.unpin(file);
             }
         }
         Ok(Lost::new(changes))
+    }
+
+    /// Returns true if the model lets a file keep all its data, although these entries of the journal are `lost`.
+    fn can_survive_alone(&self, file: Id, unsynced: &Unsynced, lost: &[Entry]) -> bool {
+        let is_own = |entry: &&Entry| matches!(entry.step, Step::Resized(id) if id == file);
+        let mut later = lost.iter().skip_while(is_own);
+        let Some(first) = later.next() else {
+            return true;
+        };
+
+        // A new length that is an entry of the journal cannot pass an earlier one.
+        let has_grown = self.model == DiskModel::Ext4 && unsynced.grown >= Some(first.at);
+        !has_grown && !later.any(|entry| is_own(&entry))
     }
 
     /// Returns the record of a lost change. The flags say whether `journaled` and `ext4` allow that loss.
@@ -492,4 +573,11 @@ impl Names {
         self.emptied.clear();
         self.tree.clear();
     }
+}
+
+fn copy_to(file: &Path, copy: &Path) -> io::Result<()> {
+    fs::create_dir_all(copy.parent().unwrap_or(copy))?;
+    fs::copy(file, copy).map(drop).inspect_err(|_| {
+        let _ = fs::remove_file(copy);
+    })
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use super::patterns::pattern;
 use crate::util::word::word_enum;
 
 /// Most patterns of names that a disk tells apart. A program may make up ever new names without digits.
@@ -91,71 +92,9 @@ impl Learned {
     }
 }
 
-/// Returns a glob pattern that matches the path, and those that differ only in numbers and random letters.
-fn pattern(path: &Path) -> String {
-    let mut out = String::new();
-    let mut push = |letter: char| {
-        if letter != '*' || !out.ends_with('*') {
-            out.push(letter);
-        }
-    };
-    let text = path.to_string_lossy();
-    for piece in text.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric()) {
-        let word = piece.trim_end_matches(|letter: char| !letter.is_ascii_alphanumeric());
-        // `tmp123` keeps its letters, but `00a1ff` and `Xk3b9Q` do not.
-        let stem = word.trim_end_matches(|letter: char| letter.is_ascii_digit());
-        let is_hex = stem != word && stem.chars().all(|letter| letter.is_ascii_hexdigit());
-        let is_random = is_hex || stem.contains(|letter: char| letter.is_ascii_digit());
-        stem.chars().filter(|_| !is_random).for_each(&mut push);
-        if is_random || stem != word {
-            push('*');
-        }
-        // The others have a meaning in patterns or in `--nemesis`.
-        let plain = |sign| if "/._-@".contains(sign) { sign } else { '*' };
-        piece[word.len()..].chars().map(plain).for_each(&mut push);
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
-    use rand::rngs::StdRng;
-    use rand::{RngExt as _, SeedableRng as _};
-
     use super::*;
-
-    #[test]
-    fn numbers_and_random_letters_do_not_make_new_kinds() {
-        for (path, wanted) in [
-            (
-                "member/snap/0000000000000002-00000000000013af.snap",
-                "member/snap/*-*.snap",
-            ),
-            ("member/snap/tmp482910", "member/snap/tmp*"),
-            ("pg_wal/00000001000000000000000A", "pg_wal/*"),
-            (
-                "db/#innodb_redo/#ib_redo12_tmp",
-                "db/*innodb_redo/*ib_redo*_tmp",
-            ),
-            ("nodes.conf.Xk3b9Q", "nodes.conf.*"),
-        ] {
-            assert_eq!(pattern(Path::new(path)), wanted);
-        }
-    }
-
-    #[test]
-    fn every_path_matches_its_own_pattern() {
-        let letters: Vec<char> = "ab9F0*?[]/._- ,:\u{e4}".chars().collect();
-        let mut rng = StdRng::seed_from_u64(1);
-        for _ in 0..5000 {
-            let length = rng.random_range(1..12);
-            let path: String = (0..length)
-                .map(|_| letters[rng.random_range(0..letters.len())])
-                .collect();
-            let glob = glob::Pattern::new(&pattern(Path::new(&path))).unwrap();
-            assert!(glob.matches(&path), "{path} and {glob}");
-        }
-    }
 
     #[test]
     fn a_rename_shows_whether_its_file_was_synced() {

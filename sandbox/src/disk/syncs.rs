@@ -9,10 +9,13 @@ use std::sync::Arc;
 
 use fuser::{INodeNo, Notifier};
 
+use super::call_log::{Entry, WHOLE_DISK};
 use super::caller::Caller;
 use super::files::Files;
 use super::rules::{Call, Fate};
+use super::steps::DiskCall;
 use super::unsynced::WHOLE;
+use crate::util::sync::lock;
 
 /// Handle of a disk for the threads that answer system calls. `thread` is always the id of the calling thread.
 #[derive(Clone)]
@@ -26,7 +29,7 @@ pub struct Syncs {
 pub(crate) struct Stall {
     files: Arc<Files>,
     path: PathBuf,
-    caller: Caller,
+    thread: u32,
 }
 
 impl Stall {
@@ -37,8 +40,17 @@ impl Stall {
             ..Fate::default()
         };
         let stalls = || self.files.rules.stalls(&[&self.path]);
+
+        // Without this entry, a crash during the stall would look as if the program had not asked for a sync.
+        lock(&self.files.calls).push(Entry::new(DiskCall::Sync, self.path.clone(), self.thread));
+
         // The kernel does not run the call of a killed thread.
-        let _ = self.caller.waits_for_sync(fate, stalls);
+        if Caller::new(self.thread)
+            .waits_for_sync(fate, stalls)
+            .is_ok()
+        {
+            lock(&self.files.calls).withdraw_sync(self.thread);
+        }
     }
 }
 
@@ -62,7 +74,7 @@ impl Syncs {
         rules.begins_to_stall(&path).then(|| Stall {
             files: self.files.clone(),
             path,
-            caller: Caller::new(thread),
+            thread,
         })
     }
 
@@ -71,6 +83,8 @@ impl Syncs {
     /// # Errors
     /// A fault fails the call, or the caller was killed while it waited.
     pub(crate) fn sync_all(&self, thread: u32) -> io::Result<()> {
+        lock(&self.files.calls).push(Entry::new(DiskCall::Sync, WHOLE_DISK.into(), thread));
+
         // Pages that were changed through a memory map are still in the kernel. It writes them before it drops them.
         for id in self.files.mappable(None) {
             // An error means that the kernel no longer has the file.
@@ -102,6 +116,9 @@ impl Syncs {
                     unsynced.fail(WHOLE);
                 }
             });
+        }
+        if !fails && !fate.lies {
+            lock(&self.files.calls).finish_sync(thread);
         }
         fate.result()
     }

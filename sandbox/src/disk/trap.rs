@@ -114,6 +114,11 @@ impl Trap {
         matches!(*lock(&self.state), State::Sprung(_))
     }
 
+    /// Returns true if it has stopped the disk with this number.
+    pub(super) fn has_stopped(&self, disk: u16) -> bool {
+        matches!(&*lock(&self.state), State::Sprung(sprung) if sprung.disk == disk && sprung.means != Means::Error)
+    }
+
     /// Keeps it from springing. Returns the place if it has sprung already.
     pub fn disarm(&self) -> Option<Sprung> {
         match &mut *lock(&self.state) {

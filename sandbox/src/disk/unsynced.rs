@@ -78,7 +78,7 @@ pub(super) struct Unsynced {
     /// Length of the file as programs see it.
     newest: u64,
     /// Time at which it last grew.
-    grown: Option<Instant>,
+    pub(super) grown: Option<Instant>,
     resizes: VecDeque<Resize>,
     /// Times of the writes that made it longer, with the new lengths.
     appends: VecDeque<(Instant, u64)>,

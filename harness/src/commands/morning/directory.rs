@@ -11,6 +11,7 @@ use crate::nemesis::portable;
 use crate::report;
 pub use crate::store::campaign::SCHEDULE;
 use crate::store::campaign::{BUG_REPORT, FINDING};
+use crate::store::inspection::{DATA, PROOF, SCRIPT};
 use crate::store::plan::Plan;
 use crate::store::{self, cannot_write, logs};
 use crate::util::exit::{self, Error};
@@ -94,18 +95,66 @@ pub fn describe(finding: &Finding, directory: &Path) -> Result<(), Error> {
     }
 }
 
+/// Copies the finding's proof from the run in `out` that has made it, unless the directory has it already.
+///
+/// # Errors
+/// Exit code 73 if a file cannot be written.
+pub fn attach_proof(finding: &Finding, out: &Path, directory: &Path) -> Result<(), Error> {
+    let run = finding
+        .examination
+        .inquiry()
+        .and_then(|inquiry| inquiry.run());
+    let copy = directory.join(PROOF);
+
+    // The script is written last, so a proof that has it is complete.
+    let is_attached = copy.join(SCRIPT).exists();
+    let attach = || -> io::Result<()> {
+        let Some(run) = run else {
+            // An examination that has begun again has no proof yet.
+            return if is_attached {
+                files::remove(&copy)
+            } else {
+                Ok(())
+            };
+        };
+
+        let proof = out
+            .join(Path::new(run).file_name().unwrap_or_default())
+            .join(PROOF);
+        let modified = |proof: &Path| {
+            proof
+                .join(SCRIPT)
+                .metadata()
+                .and_then(|script| script.modified())
+                .ok()
+        };
+        if modified(&proof) <= modified(&copy) {
+            return Ok(());
+        }
+
+        files::remove(&copy.join(DATA))?;
+        files::copy_all(&proof.join(DATA), &copy.join(DATA))?;
+        fs::copy(proof.join(SCRIPT), copy.join(SCRIPT)).map(drop)
+    };
+    attach().map_err(|error| cannot_write(&copy, &error))
+}
+
 /// Returns true if the directory has a copy of this run. The run itself may have been thinned out since.
 pub(super) fn has_copy(directory: &Path, run: &Path) -> bool {
     let plan = |directory: &Path| store::read_json::<Plan>(&directory.join(store::PLAN)).ok();
     plan(directory).is_some_and(|copied| Some(copied) == plan(run))
 }
 
-/// Replaces the directory's content by a run's own files and its logs. The nodes' data may hold anything, and stays out.
+/// Replaces all in the directory but its proof by a run's own files and its logs. The nodes' data may hold anything, and stays out.
 ///
 /// `twin` is the directory of another finding of this run. They share its files, so that a large log takes its space once.
 pub(super) fn copy_run(run: &Path, directory: &Path, twin: Option<&Path>) -> Result<(), Error> {
     let copy = || -> io::Result<()> {
-        files::remove(directory)?;
+        for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+            if entry.file_name() != PROOF {
+                files::remove(&entry.path())?;
+            }
+        }
         fs::create_dir_all(directory.join("nodes"))?;
 
         for below in ["", "nodes/"] {

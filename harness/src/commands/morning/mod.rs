@@ -170,6 +170,8 @@ impl Morning {
             self.directories.insert(run.clone(), directory.clone());
         }
 
+        directory::attach_proof(finding, &self.out, &directory)?;
+
         // Most findings of a long memory do not change during a night.
         if copied.is_none() || finding.tonight != Default::default() {
             directory::describe(finding, &directory)?;
@@ -199,6 +201,7 @@ fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
         "symptom": finding.symptom(),
         "needs": finding.needs(),
         "controls": Vec::from_iter(controls),
+        "cause": report::cause::json(finding),
         "smallest": smallest,
         "first_seen": finding.first,
         "last_seen": finding.last,

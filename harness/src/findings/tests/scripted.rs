@@ -169,6 +169,7 @@ impl Database {
     fn run(&mut self, stimulus: &Stimulus) -> Record {
         let is_exposed = stimulus.nodes == 1
             && !stimulus.milder.keeps_unsynced
+            && !stimulus.milder.spared.has(&"wal".into())
             && stimulus.drawn_flags.contains(&"--cache=on".into());
         let mut losses = stimulus
             .schedule
@@ -193,6 +194,10 @@ fn loss(stimulus: &Stimulus) -> Record {
     let circumstances = &mut record.failures[0].circumstances;
     circumstances.faults = stimulus.nemesis.iter().cloned().collect();
     circumstances.nodes = Some(stimulus.nodes.into());
+    circumstances.damaged_files = ["wal", "log"].map(String::from).into();
+    circumstances
+        .damaged_files
+        .retain(|file| !stimulus.milder.spared.has(file));
 
     record.reproducer = Some(Box::new(Reproducer {
         plan: BASE.with(stimulus.clone()),

@@ -9,6 +9,7 @@ use checker::terminal;
 
 use crate::findings::{Claim, Finding};
 use crate::report::account::words;
+use crate::report::cause;
 use crate::store::account::Account;
 use crate::store::failures::{Class, RunFailure};
 use crate::util::markdown::{block, cell};
@@ -116,11 +117,13 @@ fn expectation(failure: &RunFailure) -> &'static str {
     }
 }
 
-/// Returns what experiments have shown, and then the suspects of the run.
+/// Returns what experiments have shown, and the suspects of the run while they have proven no cause.
 fn cause(finding: &Finding) -> String {
     let account = finding.example().account.as_deref();
+    let account = account.filter(|_| finding.cause().is_none());
 
     paragraphs([
+        cause::markdown(finding, [SHOWN, OBSERVED]),
         controls(finding.examination.claims()),
         account.map(observed::suspects).unwrap_or_default(),
     ])

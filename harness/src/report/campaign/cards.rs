@@ -6,6 +6,7 @@ use std::path::Path;
 use crate::findings::{Claim, Counts, Finding, State};
 use crate::report::account::{html, words};
 use crate::report::campaign::{CampaignPage, list};
+use crate::report::cause;
 use crate::report::html::{Html, Table, code, text};
 use crate::report::stacks;
 use crate::store;
@@ -123,8 +124,12 @@ fn what_happened(failure: &RunFailure) -> String {
     )
 }
 
-/// Returns the cause of a finding. While no experiment has proven one, that is the suspects of its example.
-fn cause(finding: &Finding) -> String {
+/// Returns the suspects of a finding's example, while no experiment has proven a cause.
+fn suspects(finding: &Finding) -> String {
+    if finding.cause().is_some() {
+        return String::new();
+    }
+
     let losses = finding
         .example()
         .account
@@ -157,7 +162,7 @@ fn answers(page: &CampaignPage<'_>, finding: &Finding) -> String {
         .map(|(question, answer)| (question, answer.to_string()));
 
     let rows = [
-        ("Cause", cause(finding)),
+        ("Cause", cause::html(finding) + &suspects(finding)),
         (
             "Accepted because",
             list(entry.map(|entry| entry.reason.as_str())),

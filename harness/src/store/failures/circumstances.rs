@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use sandbox::disk::{Lost, pattern};
 use serde::{Deserialize, Serialize};
 
 use crate::os::host_info::BUILD;
@@ -44,6 +45,9 @@ pub struct Circumstances {
     /// True if the failure kept the cluster from starting.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_at_start: bool,
+    /// Patterns of the files from which power losses took something.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub damaged_files: Vec<String>,
 }
 
 impl Circumstances {
@@ -82,6 +86,7 @@ impl Circumstances {
             settings: run.plan.settings(),
             faults,
             effective,
+            damaged_files: damaged_files(run),
             clues: run
                 .ending
                 .map(|ending| ending.clues.clone())
@@ -185,6 +190,16 @@ fn harmful_faults(run: Records<'_>) -> BTreeSet<String> {
         }
     }
     faults
+}
+
+fn damaged_files(run: Records<'_>) -> Vec<String> {
+    let mut all = Lost::default();
+    for observation in run.observations {
+        if let Observation::PowerLoss { lost, .. } = observation {
+            all.add(lost.clone());
+        }
+    }
+    Vec::from_iter(all.damaged.iter().map(|path| pattern(path.as_ref())))
 }
 
 fn versions_of(run: Records<'_>) -> Option<Vec<String>> {

@@ -27,7 +27,7 @@ pub use crate::store::fault_spec::FaultSpec;
 pub use contract::{Contract, CrashModel};
 pub use limits::TimeLimits;
 pub use stimulus::{
-    Cadence, FaultPlan, MOST_KEYS, MaxDown, MilderCrashes, ScheduledFault, Stimulus,
+    Cadence, FaultPlan, MOST_KEYS, MaxDown, MilderCrashes, ScheduledFault, Spared, Stimulus,
 };
 pub use target::Target;
 

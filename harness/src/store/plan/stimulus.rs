@@ -64,6 +64,8 @@ pub struct Stimulus {
     pub fitted_limits: TimeLimits,
     /// Ways in which crashes do less harm than the contract allows.
     pub milder: MilderCrashes,
+    /// Patterns of the files whose calls get their stacks. Only a run that inspects a finding has a list.
+    pub traced_files: Option<Vec<String>>,
 
     /// True if nodes that end by themselves start again.
     pub restart_crashed: bool,
@@ -82,6 +84,32 @@ pub struct MilderCrashes {
     pub keeps_unsynced: bool,
     /// A disk model in place of the contract's.
     pub disk_model: Option<DiskModel>,
+    /// Files that become durable right before each power loss.
+    pub spared: Spared,
+}
+
+/// Files that power losses leave alone, by their [patterns](sandbox::disk::pattern).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Spared {
+    /// None.
+    #[default]
+    Nothing,
+    /// These.
+    Only(Vec<String>),
+    /// All others than these.
+    AllBut(Vec<String>),
+}
+
+impl Spared {
+    /// Returns true if the files with this pattern are spared.
+    pub fn has(&self, pattern: &String) -> bool {
+        match self {
+            Spared::Nothing => false,
+            Spared::Only(patterns) => patterns.contains(pattern),
+            Spared::AllBut(patterns) => !patterns.contains(pattern),
+        }
+    }
 }
 
 impl Stimulus {

@@ -15,7 +15,7 @@ use crate::store::calls::CommandLoad;
 use crate::store::client_load::ClientLoad;
 use crate::store::plan::{
     Cadence, Contract, CrashModel, FaultSpec, MaxDown, MilderCrashes, Origin, Plan, ScheduledFault,
-    Stimulus, Target, TimeLimits,
+    Spared, Stimulus, Target, TimeLimits,
 };
 use crate::store::promises::Promises;
 use crate::store::replication::Replication;
@@ -59,6 +59,10 @@ pub(super) struct StoredPlan {
     disk_model: DiskModel,
     #[serde(default, skip_serializing_if = "is_default")]
     keeps_unsynced: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    spared: Spared,
+    #[serde(default, skip_serializing_if = "is_default")]
+    traced_files: Option<Vec<String>>,
     #[serde(default)]
     replication: Replication,
     #[serde(default)]
@@ -218,6 +222,7 @@ impl From<Plan> for StoredPlan {
             mut drawn_settings,
             fitted_limits: _,
             milder,
+            traced_files,
             restart_crashed,
             stop_on_violation,
             stop_on_evidence,
@@ -226,6 +231,7 @@ impl From<Plan> for StoredPlan {
             kills_keep_power,
             keeps_unsynced,
             disk_model: milder_disk_model,
+            spared,
         } = milder;
         let ClientLoad {
             open_loop,
@@ -276,6 +282,8 @@ impl From<Plan> for StoredPlan {
             kill_means: acting_crash_model,
             disk_model: acting_disk_model,
             keeps_unsynced,
+            spared,
+            traced_files,
             replication,
             strict,
             promises,
@@ -405,9 +413,11 @@ impl From<StoredPlan> for Plan {
                 drawn_flags: drawn.node_flags,
                 drawn_settings: drawn.settings,
                 fitted_limits: drawn.limits,
+                traced_files: stored.traced_files,
                 milder: MilderCrashes {
                     kills_keep_power: drawn.kill_means_in_place_of.is_some(),
                     keeps_unsynced: stored.keeps_unsynced,
+                    spared: stored.spared,
                     disk_model: drawn.disk_model_in_place_of.map(|_| stored.disk_model),
                 },
                 restart_crashed: stored.restart_crashed,

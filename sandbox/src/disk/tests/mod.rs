@@ -6,6 +6,7 @@ mod like_below;
 mod like_real;
 mod power;
 mod shared;
+mod spared;
 mod survivors;
 mod syncs;
 

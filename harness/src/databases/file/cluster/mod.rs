@@ -451,6 +451,11 @@ impl Deployment for Cluster {
         self.commands.storage(node)
     }
 
+    fn data_path(&self, node: NodeId) -> Option<String> {
+        let path = self.commands.value("data", node, node);
+        path.filter(|_| self.commands.image(node).is_none())
+    }
+
     fn not_tested(&self) -> Vec<NotTested> {
         self.hosts()
             .map(|hosts| hosts.disks().not_tested())

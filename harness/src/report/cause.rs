@@ -1,0 +1,562 @@
+//! The cause of a finding in words: for the terminal, the card, `report.md` and `findings.json`.
+
+use std::path::Path;
+
+use checker::terminal;
+use sandbox::disk::{DiskCall, LoggedCall, Outcome, WHOLE_DISK};
+use serde_json::{Value, json};
+
+use crate::findings::{Finding, Gap, Inspected, RootCause};
+use crate::report::html::{self, Html, Table};
+use crate::store::inspection::{
+    CrashCalls, DATA, Damage, LARGEST_PROOF_MIB, NoProof, PROOF, Proof, SCRIPT,
+};
+use crate::util::counts::{count, counted};
+use crate::util::markdown;
+
+/// Most functions of a stack that a row of the calls shows.
+const MOST_CALLERS: usize = 4;
+/// Most changes, files or pages that a sentence lists.
+const MOST_LISTED: usize = 4;
+
+/// The way in which one output keeps names and log lines as text.
+#[derive(Clone, Copy)]
+struct Markup {
+    text: fn(&str) -> String,
+    code: fn(&str) -> String,
+}
+
+const TERMINAL: Markup = Markup {
+    text: |text| terminal::one_line(text).to_string(),
+    code: |text| format!("`{}`", terminal::one_line(text)),
+};
+const MARKDOWN: Markup = Markup {
+    text: markdown::cell,
+    code: markdown::code,
+};
+const HTML: Markup = Markup {
+    text: |text| html::text(text).to_string(),
+    code: |text| html::code(text).to_string(),
+};
+
+/// What a finding says about its cause, in one markup.
+#[derive(Default)]
+struct Statements {
+    /// Sentences that experiments have shown.
+    shown: Vec<String>,
+    /// Sentences about one run.
+    observed: Vec<String>,
+    /// The calls of that run: the time before the crash, the call, and its stack.
+    calls: Vec<[String; 3]>,
+    /// Sentences about the directory on which the node does not start.
+    proof: Vec<String>,
+    /// Sentences about what is missing.
+    gaps: Vec<String>,
+}
+
+/// Returns the sentences for a summary. There are none until an inquiry has a result.
+pub fn sentences(finding: &Finding) -> Vec<String> {
+    let said = Statements::of(finding, TERMINAL);
+    [said.shown, said.observed, said.proof, said.gaps].concat()
+}
+
+/// Returns those sentences with the calls, as lines for the terminal.
+pub fn lines(finding: &Finding) -> Vec<String> {
+    let said = Statements::of(finding, TERMINAL);
+    let width = said
+        .calls
+        .iter()
+        .map(|[_, call, _]| call.chars().count())
+        .max();
+    let width = width.unwrap_or_default();
+
+    let calls = said.calls.iter().map(|[time, call, stack]| {
+        let line = format!("  {time:>10}  {call:width$}  {stack}");
+        line.trim_end().replace('`', "")
+    });
+    [
+        said.shown,
+        said.observed,
+        calls.collect(),
+        said.proof,
+        said.gaps,
+    ]
+    .concat()
+}
+
+/// Returns the body of a section of `report.md`. The labels mark what experiments have shown, and what one run has.
+pub(super) fn markdown(finding: &Finding, [shown, observed]: [&str; 2]) -> String {
+    let said = Statements::of(finding, MARKDOWN);
+    let mut paragraphs = Vec::new();
+    let paragraph = |label: &str, sentences: &[String]| {
+        (!sentences.is_empty()).then(|| {
+            format!("{label} {}\n", sentences.join(" "))
+                .trim_start()
+                .to_owned()
+        })
+    };
+
+    paragraphs.extend(paragraph(shown, &said.shown));
+    paragraphs.extend(paragraph(observed, &said.observed));
+    if !said.calls.is_empty() {
+        let rows = said
+            .calls
+            .iter()
+            .map(|row| format!("| {} |\n", row.join(" | ")));
+        let head = "| before the crash | call | made by |\n|--:|---|---|\n";
+        paragraphs.push(head.to_owned() + &String::from_iter(rows));
+    }
+    paragraphs.extend(paragraph(shown, &said.proof));
+    paragraphs.extend(paragraph("", &said.gaps));
+    paragraphs.join("\n")
+}
+
+/// Returns the answer for a card. It is empty if there is nothing to say.
+pub fn html(finding: &Finding) -> String {
+    let said = Statements::of(finding, HTML);
+    let paragraph = |sentences: &[String]| match sentences {
+        [] => String::new(),
+        _ => format!("<p>{}</p>\n", sentences.join(" ")),
+    };
+
+    let mut out = paragraph(&said.shown) + &paragraph(&said.observed);
+    if !said.calls.is_empty() {
+        let mut table = Table::new("The last calls", &["#Before the crash", "Call", "Made by"]);
+        for row in &said.calls {
+            table.row(row.iter().map(Html::raw).collect());
+        }
+        out += &table.to_string();
+    }
+    out + &paragraph(&said.proof) + &paragraph(&said.gaps)
+}
+
+/// Returns the field `cause` of `findings.json`.
+pub fn json(finding: &Finding) -> Value {
+    let Some(cause) = finding.cause() else {
+        return Value::Null;
+    };
+    let inspection = cause.inspected.map(|inspected| &inspected.inspection);
+    let crash = inspection.and_then(|inspection| inspection.crash.as_ref());
+    let proof = inspection.and_then(|inspection| inspection.proof.as_ref()?.as_ref().ok());
+
+    json!({
+        "files": cause.sets.concat(),
+        "spared": cause.spared,
+        "functions": crash.map(functions).unwrap_or_default(),
+        "sets": cause.sets,
+        "calls": crash.map(|crash| &crash.calls[..]).unwrap_or_default(),
+        "proof": proof.map(|proof| json!({"directory": PROOF, "error": proof.error, "damage": proof.damage})),
+    })
+}
+
+impl Statements {
+    fn of(finding: &Finding, markup: Markup) -> Statements {
+        let mut said = Statements::default();
+        let Some(inquiry) = finding.examination.inquiry() else {
+            return said;
+        };
+
+        said.gaps.extend(inquiry.gap().map(|gap| match gap {
+            Gap::NoDisks => "No file is named, because no disk of Ordeal took a write. That needs FUSE, the sandbox and the fault power-loss.".to_owned(),
+            Gap::Undecided => "No file is named, because sparing files has proven nothing.".to_owned(),
+        }));
+        if let Some(cause) = inquiry.cause() {
+            said.shown = markup.experiments(&cause);
+            if let Some(inspected) = cause.inspected {
+                said.add_inspection(inspected, markup);
+            }
+        }
+        said
+    }
+
+    fn add_inspection(&mut self, inspected: &Inspected, markup: Markup) {
+        let inspection = &inspected.inspection;
+
+        if let Some(crash) = &inspection.crash {
+            self.observed = markup.observations(crash);
+            self.calls = crash.calls.iter().map(|call| markup.row(call)).collect();
+
+            if inspection.crashes > 1 {
+                let crashes = inspection.crashes;
+                self.observed
+                    .push(format!("That is one of {crashes} such crashes in the run."));
+            }
+            if !inspected.has_failed {
+                self.observed
+                    .push("That run did not fail, and no failed run was traced.".into());
+            }
+            if let Some(problem) = inspection.no_stacks
+                && crash.calls.iter().all(|call| call.stack.is_empty())
+            {
+                self.gaps
+                    .push(format!("The calls have no stacks, because {problem}."));
+            }
+        }
+
+        match &inspection.proof {
+            Some(Ok(proof)) => self.proof = markup.proof(proof),
+            Some(Err(reason)) => self.gaps.push(markup.no_proof(reason)),
+            None => {}
+        }
+    }
+}
+
+impl Markup {
+    fn experiments(self, cause: &RootCause<'_>) -> Vec<String> {
+        let Some(spared) = cause.spared else {
+            return vec!["No lost write is needed: a killed process is enough.".into()];
+        };
+
+        let files = self.names(&cause.sets.concat());
+        let mut sentences = vec![
+            format!("Had {files} been synced: {spared} fail."),
+            format!("Otherwise {} fail.", cause.baseline),
+        ];
+
+        let is_single_file = matches!(cause.sets, [set] if set.len() == 1);
+        for set in cause.sets.iter().filter(|_| !is_single_file) {
+            let files = self.names(set);
+            sentences.push(match set.len() {
+                1 => format!("The loss of {files} is enough."),
+                _ => format!(
+                    "The loss of {files} together is enough, but not that of fewer of them."
+                ),
+            });
+        }
+        sentences
+    }
+
+    fn observations(self, crash: &CrashCalls) -> Vec<String> {
+        let node = (self.text)(&crash.node);
+        let call = |call: &LoggedCall| (self.code)(&call.to_string());
+
+        let mut sentences = Vec::from_iter(match crash.around_crash_point() {
+            (Some(last), Some(next)) => Some(format!(
+                "{node} crashed between {} and {}.",
+                call(last),
+                call(next)
+            )),
+            (Some(last), None) => Some(format!("{node} crashed right after {}.", call(last))),
+            (None, Some(next)) => Some(format!("{node} crashed right before {}.", call(next))),
+            (None, None) => None,
+        });
+
+        if !crash.lost.is_empty() {
+            let changes = crash
+                .lost
+                .iter()
+                .map(|change| (self.text)(&change.to_string()));
+            sentences.push(format!("{node} lost {}.", listed(changes.collect())));
+        }
+        sentences.extend(
+            crash
+                .files
+                .iter()
+                .filter_map(|file| self.missing_sync(crash, file)),
+        );
+
+        let functions = functions(crash);
+        if !functions.is_empty() {
+            sentences.push(format!("The calls come from {}.", self.names(&functions)));
+        }
+        sentences
+    }
+
+    /// Says which sync the calls on a file lack. `None` if they do not show it.
+    fn missing_sync(self, crash: &CrashCalls, file: &str) -> Option<String> {
+        let calls = &crash.calls[..];
+        let last = |call: DiskCall, path: &str| {
+            calls.iter().rposition(|logged| {
+                logged.call == call && logged.path == path && logged.outcome == Outcome::Done
+            })
+        };
+        let is_synced_after = |position: usize, path: &str| {
+            [path, WHOLE_DISK]
+                .iter()
+                .any(|synced| last(DiskCall::Sync, synced) > Some(position))
+        };
+        let name = (self.code)(file);
+
+        let is_open =
+            |call: &LoggedCall| call.call == DiskCall::Sync && call.outcome != Outcome::Done;
+        if calls
+            .iter()
+            .rfind(|call| call.path == file)
+            .is_some_and(is_open)
+        {
+            return Some(format!("The last sync of {name} had not made it durable."));
+        }
+
+        let renamed = last(DiskCall::Rename, file);
+        if let Some(rename) = renamed
+            && let Some(from) = &calls[rename].from
+            && let Some(write) = last(DiskCall::Write, from).filter(|write| *write < rename)
+            && !is_synced_after(write, from)
+            && !is_synced_after(rename, file)
+        {
+            let from = (self.code)(from);
+            return Some(format!(
+                "{from} was written and renamed to {name} without a sync."
+            ));
+        }
+
+        if last(DiskCall::Write, file).is_some_and(|write| !is_synced_after(write, file)) {
+            return Some(format!("No sync of {name} followed its last write."));
+        }
+
+        let named = renamed
+            .max(last(DiskCall::Create, file))
+            .max(last(DiskCall::Delete, file))?;
+        let directory = Path::new(file)
+            .parent()?
+            .to_str()
+            .filter(|path| !path.is_empty());
+        (!is_synced_after(named, directory.unwrap_or("."))).then(|| {
+            let call = (self.code)(&calls[named].to_string());
+            format!("No sync of its directory followed {call}.")
+        })
+    }
+
+    fn row(self, call: &LoggedCall) -> [String; 3] {
+        let mut notes = Vec::new();
+        match (&call.bytes, call.call) {
+            (Some(bytes), DiskCall::Truncate) => {
+                notes.push(format!("to {}", counted(bytes.end, "byte")))
+            }
+            (Some(bytes), _) => notes.push(format!(
+                "bytes {} to {}",
+                count(bytes.start),
+                count(bytes.end)
+            )),
+            (None, DiskCall::Sync) if call.path == WHOLE_DISK => {
+                notes.push("the whole disk".into())
+            }
+            (None, _) => {}
+        }
+        if call.times > 1 {
+            notes.push(format!("{} times", count(call.times.into())));
+        }
+        if call.outcome == Outcome::Unfinished {
+            notes.push("without effect".into());
+        }
+
+        let time = match call.outcome {
+            Outcome::Held => "never made".into(),
+            _ => format!("{:.1} ms", call.before_us as f64 / 1000.0),
+        };
+        let callers = call.stack.iter().filter(|caller| !caller.is_runtime);
+        let callers = callers
+            .take(MOST_CALLERS)
+            .map(|caller| (self.code)(&caller.to_string()));
+
+        notes.insert(0, (self.code)(&call.to_string()));
+        [
+            time,
+            notes.join(", "),
+            Vec::from_iter(callers).join(&(self.text)(" < ")),
+        ]
+    }
+
+    fn proof(self, proof: &Proof) -> Vec<String> {
+        let data = (self.code)(&format!("{PROOF}/{DATA}"));
+        let script = (self.code)(&format!("sh {PROOF}/{SCRIPT}"));
+        let error = (self.code)(&proof.error);
+
+        let mut sentences = vec![format!(
+            "Started alone on the directory {data}, the node {error}."
+        )];
+        sentences.push(if proof.script_fails {
+            format!("{script} shows that.")
+        } else {
+            format!(
+                "{script} has its command, but did not show that error here, so it needs changes."
+            )
+        });
+
+        if !proof.damage.is_empty() {
+            let damage = proof.damage.iter().map(|damage| self.damage(damage));
+            sentences.push(format!("The directory lacks {}.", listed(damage.collect())));
+        }
+        if proof.repaired > 0 {
+            let files = counted(proof.repaired, "other file");
+            sentences.push(format!("The lost data of {files} was put back."));
+        }
+        if proof.fixed > 0 {
+            let changes = counted(proof.fixed, "other lost change");
+            sentences.push(format!("The reduction could not try {changes}."));
+        }
+        if !proof.is_finished {
+            sentences.push("The reduction was cut short, so less damage may be enough.".into());
+        }
+        sentences
+    }
+
+    fn damage(self, damage: &Damage) -> String {
+        let mut parts = Vec::new();
+        if !damage.pages.is_empty() {
+            let noun = if damage.pages.len() == 1 {
+                "page"
+            } else {
+                "pages"
+            };
+            let pages = listed(damage.pages.iter().map(u64::to_string).collect());
+            parts.push(format!("writes to {noun} {pages} (4 KiB each, from 0)"));
+        }
+        parts.extend(damage.lengths.map(|[before, after]| {
+            format!(
+                "the new length ({} bytes, not {})",
+                count(before),
+                count(after)
+            )
+        }));
+
+        format!("{} of {}", parts.join(" and "), (self.code)(&damage.path))
+    }
+
+    fn no_proof(self, reason: &NoProof) -> String {
+        let reason = match reason {
+            NoProof::TooLarge => format!("it has more than {LARGEST_PROOF_MIB} MiB"),
+            NoProof::NoCommand => {
+                "no plain command starts a container or a built-in database".into()
+            }
+            NoProof::NeedsCluster => {
+                "the node does not fail in the same way when it starts alone".into()
+            }
+            NoProof::HasSecret => "it has the value of one of your variables".into(),
+            NoProof::Error(error) => format!("of this error: {}", (self.text)(error)),
+        };
+        format!("The node's directory is not attached, because {reason}.")
+    }
+
+    fn names(self, names: &[String]) -> String {
+        listed(names.iter().map(|name| (self.code)(name)).collect())
+    }
+}
+
+/// Returns the innermost function of the program at each call that changed the files after their last syncs.
+fn functions(crash: &CrashCalls) -> Vec<String> {
+    let mut functions = Vec::new();
+    for (position, call) in crash.calls.iter().enumerate() {
+        let is_synced = crash.calls[position..].iter().any(|later| {
+            later.call == DiskCall::Sync
+                && later.outcome == Outcome::Done
+                && later.path == call.path
+        });
+        if is_synced || call.call == DiskCall::Sync {
+            continue;
+        }
+
+        let mut own = call.stack.iter().filter(|caller| !caller.is_runtime);
+        if let Some(function) = own.find_map(|caller| caller.function.as_ref())
+            && !functions.contains(function)
+        {
+            functions.push(function.clone());
+        }
+    }
+    functions
+}
+
+/// Returns `a, b and c`.
+fn listed(mut items: Vec<String>) -> String {
+    if items.len() > MOST_LISTED + 1 {
+        let more = items.split_off(MOST_LISTED).len();
+        items.push(format!("{more} more"));
+    }
+
+    match items.split_last() {
+        Some((last, others)) if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        _ => items.concat(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sandbox::disk::StackFrame;
+
+    use super::*;
+    use crate::findings::scripted::Database;
+    use crate::util::word::Word as _;
+
+    /// Reads calls such as `rename tmp meta`. A sync with `?` does not finish.
+    fn crash(calls: &str) -> CrashCalls {
+        let calls = calls.split(", ").map(|line| {
+            let words = Vec::from_iter(line.trim_end_matches('?').split(' '));
+            let caller = |function: &str, is_runtime| StackFrame {
+                function: Some(function.into()),
+                place: None,
+                is_runtime,
+            };
+
+            LoggedCall {
+                call: DiskCall::named(words[0]).unwrap(),
+                path: words[words.len() - 1].into(),
+                from: (words.len() == 3).then(|| words[1].into()),
+                bytes: None,
+                times: 1,
+                before_us: 0,
+                outcome: if line.ends_with('?') {
+                    Outcome::Unfinished
+                } else {
+                    Outcome::Done
+                },
+                is_own: true,
+                is_at_crash_point: false,
+                stack: vec![caller(words[0], true), caller("<save>", false)],
+            }
+        });
+
+        CrashCalls {
+            calls: calls.collect(),
+            ..CrashCalls::default()
+        }
+    }
+
+    #[test]
+    fn only_a_sync_that_is_really_missing_is_named() {
+        for (calls, expected) in [
+            (
+                "write t, rename t m, sync wal",
+                "`t` was written and renamed to `m` without a sync.",
+            ),
+            (
+                "write t, sync t, rename t m",
+                "No sync of its directory followed `rename t to m`.",
+            ),
+            ("write t, sync t, rename t m, sync .", ""),
+            (
+                "write m, sync m, write m",
+                "No sync of `m` followed its last write.",
+            ),
+            (
+                "write m, sync m?",
+                "The last sync of `m` had not made it durable.",
+            ),
+            ("write m, sync *", ""),
+        ] {
+            let said = TERMINAL.missing_sync(&crash(calls), "m");
+            assert_eq!(said.unwrap_or_default(), expected, "{calls}");
+        }
+    }
+
+    #[test]
+    fn names_of_files_and_functions_stay_text() {
+        let crash = crash("write <b>");
+
+        assert_eq!(functions(&crash), ["<save>"]);
+        assert_eq!(
+            HTML.row(&crash.calls[0])[1..],
+            ["<code>write &lt;b&gt;</code>", "<code>&lt;save&gt;</code>"]
+        );
+    }
+
+    #[test]
+    fn an_examination_ends_with_the_file() {
+        let night = Database::broken(1.0, 1).first_night();
+
+        assert_eq!(
+            sentences(&night.findings[0])[0],
+            "Had `wal` been synced: 0 of 6 tries fail."
+        );
+        assert_eq!(json(&night.findings[0])["files"], json!(["wal"]));
+    }
+}
