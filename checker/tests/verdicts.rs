@@ -104,7 +104,7 @@ fn an_acknowledged_write_that_nobody_ever_sees_is_a_lost_write() {
         &[WRITE_1, READ_NOTHING, READ_NOTHING].concat(),
         "lost write",
         2,
-        "only until the first write",
+        "although process 1's write of 1 had been acknowledged",
     );
 }
 
@@ -203,7 +203,7 @@ fn a_chain_of_compare_and_sets_makes_an_old_read_stale() {
         &[WRITE_1, chain, READ_1].concat(),
         "stale read",
         3,
-        "compare-and-sets had replaced it",
+        "although 2 had replaced 1",
     );
 }
 
@@ -218,10 +218,10 @@ fn of_a_long_chain_the_link_next_to_the_old_value_is_told() {
     let chain: String = (1..6).map(link).collect();
     let seen = "4 invoke read \n 4 ok read 6 \n";
     let script = [WRITE_1, &chain, seen, READ_1].concat();
-    invalid(&script, "stale read", 3, "step by step, by 2");
+    invalid(&script, "stale read", 3, "although 2 had replaced 1");
     let link = |old: u32| format!("9 invoke read \n 9 ok read {old} \n");
     let late = [WRITE_1, &chain, &link(3)].concat();
-    invalid(&late, "stale read", 3, "step by step, by 4");
+    invalid(&late, "stale read", 3, "although 4 had replaced 3");
     // The compare-and-set found a value that was written only later.
     let first = [WRITE_1, "2 invoke cas [2,3] \n 2 ok cas [2,3] \n", WRITE_2].concat();
     invalid(
@@ -230,6 +230,14 @@ fn of_a_long_chain_the_link_next_to_the_old_value_is_told() {
         1,
         "nobody had begun to write 2",
     );
+}
+
+#[test]
+fn a_key_that_is_gone_is_explained_with_its_last_write() {
+    let verdict = check(&[WRITE_1, WRITE_2, READ_NOTHING].concat());
+    let text = &verdict.violations[0].explanation;
+
+    assert!(text.contains("of 2"), "{text}");
 }
 
 #[test]
@@ -246,7 +254,7 @@ fn no_value_is_never_said_to_have_been_written() {
     let verdict = check(&[chain, READ_NOTHING].concat());
     let text = &verdict.violations[0].explanation;
     assert!(
-        text.contains("the key holds no value only until the first write"),
+        text.contains("although process 1's compare-and-set from no value to 1"),
         "{text}"
     );
     assert!(!text.contains("no value was written"), "{text}");
@@ -262,7 +270,7 @@ fn an_unknown_write_may_take_effect_at_any_later_time_or_never() {
         &[unknown, read_9, WRITE_1, READ_1, read_9].concat(),
         "stale read",
         4,
-        "was written only once",
+        "although 1 had replaced 9",
     );
     // The same applies to a write that never completes.
     valid(&["7 invoke write 9 \n", WRITE_1, READ_1, read_9].concat());

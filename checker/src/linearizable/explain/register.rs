@@ -122,7 +122,7 @@ impl Explainer<'_> {
         let unreported = essential.iter().filter(|number| !named.contains(number));
         let unreported: Vec<String> = unreported.map(|number| words.sentence(*number)).collect();
         if !unreported.is_empty() {
-            explanation += &format!(" This follows together with: {}", unreported.join(" "));
+            explanation += &format!(" The proof also needs: {}", unreported.join(" "));
         }
         if states.is_all && values.len() <= TELLABLE_STATES {
             explanation += &could_hold(&values);

@@ -125,52 +125,51 @@ impl Explainer<'_> {
             Action::Cas(..) => WRONG_CAS,
             _ => "not linearizable",
         };
-        // No operation writes the initial value. The key holds it only until the first write.
-        let once = match self.steps[first as usize].action.needs() {
-            Some(INITIAL) => self.at_first(),
-            _ => format!("{} was written only once", self.found(first)),
-        };
-        let text = format!(
-            "{} But by then {}: {once}, and compare-and-sets had replaced it, step by step, by {}.",
-            self.sentence(first),
-            self.had_ended(then),
-            self.value(then),
-        );
+        let text = self.although(first, then, then);
         Explained { name, text }
     }
 
-    /// Explains why an old value appeared after a new one had replaced it. Each argument holds two
-    /// operations on its value: the first to end and the last to start.
-    pub(super) fn crossed(
-        &self,
-        [old_ends, old_starts]: [u32; 2],
-        [new_ends, new_starts]: [u32; 2],
-    ) -> Explained {
-        let new = self.value(new_ends.min(new_starts));
-        let mut text = self.sentence(old_starts);
-        text += &format!(
-            " But by then {new} was there: {}.",
-            self.had_ended(new_ends)
-        );
-        text += &match old_ends {
-            NOBODY if self.steps[old_starts as usize].action.needs() == Some(INITIAL) => {
-                format!(" {}", begin(&self.at_first()))
-            }
-            NOBODY => format!(
-                " Compare-and-sets had made {} of {}, which the key holds only until the first write",
-                self.found(old_starts),
-                show(&self.history.initial().to_value())
+    /// Says that `late` found an old value after `newer` had ended. `replacing` has the value that replaced the old one.
+    fn although(&self, late: u32, newer: u32, replacing: u32) -> String {
+        let clause = begin(&self.words.clause(self.number(late)));
+        let had_ended = self.had_ended(newer);
+
+        let sentence = match self.steps[late as usize].action.needs() {
+            Some(INITIAL) => format!("{clause}, although {had_ended}."),
+            _ => format!(
+                "{clause}, although {} had replaced {} for good: {had_ended}.",
+                self.value(replacing),
+                self.found(late)
             ),
-            _ if new_starts == new_ends || old_ends != old_starts => format!(
-                " And {} was older: {}, before {} began at {}. It was written only once",
-                self.value(old_ends),
-                self.had_ended(old_ends),
-                self.noun(new_starts),
-                self.words.begun(self.number(new_starts))
-            ),
-            _ => format!(" And {} was written only once", self.value(old_ends)),
         };
-        text += ", so nothing could bring it back.";
+        sentence + &self.last_write(late, newer).unwrap_or_default()
+    }
+
+    /// Names the last write that was acknowledged before `late` began, if it came after `newer`. The proof does not need
+    /// it, but it tells best when the key went wrong.
+    fn last_write(&self, late: u32, newer: u32) -> Option<String> {
+        let between = self.step(newer)?.end..self.step(late)?.start;
+        let is_later_write = |at: &u32| {
+            let step = &self.steps[*at as usize];
+            step.must
+                && step.action.installs().is_some()
+                && step.start > between.start
+                && step.end < between.end
+        };
+
+        let writes = (0..self.steps.len() as u32).filter(is_later_write);
+        let last = writes.max_by_key(|at| self.steps[*at as usize].end)?;
+        Some(format!(
+            " The last write before that, of {}, was acknowledged at {}.",
+            self.value(last),
+            self.words.ended(self.number(last))
+        ))
+    }
+
+    /// Explains why `old_starts` cannot have found its value after a new one had replaced it. The second argument holds
+    /// two operations on the new value: the first to end and the last to start.
+    pub(super) fn crossed(&self, old_starts: u32, [new_ends, new_starts]: [u32; 2]) -> Explained {
+        let text = self.although(old_starts, new_ends, new_ends.min(new_starts));
         let name = match self.steps[old_starts as usize].action {
             Action::Read(_) if self.is_lost(old_starts, new_ends) => "lost write",
             Action::Read(_) => "stale read",

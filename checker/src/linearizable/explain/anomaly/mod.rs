@@ -81,9 +81,10 @@ pub(crate) fn explain_with(
                 (_, NOBODY) => false,
                 _ => end(a_starts) >= end(b_starts),
             };
-            match a_is_old {
-                true => explainer.crossed([*a_ends, *a_starts], [*b_ends, *b_starts]),
-                false => explainer.crossed([*b_ends, *b_starts], [*a_ends, *a_starts]),
+            if a_is_old {
+                explainer.crossed(*a_starts, [*b_ends, *b_starts])
+            } else {
+                explainer.crossed(*b_starts, [*a_ends, *a_starts])
             }
         }
     }
