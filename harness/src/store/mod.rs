@@ -358,12 +358,12 @@ pub fn write_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
 
 /// Writes a temporary file and renames it. Readers therefore never see an incomplete file.
 ///
-/// It masks the secrets in the verdict and in all that is for people. Other JSON and TOML is read again, and must be exact.
+/// It masks the secrets in the verdict, in the accounts and in all that is for people. Other JSON and TOML is read again, and must be exact.
 pub fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let is_data = path
         .extension()
         .is_some_and(|extension| extension == "json" || extension == "toml");
-    let bytes = if is_data && !path.ends_with(VERDICT) {
+    let bytes = if is_data && !path.ends_with(VERDICT) && !path.ends_with(ACCOUNTS) {
         bytes.into()
     } else {
         secrets::current().masked_file(path, bytes)

@@ -22,6 +22,7 @@ use crate::report::account::incidents::Found;
 use crate::report::{Run, stacks, timeline};
 use crate::store::account::{Account, Fault, Load, OfFailure, ProcessChange, Setup};
 use crate::store::observation::Observation;
+use crate::util::secrets;
 
 /// Most faults of an account.
 const MOST_FAULTS: usize = 10;
@@ -42,7 +43,7 @@ pub fn of(run: &Run, found: &Found<'_>) -> Account {
         incident.fault(),
     );
 
-    Account {
+    let mut account = Account {
         incident: incident.clone(),
         operations: operations::around(run, found),
         earlier_faults: before.len() - faults.len(),
@@ -56,7 +57,11 @@ pub fn of(run: &Run, found: &Found<'_>) -> Account {
         stacks: stacks::of_incident(run, incident),
         held: held::guarantees(run, found),
         setup: setup(run),
-    }
+    };
+
+    // Markdown escapes some letters, after which nobody could find a secret.
+    secrets::current().mask_in(&mut account);
+    account
 }
 
 /// Returns the account of each failure of a run.
