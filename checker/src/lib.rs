@@ -3,7 +3,7 @@
 //! The library opens no socket, spawns no process and reads no clock.
 //!
 //! ```
-//! use checker::{Checker, Valid, history::jsonl, linearizable::Linearizable};
+//! use checker::{AnomalyKind, Checker, Valid, history::jsonl, linearizable::Linearizable};
 //!
 //! let lines = r#"{"process":0,"type":"invoke","f":"write","key":"x","value":1}
 //! {"process":0,"type":"ok","f":"write","key":"x","value":1}
@@ -14,6 +14,7 @@
 //! let verdict = Linearizable::default().check(&recorded.history);
 //! assert_eq!(verdict.valid, Valid::No);
 //! assert_eq!(verdict.violations[0].anomaly, "stale read");
+//! assert_eq!(verdict.violations[0].kind(), Some(AnomalyKind::StaleRead));
 //! # Ok::<(), jsonl::ReadError>(())
 //! ```
 //!
@@ -27,10 +28,12 @@
 //! | `…::check_with_budget(history, factor)` | a verdict with `factor` times the usual limits of the search |
 //! | `…::check_within(history, &Meter::new(&stop))` | a verdict within a budget. Your function `stop` says when to give up; `Meter::with_threads` allows threads |
 //! | `invariants::Invariants::of(invariant).check` | a verdict on a weaker promise |
+//! | `Violation::kind` | what is wrong, as an `AnomalyKind` |
 //! | `online::Online` | takes events during a run, and reports each violation as soon as it is certain |
 //! | `promises::Promises::of` | how stale reads were, and which session guarantees held |
 //! | `linearizable::general::search`, `linearizable::general::certifies` | check a model of your own; verify an order independently |
 
+mod anomaly;
 pub mod availability;
 mod coverage;
 pub mod enough;
@@ -53,5 +56,6 @@ pub mod verdict;
 pub mod whitebox;
 mod words;
 
+pub use anomaly::AnomalyKind;
 pub use history::{Event, History, Kind, Malformed, Operation, Outcome, Process};
 pub use verdict::{Checker, Involved, NO_EVENT, Undecided, Valid, Verdict, Violation};

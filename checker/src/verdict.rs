@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use smol_str::SmolStr;
 
+use crate::anomaly::AnomalyKind;
 use crate::history::{Datum, History, Outcome, Process};
 use crate::words::transaction;
 
@@ -71,7 +72,7 @@ pub struct Violation {
     /// The key that is wrong.
     pub key: Option<SmolStr>,
     /// Name of the anomaly, for example `stale read` or `lost update`. It is `not linearizable` if
-    /// no other name fits.
+    /// no other name fits. A program that makes decisions uses [`Violation::kind`].
     pub anomaly: String,
     /// Description of the operations, and of why no order of them is possible.
     pub explanation: String,
@@ -102,6 +103,12 @@ mod event_or_null {
 }
 
 impl Violation {
+    /// Returns the kind of the anomaly. `None` if a check of the user's has named it.
+    pub fn kind(&self) -> Option<AnomalyKind> {
+        // A field for the kind would break programs that create violations.
+        AnomalyKind::named(&self.anomaly)
+    }
+
     /// Returns the event that ends the shortest wrong prefix of the history. `None` if it is not known for
     /// certain.
     pub fn exact_end(&self) -> Option<u64> {

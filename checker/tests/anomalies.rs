@@ -1,5 +1,6 @@
 //! Checks that each violation has the right name, and shows only the few calls that prove it.
 
+use checker::AnomalyKind;
 use checker::linearizable::exact::{Exact, Judged};
 use checker::models::container::Op as Thing;
 use checker::models::counter::{Counter, Op as CounterOp};
@@ -34,6 +35,7 @@ fn calls<M: Judged>(said: &[Said<M>]) -> Calls<M> {
 fn wrong<M: Judged>(model: &M, said: &[Said<M>], name: &'static str, involved: &[u32]) {
     let answer = model.exact(&calls::<M>(said));
     let calls = involved.to_vec();
+    let name = AnomalyKind::named(name).unwrap();
     assert_eq!(answer, Exact::Wrong { calls, name });
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use checker::{Checker, History, Involved, Outcome, Valid, Verdict, Violation};
+use checker::{AnomalyKind, Checker, History, Involved, Outcome, Valid, Verdict, Violation};
 use serde_json::{Value, json};
 use smol_str::SmolStr;
 
@@ -42,13 +42,13 @@ impl Wrong {
         Wrong::Stale,
     ];
 
-    fn name(self) -> &'static str {
+    fn kind(self) -> AnomalyKind {
         match self {
-            Wrong::Lost => "lost element",
-            Wrong::Resurrected => "resurrected element",
-            Wrong::Duplicated => "duplicated element",
-            Wrong::Invented => "element that nobody added",
-            Wrong::Stale => "stale read",
+            Wrong::Lost => AnomalyKind::LostElement,
+            Wrong::Resurrected => AnomalyKind::ResurrectedElement,
+            Wrong::Duplicated => AnomalyKind::DuplicatedElement,
+            Wrong::Invented => AnomalyKind::InventedElement,
+            Wrong::Stale => AnomalyKind::StaleRead,
         }
     }
 }
@@ -265,7 +265,7 @@ impl Checker for Elements {
                 .count()
         };
         let counts: BTreeMap<&str, usize> = (Wrong::ALL.into_iter())
-            .map(|wrong| (wrong.name(), count(wrong)))
+            .map(|wrong| (wrong.kind().name(), count(wrong)))
             .filter(|(_, count)| *count > 0)
             .collect();
         let last = ms(invisible.last()).unwrap_or(0.0);
@@ -346,7 +346,7 @@ fn explain(history: &History, proof: &Proof, key: &SmolStr) -> Violation {
     let operations = (numbers.into_iter().flatten())
         .map(|number| Involved::new(history, number, true))
         .collect();
-    let anomaly = proof.wrong.name();
+    let anomaly = proof.wrong.kind();
     violation(Some(key.clone()), anomaly, explanation, operations)
 }
 

@@ -6,7 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use checker::{Checker, History, Involved, Operation, Outcome, Valid, Verdict, Violation};
+use checker::{
+    AnomalyKind, Checker, History, Involved, Operation, Outcome, Valid, Verdict, Violation,
+};
 use serde_json::{Value, json};
 use smol_str::SmolStr;
 
@@ -123,11 +125,11 @@ enum Wrong {
 }
 
 impl Wrong {
-    fn name(self) -> &'static str {
+    fn kind(self) -> AnomalyKind {
         match self {
-            Wrong::Early | Wrong::Cut => "lease that ended early",
-            Wrong::Back => "lease that came back",
-            Wrong::Invented => "value that nobody put",
+            Wrong::Early | Wrong::Cut => AnomalyKind::LeaseEndedEarly,
+            Wrong::Back => AnomalyKind::LeaseCameBack,
+            Wrong::Invented => AnomalyKind::InventedValue,
         }
     }
 }
@@ -383,7 +385,7 @@ fn explain(history: &History, key: &SmolStr, found: &Contradiction) -> Violation
         ),
     };
     let operations = before.into_iter().chain([first, second]).collect();
-    let anomaly = found.wrong.name();
+    let anomaly = found.wrong.kind();
     violation(Some(key.clone()), anomaly, explanation, operations)
 }
 
@@ -405,7 +407,7 @@ impl Checker for Held {
         found.sort_by_key(|(_, found)| found.second);
         let (valid, summary) = match (found.first(), confirmed) {
             (Some((_, first)), _) => {
-                let (wrong, first) = (found.len(), first.wrong.name());
+                let (wrong, first) = (found.len(), first.wrong.kind());
                 let text = format!("Invalid: {wrong} of {leases} leases are wrong ({first}).");
                 (Valid::No, text)
             }

@@ -1,12 +1,12 @@
 //! Builds the violations that the checkers of this crate report.
 
-use checker::{Involved, NO_EVENT, Violation};
+use checker::{AnomalyKind, Involved, NO_EVENT, Violation};
 use smol_str::SmolStr;
 
 /// Returns a violation that these operations prove. The history is wrong from the last of their ends on.
 pub(crate) fn violation(
     key: Option<SmolStr>,
-    anomaly: &str,
+    anomaly: AnomalyKind,
     explanation: String,
     mut operations: Vec<Involved>,
 ) -> Violation {

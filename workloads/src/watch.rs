@@ -4,7 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checker::{Checker, Event, History, Involved, Kind, Outcome, Valid, Verdict, Violation};
+use checker::{
+    AnomalyKind, Checker, Event, History, Involved, Kind, Outcome, Valid, Verdict, Violation,
+};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
@@ -238,7 +240,7 @@ fn read(history: &History) -> (Truth, Vec<Seen>) {
 }
 
 /// Returns what is wrong with a watch: the anomaly, a sentence, and the operation that contradicts it.
-fn wrong(truth: &Truth, watch: &Seen) -> Option<(&'static str, String, Option<usize>)> {
+fn wrong(truth: &Truth, watch: &Seen) -> Option<(AnomalyKind, String, Option<usize>)> {
     let mut seen = BTreeSet::new();
     let mut last = watch.from;
     for (revision, change) in &watch.changes {
@@ -246,17 +248,21 @@ fn wrong(truth: &Truth, watch: &Seen) -> Option<(&'static str, String, Option<us
         let value = value.map_or("nothing".into(), |value| value.to_string());
         let report = format!("It reported {value} for {key} at revision {revision}");
         if !seen.insert((*revision, change.clone())) {
-            return Some(("repeated change", format!("{report} twice."), None));
+            return Some((
+                AnomalyKind::RepeatedChange,
+                format!("{report} twice."),
+                None,
+            ));
         }
         if *revision < last {
             let text = format!("{report}, after it had come to revision {last}.");
-            return Some(("change out of order", text, None));
+            return Some((AnomalyKind::ReorderedChange, text, None));
         }
         last = *revision;
         let known = truth.all.get(revision);
         if !known.is_some_and(|known| known.contains_key(change)) {
             let text = format!("{report}, which no transaction wrote there.");
-            return Some(("change that nobody made", text, None));
+            return Some((AnomalyKind::InventedChange, text, None));
         }
     }
     watch.changes.last()?;
@@ -269,7 +275,7 @@ fn wrong(truth: &Truth, watch: &Seen) -> Option<(&'static str, String, Option<us
                     "It went from revision {} to {last}, but did not report {value} for {key} at revision {revision}.",
                     watch.from
                 );
-                return Some(("missed change", text, Some(*proof)));
+                return Some((AnomalyKind::MissedChange, text, Some(*proof)));
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Names the flags that can give a better verdict: those of budgets, and of weaker promises.
 
-use checker::invariants::{Invariant, Invariants, NEGATIVE_BALANCE};
+use checker::invariants::{Invariant, Invariants};
 use checker::linearizable::Meter;
 use checker::models::ModelKind;
 use checker::{History, Undecided, Valid, Verdict};
@@ -56,11 +56,8 @@ pub fn on_convergence(history: &History, kind: ModelKind, meter: &Meter<'_>) -> 
 
 /// Returns advice for a bank whose only anomaly is a negative balance.
 pub fn on_debts(verdict: &Verdict) -> Option<String> {
-    let mut anomalies = verdict
-        .violations
-        .iter()
-        .map(|violation| &violation.anomaly);
-    let has_only_debts =
-        verdict.valid == Valid::No && anomalies.all(|name| name == NEGATIVE_BALANCE);
+    let mut anomalies = verdict.violations.iter().map(checker::Violation::kind);
+    let has_only_debts = verdict.valid == Valid::No
+        && anomalies.all(|kind| kind == Some(checker::AnomalyKind::NegativeBalance));
     has_only_debts.then(|| "if this bank allows debts, add --allow-negative-balances".into())
 }

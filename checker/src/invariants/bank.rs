@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use crate::anomaly::AnomalyKind;
 use crate::hash::Map;
 use crate::history::Datum;
 use crate::invariants::part::{Finding, Outcome, Part, Tally};
@@ -105,22 +106,32 @@ pub(super) fn judge(part: &Part<'_>, allows_debts: bool) -> Result<Outcome, Stri
             |account: &str, _| accounts.as_ref().is_some_and(|all| !all.contains(account));
         note(
             &mut strange,
-            "unexpected account",
+            AnomalyKind::UnexpectedAccount,
             balances.find(is_strange),
             "did not exist at first",
         );
         let unset = balances.find(|_, balance| balance.is_none());
-        note(&mut missing, "missing balance", unset, "has no balance");
+        note(
+            &mut missing,
+            AnomalyKind::MissingBalance,
+            unset,
+            "has no balance",
+        );
         let debtor =
             balances.find(|_, balance| !allows_debts && balance.is_some_and(i128::is_negative));
-        note(&mut negative, NEGATIVE, debtor, "has less than nothing");
+        note(
+            &mut negative,
+            AnomalyKind::NegativeBalance,
+            debtor,
+            "has less than nothing",
+        );
     }
     // A history does not record the total, but all reads must agree on it.
     let usual = most_common(&totals).filter(|_| given.is_none());
     let expected = given.or(usual.map(|(_, total)| total)).unwrap_or_default();
     for &(number, total) in totals.iter().filter(|(_, total)| *total != expected) {
         wrong.add(|| Finding {
-            anomaly: "wrong total",
+            anomaly: AnomalyKind::WrongTotal,
             operations: usual.iter().map(|(first, _)| *first).chain([number]).collect(),
             reason: match usual {
                 Some(_) => format!(
@@ -146,7 +157,7 @@ pub(super) fn judge(part: &Part<'_>, allows_debts: bool) -> Result<Outcome, Stri
 }
 
 /// Name of the anomaly that some banks allow.
-pub const NEGATIVE: &str = "negative balance";
+pub const NEGATIVE: &str = AnomalyKind::NegativeBalance.name();
 
 /// Returns the total that most reads found, and the first of these reads.
 fn most_common(totals: &[(usize, i128)]) -> Option<(usize, i128)> {

@@ -3,6 +3,7 @@
 //! A final read must be the sum of all additions that were acknowledged before it, and of any choice of the
 //! others that had begun. Earlier reads may miss any addition, but cannot count one that had not begun.
 
+use crate::anomaly::AnomalyKind;
 use crate::history;
 use crate::invariants::final_reads::FinalReads;
 use crate::invariants::part::{Finding, Outcome, Part, Tally};
@@ -53,9 +54,9 @@ pub(super) fn judge(part: &Part<'_>) -> Result<Outcome, String> {
         let is_short =
             i128::from(read.value) < due.bounds()[0] && adds.iter().all(|add| add.value >= 0);
         let anomaly = match (right, is_short) {
-            (1.., _) => "stale final read",
-            (0, true) => "lost addition",
-            (0, false) => "wrong sum",
+            (1.., _) => AnomalyKind::StaleFinalRead,
+            (0, true) => AnomalyKind::LostAddition,
+            (0, false) => AnomalyKind::WrongSum,
         };
         let finding = Finding {
             anomaly,
@@ -122,7 +123,7 @@ fn invented(initial: i128, adds: &[Counted], reads: &[Counted]) -> Tally {
         let [low, high] = bounds[adds.partition_point(|add| add.begin < read.end)];
         if !(low..=high).contains(&read.value.into()) {
             tally.add(|| Finding {
-                anomaly: "counted what nobody had added",
+                anomaly: AnomalyKind::CountedTooMuch,
                 operations: vec![read.number],
                 reason: format!(
                     "The additions that had begun by then can only make {low} to {high}."

@@ -1,5 +1,6 @@
 //! Unique ids: no two requests get the same one.
 
+use crate::anomaly::AnomalyKind;
 use crate::invariants::part::{Finding, Outcome, Part, Tally};
 use crate::models::container::Items;
 use crate::words::count;
@@ -21,7 +22,7 @@ pub(super) fn judge(part: &Part<'_>) -> Result<Outcome, String> {
         match firsts.get(ids.number(id) as usize) {
             None => firsts.push(number),
             Some(first) => duplicates.add(|| Finding {
-                anomaly: "duplicate id",
+                anomaly: AnomalyKind::DuplicateId,
                 operations: vec![*first, number],
                 reason: "Both got the same id.".into(),
             }),

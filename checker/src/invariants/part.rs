@@ -2,6 +2,7 @@
 
 use smol_str::SmolStr;
 
+use crate::anomaly::AnomalyKind;
 use crate::history::{History, Operation};
 use crate::limits::Meter;
 use crate::models::Reported;
@@ -19,7 +20,7 @@ pub(super) struct Part<'a> {
 
 /// A broken promise.
 pub(super) struct Finding {
-    pub(super) anomaly: &'static str,
+    pub(super) anomaly: AnomalyKind,
     /// The few operations that show it.
     pub(super) operations: Vec<usize>,
     /// Sentences that follow the description of these operations.

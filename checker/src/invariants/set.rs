@@ -3,6 +3,7 @@
 //! An element is *known* once an add of it was acknowledged or a read returned it. A final read must have each
 //! element that was known when it began. Earlier reads may be stale. No read may invent an element.
 
+use crate::anomaly::AnomalyKind;
 use crate::history::{self, Datum};
 use crate::invariants::final_reads::FinalReads;
 use crate::invariants::part::{Finding, Outcome, Part, Tally};
@@ -69,7 +70,7 @@ impl Element<'_> {
             false => format!("Nobody had begun to add {name} by then."),
         };
         Finding {
-            anomaly: "read of an element nobody added",
+            anomaly: AnomalyKind::ReadOfUnaddedElement,
             operations: vec![read],
             reason,
         }
@@ -151,11 +152,11 @@ pub(super) fn judge(part: &Part<'_>) -> Result<Outcome, String> {
         match element.last_read >= finals.numbers.first().copied() {
             true => late.add(|| {
                 example(
-                    "stale final read",
+                    AnomalyKind::StaleFinalRead,
                     ", although another read has it: the replicas did not converge",
                 )
             }),
-            false => lost.add(|| example("lost element", ", and no later read has it")),
+            false => lost.add(|| example(AnomalyKind::LostElement, ", and no later read has it")),
         }
     }
     let all = count(checked, "element");

@@ -31,6 +31,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::LazyLock;
 
+use crate::anomaly::AnomalyKind;
 use crate::isolation::cycles::Order;
 use crate::isolation::rules::Class;
 
@@ -98,38 +99,42 @@ impl Loss {
 impl Anomaly {
     /// Returns the name of the anomaly, which is Elle's if Elle knows it.
     pub fn name(self) -> String {
-        let name = match self {
-            Anomaly::Cycle(class, order) => {
-                let class = match class {
-                    Class::Write => "G0",
-                    Class::Information => "G1c",
-                    Class::Single => "G-single",
-                    Class::Nonadjacent => "G-nonadjacent",
-                    Class::Anti => "G2-item",
-                };
-                let order = match order {
-                    Order::Data => "",
-                    Order::Process => "-process",
-                    Order::RealTime => "-realtime",
-                };
-                return format!("{class}{order}");
-            }
-            Anomaly::GarbageRead => "garbage-read",
-            Anomaly::DuplicateElements => "duplicate-elements",
-            Anomaly::IncompatibleOrder => "incompatible-order",
-            Anomaly::AbortedRead => "G1a",
-            Anomaly::IntermediateRead => "G1b",
-            Anomaly::DirtyUpdate => "dirty-update",
-            Anomaly::FutureRead => "future-read",
-            Anomaly::Internal => "internal",
-            Anomaly::LostUpdate => "lost-update",
-            Anomaly::WriteSkew => "write-skew",
-            Anomaly::LostAppend(_) => "lost-append",
-            Anomaly::VanishedTransaction => "observed-transaction-vanishes",
-            Anomaly::FracturedRead => "fractured-read",
-            Anomaly::NoWriteOrder(_) => "no-write-order",
-        };
-        name.into()
+        self.kind().into()
+    }
+
+    /// Returns its kind among the anomalies of all checks.
+    pub fn kind(self) -> AnomalyKind {
+        match self {
+            Cycle(Write, Data) => AnomalyKind::G0,
+            Cycle(Write, Process) => AnomalyKind::G0Process,
+            Cycle(Write, RealTime) => AnomalyKind::G0Realtime,
+            Cycle(Information, Data) => AnomalyKind::G1c,
+            Cycle(Information, Process) => AnomalyKind::G1cProcess,
+            Cycle(Information, RealTime) => AnomalyKind::G1cRealtime,
+            Cycle(Single, Data) => AnomalyKind::GSingle,
+            Cycle(Single, Process) => AnomalyKind::GSingleProcess,
+            Cycle(Single, RealTime) => AnomalyKind::GSingleRealtime,
+            Cycle(Nonadjacent, Data) => AnomalyKind::GNonadjacent,
+            Cycle(Nonadjacent, Process) => AnomalyKind::GNonadjacentProcess,
+            Cycle(Nonadjacent, RealTime) => AnomalyKind::GNonadjacentRealtime,
+            Cycle(Anti, Data) => AnomalyKind::G2Item,
+            Cycle(Anti, Process) => AnomalyKind::G2ItemProcess,
+            Cycle(Anti, RealTime) => AnomalyKind::G2ItemRealtime,
+            GarbageRead => AnomalyKind::GarbageRead,
+            DuplicateElements => AnomalyKind::DuplicateElements,
+            IncompatibleOrder => AnomalyKind::IncompatibleOrder,
+            AbortedRead => AnomalyKind::AbortedRead,
+            IntermediateRead => AnomalyKind::IntermediateRead,
+            DirtyUpdate => AnomalyKind::DirtyUpdate,
+            FutureRead => AnomalyKind::FutureRead,
+            Internal => AnomalyKind::Internal,
+            LostUpdate => AnomalyKind::LostUpdateOfTransaction,
+            WriteSkew => AnomalyKind::WriteSkew,
+            LostAppend(_) => AnomalyKind::LostAppend,
+            VanishedTransaction => AnomalyKind::VanishedTransaction,
+            FracturedRead => AnomalyKind::FracturedRead,
+            NoWriteOrder(_) => AnomalyKind::NoWriteOrder,
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Checks that replicas agree in the end. Where reads may be stale, no other check notices copies that stay apart.
 
-use checker::{History, Involved, Valid, Verdict, Violation};
+use checker::{AnomalyKind, History, Involved, Valid, Verdict, Violation};
 use serde_json::json;
 use workloads::allowances::When;
 use workloads::ledger::Difference;
@@ -75,7 +75,7 @@ fn violation(history: &History, difference: &Difference) -> Violation {
     });
     Violation {
         key: Some(difference.key.clone()),
-        anomaly: "diverged replicas".into(),
+        anomaly: AnomalyKind::DivergedReplicas.into(),
         explanation: format!(
             "{first}, and {second}. Both had given these answers before, and nobody wrote any more. Reads may be stale, but not for ever."
         ),

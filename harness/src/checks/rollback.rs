@@ -6,7 +6,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use checker::{Event, History, Kind, Valid, Verdict, Violation};
+use checker::{AnomalyKind, Event, History, Kind, Valid, Verdict, Violation};
 use serde_json::json;
 use smol_str::{SmolStr, ToSmolStr};
 
@@ -131,7 +131,7 @@ fn acknowledged_and_dropped(node: &str, entry: &str, event: &Event) -> Violation
             event.time.as_secs_f64()
         ),
         key,
-        anomaly: "acknowledged entry rolled back".into(),
+        anomaly: AnomalyKind::RolledBackEntry.into(),
         prefix_end: event.index,
         operations: Vec::new(),
     }

@@ -40,7 +40,7 @@
 //! | `led_by`, `dropped_by` | the leader that created the entry; the nodes that dropped it |
 //! | `beyond` | why the replication mode forbids this loss; `null` if the loss is allowed |
 
-use checker::{Valid, Verdict};
+use checker::{AnomalyKind, Valid, Verdict};
 use serde::{Deserialize, Serialize};
 
 use crate::store::failures::RunFailure;
@@ -209,7 +209,7 @@ pub const FAULTS_THEN: &str = "\nFaults at that time: ";
 pub const DOUBT: &str = "Your client or the database? ";
 
 /// Name of the anomaly that a [`LostWrite`] is.
-pub const LOST_WRITE: &str = "acknowledged write lost";
+pub const LOST_WRITE: &str = AnomalyKind::AcknowledgedWriteLost.name();
 
 /// Acknowledged write that was lost. Part of the details of a check's result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,5 +1,6 @@
 //! Tests of project rules that the compiler does not check. They read the manifests and sources.
 
+mod anomalies;
 mod faults;
 mod leaks;
 mod order;

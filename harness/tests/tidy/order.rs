@@ -61,6 +61,7 @@ const LAYERS: &[Layers] = &[
         folder: "checker/src",
         prefix: "crate::",
         order: &[
+            "anomaly",
             "hash",
             "limits",
             "packed",

@@ -10,19 +10,19 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use checker::history::MISMATCH;
-use checker::{Checker, History, Involved, Outcome, Valid, Verdict};
+use checker::{AnomalyKind, Checker, History, Involved, Outcome, Valid, Verdict};
 use serde_json::json;
 use smol_str::SmolStr;
 
 use crate::violation::violation;
 
 /// Anomaly of a lock that was granted while another holder's time to live still ran.
-pub const TWO_HOLDERS: &str = "two holders";
+pub const TWO_HOLDERS: &str = AnomalyKind::TwoHolders.name();
 /// Anomaly of a fencing token that is no larger than an earlier one.
-pub const OLD_TOKEN: &str = "token that did not grow";
+pub const OLD_TOKEN: &str = AnomalyKind::TokenDidNotGrow.name();
 /// Anomaly of a holder that still worked when its lock had expired and gone to another one. No lock with a time
 /// to live can prevent it.
-pub const EXPIRED_HOLDER: &str = "holder of an expired lock";
+pub const EXPIRED_HOLDER: &str = AnomalyKind::ExpiredHolder.name();
 
 /// Share of the time to live for which a lock must last. The rest is for clocks that run too fast.
 const CERTAIN: f64 = 0.8;
@@ -151,9 +151,9 @@ impl Checker for Exclusion {
         let mut details = json!({ "granted": granted, "tokens": tokens });
         let (mut violations, mut counts) = (Vec::new(), Vec::new());
         type Find = fn(&[Tenure]) -> Vec<Finding>;
-        let kinds: [(&str, &str, bool, Find); 3] = [
+        let kinds: [(AnomalyKind, &str, bool, Find); 3] = [
             (
-                TWO_HOLDERS,
+                AnomalyKind::TwoHolders,
                 "within another holder's time to live",
                 false,
                 |all| {
@@ -162,13 +162,13 @@ impl Checker for Exclusion {
                 },
             ),
             (
-                OLD_TOKEN,
+                AnomalyKind::TokenDidNotGrow,
                 "with a token that did not grow",
                 false,
                 old_tokens,
             ),
             (
-                EXPIRED_HOLDER,
+                AnomalyKind::ExpiredHolder,
                 "while a former holder still worked",
                 self.allows_expired_holders,
                 |all| {
@@ -181,7 +181,7 @@ impl Checker for Exclusion {
             let found = (locks.iter())
                 .flat_map(|(key, tenures)| find(tenures).into_iter().map(move |one| (*key, one)));
             let found: Vec<_> = found.collect();
-            details[anomaly] = json!(found.len());
+            details[anomaly.name()] = json!(found.len());
             match (found.len(), is_allowed) {
                 (0, _) => {}
                 (count, true) => counts.push(format!("{count} {words}, which expiry allows")),

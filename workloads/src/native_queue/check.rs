@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use checker::{Checker, History, Involved, Operation, Outcome, Valid, Verdict};
+use checker::{AnomalyKind, Checker, History, Involved, Operation, Outcome, Valid, Verdict};
 use serde_json::json;
 
 use super::QUEUE;
@@ -12,13 +12,13 @@ use crate::ledger::Ledger;
 use crate::violation::violation;
 
 /// Anomaly of a confirmed message that the drained queue still owes.
-pub const LOST: &str = "lost message";
+pub const LOST: &str = AnomalyKind::LostMessage.name();
 /// Anomaly of a message that was delivered although nobody can have published it.
-pub const UNEXPECTED: &str = "unexpected message";
+pub const UNEXPECTED: &str = AnomalyKind::UnexpectedMessage.name();
 /// Anomaly of a message that was delivered after its acknowledgement, or acknowledged twice.
-pub const DUPLICATE: &str = "duplicate delivery";
+pub const DUPLICATE: &str = AnomalyKind::DuplicateDelivery.name();
 /// Anomaly of a message that was first delivered after one that was published later.
-pub const REORDERED: &str = "reordered message";
+pub const REORDERED: &str = AnomalyKind::ReorderedMessage.name();
 
 /// Most violations of each kind that a verdict explains. Its details list all messages.
 const EXPLAINED: usize = 10;
@@ -206,22 +206,32 @@ impl Checker for Deliveries {
                     && history.verb(&queue.operations[proof[1]]) == "ack"
             });
         let kinds = [
-            (LOST, "lost", ("lost_writes", promised.lost_writes), lost),
-            (UNEXPECTED, "unexpected", ("", When::Never), unexpected),
             (
-                DUPLICATE,
+                AnomalyKind::LostMessage,
+                "lost",
+                ("lost_writes", promised.lost_writes),
+                lost,
+            ),
+            (
+                AnomalyKind::UnexpectedMessage,
+                "unexpected",
+                ("", When::Never),
+                unexpected,
+            ),
+            (
+                AnomalyKind::DuplicateDelivery,
                 "duplicated",
                 ("duplicates", promised.duplicates),
                 duplicated,
             ),
             (
-                DUPLICATE,
+                AnomalyKind::DuplicateDelivery,
                 "twice-acknowledged",
                 ("double_acks", promised.double_acks),
                 twice,
             ),
             (
-                REORDERED,
+                AnomalyKind::ReorderedMessage,
                 "reordered",
                 ("reordering", promised.reordering),
                 queue.reordered(),

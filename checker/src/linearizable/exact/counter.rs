@@ -22,6 +22,7 @@
 //! So the check looks at single additions only between b and the last `NEAR` reads before it. This
 //! keeps the cost at O(n log n).
 
+use crate::anomaly::AnomalyKind;
 use crate::linearizable::exact::Exact;
 use crate::models::Call;
 use crate::models::counter::Op;
@@ -110,14 +111,14 @@ impl Sums {
 }
 
 fn too_little(calls: Vec<u32>) -> Option<Exact> {
-    let name = "lost addition";
+    let name = AnomalyKind::LostAddition;
     Some(Exact::Wrong { calls, name })
 }
 
 fn too_much(read: u32) -> Exact {
     Exact::Wrong {
         calls: vec![read],
-        name: "counted what nobody had added",
+        name: AnomalyKind::CountedTooMuch,
     }
 }
 

@@ -2,18 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::anomaly::AnomalyKind;
 use crate::hash::Map;
 use crate::linearizable::exact::Exact;
 use crate::linearizable::exact::transactions::Answered;
 use crate::models::container::Item;
 use crate::models::txn::Act;
-
-/// A reader found a value that a delete had removed.
-pub(crate) const DELETED: &str = "read of a deleted key";
-/// A reader found a key whose lease had been revoked.
-pub(crate) const OUTLIVED: &str = "key that outlived its lease";
-/// A put gave a key to a lease that had been revoked.
-pub(crate) const REVOKED: &str = "put with a revoked lease";
 
 /// Finds two or three transactions that contradict each other in one of these ways. O(n log n).
 pub(super) fn contradiction(answered: &[Answered<'_>]) -> Option<Exact> {
@@ -47,7 +41,7 @@ pub(super) fn contradiction(answered: &[Answered<'_>]) -> Option<Exact> {
                 && let Some(&(end, revoker)) = revoked.get(lease)
                 && end < one.reply.revision
             {
-                return wrong(vec![revoker, one.at], REVOKED);
+                return wrong(vec![revoker, one.at], AnomalyKind::PutWithRevokedLease);
             }
         }
         let Some(found) = one.found() else { continue };
@@ -57,7 +51,7 @@ pub(super) fn contradiction(answered: &[Answered<'_>]) -> Option<Exact> {
             }
             let mut later = removed.range((key, by + 1)..);
             if let Some((_, remover)) = later.next().filter(|(at, _)| **at <= (key, found)) {
-                return wrong(vec![*remover, one.at], DELETED);
+                return wrong(vec![*remover, one.at], AnomalyKind::ReadOfDeletedKey);
             }
             if let Some(&(lease, writer)) = attached.get(&(key, by))
                 && let Some(&(end, revoker)) = revoked.get(&lease)
@@ -65,7 +59,7 @@ pub(super) fn contradiction(answered: &[Answered<'_>]) -> Option<Exact> {
                 && revoker != writer
                 && revokes(answered, revoker, key, lease)
             {
-                return wrong(vec![writer, revoker, one.at], OUTLIVED);
+                return wrong(vec![writer, revoker, one.at], AnomalyKind::KeyOutlivedLease);
             }
         }
     }

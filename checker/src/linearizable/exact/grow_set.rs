@@ -17,6 +17,7 @@
 //! call in the earlier layers. Any legal order of the other calls has room for an add that begins
 //! later than the first one. An add of unknown outcome is left out if no read returned its element.
 
+use crate::anomaly::AnomalyKind;
 use crate::hash::Map;
 use crate::linearizable::exact::Exact;
 use crate::models::Call;
@@ -44,7 +45,7 @@ pub fn judge(calls: &[Call<Op, Reply>]) -> Exact {
     let mut layers: Vec<Layer> = Vec::new();
     for (at, &(all, call)) in reads.iter().enumerate() {
         if all.windows(2).any(|pair| pair[0] == pair[1]) {
-            return wrong("element read twice", &[call]);
+            return wrong(AnomalyKind::ElementReadTwice, &[call]);
         }
         let before = at.checked_sub(1).map_or(&[][..], |before| reads[before].0);
         if at > 0 && all == before {
@@ -58,12 +59,12 @@ pub fn judge(calls: &[Call<Op, Reply>]) -> Exact {
             if rest.next_if_eq(&item).is_none() {
                 layer_of.insert(*item, layers.len());
                 if !adds.contains_key(item) {
-                    return wrong("read of an element nobody added", &[call]);
+                    return wrong(AnomalyKind::ReadOfUnaddedElement, &[call]);
                 }
             }
         }
         if rest.next().is_some() {
-            return wrong("reads that contradict each other", &[reads[at - 1].1, call]);
+            return wrong(AnomalyKind::ContradictingReads, &[reads[at - 1].1, call]);
         }
         layers.push(Layer {
             adds: Vec::new(),
@@ -125,17 +126,17 @@ fn out_of_order(
     let of = |at: u32| calls[at as usize].op;
     let mut involved = vec![ended, began];
     let name = match (of(ended), of(began)) {
-        (Op::Add(_), Op::Read) => "lost element",
-        (Op::Read, Op::Add(_)) => "read from the future",
+        (Op::Add(_), Op::Read) => AnomalyKind::LostElement,
+        (Op::Read, Op::Add(_)) => AnomalyKind::FutureValue,
         (Op::Add(missing), Op::Add(reported)) => {
             let has = |all: &[Item], item: &Item| all.binary_search(item).is_ok();
             let between = reads
                 .iter()
                 .find(|(all, _)| has(all, &reported) && !has(all, &missing));
             involved.extend(between.map(|(_, at)| *at));
-            "element that appears too late"
+            AnomalyKind::LateElement
         }
-        _ => "stale read",
+        _ => AnomalyKind::StaleRead,
     };
     Exact::Wrong {
         calls: involved,

@@ -28,6 +28,7 @@
 //!
 //! These objects do not check which client returns a permit, so a call gives no other information.
 
+use crate::anomaly::AnomalyKind;
 use crate::linearizable::exact::Exact;
 use crate::models::Call;
 use crate::models::lock::Op;
@@ -86,8 +87,8 @@ pub fn judge_semaphore(model: &Semaphore, calls: &[Call<semaphore::Op, ()>]) -> 
         Err((ended, held)) => Exact::Wrong {
             calls: ended.iter().map(|(_, at)| *at).collect(),
             name: match held {
-                true => "more held than there is",
-                false => "released though free",
+                true => AnomalyKind::TooManyHeld,
+                false => AnomalyKind::ReleasedThoughFree,
             },
         },
     }
@@ -151,9 +152,9 @@ const NEAR: usize = 16;
 /// effect between them in either order. Otherwise returns all calls that had ended.
 fn wrong(calls: &[LockCall], ended: &[(u32, u32)], held: bool) -> Exact {
     let name = if held {
-        "held twice"
+        AnomalyKind::HeldTwice
     } else {
-        "released though free"
+        AnomalyKind::ReleasedThoughFree
     };
     let call = |at: u32| &calls[at as usize];
     let any_between = |first: &LockCall, then: &LockCall| {

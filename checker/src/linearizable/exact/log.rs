@@ -11,7 +11,8 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::linearizable::exact::{Exact, NAMELESS};
+use crate::anomaly::AnomalyKind;
+use crate::linearizable::exact::Exact;
 use crate::models::Call;
 use crate::models::container::Item;
 use crate::models::log::Op;
@@ -24,7 +25,7 @@ pub fn judge(calls: &[Call<Op, Vec<Item>>]) -> Exact {
     let longest = longest.unwrap_or_default();
     let wrong = |calls: &[u32]| Exact::Wrong {
         calls: calls.to_vec(),
-        name: NAMELESS,
+        name: AnomalyKind::NotLinearizable,
     };
     let places: HashMap<Item, usize> = longest.iter().copied().zip(0..).collect();
     let (mut appended, mut seen) = (0, HashSet::new());

@@ -18,6 +18,7 @@ mod stale_text;
 pub mod text;
 pub mod transactions;
 
+use crate::anomaly::AnomalyKind;
 use crate::linearizable::exact::container::Answer;
 use crate::linearizable::exact::items::Misfit;
 use crate::models::compaction::Compaction;
@@ -34,9 +35,6 @@ use crate::models::stack::Stack;
 use crate::models::txn::Txn;
 use crate::models::{self, Call, Calls, Spoken};
 
-/// Name of contradictions that have no better one.
-pub(crate) const NAMELESS: &str = "not linearizable";
-
 /// Result of an exact algorithm.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Exact {
@@ -50,8 +48,8 @@ pub enum Exact {
     Wrong {
         /// Positions in the calls.
         calls: Vec<u32>,
-        /// Name of the anomaly.
-        name: &'static str,
+        /// Kind of the anomaly.
+        name: AnomalyKind,
     },
     /// The algorithm cannot decide, for example because of unknown outcomes.
     Undecided,
@@ -171,7 +169,7 @@ impl Judged for Queue {
     }
 
     fn exact(&self, calls: &Calls<Self>) -> Exact {
-        contained(queue::judge(calls), "not first in, first out")
+        contained(queue::judge(calls), AnomalyKind::NotFifo)
     }
 
     fn unit(&self, call: &Call<models::container::Op, models::container::Reply>) -> Option<u32> {
@@ -185,7 +183,7 @@ impl Judged for Stack {
     }
 
     fn exact(&self, calls: &Calls<Self>) -> Exact {
-        contained(stack::judge(calls), "not last in, first out")
+        contained(stack::judge(calls), AnomalyKind::NotLifo)
     }
 
     fn unit(&self, call: &Call<models::container::Op, models::container::Reply>) -> Option<u32> {
@@ -199,7 +197,7 @@ impl Judged for PriorityQueue {
     }
 
     fn exact(&self, calls: &Calls<Self>) -> Exact {
-        contained(priority_queue::judge(calls), "not smallest first")
+        contained(priority_queue::judge(calls), AnomalyKind::NotSmallestFirst)
     }
 
     fn unit(&self, call: &Call<models::priority_queue::Op, Option<i64>>) -> Option<u32> {
@@ -225,20 +223,21 @@ fn unit(call: &Call<models::container::Op, models::container::Reply>) -> Option<
     }
 }
 
-fn contained(answer: Answer, out_of_order: &'static str) -> Exact {
+fn contained(answer: Answer, out_of_order: AnomalyKind) -> Exact {
     let (calls, name) = match answer {
         Answer::NotDistinct => return Exact::NotForThis,
         Answer::Linearizable(order) => return Exact::Linearizable(order),
         Answer::Undecided => return Exact::Undecided,
-        Answer::Wrong(Misfit::NeverPut { take }) => (vec![take], "took what nobody put in"),
+        Answer::Wrong(Misfit::NeverPut { take }) => (vec![take], AnomalyKind::TookNeverPut),
         Answer::Wrong(Misfit::TooEarly { put, take }) => {
-            (vec![put, take], "took what was not in yet")
+            (vec![put, take], AnomalyKind::TookTooEarly)
         }
-        Answer::Wrong(Misfit::Twice { first, second }) => (vec![first, second], "taken twice"),
-        Answer::Wrong(Misfit::NotEmpty { take, by }) => (
-            [vec![take], by].concat(),
-            "found nothing though something was in",
-        ),
+        Answer::Wrong(Misfit::Twice { first, second }) => {
+            (vec![first, second], AnomalyKind::TakenTwice)
+        }
+        Answer::Wrong(Misfit::NotEmpty { take, by }) => {
+            ([vec![take], by].concat(), AnomalyKind::FalselyEmpty)
+        }
         Answer::Wrong(Misfit::OutOfOrder { calls }) => (calls, out_of_order),
     };
     Exact::Wrong { calls, name }

@@ -12,8 +12,9 @@
 
 use smol_str::SmolStr;
 
+use crate::anomaly::AnomalyKind;
 use crate::hash::Map;
-use crate::linearizable::exact::{Exact, NAMELESS};
+use crate::linearizable::exact::Exact;
 use crate::linearizable::register::zones::{self, Zones};
 use crate::models::Call;
 use crate::models::kv::Op;
@@ -80,7 +81,7 @@ pub fn judge(calls: &[Call<Op, SmolStr>]) -> Exact {
         }
         Zones::Contradiction(found) => Exact::Wrong {
             calls: texts.members(&found, &steps, &places),
-            name: NAMELESS,
+            name: AnomalyKind::NotLinearizable,
         },
         Zones::NotDistinct | Zones::Undecided => Exact::NotForThis,
     }
@@ -179,7 +180,7 @@ impl<'a> Texts<'a> {
         let text = text.as_str();
         let unwritten = || Exact::Wrong {
             calls: vec![get],
-            name: "read of a text nobody wrote",
+            name: AnomalyKind::UnwrittenText,
         };
         if text.is_empty() {
             return Ok(INITIAL);
@@ -200,7 +201,7 @@ impl<'a> Texts<'a> {
         }
         let contradicts = |other: u32| Exact::Wrong {
             calls: vec![other, get],
-            name: "reads that contradict each other",
+            name: AnomalyKind::ContradictingReads,
         };
         if !text.starts_with(longest.text) {
             return Err(contradicts(longest.get));

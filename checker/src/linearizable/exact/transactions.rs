@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Bound;
 
+use crate::anomaly::AnomalyKind;
 use crate::history::History;
 use crate::linearizable::exact::{Exact, deletions, revision_order};
 use crate::models::container::Item;
@@ -14,33 +15,16 @@ use crate::models::txn::{Act, Compare, Op, Reply, Txn, UNSEEN};
 use crate::models::{Call, Calls};
 use crate::words::transaction::pair;
 
-/// Two transactions that wrote reported the same revision.
-pub(crate) const SAME_REVISION: &str = "two transactions at one revision";
-/// A transaction started after another had ended, but reported an older revision of the store.
-pub(crate) const STALE: &str = "stale transaction";
-/// A reader found a value under another revision than the one that its writer reported.
-pub(crate) const TWICE: &str = "transaction done twice";
-/// A reader saw one write of a transaction, but not another write of it.
-pub(crate) const HALF: &str = "half a transaction";
-/// A reader found a value that had already been overwritten.
-pub(crate) const OVERWRITTEN: &str = "overwritten value in a transaction";
-/// The condition of a transaction succeeded, although it no longer held.
-pub(crate) const CONDITION: &str = "condition that no longer held";
-/// A reader found a key under a revision that did not write it.
-pub(crate) const OTHER_KEY: &str = "revision of another write";
-/// A reader found a value that no transaction can have written.
-pub(crate) const UNWRITTEN: &str = "read of a value nobody wrote";
-
 /// Describes the contradiction between two transactions, with the key and the revisions. `None` if
 /// only the general sentence for the anomaly applies.
-pub(crate) fn point(history: &History, anomaly: &str, pair: [usize; 2]) -> Option<String> {
+pub(crate) fn point(history: &History, anomaly: AnomalyKind, pair: [usize; 2]) -> Option<String> {
     match anomaly {
-        TWICE => pair::twice(history, pair),
-        HALF => pair::unseen(history, pair).map(|point| {
+        AnomalyKind::TransactionDoneTwice => pair::twice(history, pair),
+        AnomalyKind::HalfTransaction => pair::unseen(history, pair).map(|point| {
             format!("{point} Another key it saw as that transaction had set it: half of it.")
         }),
-        OVERWRITTEN => pair::unseen(history, pair),
-        CONDITION => pair::condition(history, pair),
+        AnomalyKind::OverwrittenValue => pair::unseen(history, pair),
+        AnomalyKind::ConditionNoLongerHeld => pair::condition(history, pair),
         _ => None,
     }
 }
@@ -83,7 +67,7 @@ pub(crate) fn from_any_start(calls: &Calls<Txn>) -> Option<Exact> {
         .or_else(|| other_key(&answered))
 }
 
-fn wrong(calls: [&Answered<'_>; 2], name: &'static str) -> Option<Exact> {
+fn wrong(calls: [&Answered<'_>; 2], name: AnomalyKind) -> Option<Exact> {
     let calls = calls.map(|answered| answered.at).to_vec();
     Some(Exact::Wrong { calls, name })
 }
@@ -222,7 +206,7 @@ fn same_revision(answered: &[Answered<'_>]) -> Option<Exact> {
     let writers = answered.iter().filter(|answered| answered.wrote);
     for one in writers {
         if let Some(other) = by.insert(one.reply.revision, one) {
-            return wrong([other, one], SAME_REVISION);
+            return wrong([other, one], AnomalyKind::SameRevision);
         }
     }
     None
@@ -251,7 +235,7 @@ fn unwritten(writers: &Writers, answered: &[Answered<'_>]) -> Option<Exact> {
     let reader = answered.iter().find(|one| one.got().any(is_unwritten))?;
     Some(Exact::Wrong {
         calls: vec![reader.at],
-        name: UNWRITTEN,
+        name: AnomalyKind::UnwrittenValue,
     })
 }
 
@@ -269,7 +253,7 @@ fn other_key(answered: &[Answered<'_>]) -> Option<Exact> {
         let mut strange = one.seen().into_iter().filter(|seen| !puts.contains(seen));
         let writer = strange
             .find_map(|(_, by)| made.get(&by).filter(|writer| by > 0 && writer.at != one.at))?;
-        wrong([writer, one], OTHER_KEY)
+        wrong([writer, one], AnomalyKind::RevisionOfOtherWrite)
     })
 }
 
@@ -288,7 +272,7 @@ fn done_twice(writers: &Writers, answered: &[Answered<'_>]) -> Option<Exact> {
             let only = writers.get(&(key, value)).copied().flatten();
             let writer = only.and_then(|_| made.get(&(key, value)));
             if let Some(writer) = writer.filter(|writer| writer.reply.revision != by) {
-                return wrong([writer, one], TWICE);
+                return wrong([writer, one], AnomalyKind::TransactionDoneTwice);
             }
         }
     }
@@ -329,11 +313,18 @@ fn unseen_writes(
                 continue;
             };
             let half = seen.iter().any(|(_, by)| *by == writer.reply.revision);
-            return wrong([writer, one], if half { HALF } else { OVERWRITTEN });
+            return wrong(
+                [writer, one],
+                if half {
+                    AnomalyKind::HalfTransaction
+                } else {
+                    AnomalyKind::OverwrittenValue
+                },
+            );
         }
         for (key, by) in one.conditions() {
             if let Some(writer) = missed(&key, by) {
-                return wrong([writer, one], CONDITION);
+                return wrong([writer, one], AnomalyKind::ConditionNoLongerHeld);
             }
         }
         for compare in one.call.op.compares.iter().filter(|_| one.reply.succeeded) {
@@ -346,7 +337,7 @@ fn unseen_writes(
                 let calls = vec![first.at, second.at, one.at];
                 return Some(Exact::Wrong {
                     calls,
-                    name: CONDITION,
+                    name: AnomalyKind::ConditionNoLongerHeld,
                 });
             }
         }
@@ -371,7 +362,7 @@ fn out_of_order(answered: &[Answered<'_>]) -> Option<Exact> {
         }
         let least = |newest: &Answered<'_>| newest.reply.revision + u64::from(one.wrote);
         if let Some(newest) = newest.filter(|newest| one.reply.revision < least(newest)) {
-            return wrong([newest, one], STALE);
+            return wrong([newest, one], AnomalyKind::StaleTransaction);
         }
     }
     None
@@ -411,7 +402,7 @@ mod tests {
         }
     }
 
-    fn named(calls: &[Call<Op, Reply>]) -> Option<&'static str> {
+    fn named(calls: &[Call<Op, Reply>]) -> Option<AnomalyKind> {
         match contradiction(&calls.to_vec()) {
             Some(Exact::Wrong { name, .. }) => Some(name),
             _ => None,
@@ -451,27 +442,45 @@ mod tests {
     #[test]
     fn each_contradiction_has_its_name() {
         let half = [Some((10, 2)), None];
-        assert_eq!(named(&[both(1, 4, 2), look(2, 3, 2, half)]), Some(HALF));
+        assert_eq!(
+            named(&[both(1, 4, 2), look(2, 3, 2, half)]),
+            Some(AnomalyKind::HalfTransaction)
+        );
         assert_eq!(
             named(&[both(1, 4, 2), look(2, 3, 2, [None, None])]),
-            Some(OVERWRITTEN)
+            Some(AnomalyKind::OverwrittenValue)
         );
         assert_eq!(
             named(&[both(1, 2, 2), look(3, 4, 1, [None, None])]),
-            Some(STALE)
+            Some(AnomalyKind::StaleTransaction)
         );
-        assert_eq!(named(&[both(1, 2, 2), both(3, 4, 2)]), Some(SAME_REVISION));
+        assert_eq!(
+            named(&[both(1, 2, 2), both(3, 4, 2)]),
+            Some(AnomalyKind::SameRevision)
+        );
         let again = look(3, 4, 3, [Some((10, 3)), Some((20, 3))]);
-        assert_eq!(named(&[both(1, 2, 2), again]), Some(TWICE));
+        assert_eq!(
+            named(&[both(1, 2, 2), again]),
+            Some(AnomalyKind::TransactionDoneTwice)
+        );
         let mut late = both(3, 4, 3);
         late.op.compares = vec![Compare::Mod(1, 0)];
-        assert_eq!(named(&[both(1, 2, 2), late]), Some(CONDITION));
+        assert_eq!(
+            named(&[both(1, 2, 2), late]),
+            Some(AnomalyKind::ConditionNoLongerHeld)
+        );
         let over = call(3, 4, vec![Act::Put(1, 11)], 3, &[]);
         let mut late = call(5, 6, vec![Act::Put(1, 12)], 4, &[]);
         late.op.compares = vec![Compare::Value(1, Some(10))];
-        assert_eq!(named(&[both(1, 2, 2), over, late]), Some(CONDITION));
+        assert_eq!(
+            named(&[both(1, 2, 2), over, late]),
+            Some(AnomalyKind::ConditionNoLongerHeld)
+        );
         let other = look(3, 4, 2, [Some((99, 2)), Some((20, 2))]);
-        assert_eq!(named(&[both(1, 2, 2), other]), Some(UNWRITTEN));
+        assert_eq!(
+            named(&[both(1, 2, 2), other]),
+            Some(AnomalyKind::UnwrittenValue)
+        );
     }
 
     #[test]
@@ -483,7 +492,10 @@ mod tests {
         (lost.must, lost.reply) = (false, None);
         assert_eq!(named(&[both(1, 2, 2), lost, gone.clone()]), None);
         // A delete before the write cannot explain why the key is missing.
-        assert_eq!(named(&[delete(1), both(1, 2, 2), gone]), Some(HALF));
+        assert_eq!(
+            named(&[delete(1), both(1, 2, 2), gone]),
+            Some(AnomalyKind::HalfTransaction)
+        );
     }
 
     #[test]

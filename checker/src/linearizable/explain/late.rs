@@ -1,6 +1,7 @@
 //! Distinguishes a stale read from a lost write. The shortest wrong prefix ends with the read that lacks
 //! the write, so only the reads after it can show whether the write is gone.
 
+use crate::anomaly::AnomalyKind;
 use crate::history::History;
 use crate::linearizable::exact::Judged;
 use crate::linearizable::explain::reason::{CallOf, Explained};
@@ -50,7 +51,10 @@ pub(crate) fn rename<M: Explained>(
     essential: &[u32],
     violation: &mut Violation,
 ) {
-    if !M::MISSING.contains(&violation.anomaly.as_str()) {
+    if !violation
+        .kind()
+        .is_some_and(|kind| M::MISSING.contains(&kind))
+    {
         return;
     }
     let is_read = |call: &&CallOf<M>| call.must && call.reply.is_some();
@@ -78,7 +82,7 @@ pub(crate) fn rename<M: Explained>(
         return;
     };
     let words = Words::new(history, [read.operation as usize, number].into_iter());
-    violation.anomaly = "stale read".into();
+    violation.anomaly = AnomalyKind::StaleRead.into();
     violation.explanation += &format!(
         " {}, so the write was late and not lost.",
         begin(&format!("later {}", words.clause(number)))

@@ -2,10 +2,11 @@
 
 use smol_str::SmolStr;
 
+use crate::anomaly::AnomalyKind;
 use crate::history::{History, Outcome};
 use crate::limits::{Limits, Meter};
 use crate::linearizable::decide::{Decided, decide};
-use crate::linearizable::exact::{Exact, NAMELESS, deletions, transactions};
+use crate::linearizable::exact::{Exact, transactions};
 use crate::linearizable::explain::proof::calls_contradict;
 use crate::linearizable::explain::reason::{Case, Explained, Reason};
 use crate::linearizable::explain::{bounded, late};
@@ -120,7 +121,9 @@ fn contradiction<M: Explained>(
         Exact::Wrong { calls, name } if !meter.is_over() => Some((calls, name)),
         _ => None,
     };
-    let name = found.as_ref().map_or(NAMELESS, |(_, name)| name);
+    let name = found
+        .as_ref()
+        .map_or(AnomalyKind::NotLinearizable, |(_, name)| *name);
     // Two contradicting calls need no reduction, and the explanation needs both.
     let is_pair =
         |pair: &[u32]| pair.len() == 2 && matches!(kind, ModelKind::Txn | ModelKind::Lock);
@@ -160,7 +163,7 @@ struct Explainer<'a> {
     /// Calls [`Explained::reason`].
     reason: &'a dyn Fn(&Words<'_>, &[u32]) -> Option<Reason>,
     shortest: Shortest,
-    anomaly: &'static str,
+    anomaly: AnomalyKind,
 }
 
 impl Explainer<'_> {
@@ -266,35 +269,35 @@ impl Explainer<'_> {
     /// about the operations.
     fn reason(&self, words: &Words<'_>, listed: &[u32]) -> Reason {
         if let Some((name, text)) = (self.reason)(words, listed) {
-            let is_nameless = self.anomaly == NAMELESS;
+            let is_nameless = self.anomaly == AnomalyKind::NotLinearizable;
             return (if is_nameless { name } else { self.anomaly }, text);
         }
         let text = match self.anomaly {
-            transactions::SAME_REVISION => {
+            AnomalyKind::SameRevision => {
                 "Every transaction that writes raises the revision of the store by one: no two can have made the same.".into()
             }
-            transactions::STALE => {
+            AnomalyKind::StaleTransaction => {
                 "The second began after the first had ended, yet it tells of an older store.".into()
             }
-            transactions::TWICE => "One transaction made two revisions.".into(),
-            transactions::HALF => {
+            AnomalyKind::TransactionDoneTwice => "One transaction made two revisions.".into(),
+            AnomalyKind::HalfTransaction => {
                 "A transaction happens as a whole: whoever sees one of its writes must see the others, too.".into()
             }
-            transactions::OVERWRITTEN => {
+            AnomalyKind::OverwrittenValue => {
                 "By the revision that the one tells of, the other had written that key.".into()
             }
-            transactions::CONDITION => {
+            AnomalyKind::ConditionNoLongerHeld => {
                 "The condition no longer held, because another transaction had written that key.".into()
             }
-            transactions::UNWRITTEN => {
+            AnomalyKind::UnwrittenValue => {
                 "It read a value that no transaction had written to that key.".into()
             }
-            transactions::OTHER_KEY => "A key has the revision of a transaction that did not write it.".into(),
-            deletions::DELETED => "By the revision of the read, that key had been deleted.".into(),
-            deletions::OUTLIVED => {
+            AnomalyKind::RevisionOfOtherWrite => "A key has the revision of a transaction that did not write it.".into(),
+            AnomalyKind::ReadOfDeletedKey => "By the revision of the read, that key had been deleted.".into(),
+            AnomalyKind::KeyOutlivedLease => {
                 "By the revision of the read, the lease had been revoked, which deletes its keys.".into()
             }
-            deletions::REVOKED => "A lease that was revoked takes no keys.".into(),
+            AnomalyKind::PutWithRevokedLease => "A lease that was revoked takes no keys.".into(),
             _ if self.kind == ModelKind::Txn => {
                 "No store that does transactions one after the other, in whatever order, answers so.".into()
             }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::anomaly::AnomalyKind;
 use crate::limits::{Limits, Meter};
 use crate::linearizable::exact::{Exact, Judged};
 use crate::linearizable::search::jit::{Found, search_ahead};
@@ -36,7 +37,7 @@ fn prefix<M: Model>(calls: &Calls<M>, time: u32) -> Calls<M> {
 }
 
 /// Calls that contradict each other, by position, and the name of the contradiction.
-pub(crate) type Contradiction = (Vec<u32>, &'static str);
+pub(crate) type Contradiction = (Vec<u32>, AnomalyKind);
 
 /// Finds the end of the shortest prefix that the exact algorithm rejects. If the time runs out, it returns
 /// the shortest one found so far.

@@ -15,13 +15,13 @@ mod log;
 mod old_values;
 mod reads;
 
-use checker::{History, Valid, Verdict, Violation};
+use checker::{AnomalyKind, History, Valid, Verdict, Violation};
 use serde_json::json;
 
 use crate::checks::losses::Losses;
 use crate::checks::{Input, Output, verdict};
 use crate::store::failures::{Class, Detection};
-use crate::store::verdict::{LOST_WRITE, LostWrite};
+use crate::store::verdict::LostWrite;
 pub(super) use log::Log;
 pub(super) use old_values::name_old_values;
 
@@ -139,7 +139,7 @@ fn violation(lost: &LostWrite) -> Option<Violation> {
     let why = lost.beyond.as_ref()?;
     Some(Violation {
         key: Some(lost.key.as_str().into()),
-        anomaly: LOST_WRITE.into(),
+        anomaly: AnomalyKind::AcknowledgedWriteLost.into(),
         explanation: format!("{lost}; {why}."),
         prefix_end: lost.event,
         operations: Vec::new(),

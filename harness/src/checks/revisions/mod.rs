@@ -6,7 +6,7 @@
 mod order;
 mod values;
 
-use checker::{History, Involved, Valid, Verdict, Violation};
+use checker::{AnomalyKind, History, Involved, Valid, Verdict, Violation};
 use serde_json::json;
 
 use crate::checks::losses::Losses;
@@ -84,11 +84,11 @@ pub(super) fn check_allowing(losses: Losses<'_>, history: &History) -> Option<Ve
             "one of them"
         };
         let why = format!("Every write raises the revision, so the database has lost {which}.");
-        violation(history, (first, second), "lost write", &why)
+        violation(history, (first, second), AnomalyKind::LostWrite, &why)
     });
     let of_moved = moved.iter().take(DESCRIBED).map(|(first, second)| {
         let why = "A value keeps the revision of its write. So the nodes that replied have different data, or the write happened twice.";
-        violation(history, (first, second), "different copies", why)
+        violation(history, (first, second), AnomalyKind::DifferentCopies, why)
     });
     Some(Verdict {
         violations: of_lost.chain(of_moved).flatten().collect(),
@@ -105,7 +105,7 @@ pub(super) fn check_allowing(losses: Losses<'_>, history: &History) -> Option<Ve
 fn violation(
     history: &History,
     (first, second): (&Seen, &Seen),
-    anomaly: &str,
+    anomaly: AnomalyKind,
     why: &str,
 ) -> Option<Violation> {
     let involved = |seen: &Seen| {

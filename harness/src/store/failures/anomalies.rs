@@ -1,6 +1,6 @@
-//! Which anomalies show a lost write. Each workload has its own names for what clients see of one.
+//! Which anomalies show a lost write. Each workload has its own kinds for what clients see of one.
 
-use crate::store::verdict::LOST_WRITE;
+use checker::AnomalyKind;
 
 /// What an anomaly says about a lost write, the most direct first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,68 +18,71 @@ pub(super) enum Loss {
 }
 
 impl Loss {
-    /// Looks up the name of an anomaly. An unknown one is a failure of its own.
-    pub(super) fn shown_by(anomaly: &str) -> Loss {
-        match anomaly {
-            LOST_WRITE => Loss::Missing,
+    /// Says what an anomaly shows. One without a kind is a failure of its own.
+    pub(super) fn shown_by(anomaly: Option<AnomalyKind>) -> Loss {
+        use AnomalyKind::*;
 
-            "acknowledged entry rolled back"
-            | "lost write"
-            | "lost element"
-            | "lost entry"
-            | "lost message"
-            | "lost text"
-            | "lost-append"
-            | "two transactions at one revision" => Loss::Undone,
+        let Some(kind) = anomaly else {
+            return Loss::Impossible;
+        };
 
-            "change that nobody made"
-            | "compaction that did not last"
-            | "compare-and-set that should have failed"
-            | "compare-and-set that should have succeeded"
-            | "condition that no longer held"
-            | "found nothing though something was in"
-            | "held twice"
-            | "incompatible-order"
-            | "key that outlived its lease"
-            | "lease that came back"
-            | "lease that ended early"
-            | "lost addition"
-            | "lost update"
-            | "lost-update"
-            | "missed change"
-            | "no-write-order"
-            | "not first in, first out"
-            | "not linearizable"
-            | "overwritten value in a transaction"
-            | "put with a revoked lease"
-            | "read of a deleted key"
-            | "reads that contradict each other"
-            | "released though free"
-            | "released with an unknown token"
-            | "resurrected element"
-            | "revision of another write"
-            | "stale transaction"
-            | "taken twice"
-            | "token that did not grow"
-            | "token that is not greater"
-            | "two holders" => Loss::Possible,
+        // No wildcard, so that whoever adds a kind must decide.
+        match kind {
+            AcknowledgedWriteLost => Loss::Missing,
+
+            LostWrite | LostText | LostEntry | LostElement | LostMessage | SameRevision
+            | LostAppend | RolledBackEntry => Loss::Undone,
+
+            NotLinearizable
+            | ContradictingReads
+            | LostUpdate
+            | CasShouldHaveFailed
+            | CasShouldHaveSucceeded
+            | ResurrectedElement
+            | LostAddition
+            | TakenTwice
+            | FalselyEmpty
+            | NotFifo
+            | HeldTwice
+            | ReleasedThoughFree
+            | TokenNotGreater
+            | UnknownToken
+            | TwoHolders
+            | TokenDidNotGrow
+            | StaleTransaction
+            | OverwrittenValue
+            | ConditionNoLongerHeld
+            | RevisionOfOtherWrite
+            | ReadOfDeletedKey
+            | CompactionUndone
+            | KeyOutlivedLease
+            | PutWithRevokedLease
+            | LeaseEndedEarly
+            | LeaseCameBack
+            | InventedChange
+            | MissedChange
+            | IncompatibleOrder
+            | LostUpdateOfTransaction
+            | NoWriteOrder => Loss::Possible,
 
             // Such a cycle needs the order of time: a later transaction missed an earlier one.
-            cycle if cycle.ends_with("-realtime") || cycle.ends_with("-process") => Loss::Possible,
+            G0Process | G0Realtime | G1cProcess | G1cRealtime | GSingleProcess
+            | GSingleRealtime | GNonadjacentProcess | GNonadjacentRealtime | G2ItemProcess
+            | G2ItemRealtime => Loss::Possible,
 
-            "stale read"
-            | "stale final read"
-            | "half a transaction"
-            | "different copies"
-            | "diverged replicas"
-            | "G-single"
-            | "G-nonadjacent"
-            | "G2-item"
-            | "fractured-read"
-            | "observed-transaction-vanishes"
-            | "write-skew" => Loss::Unlikely,
+            StaleRead | StaleFinalRead | HalfTransaction | WriteSkew | VanishedTransaction
+            | FracturedRead | GSingle | GNonadjacent | G2Item | DifferentCopies
+            | DivergedReplicas => Loss::Unlikely,
 
-            _ => Loss::Impossible,
+            FutureValue | UnwrittenValue | ReadOfFailedWrite | CircularCas | UnwrittenText
+            | ReorderedTexts | UnappendedEntry | ReorderedEntries | ElementReadTwice
+            | ReadOfUnaddedElement | LateElement | DuplicatedElement | InventedElement
+            | CountedTooMuch | WrongSum | DuplicateId | UnexpectedAccount | MissingBalance
+            | NegativeBalance | WrongTotal | TookNeverPut | TookTooEarly | NotLifo
+            | NotSmallestFirst | UnexpectedMessage | DuplicateDelivery | ReorderedMessage
+            | TooManyHeld | ExpiredHolder | TransactionDoneTwice | RevisionGone | InventedValue
+            | RepeatedChange | ReorderedChange | GarbageRead | DuplicateElements | AbortedRead
+            | IntermediateRead | DirtyUpdate | FutureRead | Internal | G0 | G1c => Loss::Impossible,
         }
     }
 
@@ -89,16 +92,23 @@ impl Loss {
     }
 }
 
-/// Returns the key of an anomaly. Which order closes a cycle, and which checker spells its name, is chance.
-pub(super) fn key(anomaly: &str) -> String {
-    match anomaly {
-        "lost-update" => "lost update".into(),
-        "stale final read" | "stale transaction" => "stale read".into(),
-        name => name.replace("-process", "-realtime"),
+/// Returns the kind that stands for this one in a symptom. Which order closes a cycle, and which checker sees it, is chance.
+pub(super) fn canonical(kind: AnomalyKind) -> AnomalyKind {
+    use AnomalyKind::*;
+
+    match kind {
+        LostUpdateOfTransaction => LostUpdate,
+        StaleFinalRead | StaleTransaction => StaleRead,
+        G0Process => G0Realtime,
+        G1cProcess => G1cRealtime,
+        GSingleProcess => GSingleRealtime,
+        GNonadjacentProcess => GNonadjacentRealtime,
+        G2ItemProcess => G2ItemRealtime,
+        other => other,
     }
 }
 
-/// Returns true if an anomaly says that an acknowledged write is gone.
+/// Returns true if the anomaly with this name says that an acknowledged write is gone.
 pub fn is_lost_write(anomaly: &str) -> bool {
-    Loss::shown_by(anomaly).is_certain()
+    Loss::shown_by(AnomalyKind::named(anomaly)).is_certain()
 }

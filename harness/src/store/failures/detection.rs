@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use checker::{Violation, terminal};
+use checker::{AnomalyKind, Violation, terminal};
 
 use crate::store::assertions::Counterexample;
 use crate::store::calls::Prefix;
@@ -113,7 +113,7 @@ impl Detection {
             .collect();
 
         // The later operations only reveal a loss, and may reveal other bugs too.
-        let loss = Loss::shown_by(&violation.anomaly);
+        let loss = Loss::shown_by(violation.kind());
         let object = violation.key.as_deref().map(String::from);
         let write = events.iter().min().filter(|_| loss.is_certain());
         let lost = Vec::from_iter(write.map(|event| (*event, object.clone())));
@@ -341,11 +341,11 @@ impl Detection {
     }
 }
 
-pub(super) fn anomaly_symptom(anomaly: &str) -> Symptom {
-    if anomalies::is_lost_write(anomaly) {
-        Symptom::only(Class::LostWrite)
-    } else {
-        Symptom::new(Class::Anomaly, anomalies::key(anomaly))
+pub(super) fn anomaly_symptom(name: &str) -> Symptom {
+    match AnomalyKind::named(name) {
+        kind if Loss::shown_by(kind).is_certain() => Symptom::only(Class::LostWrite),
+        Some(kind) => Symptom::new(Class::Anomaly, anomalies::canonical(kind)),
+        None => Symptom::new(Class::Anomaly, name),
     }
 }
 

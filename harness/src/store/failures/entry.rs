@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Deserializer, de};
 
-use crate::store::failures::anomalies::Loss;
+use crate::store::failures::anomalies::is_lost_write;
 use crate::store::failures::versions::Range;
 use crate::store::failures::{
     Circumstances, Class, Needs, Report, RunFailure, Symptom, legacy, wording,
@@ -178,10 +178,7 @@ impl Entry {
         // Only the end of the run shows whether an anomaly is the consequence of a lost write.
         let is_for_losses = self.class == Some(Class::LostWrite)
             || self.check.as_deref() == Some("kept")
-            || self
-                .what
-                .as_deref()
-                .is_some_and(|own| Loss::shown_by(own).is_certain());
+            || self.what.as_deref().is_some_and(is_lost_write);
         if is_for_losses {
             return class == Class::Anomaly;
         }

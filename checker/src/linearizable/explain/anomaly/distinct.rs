@@ -1,7 +1,8 @@
 //! Explanations of contradictions between values that are written only once.
 
+use crate::anomaly::AnomalyKind;
 use crate::history::{Operation, Outcome};
-use crate::linearizable::explain::anomaly::{Explained, Explainer, FAILED_CAS, WRONG_CAS};
+use crate::linearizable::explain::anomaly::{Explained, Explainer};
 use crate::models::register::{Action, INITIAL, Step};
 use crate::models::register_clusters::NOBODY;
 use crate::words::{begin, show};
@@ -20,18 +21,18 @@ impl Explainer<'_> {
             .find(|step| needs.is_some() && step.action.installs() == needs);
         if later.is_some() {
             return Explained {
-                name: "read from the future",
+                name: AnomalyKind::FutureValue,
                 text: format!("{reported} But by then nobody had begun to write {value}."),
             };
         }
         let failed = self.failed_writers(by);
         let (name, text) = match failed.as_slice() {
             [] => (
-                "read of a value nobody wrote",
+                AnomalyKind::UnwrittenValue,
                 format!("{reported} But nobody ever wrote {value}."),
             ),
             [only] => (
-                "read of a failed write",
+                AnomalyKind::ReadOfFailedWrite,
                 format!(
                     "{reported} But {} failed at {}: it must not have happened, and nobody else wrote {value}.",
                     self.words.noun(*only),
@@ -44,7 +45,7 @@ impl Explainer<'_> {
                     "{reported} But whoever wrote {value} had failed, so it must not have happened: {}.",
                     nouns.join(", ")
                 );
-                ("read of a failed write", text)
+                (AnomalyKind::ReadOfFailedWrite, text)
             }
         };
         Explained { name, text }
@@ -97,7 +98,7 @@ impl Explainer<'_> {
             _ => format!("{value} was written only once"),
         };
         Explained {
-            name: "lost update",
+            name: AnomalyKind::LostUpdate,
             text: format!(
                 "{} {} {once}, so after the first of these two it was no longer there, and the second should have failed.",
                 self.sentence(first),
@@ -116,14 +117,14 @@ impl Explainer<'_> {
                 self.found(then)
             );
             return Explained {
-                name: "read from the future",
+                name: AnomalyKind::FutureValue,
                 text,
             };
         }
         let name = match self.steps[first as usize].action {
-            Action::Read(_) => "stale read",
-            Action::Cas(..) => WRONG_CAS,
-            _ => "not linearizable",
+            Action::Read(_) => AnomalyKind::StaleRead,
+            Action::Cas(..) => AnomalyKind::CasShouldHaveFailed,
+            _ => AnomalyKind::NotLinearizable,
         };
         let text = self.although(first, then, then);
         Explained { name, text }
@@ -171,10 +172,10 @@ impl Explainer<'_> {
     pub(super) fn crossed(&self, old_starts: u32, [new_ends, new_starts]: [u32; 2]) -> Explained {
         let text = self.although(old_starts, new_ends, new_ends.min(new_starts));
         let name = match self.steps[old_starts as usize].action {
-            Action::Read(_) if self.is_lost(old_starts, new_ends) => "lost write",
-            Action::Read(_) => "stale read",
-            Action::Cas(..) => WRONG_CAS,
-            _ => "not linearizable",
+            Action::Read(_) if self.is_lost(old_starts, new_ends) => AnomalyKind::LostWrite,
+            Action::Read(_) => AnomalyKind::StaleRead,
+            Action::Cas(..) => AnomalyKind::CasShouldHaveFailed,
+            _ => AnomalyKind::NotLinearizable,
         };
         Explained { name, text }
     }
@@ -216,7 +217,7 @@ impl Explainer<'_> {
             self.words.begun(self.number(after))
         );
         Explained {
-            name: FAILED_CAS,
+            name: AnomalyKind::CasShouldHaveSucceeded,
             text,
         }
     }

@@ -4,6 +4,7 @@ mod search;
 
 mod distinct;
 
+use crate::anomaly::AnomalyKind;
 use crate::history::History;
 use crate::linearizable::minimize::register_zones::Reduced;
 use crate::models::register::{Action, Step};
@@ -13,14 +14,11 @@ use crate::words::{Words, show};
 /// Name and explanation of a contradiction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explained {
-    /// Name of the anomaly.
-    pub name: &'static str,
+    /// Kind of the anomaly.
+    pub name: AnomalyKind,
     /// Reason why no order of the operations fits.
     pub text: String,
 }
-
-const FAILED_CAS: &str = "compare-and-set that should have succeeded";
-const WRONG_CAS: &str = "compare-and-set that should have failed";
 
 /// Explains the operations that [`crate::linearizable::minimize::register_zones`] left of `steps`.
 /// These are a prefix of one part, and `all` holds all steps of that part.
@@ -49,7 +47,7 @@ pub(crate) fn explain_with(
         None => explainer.in_general(&reduced.essential),
         Some(Contradiction::Unwritten { by }) => explainer.unwritten(*by),
         Some(Contradiction::Impossible { by }) => Explained {
-            name: FAILED_CAS,
+            name: AnomalyKind::CasShouldHaveSucceeded,
             text: format!(
                 "{} That is the very value it had asked for.",
                 explainer.sentence(*by)
@@ -57,7 +55,7 @@ pub(crate) fn explain_with(
         },
         Some(Contradiction::Replaced { first, second }) => explainer.replaced(*first, *second),
         Some(Contradiction::Circle { steps }) => Explained {
-            name: "circular compare-and-sets",
+            name: AnomalyKind::CircularCas,
             text: format!(
                 "{} Each found the value that another of them installed, and nobody else wrote these values: none can have been first.",
                 explainer.list(steps)

@@ -1,6 +1,7 @@
 //! Explanations of contradictions that only a search could find.
 
-use crate::linearizable::explain::anomaly::{Explained, Explainer, FAILED_CAS, WRONG_CAS};
+use crate::anomaly::AnomalyKind;
+use crate::linearizable::explain::anomaly::{Explained, Explainer};
 use crate::models::register::{Action, INITIAL, Step};
 use crate::words::begin;
 
@@ -12,7 +13,7 @@ impl Explainer<'_> {
             .max_by_key(|at| self.steps[*at as usize].end);
         let Some(last) = last else {
             return Explained {
-                name: "not linearizable",
+                name: AnomalyKind::NotLinearizable,
                 text: "No order of the operations fits.".into(),
             };
         };
@@ -24,10 +25,10 @@ impl Explainer<'_> {
             other.end < step.start && value.is_some() && value != step.action.needs()
         }) && self.open_writers(essential, last).is_empty();
         let name = match step.action {
-            Action::Read(_) if replaced => "stale read",
-            Action::Cas(..) if replaced => WRONG_CAS,
-            Action::Differs(_) => FAILED_CAS,
-            _ => "not linearizable",
+            Action::Read(_) if replaced => AnomalyKind::StaleRead,
+            Action::Cas(..) if replaced => AnomalyKind::CasShouldHaveFailed,
+            Action::Differs(_) => AnomalyKind::CasShouldHaveSucceeded,
+            _ => AnomalyKind::NotLinearizable,
         };
         let others: Vec<u32> = essential.iter().copied().filter(|at| *at != last).collect();
         let mut text = self.sentence(last);

@@ -1,5 +1,6 @@
 //! Reasons for compactions: which revision was gone, or was still there.
 
+use crate::anomaly::AnomalyKind;
 use crate::linearizable::explain::reason::{Case, Explained, Reason};
 use crate::models::compaction::{Compaction, Op};
 
@@ -9,11 +10,11 @@ impl Explained for Compaction {
         let (Op::Compact(asked) | Op::Read(asked)) = last.op;
         Some(match last.reply? {
             true => (
-                "compaction that did not last",
+                AnomalyKind::CompactionUndone,
                 format!("After the compaction, the store had to refuse revision {asked}."),
             ),
             false => (
-                "revision gone without a compaction",
+                AnomalyKind::RevisionGone,
                 format!("No compaction can have dropped revision {asked} by then."),
             ),
         })

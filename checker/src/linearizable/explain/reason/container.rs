@@ -1,5 +1,6 @@
 //! Reasons for queues, stacks and priority queues: which element was in, and who had put it in.
 
+use crate::anomaly::AnomalyKind;
 use crate::linearizable::exact::Judged;
 use crate::linearizable::explain::reason::{Case, Explained, Reason};
 use crate::models::container::{Item, Items, Op};
@@ -121,7 +122,7 @@ fn reason<M: Judged, T: Copy + Ord>(
         match all.len() {
             0 => {
                 let text = format!("Nobody had begun to put {name} in by then.");
-                return Some(("took what nobody put in", text));
+                return Some((AnomalyKind::TookNeverPut, text));
             }
             some if some < taken => {
                 let times = |number: usize| match number {
@@ -136,7 +137,7 @@ fn reason<M: Judged, T: Copy + Ord>(
                     times(some),
                     case.nouns(&all)
                 );
-                return Some(("taken twice", text));
+                return Some((AnomalyKind::TakenTwice, text));
             }
             _ => {}
         }
@@ -170,7 +171,7 @@ fn reason<M: Judged, T: Copy + Ord>(
                         of(put),
                         case.had(put.at, "put it in")
                     );
-                    return Some(("found nothing though something was in", text));
+                    return Some((AnomalyKind::FalselyEmpty, text));
                 }
             }
             What::Took(item) => {
@@ -188,9 +189,9 @@ fn reason<M: Judged, T: Copy + Ord>(
                 };
                 if let Some(put) = ins().filter(|put| put.at != own.at).find(goes_first) {
                     let (anomaly, why) = match order {
-                        Order::First => ("not first in, first out", "was put in before"),
-                        Order::Last => ("not last in, first out", "was put on top of"),
-                        Order::Smallest => ("not smallest first", "is smaller than"),
+                        Order::First => (AnomalyKind::NotFifo, "was put in before"),
+                        Order::Last => (AnomalyKind::NotLifo, "was put on top of"),
+                        Order::Smallest => (AnomalyKind::NotSmallestFirst, "is smaller than"),
                     };
                     let text = format!(
                         "But {} {why} {}, so it had to be taken out first: {}, and nobody had begun to do so.",

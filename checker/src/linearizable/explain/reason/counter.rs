@@ -1,13 +1,10 @@
 //! Reasons for counters: the bounds within which a sum must lie.
 
-use crate::linearizable::exact::NAMELESS;
+use crate::anomaly::AnomalyKind;
 use crate::linearizable::explain::late::Missed;
 use crate::linearizable::explain::reason::{CallOf, Case, Explained, NAMED, Reason};
 use crate::models::counter::{Counter, Op};
 use crate::words::begin;
-
-const LOST: &str = "lost addition";
-const TOO_MUCH: &str = "counted what nobody had added";
 
 /// Bounds of a sum, and the additions that make it up.
 struct Bounds {
@@ -40,7 +37,8 @@ fn bounds(all: &[CallOf<Counter>], read: &CallOf<Counter>, [since, after]: [u32;
 
 impl Explained for Counter {
     /// A read that misses a negative amount is too high.
-    const MISSING: &'static [&'static str] = &[LOST, TOO_MUCH];
+    const MISSING: &'static [AnomalyKind] =
+        &[AnomalyKind::LostAddition, AnomalyKind::CountedTooMuch];
 
     fn catches_up<'a>(missed: &Missed<'a, Self>) -> Option<&'a CallOf<Self>> {
         let sum = |read: &CallOf<Counter>| i128::from(read.reply.unwrap_or_default());
@@ -85,7 +83,7 @@ impl Explained for Counter {
                     "But the counter can have held at most {most} when {who} read {reported}: by then {}.",
                     by(&all.adds)
                 );
-                return Some((TOO_MUCH, text));
+                return Some((AnomalyKind::CountedTooMuch, text));
             }
             // An earlier read proves more than the additions before it.
             if reported < least && reads.len() == 1 {
@@ -106,7 +104,7 @@ impl Explained for Counter {
                 };
                 let text =
                     format!("But the counter held at least {least} when {who} read {reported}.");
-                return Some((LOST, text));
+                return Some((AnomalyKind::LostAddition, text));
             }
         }
         for &(first, before) in &reads {
@@ -127,7 +125,14 @@ impl Explained for Counter {
                         begin(&case.who(first)),
                         case.who(then)
                     );
-                    return Some((if reported < least { LOST } else { TOO_MUCH }, text));
+                    return Some((
+                        if reported < least {
+                            AnomalyKind::LostAddition
+                        } else {
+                            AnomalyKind::CountedTooMuch
+                        },
+                        text,
+                    ));
                 }
             }
         }
@@ -141,6 +146,6 @@ impl Explained for Counter {
             all.most,
             by(&all.adds)
         );
-        Some((NAMELESS, text))
+        Some((AnomalyKind::NotLinearizable, text))
     }
 }

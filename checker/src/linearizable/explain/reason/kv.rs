@@ -2,6 +2,7 @@
 
 use smol_str::SmolStr;
 
+use crate::anomaly::AnomalyKind;
 use crate::linearizable::explain::late::Missed;
 use crate::linearizable::explain::reason::{CallOf, Case, Explained, Reason, named};
 use crate::linearizable::part::AT_FIRST;
@@ -10,7 +11,7 @@ use crate::models::kv::{Kv, Op};
 use crate::words::{begin, show};
 
 impl Explained for Kv {
-    const MISSING: &'static [&'static str] = &["lost text"];
+    const MISSING: &'static [AnomalyKind] = &[AnomalyKind::LostText];
 
     fn catches_up<'a>(missed: &Missed<'a, Self>) -> Option<&'a CallOf<Self>> {
         let has = |get: &CallOf<Kv>, part: &str| {
@@ -35,10 +36,10 @@ impl Explained for Kv {
             let text = gets.iter().find_map(|(at, text)| tell(case, *at, text));
             text.map(named(name))
         };
-        each(unwritten, "read of a text nobody wrote")
-            .or_else(|| each(missing, "lost text"))
-            .or_else(|| each(swapped, "texts in the wrong order"))
-            .or_else(|| shorter(case, &gets).map(named("stale read")))
+        each(unwritten, AnomalyKind::UnwrittenText)
+            .or_else(|| each(missing, AnomalyKind::LostText))
+            .or_else(|| each(swapped, AnomalyKind::ReorderedTexts))
+            .or_else(|| shorter(case, &gets).map(named(AnomalyKind::StaleRead)))
     }
 }
 

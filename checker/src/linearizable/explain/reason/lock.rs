@@ -1,5 +1,6 @@
 //! Reasons for locks and semaphores: who held them.
 
+use crate::anomaly::AnomalyKind;
 use crate::linearizable::exact::Judged;
 use crate::linearizable::explain::reason::{Case, Explained, Reason, and, named};
 use crate::linearizable::part::AT_FIRST;
@@ -12,8 +13,8 @@ impl Explained for Lock {
     fn reason(case: &Case<'_, Self>) -> Option<Reason> {
         let is_acquire = |op: &lock::Op| *op == lock::Op::Acquire;
         let name = match is_acquire(&case.last()?.1.op) {
-            true => "held twice",
-            false => "released though free",
+            true => AnomalyKind::HeldTwice,
+            false => AnomalyKind::ReleasedThoughFree,
         };
         held(case, is_acquire).map(named(name))
     }
@@ -41,7 +42,7 @@ impl Explained for FencedLock {
                 "Each token must be greater than all before, but {now} is {what} {before}, which {who} had got at {}.",
                 case.ended(old)
             );
-            return Some(("token that is not greater", text));
+            return Some((AnomalyKind::TokenNotGreater, text));
         }
         if let Release(Some(token)) = last.op {
             let got = case.all().any(|(_, call)| call.reply == Some(token));
@@ -50,13 +51,13 @@ impl Explained for FencedLock {
                 .any(|(_, call)| call.op == Acquire && call.reply.is_none());
             if !got && !unknown {
                 let text = format!("Nobody had got the token {token} by then.");
-                return Some(("released with an unknown token", text));
+                return Some((AnomalyKind::UnknownToken, text));
             }
         }
         let text = held(case, |op| *op == Acquire)?;
         let name = match last.op {
-            Acquire => "held twice",
-            Release(_) => "released though free",
+            Acquire => AnomalyKind::HeldTwice,
+            Release(_) => AnomalyKind::ReleasedThoughFree,
         };
         let is_alone = !case.certain().any(|(other, _)| other != at);
         (!is_alone).then_some((name, text))
@@ -94,7 +95,7 @@ impl Explained for Semaphore {
                     case.who(at)
                 )
             });
-            return reported.map(named("released though free"));
+            return reported.map(named(AnomalyKind::ReleasedThoughFree));
         };
         if taken <= permits + returned {
             return None;
@@ -122,7 +123,7 @@ impl Explained for Semaphore {
             count(permits, "permit"),
             begin(&case.who(at))
         );
-        Some(("more held than there is", text))
+        Some((AnomalyKind::TooManyHeld, text))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Reasons for logs: which two reads disagree, and where.
 
+use crate::anomaly::AnomalyKind;
 use crate::hash::{Map, Set};
 use crate::linearizable::explain::late::Missed;
 use crate::linearizable::explain::reason::{CallOf, Case, Explained, Reason, named};
@@ -10,7 +11,7 @@ use crate::words::begin;
 type Read<'a> = (u32, &'a [Item]);
 
 impl Explained for Log {
-    const MISSING: &'static [&'static str] = &["lost entry"];
+    const MISSING: &'static [AnomalyKind] = &[AnomalyKind::LostEntry];
 
     fn catches_up<'a>(missed: &Missed<'a, Self>) -> Option<&'a CallOf<Self>> {
         let entries =
@@ -33,10 +34,10 @@ impl Explained for Log {
             let text = reads.iter().find_map(|read| tell(case, *read));
             text.map(named(name))
         };
-        each(from_nowhere, "read of an entry nobody appended")
-            .or_else(|| two(case, &reads).map(named("reads that contradict each other")))
-            .or_else(|| each(missing, "lost entry"))
-            .or_else(|| each(swapped, "entries in the wrong order"))
+        each(from_nowhere, AnomalyKind::UnappendedEntry)
+            .or_else(|| two(case, &reads).map(named(AnomalyKind::ContradictingReads)))
+            .or_else(|| each(missing, AnomalyKind::LostEntry))
+            .or_else(|| each(swapped, AnomalyKind::ReorderedEntries))
     }
 }
 

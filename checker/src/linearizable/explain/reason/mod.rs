@@ -9,6 +9,7 @@ mod lock;
 mod log;
 mod set;
 
+use crate::anomaly::AnomalyKind;
 use crate::history::{Datum, History};
 use crate::linearizable::exact::Judged;
 use crate::linearizable::explain::late::Missed;
@@ -17,11 +18,11 @@ use crate::models::txn::Txn;
 use crate::models::{Call, Calls};
 use crate::words::{Words, show};
 
-/// Name of an anomaly, and the sentences that explain it.
-pub(crate) type Reason = (&'static str, String);
+/// Kind of an anomaly, and the sentences that explain it.
+pub(crate) type Reason = (AnomalyKind, String);
 
 /// Returns a function that gives a text this name.
-fn named(name: &'static str) -> impl Fn(String) -> Reason {
+fn named(name: AnomalyKind) -> impl Fn(String) -> Reason {
     move |text| (name, text)
 }
 
@@ -31,8 +32,8 @@ pub(crate) trait Explained: Judged + Sized {
     /// said.
     fn reason(case: &Case<'_, Self>) -> Option<Reason>;
 
-    /// Names of the anomalies in which a read lacks a write, which may only be late.
-    const MISSING: &'static [&'static str] = &[];
+    /// Kinds of anomalies in which a read lacks a write, which may only be late.
+    const MISSING: &'static [AnomalyKind] = &[];
 
     /// Returns a later read that has the writes that a read lacks.
     fn catches_up<'a>(_missed: &Missed<'a, Self>) -> Option<&'a CallOf<Self>> {

@@ -1,5 +1,6 @@
 //! Reasons for sets: which element is missing, and who added it.
 
+use crate::anomaly::AnomalyKind;
 use crate::hash::{self, Map};
 use crate::linearizable::explain::late::Missed;
 use crate::linearizable::explain::reason::{CallOf, Case, Explained, Reason, named};
@@ -44,7 +45,7 @@ impl<'a> Sight<'a> {
 }
 
 impl Explained for Set {
-    const MISSING: &'static [&'static str] = &["lost element"];
+    const MISSING: &'static [AnomalyKind] = &[AnomalyKind::LostElement];
 
     fn catches_up<'a>(missed: &Missed<'a, Self>) -> Option<&'a CallOf<Self>> {
         let has = |read: &CallOf<Set>, item: &Item| Sight::of(0, read)?.has(*item);
@@ -76,11 +77,11 @@ impl Explained for Set {
             let text = sights.iter().find_map(|sight| tell(case, sight));
             text.map(named(name))
         };
-        each(twice, "element read twice")
-            .or_else(|| each(unknown, "read of an element nobody added"))
-            .or_else(|| each(lost, "lost element"))
-            .or_else(|| two(case, &sights).map(named("reads that contradict each other")))
-            .or_else(|| each(too_late, "element that appears too late"))
+        each(twice, AnomalyKind::ElementReadTwice)
+            .or_else(|| each(unknown, AnomalyKind::ReadOfUnaddedElement))
+            .or_else(|| each(lost, AnomalyKind::LostElement))
+            .or_else(|| two(case, &sights).map(named(AnomalyKind::ContradictingReads)))
+            .or_else(|| each(too_late, AnomalyKind::LateElement))
     }
 }
 

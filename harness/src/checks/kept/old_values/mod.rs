@@ -17,7 +17,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use checker::{History, Operation, Outcome, Verdict, Violation};
+use checker::{AnomalyKind, History, Operation, Outcome, Verdict, Violation};
 use serde_json::Value;
 use workloads::ledger::Audit;
 
@@ -27,8 +27,8 @@ use crate::metrics::leaders::{Leaders, Role};
 use crate::store::injection::Injection;
 use crate::store::observation::Observation;
 
-const STALE: &str = "stale read";
-const LOST: &str = "lost write";
+const STALE: AnomalyKind = AnomalyKind::StaleRead;
+const LOST: AnomalyKind = AnomalyKind::LostWrite;
 
 /// Records of a run that show failovers.
 struct Records<'a> {
@@ -75,7 +75,7 @@ pub(in crate::checks) fn name_old_values(verdicts: &mut [Verdict], input: &Input
 /// Gives each read of an overwritten value in `verdicts` its name. Takes one pass over the history,
 /// and for each violation a few over the operations on its key.
 fn name(verdicts: &mut [Verdict], records: &Records<'_>) {
-    let is_old = |one: &Violation| [STALE, LOST].contains(&one.anomaly.as_str());
+    let is_old = |violation: &Violation| matches!(violation.kind(), Some(STALE | LOST));
     let judged = verdicts.iter_mut().find(|v| v.checker == "linearizable");
     let Some(verdict) = judged.filter(|verdict| verdict.violations.iter().any(is_old)) else {
         return;
@@ -99,12 +99,13 @@ fn name(verdicts: &mut [Verdict], records: &Records<'_>) {
             continue;
         };
         let sign = case.sign(&failovers);
-        let name = if sign.is_some() { LOST } else { STALE };
+        let kind = if sign.is_some() { LOST } else { STALE };
         if at == 0 {
-            let [old, new] = [violation.anomaly.as_str(), name].map(|name| format!(": {name}."));
+            let [old, new] =
+                [violation.anomaly.as_str(), kind.name()].map(|name| format!(": {name}."));
             verdict.summary = verdict.summary.replacen(&old, &new, 1);
         }
-        violation.anomaly = name.into();
+        violation.anomaly = kind.into();
         if let Some(sign) = sign {
             violation.explanation += &case.words(&sign);
         }

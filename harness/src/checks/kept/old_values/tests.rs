@@ -67,7 +67,7 @@ fn a_write_that_was_rolled_back_is_lost_though_a_later_write_hides_it() {
         "n1 w 1, n1 w 2, n1 r 2, n2 r 1, n3 r 1, n1 r 1, n2 w 3, n1 f 3",
         "n1 w 1, n1 w 2, n1 r 2, n2 r 1, n1 f 1",
     ] {
-        assert_eq!(named(story).unwrap(), LOST, "{story}");
+        assert_eq!(named(story).unwrap(), LOST.name(), "{story}");
     }
 }
 
@@ -84,7 +84,7 @@ fn a_read_from_a_copy_that_is_behind_is_stale() {
         "n1 w 1, n1 w 2, n2 r 1, n3 r 1, n1 r 1, n2 r 2, n2 w 3",
         "n1 w 1, n1 w 2, n2 r 1, n2 f 1, n1 f 2",
     ] {
-        assert_eq!(named(story).unwrap(), STALE, "{story}");
+        assert_eq!(named(story).unwrap(), STALE.name(), "{story}");
     }
 }
 
@@ -118,8 +118,8 @@ fn a_database_that_rolls_nothing_back_never_loses_a_write() {
         }
         let story = story.join(", ");
         let anomaly = named(&story);
-        assert_ne!(anomaly.as_deref(), Some(LOST), "{story}");
-        stale += usize::from(anomaly.as_deref() == Some(STALE));
+        assert_ne!(anomaly.as_deref(), Some(LOST.name()), "{story}");
+        stale += usize::from(anomaly.as_deref() == Some(STALE.name()));
     }
     assert!(stale > 100, "{stale}");
 }

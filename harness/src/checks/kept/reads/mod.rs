@@ -17,14 +17,14 @@
 
 use std::collections::BTreeSet;
 
-use checker::{History, Involved, Valid, Verdict, Violation};
+use checker::{AnomalyKind, History, Involved, Valid, Verdict, Violation};
 use serde_json::{Value, json};
 use workloads::ledger::{Audit, Effect, Lost};
 
 use super::{Search, missing};
 use crate::checks::losses::Losses;
 use crate::store::run_end::RunEnd;
-use crate::store::verdict::{LOST_WRITE, LostWrite};
+use crate::store::verdict::LostWrite;
 
 /// Most violations that the verdict explains. Its details list all lost writes.
 const EXPLAINED: usize = 10;
@@ -167,7 +167,7 @@ fn violation(history: &History, lost: &Lost) -> Violation {
     };
     Violation {
         key: Some(key.clone()),
-        anomaly: LOST_WRITE.into(),
+        anomaly: AnomalyKind::AcknowledgedWriteLost.into(),
         explanation: format!(
             "{} acknowledged the {what} at {}. After the last heal it is gone: {reads}. {instead}.",
             write.node.as_deref().unwrap_or("The database"),
