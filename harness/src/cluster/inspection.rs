@@ -44,7 +44,7 @@ impl<'a> DiskControl<'a> {
         self.inspector().traced.get_or_init(|| patterns.to_vec());
 
         for node in self.0.nodes().into_iter().filter(|_| self.are_mounted()) {
-            let stacks = self.0.processes().failpoints(node).stacks();
+            let stacks = self.0.processes().stacks(node);
             let obstacle = self.inspector().no_stacks.clone();
             let take = move |thread| callers::take(&stacks, thread, &obstacle);
             self.of(node).trace(patterns.to_vec(), take);
