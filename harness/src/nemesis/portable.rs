@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::nemesis::faults::{
-    KILL, Kind, PAUSE, POWER_LOSS, PROGRAM, Power, SERVICE, Setting, View,
-};
+use crate::nemesis::faults::{KILL, Kind, PAUSE, PROGRAM, Power, SERVICE, Setting, View};
 use crate::network::addresses::{self, NodeId};
 use crate::network::layout::Layout;
 use crate::store::fault_spec::Chosen;
 use crate::store::injection::Injection;
 use crate::store::plan::{CrashModel, FaultSpec, ScheduledFault};
+use crate::util::word::Word as _;
 
 /// Shapes that choose the same roles each time.
 const FIXED_SHAPES: [&str; 5] = [
@@ -174,20 +173,30 @@ pub fn keep_power(entry: &mut ScheduledFault) {
         return;
     }
 
-    if entry.spec.text("then") == Some(POWER_LOSS.name) {
+    if entry.spec.text("then").and_then(CrashModel::named) == Some(CrashModel::PowerLoss) {
         entry.spec = entry.spec.clone().with("then", Chosen::word(KILL.name));
     }
-    if let Some(drawn) = &mut entry.drawn {
-        keep_power_in(&mut drawn.parameters);
-        drawn.description = drawn.description.replace("lost power", "crashed");
+
+    let Some(drawn) = &mut entry.drawn else {
+        return;
+    };
+    let recorded = drawn.parameters.clone();
+    keep_power_in(&mut drawn.parameters);
+
+    // The recorded words speak of a power loss.
+    if drawn.parameters != recorded {
+        let targets = Vec::from_iter(drawn.targets.iter().map(NodeId::to_string));
+        drawn.description = format!("{} hit {}", entry.spec.fault, targets.join(", "));
     }
 }
 
 fn keep_power_in(parameters: &mut Value) {
     for (name, value) in parameters.as_object_mut().into_iter().flatten() {
+        let takes_power = *value == json!(CrashModel::PowerLoss);
+
         match name.as_str() {
-            "means" if *value == POWER_LOSS.name => *value = json!(CrashModel::Process),
-            "then" if *value == POWER_LOSS.name => *value = json!(KILL.name),
+            "means" if takes_power => *value = json!(CrashModel::Process),
+            "then" if takes_power => *value = json!(KILL.name),
             _ => keep_power_in(value),
         }
     }

@@ -36,6 +36,8 @@ mod tests;
 use std::path::Path;
 
 use crate::store;
+#[cfg(test)]
+use crate::util;
 use crate::util::exit::Error;
 
 pub use account::words::headline;
