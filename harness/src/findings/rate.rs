@@ -37,12 +37,19 @@ impl Rate {
     /// Each night that sees a failure begins a new row, and so gives luck one more chance. The row after `nights` such
     /// nights gets the share 1 / (n (n + 1)) of [`CHANCE`], so that the shares of all rows add up to it.
     pub fn passes_needed(self, nights: u32) -> Option<u32> {
+        let row = f64::from(nights.max(1));
+        self.passes_for_chance(CHANCE / (row * (row + 1.0)))
+    }
+
+    /// Returns the same as earlier releases counted it. They gave each row all of [`CHANCE`].
+    pub fn passes_needed_by_releases(self) -> Option<u32> {
+        self.passes_for_chance(CHANCE)
+    }
+
+    fn passes_for_chance(self, chance: f64) -> Option<u32> {
         if self.failed == 0 {
             return None;
         }
-
-        let row = f64::from(nights.max(1));
-        let chance = CHANCE / (row * (row + 1.0));
 
         // The measured share may be luck, so take the lower end of its 95 % interval.
         let [cautious, _] = proportion::interval(self.failed as usize, self.tries as usize);

@@ -39,11 +39,11 @@ fn a_secret_reaches_no_output_and_entries_that_have_it_still_match() {
     let flags = format!("{CALM} --env PASSWORD=maple&river-7");
 
     let said = suite.run(
-        &format!("{flags} --junit out/junit.xml --artifacts out --github"),
+        &format!("{flags} --junit junit.xml --artifacts out --github"),
         1,
         &["the login with N was refused"],
     );
-    let published = said + &content(&suite.path("out"));
+    let published = said + &content(&suite.path("out")) + &content(&suite.path("junit.xml"));
     assert!(published.contains("started with ***"));
     for spelling in ["maple", "river", "bWFwbGUmcml2"] {
         assert!(!published.contains(spelling), "{spelling} is published");

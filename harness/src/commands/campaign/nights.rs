@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::commands::campaign::released;
-use crate::findings::{Memory, Night};
+use crate::findings::{Memory, Night, State};
 use crate::store::campaign::{Description, JOURNAL};
 use crate::store::journal::{self, Journal, Recorded};
 use crate::store::record::{Purpose, Record};
@@ -79,6 +79,11 @@ pub fn read(
     for finding in &mut tonight.findings {
         let twin = stored.iter().find(|stored| stored.id == finding.id);
         finding.misfit = twin.and_then(|twin| twin.misfit.clone());
+
+        // An earlier release may have called it gone with fewer repeats.
+        if twin.is_some_and(|twin| twin.before == Some(State::Gone)) {
+            finding.before = Some(State::Gone);
+        }
     }
     Ok(tonight)
 }
@@ -129,14 +134,17 @@ fn stored_memory<T>(series: &Recorded<T>, out: &Path) -> Result<Memory, Error> {
         return Ok(Memory::default());
     };
 
-    serde_json::from_value(memory.clone()).map_err(|error| {
+    let mut read: Memory = serde_json::from_value(memory.clone()).map_err(|error| {
         let path = out.join(JOURNAL);
         let text = format!(
             "{}: its findings are damaged ({error}); delete the file to begin anew",
             path.display()
         );
         Error::new(exit::DAMAGED, text)
-    })
+    })?;
+
+    released::keep_gone(&mut read, memory);
+    Ok(read)
 }
 
 /// Returns one record for each setting, with the median figures of its runs.

@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
+use serde_json::Value;
+
 use crate::commands::args;
+use crate::findings::{Memory, State};
 use crate::series::{self, record};
 use crate::store::load;
 use crate::store::plan::Plan;
@@ -39,6 +42,21 @@ pub fn complete(records: &mut [Record], out: &Path) {
                 series::reproducer(&directory, &plan).ok()
             });
             old.reproducer = exact.or_else(|| from_command(&old.command)).map(Box::new);
+        }
+    }
+}
+
+/// Keeps the findings gone that an earlier release has called so in its last night. `stored` is the memory as it wrote it.
+pub fn keep_gone(memory: &mut Memory, stored: &Value) {
+    for (position, finding) in memory.findings.iter_mut().enumerate() {
+        let is_released = stored["findings"][position]["nights_seen"].is_null();
+        let needed = finding.examination.reproduced().passes_needed_by_releases();
+
+        if is_released
+            && !finding.is_seen()
+            && needed.is_some_and(|needed| finding.passes >= needed)
+        {
+            finding.before = Some(State::Gone);
         }
     }
 }
