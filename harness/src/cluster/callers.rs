@@ -62,10 +62,10 @@ fn is_runtime(file: &str, function: &str) -> bool {
 fn only_the_code_of_the_database_is_its_own() {
     for (file, function, expected) in [
         ("libc.so.6", "", true),
-        ("etcd", "os.(*File).Write", true),
+        ("server", "os.(*File).Write", true),
         ("store", "<std::fs::File as std::io::Write>::write", true),
         ("store", "pwrite64", true),
-        ("etcd", "go.etcd.io/etcd/wal.(*WAL).cut", false),
+        ("server", "go.etcd.io/etcd/wal.(*WAL).cut", false),
         (
             "librocksdb.so.8",
             "rocksdb::PosixWritableFile::Append",

@@ -8,9 +8,8 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::findings::inquiry::{Gap, Inquiry};
 use crate::findings::{Answer, Case, Claim, Control, Rate};
-use crate::report::fixture;
 use crate::store::failures::{Class, RunFailure};
-use crate::store::plan::Spared;
+use crate::store::plan::{Plan, Spared};
 use crate::store::record::Record;
 
 /// Files that power losses often hit, and that no failure needs.
@@ -54,7 +53,7 @@ impl Store {
 
     /// Measures the rate, and does all trials. The inquiry is stored and read again after each.
     fn inquire(&mut self) -> Inquiry {
-        let mut smallest = Case::from(fixture::valid().plan);
+        let mut smallest = Case::from(Plan::default());
         while smallest.rate.failed < 5 {
             self.count(&mut smallest);
         }
