@@ -205,8 +205,10 @@ fn an_examination_resumes_but_not_on_a_fixed_build() {
 fn an_unconfirmed_finding_is_examined_in_a_night_whose_repeat_misses_it() {
     let mut database = Database::broken(0.0, 3);
     let first = Night::default().with([database.sighting()]);
-    let mut night = database.next_night(&first, 1);
-    assert_eq!(verdict(&night), RunVerdict::Valid);
+    let mut night = Night::after(first.memory(), &[]);
+    let purpose = Purpose::Repeat(night.findings[0].id.clone());
+    night.add(Record { purpose, ..valid() });
+    assert_eq!(night.findings[0].repeats_wanted(), 0);
 
     database.chance = 1.0;
     database.follow_up(&mut night, ALL);
