@@ -235,7 +235,11 @@ fn parts_of_a_campaign_are_merged_and_a_failed_plan_runs_again_first() {
 fn plan(run: &Path) -> serde_json::Value {
     let text = fs::read_to_string(run.join("plan.json")).expect("a plan");
     let mut plan: serde_json::Value = serde_json::from_str(&text).expect("JSON");
-    plan.as_object_mut().expect("an object").remove("command");
+
+    // A command makes the swarm's draws the user's choices.
+    for field in ["command", "drawn"] {
+        plan.as_object_mut().expect("an object").remove(field);
+    }
     plan
 }
 

@@ -26,7 +26,7 @@ impl Finding {
     /// Says why no repeat can show the finding under this contract. `None` if one can.
     pub fn ruled_out_by(&self, contract: &Contract) -> Option<String> {
         let required = self.required(&Purpose::Repeat(self.id.clone()));
-        let mut commands = required.commands.iter();
+        let mut commands = required.commands.union(&required.called);
         if let Some(name) = commands.find(|name| contract.skipped_commands.contains(name)) {
             return Some(format!("it needs {name}, which is skipped"));
         }
@@ -70,7 +70,16 @@ impl Finding {
         let mut required = Exercise::default();
         if let Some(common) = common {
             required.faults.clone_from(&common.faults);
+            required.called.clone_from(&common.called);
             required.commands.clone_from(&common.commands);
+
+            // Any of the user's checks may be the one that reports an assertion.
+            let own_checks = case.iter().flat_map(|case| &case.plan.contract.checks);
+            required.checks.extend(
+                own_checks
+                    .filter(|name| common.checks.contains(*name))
+                    .cloned(),
+            );
         } else if let Some(case) = case {
             // An earlier release has measured it, and has kept only which faults acted in the last failing run.
             let acted = case

@@ -32,27 +32,32 @@ impl<'a> Undecided<'a> {
             )
         });
 
+        // An experiment leaves out what the night is to test.
+        let witnesses = records
+            .iter()
+            .filter(|run| !matches!(run.purpose, Purpose::Experiment { .. }));
+        let is_made_up_for = |run: &Record, subject: &Subject| {
+            // Each template may have a command of this name.
+            let has_same_test = |other: &Record| {
+                let templates = other.template.as_ref().zip(run.template.as_ref());
+                !matches!(subject, Subject::Command(_))
+                    || templates.is_none_or(|(theirs, own)| theirs == own)
+            };
+            let mut others = witnesses.clone().filter(|other| other.system == run.system);
+            others.any(|other| has_same_test(other) && other.has_shown(subject))
+        };
+
         let mut owed: Vec<(&str, &Unmet)> = Vec::new();
         for run in searches {
             for unmet in run.unmet.iter().filter(|unmet| is_owed(unmet, run)) {
                 let is_listed = owed.iter().any(|(system, listed)| {
                     *system == run.system && listed.subject == unmet.subject
                 });
-                if !is_listed {
+                if !is_listed && !is_made_up_for(run, &unmet.subject) {
                     owed.push((&run.system, unmet));
                 }
             }
         }
-
-        // An experiment leaves out what the night is to test.
-        let witnesses = records
-            .iter()
-            .filter(|run| !matches!(run.purpose, Purpose::Experiment { .. }));
-        owed.retain(|(system, unmet)| {
-            !witnesses
-                .clone()
-                .any(|run| run.system == *system && run.has_shown(&unmet.subject))
-        });
 
         let (system, _) = *owed.first()?;
         let own = owed.iter().filter(|(other, _)| *other == system);

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Read as _;
 use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
@@ -26,6 +27,10 @@ const FIRST_LOOK: Duration = Duration::from_millis(200);
 const LARGEST_BYTES: u64 = 1 << 30;
 /// Endings of scripts that import others from their directory.
 const IMPORTING: [&str; 7] = ["py", "rb", "js", "mjs", "php", "pl", "lua"];
+/// Endings of other sources.
+const OTHER_SOURCES: [&str; 5] = ["sh", "bash", "sql", "jar", "awk"];
+/// A larger file is not searched for the names of programs.
+const LARGEST_SCRIPT_BYTES: u64 = 64 << 10;
 /// Most entries of a directory and those below it that a search for helpers visits.
 const MOST_VISITED: usize = 2000;
 
@@ -49,7 +54,7 @@ impl BuildWatch {
         let results = std::path::absolute(&options.out).unwrap_or_default();
         let results = results.canonicalize().unwrap_or(results);
 
-        let mut named = vec![binary.to_path_buf()];
+        let mut named = BTreeSet::from([binary.to_path_buf()]);
         named.extend(plan.target.upgrade_to.clone());
         named.extend(
             [store::SYSTEM, store::COMPOSE, store::SLO, images::FILE]
@@ -57,8 +62,13 @@ impl BuildWatch {
         );
         named.extend(files_of_tests(options, deployment, &results));
 
-        // Few bits of the variables, so that the digest gives no password away.
+        named.extend(mentioned_by(&named));
+
+        // A passed variable, such as a token, differs in each job. Of the others only a few bits count, so that the
+        // digest gives no password away.
         let variables = options.variables.pairs().into_iter();
+        let variables =
+            variables.filter(|(name, value)| std::env::var_os(name).as_ref() != Some(value));
         let of_values = variables.fold(0, |sum, (_, value)| {
             crc32c::crc32c_append(sum, value.as_bytes())
         });
@@ -115,7 +125,8 @@ fn files_of_tests(
     let mut files = BTreeSet::from_iter(
         directories
             .into_iter()
-            .flat_map(|directory| files_below(directory, results)),
+            .flat_map(|directory| files_below(directory, results))
+            .filter(|file| is_code(file)),
     );
 
     for (check, _) in options
@@ -126,13 +137,49 @@ fn files_of_tests(
         .filter_map(|name| suite.check(name))
     {
         let words = [check.get_program()].into_iter().chain(check.get_args());
-        files.extend(
-            words
-                .map(PathBuf::from)
-                .filter(|path| path.is_absolute() && !path.starts_with(results)),
-        );
+        let directory = check.get_current_dir().unwrap_or(Path::new(""));
+        let paths = words.map(|word| directory.join(word));
+        files.extend(paths.filter(|path| !path.starts_with(results) && is_code(path)));
     }
     files
+}
+
+/// Returns false for logs and data, which a test may write beside its scripts.
+fn is_code(path: &Path) -> bool {
+    let ending = path.extension().unwrap_or_default();
+    let is_source = IMPORTING
+        .iter()
+        .chain(&OTHER_SOURCES)
+        .any(|known| ending == *known);
+
+    fs::metadata(path).is_ok_and(|file| file.is_file() && (is_source || file.mode() & 0o111 != 0))
+}
+
+/// Returns the programs and scripts that these scripts name. A look at the processes would miss a short one.
+fn mentioned_by(files: &BTreeSet<PathBuf>) -> BTreeSet<PathBuf> {
+    let is_small =
+        |path: &&PathBuf| fs::metadata(path).is_ok_and(|file| file.len() <= LARGEST_SCRIPT_BYTES);
+    let ends_path = |letter: char| !letter.is_alphanumeric() && !"/._-+".contains(letter);
+
+    let mut mentioned = BTreeSet::new();
+    for script in files.iter().filter(|path| is_code(path)).filter(is_small) {
+        let text = fs::read_to_string(script).unwrap_or_default();
+        let directory = script.parent().unwrap_or(script);
+
+        // `$(dirname "$0")/helper` leaves a path that only looks absolute.
+        for word in text
+            .split(ends_path)
+            .filter(|word| word.contains(['/', '.']))
+        {
+            let paths = [
+                directory.join(word),
+                directory.join(word.trim_start_matches('/')),
+            ];
+            let code = paths.into_iter().filter(|path| is_code(path));
+            mentioned.extend(code.filter_map(|path| path.canonicalize().ok()));
+        }
+    }
+    mentioned
 }
 
 struct Looker {
@@ -175,7 +222,12 @@ impl Looker {
         }
 
         let digest = digest_of_all(&files);
-        let name = path.file_name()?.to_string_lossy().into_owned();
+
+        // A new release of a library often has its version in its name.
+        let name = path
+            .file_name()?
+            .to_string_lossy()
+            .replace(|letter: char| letter.is_ascii_digit(), "");
         *lock(&self.seen).entry(name).or_default() ^= digest;
         Some(())
     }

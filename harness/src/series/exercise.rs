@@ -8,6 +8,7 @@ use checker::Valid;
 use crate::series::record;
 use crate::store::assertions::{Assertion, Claim};
 use crate::store::exercise::Exercise;
+use crate::store::not_tested::{NotTested, Omission};
 use crate::store::record::Record;
 use crate::store::{load, observation};
 
@@ -22,6 +23,13 @@ pub(super) fn of(record: &Record, directory: &Path) -> Exercise {
     let decided = verdicts.filter(|verdict| verdict.valid != Valid::Unknown);
     let kinds = record.figures.iter().flat_map(|figures| &figures.faults);
     let acted = kinds.filter(|kind| kind.with_effect > 0);
+    let cut_off = record.not_tested.iter().filter_map(|gap| match gap {
+        NotTested::Command {
+            name,
+            reason: Omission::Killed,
+        } => Some(name),
+        _ => None,
+    });
     let evaluated = record
         .assertions
         .iter()
@@ -31,6 +39,7 @@ pub(super) fn of(record: &Record, directory: &Path) -> Exercise {
         faults: acted
             .map(|kind| (kind.fault.clone(), kind.with_effect as u32))
             .collect(),
+        called: cut_off.chain(&record.commands_run).cloned().collect(),
         commands: record.commands_run.iter().cloned().collect(),
         checks: decided.map(|verdict| verdict.checker).collect(),
         assertions: evaluated

@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use crate::findings::FollowUp;
+use crate::nemesis::faults::{self, Power};
 use crate::run::options::RunOptions;
 use crate::run::repeat_command::RepeatCommand;
 use crate::run::sought::Sought;
-use crate::series::{Job, Misfit, again};
-use crate::store::plan::{Plan, Stimulus};
+use crate::series::{Job, Misfit, again, guess_drawn};
+use crate::store::plan::{CrashModel, Plan, Stimulus};
 use crate::store::record::Purpose;
 
 /// Returns the options that do a stimulus again. `today` has what the user has chosen for this command.
@@ -77,6 +78,37 @@ pub fn misfit(plan: &Plan, today: &RunOptions) -> Option<String> {
         return Some("it needs --upgrade-to".into());
     }
 
-    let misfit = options_for(&plan.stimulus, today).err()?;
-    Some(misfit.to_string())
+    match options_for(&plan.stimulus, today) {
+        Ok(repeat) => withdrawn_fault(plan, &today.plan).or_else(|| withdrawn_value(&repeat.plan)),
+        Err(misfit) => Some(misfit.to_string()),
+    }
+}
+
+/// Names a fault that always takes the power, if the user has since ruled out power losses.
+fn withdrawn_fault(earlier: &Plan, today: &Plan) -> Option<String> {
+    let was_changed = earlier.contract.crash_model != today.contract.crash_model;
+    if !was_changed || today.contract.crash_model != CrashModel::Process {
+        return None;
+    }
+
+    let mut names = earlier.stimulus.nemesis.iter();
+    let name = names.find(|name| {
+        faults::record(name).power == Power::Lost && !today.stimulus.nemesis.contains(name)
+    })?;
+    Some(format!("it needs {name}, and the crash model is process"))
+}
+
+/// Names a drawn value that the user has since taken out of `[vary]`.
+fn withdrawn_value(repeat: &Plan) -> Option<String> {
+    let mut drawable = repeat.clone();
+    drawable.target.node_flags = std::mem::take(&mut drawable.stimulus.drawn_flags);
+    drawable.target.settings = std::mem::take(&mut drawable.stimulus.drawn_settings);
+    guess_drawn(&mut drawable);
+
+    let drawable = drawable.stimulus.drawn();
+    let mut drawn = repeat.stimulus.drawn().into_iter();
+    let value = drawn.find(|value| !drawable.contains(value))?;
+    Some(format!(
+        "it has {value}, which the system file no longer varies"
+    ))
 }

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use crate::checks;
+use crate::checks::{self, catalogue};
 use crate::report;
 use crate::scheduler::Outcome;
 use crate::series::{Job, reproducer};
 use crate::store::assertions::Assertions;
-use crate::store::failures::RunFailure;
+use crate::store::failures::{Class, RunFailure};
 use crate::store::node_names::NodeNames;
 use crate::store::obligations::{Shortfall, Subject, Unmet};
 use crate::store::plan::Plan;
@@ -69,6 +69,7 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
             .unwrap_or_default()
             .assertions,
         unmet: verdict.unmet(),
+        template: template(directory, plan),
         commands_run: verdict.commands_run(),
         decided: Some(verdict.decided()),
         start_crashes: RunFailure::at_start(directory, plan, &verdict),
@@ -77,6 +78,11 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
         inspection: store::read_json(&directory.join(inspection::FILE)).ok(),
         ..record
     }
+}
+
+fn template(directory: &Path, plan: &Plan) -> Option<String> {
+    let planned = plan.stimulus.commands.as_ref()?.template.clone();
+    planned.or_else(|| store::load::ending(directory).ok()??.template)
 }
 
 /// Reads the verdict of a run. `None` if it has none.
@@ -201,7 +207,12 @@ fn cut_short(record: &mut Record, limit: &str, has_hung: bool) {
 
 /// Takes back the missed deadlines of a starved run. Every other failure counts on any machine.
 fn excuse_deadlines(record: &mut Record, starved_s: u32) {
-    let is_deadline = |failure: &RunFailure| failure.symptom.class.is_deadline();
+    // A fatal line in a log makes a slow recovery look stuck.
+    let is_deadline = |failure: &RunFailure| {
+        let class = failure.symptom.class;
+        class.is_deadline()
+            || class == Class::Stuck && failure.checks() == [catalogue::RECOVERY.name]
+    };
     if !record.failures.iter().any(is_deadline) {
         return;
     }
@@ -221,7 +232,7 @@ fn excuse_deadlines(record: &mut Record, starved_s: u32) {
 mod tests {
     use super::*;
     use crate::findings::scripted;
-    use crate::store::failures::{Class, Known};
+    use crate::store::failures::Known;
     use crate::store::record::Standing;
 
     fn standing(record: &Record) -> Standing {

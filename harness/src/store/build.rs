@@ -22,7 +22,7 @@ pub struct Build {
     pub choices: u32,
     /// Digest of the files that the user names: the system file, the binaries, the images and the commands.
     pub named: u32,
-    /// Digests of the programs, libraries and scripts that the run's processes had, by file name.
+    /// Digests of the programs, libraries and scripts that the run's processes had, by file name without its digits.
     pub seen: BTreeMap<String, u32>,
 }
 
@@ -43,7 +43,12 @@ impl Build {
         choices.contract.interrupted_is_unknown = false;
 
         let target = &mut choices.target;
-        target.system = store::short_name(&target.system);
+        // The files count by their content, so of the name only the variant matters.
+        let variant = target.system.rsplit_once(':').map(|(_, variant)| variant);
+        target.system = variant
+            .filter(|name| !name.contains(['/', '.']))
+            .unwrap_or_default()
+            .into();
         target.binary = None;
         target.upgrade_to = None;
         target.links = Default::default();
@@ -92,7 +97,11 @@ mod tests {
 
         assert_eq!(
             plain,
-            digest(|plan| plan.target.system = "./db.toml".into())
+            digest(|plan| plan.target.system = "./mydb.toml".into())
+        );
+        assert_ne!(
+            plain,
+            digest(|plan| plan.target.system = "ci/db.toml:fast".into())
         );
         assert_eq!(
             plain,

@@ -15,7 +15,10 @@ pub struct Exercise {
     /// Number of faults that acted, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub faults: BTreeMap<String, u32>,
-    /// The user's commands of which a call ended by itself.
+    /// The user's commands that were called. A crash cuts off the very call that causes it.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub called: BTreeSet<String>,
+    /// Those of which a call ended by itself.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub commands: BTreeSet<String>,
     /// Names of the checks that decided.
@@ -93,6 +96,7 @@ impl Exercise {
         }
         self.faults.retain(|_, count| *count > 0);
 
+        self.called = &self.called & &other.called;
         self.commands = &self.commands & &other.commands;
         self.checks = &self.checks & &other.checks;
         self.assertions = &self.assertions & &other.assertions;
@@ -114,6 +118,7 @@ impl Exercise {
         });
 
         missing(&required.commands, &self.commands)
+            .or(missing(&required.called, &self.called))
             .map(Doubt::Command)
             .or(missing(&required.checks, &self.checks).map(Doubt::Check))
             .or(missing(&required.assertions, &self.assertions).map(Doubt::Assertion))

@@ -75,6 +75,9 @@ pub struct Record {
     /// Parts of the system that the run did not test.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_tested: Vec<NotTested>,
+    /// Name of the template that ran.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<String>,
     /// Names of the user's commands that ran.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commands_run: Vec<String>,

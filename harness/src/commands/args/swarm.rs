@@ -8,11 +8,11 @@ use crate::cluster::deployment::Capability;
 use crate::commands::args::effect::Given;
 use crate::commands::args::{RunArgs, usage};
 use crate::databases::Database;
-use crate::nemesis::faults::{FaultSpec, View, record, survivable};
+use crate::nemesis::faults::{FaultSpec, Power, View, record, survivable};
 use crate::nemesis::support;
 use crate::nemesis::swarm::{self, Swarm};
 use crate::scheduler::short_jobs;
-use crate::store::plan::Plan;
+use crate::store::plan::{CrashModel, Plan};
 use crate::util::exit::Error;
 
 /// Length of an episode of the built-in store, which starts in less than a second.
@@ -98,6 +98,9 @@ pub fn of(
     let is_void = |name: &str| void.iter().any(|void| void == name);
     let faults =
         faults.filter(|name| !is_void(name) && !record(name).swarm.includes.is_some_and(is_void));
+    // The user has ruled out power losses, so no fault that always is one may bring them back.
+    let keeps_power = given.has("crash-model") && plan.contract.crash_model == CrashModel::Process;
+    let faults = faults.filter(|name| !keeps_power || record(name).power != Power::Lost);
     let view = View::of(can, largest);
     let faults = faults.filter(|name| FaultSpec::plain(name).can_aim(&view));
     let workloads = system.capabilities().workloads();

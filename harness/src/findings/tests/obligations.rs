@@ -119,6 +119,26 @@ fn the_sentence_names_the_check_and_neither_an_experiment_nor_a_single_plan_coun
 }
 
 #[test]
+fn a_command_of_another_template_makes_up_for_nothing() {
+    let verify = [Subject::Command("finally_verify".into())];
+    let of = |template: &str, record| Record {
+        template: Some(template.into()),
+        ..record
+    };
+
+    for (other, expected) in [("cart", RunVerdict::Unknown), ("bank", RunVerdict::Valid)] {
+        let records = [
+            of("bank", crashed(&[], &verify)),
+            of(other, crashed(&verify, &[])),
+        ];
+        assert_eq!(
+            verdict(&Night::default().with(records), &known_crash()),
+            expected
+        );
+    }
+}
+
+#[test]
 fn a_panic_at_a_start_is_a_finding_if_the_system_works_before_or_after_it() {
     for records in [[valid(), panic_at_start()], [panic_at_start(), valid()]] {
         let night = Night::default().with(records);

@@ -156,17 +156,21 @@ impl Secrets {
     }
 }
 
-/// Returns true if a secret is a part of the name of a command, of a flag, or of a finding's directory.
+/// Returns true if a secret is a part of the name of a command, a flag, a finding or a report, or of a name in a known entry.
 fn is_in_own_name(text: &[u8], secret: &Range<usize>) -> bool {
     const LONGEST: usize = 80;
     static BEGINNING: LazyLock<Regex> = LazyLock::new(|| {
         expression(
-            r"(?:\b(?:first|parallel|serial|singleton|anytime|eventually|finally)_\w*|(?:^|\s)--(?:[a-z]+-)*|\bfindings/[a-z-]*)$",
+            r"(?:\b(?:first|parallel|serial|singleton|anytime|eventually|finally)_\w*|(?:^|\s)--(?:[a-z]+-)*|\bfindings/[a-z-]*|\b(?:system|variant|class|service) = (?:\x22|&quot;)[\w-]*)$",
         )
     });
 
+    static END: LazyLock<Regex> = LazyLock::new(|| expression(r"^(?:-[0-9a-f]{4}|\.html|\.md)\b"));
+
     let is_word = text[secret.clone()].iter().all(u8::is_ascii_lowercase);
-    is_word && BEGINNING.is_match(&text[secret.start.saturating_sub(LONGEST)..secret.start])
+    let before = &text[secret.start.saturating_sub(LONGEST)..secret.start];
+    let after = &text[secret.end..text.len().min(secret.end + LONGEST)];
+    is_word && (BEGINNING.is_match(before) || END.is_match(after))
 }
 
 /// The length stays, because verdicts have offsets in logs.

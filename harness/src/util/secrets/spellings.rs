@@ -11,13 +11,24 @@ use super::{SHORTEST, expression};
 /// Most characters of a piece, so that its expression stays small.
 const LONGEST_PIECE: usize = 256;
 
-/// Returns the parts of a value that a program may print by themselves: its lines, and the password in a URL.
+/// Returns the parts of a value that a program may print by themselves: its lines, and the password in a URL, in a
+/// connection string or in JSON.
 pub(super) fn pieces(value: String) -> Vec<String> {
     static PASSWORD: LazyLock<Regex> = LazyLock::new(|| expression(r"://[^/:@\s]*:([^@/\s]+)@"));
+
+    static FIELD: LazyLock<Regex> = LazyLock::new(|| {
+        expression(
+            r#"(?i)(?:password|passwd|pwd|secret|token|key)"?\s*[=:]\s*(?:"([^"]+)"|'([^']+)'|([^\s;&,]+))"#,
+        )
+    });
 
     let mut lines = Vec::from_iter(value.lines().map(|line| line.trim().to_owned()));
     for url in PASSWORD.captures_iter(value.as_bytes()) {
         lines.push(percent_decoded(&url[1]));
+    }
+    for field in FIELD.captures_iter(value.as_bytes()) {
+        let parts = field.iter().skip(1).flatten();
+        lines.extend(parts.map(|part| String::from_utf8_lossy(part.as_bytes()).into_owned()));
     }
 
     let mut pieces = Vec::new();
@@ -45,14 +56,15 @@ fn percent_decoded(text: &[u8]) -> String {
 
 /// Returns an expression that finds a piece in any spelling.
 pub(super) fn any_of(piece: &str) -> Regex {
-    let mut texts = vec![piece.to_owned()];
-    texts.extend(in_base64(piece.as_bytes()));
-    texts.dedup();
+    let mut encodings = in_base64(piece.as_bytes());
+    encodings.dedup();
 
-    let spelled = texts
-        .iter()
-        .map(|text| String::from_iter(text.chars().map(any_escape_of)));
-    expression(&Vec::from_iter(spelled).join("|"))
+    // Encoders of base64 wrap their lines.
+    let spelled =
+        |text: &str, between: &str| Vec::from_iter(text.chars().map(any_escape_of)).join(between);
+    let mut all = vec![spelled(piece, "")];
+    all.extend(encodings.iter().map(|encoded| spelled(encoded, r"\r?\n?")));
+    expression(&all.join("|"))
 }
 
 /// Returns the characters that depend on the piece alone, for each position that it can have in a longer message.
