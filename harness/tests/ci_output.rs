@@ -108,7 +108,7 @@ fn a_campaign_is_green_with_known_failures_and_red_with_a_new_one() {
     write(
         "night.toml",
         "format = 1\nsystems = [\"db.toml\"]\nworkloads = [\"register\"]\nfaults = [\"none\"]\n\
-         rounds = 2\njobs = 2\n[run]\ntime = 2\nnodes = 1\nrate = 50\nconcurrency = 2\n",
+         rounds = 2\njobs = 2\n[run]\ntime = 2\nnodes = 1\nrate = 50\nconcurrency = 2\nreads = 100\n",
     );
     let campaign = |folder: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));

@@ -144,7 +144,7 @@ fn a_lost_write_comes_first_although_only_one_node_answers_reads() {
         "{said}"
     );
     let page = fs::read_to_string(out.join("latest/report.html")).expect("a report");
-    assert!(page.contains("a write to key k0-3 was acknowledged at"));
+    assert!(page.contains("had acknowledged a write to key k0-3 at"));
 }
 
 /// Writes `examples/client.py` after these changes into `folder`, with a system file for it. `None` if something is not

@@ -45,7 +45,7 @@ impl Finding {
         if !record.has_evidence() {
             let unmet = record.unmet.first().filter(|_| !record.failures.is_empty());
             let reason = unmet.map_or(record.sentence.clone(), ToString::to_string);
-            return Some(Doubt::NoVerdict(reason));
+            return Some(Doubt::NoVerdict(reason.trim_end_matches('.').into()));
         }
 
         // Records of earlier releases do not say what their runs did.

@@ -52,6 +52,7 @@ fn without_leader(description: &str) -> String {
     description
         .replace("the leader", "one node")
         .replace(" leader ", " node ")
+        .replace("a guess: no node was known", "on a random node")
 }
 
 fn name_in_check(verdict: &mut Verdict, names: &NodeNames) {

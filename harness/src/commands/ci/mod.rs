@@ -261,6 +261,7 @@ fn why_unknown(summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> O
             "{system} had only its survey: give it more time or more seeds"
         ))
     } else {
-        (!is_single && summary.proves_too_little()).then(|| "most runs proved nothing".into())
+        (!is_single && summary.proves_too_little())
+            .then(|| "most runs that searched for failures proved nothing".into())
     }
 }

@@ -101,6 +101,10 @@ pub(super) fn victims(
 /// Returns why the requested target cannot be determined now, so that the fault hits another node. `None` if it can,
 /// or if any node will do.
 pub fn unknown_target(view: &View, settings: &Settings) -> Option<&'static str> {
+    if view.nodes.len() == 1 {
+        return None;
+    }
+
     match settings.values.get(TARGETS.name) {
         Some(Value::Shape(Shape::NextLeader | Shape::Laggard)) => {
             (view.followers.is_empty()).then_some("no follower reported the position of its log")

@@ -13,7 +13,6 @@ use crate::report::cause;
 use crate::store::account::Account;
 use crate::store::failures::{Class, RunFailure};
 use crate::util::markdown::{block, cell};
-use crate::util::program::quoted;
 
 /// Marks a statement about one failed run. It proves no cause.
 const OBSERVED: &str = "**Observed:**";
@@ -157,12 +156,11 @@ fn repetition(finding: &Finding) -> String {
     } else {
         format!("{SHOWN} when these steps were repeated, they failed in {rate}.\n")
     };
-    let command = format!("ordeal --replay {}", quoted(finding.id.as_ref()));
 
     paragraphs([
         result,
-        "With Ordeal and the directory of this report:\n".into(),
-        block("sh", &command),
+        "With Ordeal, in the directory of this report:\n".into(),
+        block("sh", "ordeal --replay . --out ../repeats"),
         "Add `--system FILE` if the system file has another path. Add `--binary PATH` to test another build. \
          If the run was kept, `report.html` shows it, and `nodes/` has its logs.\n"
             .into(),
