@@ -25,7 +25,7 @@ fn a_journal_without_accounts_gives_the_smallest_plan_and_the_controls() {
             "--cache=on",
             "| power-loss",
             "- **Shown by experiment:** Much rarer with three nodes",
-            "--replay lost-write-",
+            "ordeal --replay .",
         ],
     );
     assert!(!report.contains("| pause"), "{report}");
