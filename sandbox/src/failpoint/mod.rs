@@ -79,7 +79,7 @@ impl Failpoints {
         self.stacks.clone()
     }
 
-    /// Returns the first processes that a fatal signal has ended since the last call, while a failpoint traced them. Each
+    /// Returns the first processes that a fatal signal has ended since the last call, under [`Scope::Nothing`]. Each
     /// has its signal, and only the thread that got it.
     pub fn take_crashes(&self) -> Vec<(i32, stacks::Process)> {
         std::mem::take(&mut lock(&self.crashes))

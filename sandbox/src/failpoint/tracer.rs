@@ -40,6 +40,8 @@ const MOST_CRASHES: usize = 8;
 
 struct Tracer<'a> {
     host: &'a Failpoints,
+    /// False under a fault. A stack delays the signal, and the fault's kill could then hide the crash.
+    takes_stacks: bool,
     breakpoints: Breakpoints,
     holds: ByName,
     progress: &'a Progress,
@@ -72,6 +74,7 @@ pub(super) fn run(
 ) {
     let mut tracer = Tracer {
         host,
+        takes_stacks: matches!(scope, Scope::Nothing),
         breakpoints: Breakpoints::new(scope),
         holds,
         progress,
@@ -355,6 +358,7 @@ impl Tracer<'_> {
 
     fn resume(&mut self, thread: Pid, stop: Stop) {
         if let Stop::Signal(signal) = stop
+            && self.takes_stacks
             && signals::is_fatal(thread, signal)
             && lock(&self.host.crashes).len() < MOST_CRASHES
         {
