@@ -188,7 +188,7 @@ impl Part {
 
         for own in &self.night.findings {
             let taken = merged.findings.iter().find(|finding| {
-                finding.symptom() == own.symptom() && finding.examination == own.examination
+                finding.shows(&own.failure) && finding.examination == own.examination
             });
             copies.extend(taken.map(|taken| {
                 (

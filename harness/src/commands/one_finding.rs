@@ -24,10 +24,12 @@ pub struct OneFinding {
 impl OneFinding {
     /// Prepares the runs. `options` replay the finding's plan.
     pub fn new(
-        night: Night,
+        mut night: Night,
         options: RunOptions,
         choose: fn(Agenda<'_>, &Finding) -> Option<FollowUp>,
     ) -> OneFinding {
+        night.keeps_causes_together = true;
+
         OneFinding {
             night,
             choose,
@@ -92,6 +94,7 @@ impl Source for OneFinding {
             return Err(Error::new(code, record.sentence));
         }
 
+        self.night.learn_from(&record);
         let answer = match self.finding().answer(&record) {
             Answer::Failed(..) => "it failed".into(),
             Answer::Passed => "it did not fail".into(),

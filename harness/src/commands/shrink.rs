@@ -123,7 +123,10 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
 /// Returns a night with only this run. Its first finding is the gravest one that is not known.
 fn night_of(run: &Path, plan: &Plan, known: &Known) -> Result<Night, Error> {
     let reported = record::verdict(run).map_or(RunVerdict::Unknown, |file| file.verdict);
-    let failed = record::read(run, plan, reported);
+    let mut failed = record::read(run, plan, reported);
+
+    // Whoever asks about this run says that its system file works.
+    failed.blame_start_crashes();
     if failed.failures.is_empty() {
         let text = format!(
             "{} did not fail, so there is nothing to shrink: name an invalid run",
@@ -138,7 +141,7 @@ fn night_of(run: &Path, plan: &Plan, known: &Known) -> Result<Night, Error> {
         run: None,
         ..failed
     }]);
-    night.findings = Summary::of(&night, known)
+    night.findings = Summary::of_one_plan(&night, known)
         .findings
         .into_iter()
         .cloned()

@@ -8,12 +8,14 @@ use crate::findings::experiment::{Experiment, Question};
 use crate::findings::finding::{Counts, Finding, State};
 use crate::findings::night::Night;
 use crate::findings::words;
-use crate::store::failures::{Known, Symptom};
-use crate::store::plan::{Plan, Stimulus};
+use crate::store::failures::{KeyPattern, Known, Symptom};
+use crate::store::plan::Stimulus;
 use crate::store::record::Purpose;
 
 /// Number of gone findings that a night repeats. They take turns.
 const REGRESSIONS: usize = 3;
+/// Number of known findings that a night audits. They take turns.
+const AUDITED: usize = 3;
 /// Most repeats that `--replay` does of a finding that has not reproduced.
 const TRIES_WITHOUT_RATE: u32 = 10;
 /// Time that a plan gains with each run that had no verdict. A shrunk plan may do too little work for one.
@@ -34,6 +36,22 @@ pub struct FollowUp {
     pub is_alone: bool,
     /// Symptom of the finding that it looks for. `None` for a retry.
     pub symptom: Option<Symptom>,
+    /// Keys of that finding, if some of their words are data.
+    pub varying: Option<KeyPattern>,
+}
+
+impl FollowUp {
+    fn of(finding: &Finding, purpose: Purpose, title: String, stimulus: Stimulus) -> FollowUp {
+        FollowUp {
+            purpose,
+            title,
+            system: finding.system.clone(),
+            stimulus,
+            is_alone: false,
+            symptom: Some(finding.symptom().clone()),
+            varying: finding.varying.clone(),
+        }
+    }
 }
 
 /// A night, and the runs that have begun but not ended.
@@ -45,7 +63,7 @@ pub struct Agenda<'a> {
     pub running: &'a [Purpose],
 }
 
-impl Agenda<'_> {
+impl<'a> Agenda<'a> {
     /// Returns the runs that begin a night: those that lacked time, and one repeat of each open finding.
     pub fn first(self) -> Vec<FollowUp> {
         let retries = self.night.retries.iter().map(|retry| FollowUp {
@@ -54,10 +72,11 @@ impl Agenda<'_> {
             system: retry.plan.target.system.clone(),
             stimulus: retry.plan.stimulus.clone(),
             symptom: None,
+            varying: None,
             is_alone: false,
         });
 
-        let mut open = Vec::from_iter(self.night.findings.iter().filter(|finding| {
+        let mut open = Vec::from_iter(self.repeatable().filter(|finding| {
             finding.state() == State::Open && finding.tonight == Counts::default()
         }));
         open.sort_by_key(|finding| (Reverse(nights_untested(finding)), finding.symptom().class));
@@ -71,11 +90,7 @@ impl Agenda<'_> {
 
     /// Returns the repeats that decide whether an open finding is gone, or a gone one is back.
     pub fn repeats(self) -> Vec<FollowUp> {
-        let runnable = self
-            .night
-            .findings
-            .iter()
-            .filter(|finding| finding.misfit.is_none());
+        let runnable = self.repeatable().filter(|finding| finding.misfit.is_none());
         let (mut gone, mut open): (Vec<_>, Vec<_>) =
             runnable.partition(|finding| finding.before == Some(State::Gone));
 
@@ -96,12 +111,7 @@ impl Agenda<'_> {
 
     /// Returns the next experiments on the `most` gravest findings that are not known.
     pub fn experiments(self, known: &Known, most: usize) -> Vec<FollowUp> {
-        let mut findings = Vec::from_iter(
-            self.night
-                .findings
-                .iter()
-                .filter(|finding| can_be_examined(finding) && finding.entry(known).is_none()),
-        );
+        let mut findings = Vec::from_iter(self.examinable(known));
         findings
             .sort_by_key(|finding| (finding.examination.has_controls(), finding.symptom().class));
 
@@ -114,12 +124,73 @@ impl Agenda<'_> {
 
     /// Returns true if the gravest finding that can be examined has no result of a control yet.
     pub fn lacks_first_control(self, known: &Known) -> bool {
-        let all = self.night.findings.iter();
-        let unknown =
-            all.filter(|finding| can_be_examined(finding) && finding.entry(known).is_none());
-
-        let gravest = unknown.min_by_key(|finding| finding.symptom().class);
+        let gravest = self
+            .examinable(known)
+            .min_by_key(|finding| finding.symptom().class);
         gravest.is_some_and(|finding| finding.examination.claims().is_empty())
+    }
+
+    /// Returns the next audits of the known findings whose turn it is.
+    pub fn audits_of_known(self, known: &Known) -> Vec<FollowUp> {
+        let all = self.night.findings.iter();
+        let mut findings = Vec::from_iter(all.filter(|finding| {
+            let has_audits =
+                finding.audits.runs > 0 || self.night.next_audit(finding, known, 0).is_some();
+            finding.is_seen()
+                && !finding.fails(known)
+                && self.night.graver_of(finding).is_none()
+                && has_audits
+        }));
+        findings.sort_by_key(|finding| Reverse(finding.audits.nights_without));
+
+        let chosen = findings.into_iter().take(AUDITED);
+        chosen
+            .filter_map(|finding| self.audit(finding, known))
+            .collect()
+    }
+
+    /// Returns the next audits of the other sightings of findings whose examination has ended with a culprit file.
+    pub fn audits_of_examined(self, known: &Known) -> Vec<FollowUp> {
+        let all = self.night.findings.iter();
+        let examined = all
+            .filter(|finding| finding.fails(known) && finding.examination.experiments().is_empty());
+
+        examined
+            .filter_map(|finding| self.audit(finding, known))
+            .collect()
+    }
+
+    fn audit(self, finding: &Finding, known: &Known) -> Option<FollowUp> {
+        let is_own = |purpose: &&Purpose| matches!(purpose, Purpose::Audit { finding: id, .. } if *id == finding.id);
+        let running = self.running.iter().filter(is_own).count() as u32;
+        let (without, stimulus) = self.night.next_audit(finding, known, running)?;
+
+        let title = format!("{}, audit {}", finding.id, words::without(&without));
+        let purpose = Purpose::Audit {
+            finding: finding.id.clone(),
+            without,
+        };
+        Some(FollowUp::of(
+            finding,
+            purpose,
+            title,
+            extended(stimulus, finding, 0),
+        ))
+    }
+
+    /// Returns the findings that have appeared on their own.
+    fn repeatable(self) -> impl Iterator<Item = &'a Finding> {
+        let all = self.night.findings.iter();
+        all.filter(move |finding| self.night.graver_of(finding).is_none())
+    }
+
+    /// Returns the findings that have a card, open experiments, and no entry.
+    fn examinable(self, known: &Known) -> impl Iterator<Item = &'a Finding> {
+        self.night.findings.iter().filter(move |finding| {
+            can_be_examined(finding)
+                && finding.entry(known).is_none()
+                && self.night.host_of(finding, known).is_none()
+        })
     }
 
     /// Returns the next repeat of a finding that the user asks about. One without a rate gets more tries than in a night.
@@ -145,17 +216,14 @@ impl Agenda<'_> {
             return None;
         }
 
-        Some(FollowUp {
+        let stimulus = finding.examination.repeated()?.plan.stimulus.clone();
+        let stimulus = extended(stimulus, finding, finding.tonight.inconclusive);
+        Some(FollowUp::of(
+            finding,
             purpose,
-            title: format!("{} again", finding.id),
-            system: finding.system.clone(),
-            symptom: Some(finding.symptom().clone()),
-            stimulus: extended(
-                &finding.examination.repeated()?.plan,
-                finding.tonight.inconclusive,
-            ),
-            is_alone: false,
-        })
+            format!("{} again", finding.id),
+            stimulus,
+        ))
     }
 
     /// Returns the next run of a finding's examination. `None` if enough have begun.
@@ -182,13 +250,17 @@ impl Agenda<'_> {
             Question::Control(control) => format!("control {}", control.condition()),
             Question::Cause(_) => words::trial(&next.case.plan.stimulus),
         };
+        let title = format!("{}, {question}", finding.id);
+
+        // Only a run that shall show an absence needs a verdict.
+        let mut stimulus = next.case.plan.stimulus.clone();
+        if matches!(next.question, Question::Control(_) | Question::Cause(_)) {
+            stimulus = extended(stimulus, finding, next.inconclusive);
+        }
+
         Some(FollowUp {
-            purpose: purpose(next),
-            title: format!("{}, {question}", finding.id),
-            system: finding.system.clone(),
-            symptom: Some(finding.symptom().clone()),
-            stimulus: extended(&next.case.plan, next.inconclusive),
             is_alone: is_alone(next),
+            ..FollowUp::of(finding, purpose(next), title, stimulus)
         })
     }
 
@@ -217,9 +289,8 @@ fn nights_untested(finding: &Finding) -> usize {
         .count()
 }
 
-fn extended(plan: &Plan, inconclusive: u32) -> Stimulus {
-    Stimulus {
-        time: plan.stimulus.time + EXTENSION * inconclusive,
-        ..plan.stimulus.clone()
-    }
+/// Returns a stimulus that is longer for each run that had no verdict, tonight or earlier.
+fn extended(mut stimulus: Stimulus, finding: &Finding, inconclusive: u32) -> Stimulus {
+    stimulus.time += EXTENSION * inconclusive.max(finding.extensions);
+    stimulus
 }

@@ -30,8 +30,8 @@ impl Finding {
             .smallest()
             .filter(|_| needs_fault)
             .map(|case| Needs {
-                nodes: None,
                 faults: case.plan.stimulus.nemesis.iter().cloned().collect(),
+                ..Needs::default()
             });
 
         let of_entry = self
@@ -40,7 +40,7 @@ impl Finding {
         [Some(self.needs()), of_entry, of_smallest_run]
             .into_iter()
             .flatten()
-            .find(|needs| *needs != Needs::default())
+            .find(|needs| needs.nodes.is_some() || !needs.faults.is_empty())
     }
 }
 
@@ -93,7 +93,7 @@ impl Night {
             .filter(|record| record.avoided.contains(&finding.id))
             .count();
 
-        let Needs { nodes, faults } = finding.avoidable_needs(known).unwrap_or_default();
+        let Needs { nodes, faults, .. } = finding.avoidable_needs(known).unwrap_or_default();
         let size = nodes.map(|size| format!("clusters of {}", counted(size, "node")));
         let mut need = Vec::from_iter(size.into_iter().chain(faults)).join(" or ");
         if need.is_empty() {

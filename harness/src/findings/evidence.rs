@@ -15,7 +15,7 @@ impl Finding {
     /// Returns what a run says about this finding.
     pub fn answer<'a>(&self, record: &'a Record) -> Answer<'a> {
         let mut failures = record.failures.iter();
-        if let Some(failure) = failures.find(|failure| failure.symptom == *self.symptom()) {
+        if let Some(failure) = failures.find(|failure| self.shows(failure)) {
             return Answer::Failed(failure, record);
         }
 
@@ -38,9 +38,9 @@ impl Finding {
     }
 
     fn doubt(&self, record: &Record) -> Option<Doubt> {
-        let mut symptoms = record.failures.iter().map(|failure| &failure.symptom);
-        if let Some(other) = symptoms.find(|symptom| !self.companions.contains(symptom)) {
-            return Some(Doubt::OtherFailure(other.title()));
+        let mut failures = record.failures.iter();
+        if let Some(other) = failures.find(|failure| !self.has_companion(failure)) {
+            return Some(Doubt::OtherFailure(other.symptom.title()));
         }
         if !record.has_evidence() {
             let unmet = record.unmet.first().filter(|_| !record.failures.is_empty());

@@ -79,7 +79,7 @@ pub struct Examination {
 
 /// Returns the plans that may show a failure again: one by roles that ends with it, and the exact one. Neither has a
 /// fault that began after the failure was certain.
-fn first_plans(reproducer: &Reproducer, failure: &RunFailure) -> Vec<Plan> {
+pub(super) fn first_plans(reproducer: &Reproducer, failure: &RunFailure) -> Vec<Plan> {
     let recorded = &reproducer.plan.stimulus;
     let certain = failure.certain_ns().zip(reproducer.faults_began_ns);
     let certain = certain
@@ -205,6 +205,51 @@ impl Examination {
         self.inquiry.as_ref()
     }
 
+    /// Returns true if a plan has failed so often that it can be shrunk.
+    pub fn is_confirmed(&self) -> bool {
+        !self.cases.is_empty()
+    }
+
+    /// Returns true if its measured plan has no fault.
+    pub(super) fn fails_without_faults(&self) -> bool {
+        let measured = self.cases.first().map(|case| &case.plan.stimulus);
+        measured.is_some_and(|stimulus| stimulus.schedule.is_empty() && stimulus.specs.is_empty())
+    }
+
+    /// Keeps the first culprit if the inquiry has just proven several, and returns an examination for each other one.
+    ///
+    /// Each goes on with a plan that spares the others' files, so that a fix of one can be seen.
+    pub(super) fn part_by_culprit(&mut self) -> Vec<Examination> {
+        let parts = self.inquiry.iter().flat_map(Inquiry::parts);
+        let mut parts = Vec::from_iter(parts.map(|(inquiry, case)| self.narrowed(inquiry, case)));
+
+        if !parts.is_empty() {
+            *self = parts.remove(0);
+        }
+        parts
+    }
+
+    fn narrowed(&self, inquiry: Inquiry, case: Case) -> Examination {
+        let mut narrow = self.clone();
+
+        narrow
+            .open
+            .retain(|experiment| matches!(experiment.question, Question::Control(_)));
+        for control in &mut narrow.open {
+            let spared = &mut control.case.plan.stimulus.milder.spared;
+            spared.clone_from(&case.plan.stimulus.milder.spared);
+        }
+
+        narrow.ask(Question::Measure, case.plan.clone().into(), self.measured);
+        narrow.open.rotate_right(1);
+        narrow.inquire(inquiry);
+
+        narrow.cases = vec![case];
+        narrow.accepted.clear();
+        narrow.is_measured = false;
+        narrow
+    }
+
     /// Returns true if the controls have ended, so that only details are left.
     pub fn has_controls(&self) -> bool {
         let is_control =
@@ -253,7 +298,7 @@ impl Examination {
             .chain(open)
             .chain(&self.cases)
             .filter_map(|case| case.run.as_deref())
-            .chain(self.inquiry().and_then(Inquiry::run))
+            .chain(self.inquiry().into_iter().flat_map(Inquiry::runs))
     }
 
     /// Counts a repeat that failed after `passes` valid ones.

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::findings::control::Control;
+use crate::findings::audit::Audits;
 use crate::findings::examination::Examination;
 use crate::findings::experiment::{Answer, MOST_INCONCLUSIVE};
+use crate::findings::identity::Onset;
 use crate::findings::inquiry::RootCause;
 use crate::store::build::Build;
 use crate::store::exercise::Doubt;
-use crate::store::failures::{Entry, Known, Needs, RunFailure, Symptom};
+use crate::store::failures::{Entry, KeyPattern, Known, Needs, RunFailure, Symptom};
 use crate::store::record::{Purpose, Record};
 use crate::util::word::word_enum;
 
@@ -18,6 +19,8 @@ use crate::util::word::word_enum;
 const NIGHTS: usize = 13;
 /// Most repeats of a gone finding in a night.
 const REGRESSION_TRIES: u32 = 5;
+/// Most extensions that a finding remembers. Runs also lack a verdict for other reasons than their length.
+const MOST_EXTENSIONS: u32 = 3;
 
 word_enum! {
     /// The state of a finding, the most urgent first.
@@ -62,6 +65,24 @@ pub struct Occurrence {
     pub failure: RunFailure,
     /// Position of the run among the night's records.
     pub record: usize,
+    /// The gravest failure of that run that is graver, and began before it.
+    pub after: Option<Box<RunFailure>>,
+}
+
+impl Occurrence {
+    /// Describes one of the failures of a `run`.
+    pub(super) fn new(failure: &RunFailure, run: &[RunFailure], record: usize) -> Occurrence {
+        Occurrence {
+            failure: failure.clone(),
+            record,
+            after: failure.graver_before(run).cloned().map(Box::new),
+        }
+    }
+
+    /// Returns the entry that excuses it.
+    pub(super) fn entry<'a>(&self, known: &'a Known) -> Option<&'a Entry> {
+        known.entry_after(&self.failure, self.after.as_deref())
+    }
 }
 
 /// Failures of one symptom and the same needs.
@@ -69,10 +90,37 @@ pub struct Occurrence {
 pub struct Finding {
     /// Stable name, such as `lost-write-3f2a`.
     pub id: String,
+    /// IDs of the findings that have turned out to be this one.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub former_ids: BTreeSet<String>,
     /// The database, as the campaign names it.
     pub system: String,
     /// The latest failure.
     pub failure: RunFailure,
+    /// True if an earlier release gave that failure its symptom. Its next sighting may have a more exact one.
+    #[serde(default = "is_from_release")]
+    pub has_former_symptom: bool,
+    /// Its keys, once repeats have shown that some of their words are data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub varying: Option<KeyPattern>,
+    /// Keys of its repeats that differ from its own in a few words. One more like them shows that these are data.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub near_misses: BTreeSet<String>,
+    /// Whether faults come before its failures.
+    #[serde(default)]
+    pub onset: Onset,
+    /// Needs without which an audit has failed. Failures without them belong to that other bug.
+    #[serde(default)]
+    pub stated_needs: Needs,
+    /// Its audits.
+    #[serde(default)]
+    pub audits: Audits,
+    /// ID of the graver finding after which it last appeared. `None` once it has appeared alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only_after: Option<String>,
+    /// Number of times that its plans had to be made longer until a run without the failure had a verdict.
+    #[serde(default)]
+    pub extensions: u32,
     /// The first sighting.
     pub first: Sighting,
     /// The last sighting.
@@ -113,6 +161,10 @@ pub struct Finding {
     pub occurrences: Vec<Occurrence>,
 }
 
+fn is_from_release() -> bool {
+    true
+}
+
 impl Sighting {
     fn of(failure: &RunFailure, record: &Record) -> Sighting {
         Sighting {
@@ -128,8 +180,17 @@ impl Finding {
     pub(super) fn new(id: String, failure: &RunFailure, record: &Record) -> Finding {
         Finding {
             id,
+            former_ids: BTreeSet::new(),
             system: record.system.clone(),
             failure: failure.clone(),
+            has_former_symptom: false,
+            varying: None,
+            near_misses: BTreeSet::new(),
+            onset: Onset::of(failure),
+            stated_needs: Needs::default(),
+            audits: Audits::default(),
+            only_after: None,
+            extensions: 0,
             first: Sighting::of(failure, record),
             last: Sighting::of(failure, record),
             before: None,
@@ -222,25 +283,6 @@ impl Finding {
         }
     }
 
-    /// Returns the needs that the controls have shown.
-    pub fn needs(&self) -> Needs {
-        let mut needs = Needs::default();
-        for claim in self.examination.claims() {
-            claim.narrow(&mut needs);
-        }
-        needs
-    }
-
-    /// Returns true if a failure has this symptom, and its run had all that the finding needs.
-    pub fn explains(&self, failure: &RunFailure) -> bool {
-        let needs_fault = self.examination.needs(Control::NoFaults);
-        let lacks_fault = needs_fault && failure.circumstances.faults.is_empty();
-
-        failure.symptom == *self.symptom()
-            && !lacks_fault
-            && self.needs().are_met_by(&failure.circumstances)
-    }
-
     /// Returns tonight's failures, or else the latest one.
     pub fn failures(&self) -> impl Iterator<Item = &RunFailure> {
         let tonight = self
@@ -252,8 +294,17 @@ impl Finding {
 
     /// Returns an entry that makes it known. `None` unless all of these failures are excused.
     pub fn entry<'a>(&self, known: &'a Known) -> Option<&'a Entry> {
-        self.failures()
-            .try_fold(None, |_, failure| known.entry(failure).map(Some))?
+        if self.occurrences.is_empty() {
+            return known.entry(&self.failure);
+        }
+
+        let mut all = self.occurrences.iter();
+        all.try_fold(None, |_, occurrence| occurrence.entry(known).map(Some))?
+    }
+
+    /// Returns true if it fails the job: it was seen tonight, and is not known.
+    pub fn fails(&self, known: &Known) -> bool {
+        self.is_seen() && self.entry(known).is_none()
     }
 
     /// Notes which build a run of its system has tested.
@@ -276,6 +327,7 @@ impl Finding {
     pub(super) fn count_repeat(&mut self, record: &Record) {
         match self.answer(record) {
             Answer::Passed => {
+                self.note_extensions(self.tonight.inconclusive);
                 self.tonight.passed += 1;
                 self.passes += u32::from(!self.is_seen());
                 self.unchanged_passes += u32::from(!self.is_seen() && self.is_unchanged);
@@ -299,6 +351,11 @@ impl Finding {
         }
     }
 
+    /// Notes that a run has passed after so many without a verdict. The next ones begin with the length that it had.
+    pub(super) fn note_extensions(&mut self, inconclusive: u32) {
+        self.extensions = self.extensions.max(inconclusive.min(MOST_EXTENSIONS));
+    }
+
     /// Adds a failure of this record.
     pub(super) fn add(&mut self, occurrence: Occurrence, record: &Record) {
         let is_own_experiment =
@@ -314,15 +371,15 @@ impl Finding {
             }
         }
 
-        let symptoms = record.failures.iter().map(|failure| &failure.symptom);
-        self.companions.extend(
-            symptoms
-                .filter(|symptom| **symptom != occurrence.failure.symptom)
-                .cloned(),
-        );
-
         self.last = Sighting::of(&occurrence.failure, record);
         self.failure = occurrence.failure.clone().abridged();
+        // Only the records of earlier releases lack this field.
+        self.has_former_symptom = record.decided.is_none();
+
+        let others = record.failures.iter().filter(|other| !self.shows(other));
+        let others = Vec::from_iter(others.map(|other| other.symptom.clone()));
+        self.companions.extend(others);
+
         self.note_broken_build(record);
         self.forget_passes();
         self.runs_since = 0;
@@ -346,6 +403,50 @@ impl Finding {
         self.occurrences = own;
         self.tonight.seen = self.records().len() as u32;
         others
+    }
+
+    /// Takes over the sightings of a younger finding that has turned out to be this one.
+    pub(super) fn absorb(&mut self, twin: Finding) {
+        if twin.is_seen() {
+            self.forget_passes();
+            self.runs_since = 0;
+        }
+        if twin.first.utc < self.first.utc {
+            self.first = twin.first;
+        }
+        if twin.last.utc > self.last.utc {
+            self.last = twin.last;
+            self.build = twin.build;
+            self.is_unchanged = twin.is_unchanged;
+        }
+
+        self.only_after = self.only_after.take().and(twin.only_after);
+        self.former_ids
+            .extend(twin.former_ids.into_iter().chain([twin.id]));
+        self.occurrences.extend(twin.occurrences);
+        self.occurrences.sort_by_key(|occurrence| occurrence.record);
+        self.tonight.seen = self.records().len() as u32;
+    }
+
+    /// Returns a new finding for a further cause that its examination has found.
+    pub(super) fn offshoot(&self, id: String, examination: Examination) -> Finding {
+        let mut offshoot = Finding {
+            id,
+            former_ids: BTreeSet::new(),
+            examination,
+            first: self.last.clone(),
+            before: None,
+            nights: Vec::new(),
+            nights_seen: 0,
+            tonight: Counts::default(),
+            ..self.clone()
+        };
+
+        // The runs that have lost both files may have failed for either reason. The others stay where they are.
+        offshoot.forget_passes();
+        offshoot.tonight.seen = offshoot.records().len() as u32;
+        offshoot.take_unexplained();
+        offshoot
     }
 
     /// Returns the positions of tonight's runs that had it.
@@ -380,6 +481,7 @@ impl Finding {
         self.nights
             .drain(..self.nights.len().saturating_sub(NIGHTS));
         self.occurrences.clear();
+        self.audits.begin_night();
         self.misfit = None;
         self.doubt = None;
 

@@ -12,7 +12,7 @@ use crate::findings::control::{Claim, Control};
 use crate::findings::experiment::{Answer, Case};
 use crate::findings::rate::{CHANCE, Rate};
 use crate::findings::suspects::{Step, Suspects};
-use crate::store::failures::Class;
+use crate::store::failures::{Class, is_same_file};
 use crate::store::inspection::Inspection;
 use crate::store::plan::{Plan, Spared, Stimulus};
 
@@ -101,6 +101,12 @@ pub struct Inquiry {
     sets: Vec<Vec<String>>,
     /// Failures with all these sets spared, once that is a proof.
     spared: Option<Rate>,
+    /// Trials that failed although some sets were spared. Each shows the bug of another set on its own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    witnesses: Vec<Case>,
+    /// Files that the proof has spared too, and that are the culprits of other findings.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    others: Vec<String>,
     gap: Option<Gap>,
     inspected: Option<Inspected>,
 }
@@ -121,6 +127,8 @@ pub struct Inspected {
 pub struct RootCause<'a> {
     /// Sets of patterns of files. The failure needs the loss of all files of one set. Empty if it needs no lost write.
     pub sets: &'a [Vec<String>],
+    /// Culprit files of other findings with the same symptom, which the proof has spared too.
+    pub others: &'a [String],
     /// Failures with all these files spared. `None` if it needs no lost write.
     pub spared: Option<Rate>,
     /// Failures without sparing.
@@ -143,6 +151,8 @@ impl Inquiry {
             trials: 0,
             sets: Vec::new(),
             spared: None,
+            witnesses: Vec::new(),
+            others: Vec::new(),
             gap: None,
             inspected: None,
         };
@@ -177,11 +187,11 @@ impl Inquiry {
                 Step::Found(_) | Step::Nothing => return None,
             },
             Stage::Cure if self.sets.is_empty() => {}
-            Stage::Cure => *spared = Spared::Only(self.sets.concat()),
+            Stage::Cure => *spared = spared.and(self.sets.concat()),
             Stage::Review(position) => {
                 let mut others = self.sets.clone();
                 others.remove(*position);
-                *spared = Spared::Only(others.concat());
+                *spared = spared.and(others.concat());
             }
             Stage::Inspect => {
                 trial = Trial::Inspect;
@@ -198,6 +208,12 @@ impl Inquiry {
         let lost = lost.map(|failure| &failure.circumstances.damaged_files);
         let is_cured = lost.is_none() && self.baseline.chance_of(case.rate.tries) < CHANCE;
         self.trials += 1;
+
+        match self.stage {
+            Stage::Cure | Stage::Review(_) if lost.is_some() => self.witnesses.push(case.clone()),
+            Stage::Inspect => self.witnesses.clear(),
+            _ => {}
+        }
 
         match (std::mem::replace(&mut self.stage, Stage::Ended), lost) {
             (Stage::Search(mut suspects), Some(lost)) => {
@@ -272,10 +288,66 @@ impl Inquiry {
 
         (self.spared.is_some() || shows_something).then(|| RootCause {
             sets: &self.sets,
+            others: &self.others,
             spared: self.spared,
             baseline: self.baseline,
             inspected,
         })
+    }
+
+    /// Returns an inquiry and a failing plan for each kind of culprit file, once it has proven several. Otherwise it is empty.
+    pub(super) fn parts(&self) -> Vec<(Inquiry, Case)> {
+        let are_alike = |left: &[String], right: &[String]| {
+            left.iter()
+                .all(|file| right.iter().any(|other| is_same_file(file, other)))
+        };
+
+        let mut kinds: Vec<Vec<Vec<String>>> = Vec::new();
+        for set in &self.sets {
+            match kinds.iter_mut().find(|kind| are_alike(&kind[0], set)) {
+                Some(kind) => kind.push(set.clone()),
+                None => kinds.push(vec![set.clone()]),
+            }
+        }
+        if self.stage != Stage::Inspect || kinds.len() < 2 {
+            return Vec::new();
+        }
+
+        let parts: Option<Vec<_>> = kinds.into_iter().map(|sets| self.part(sets)).collect();
+        parts.unwrap_or_default()
+    }
+
+    /// Returns `None` if no trial has failed with all other sets spared.
+    fn part(&self, sets: Vec<Vec<String>>) -> Option<(Inquiry, Case)> {
+        let others = self.sets.iter().filter(|set| !sets.contains(set));
+        let others = Vec::from_iter(others.flatten().cloned());
+
+        let spares_others = |case: &&Case| {
+            others
+                .iter()
+                .all(|file| case.plan.stimulus.milder.spared.has(file))
+        };
+        let case = self.witnesses.iter().rfind(spares_others)?.clone();
+
+        let inquiry = Inquiry {
+            plan: case.plan.clone(),
+            witnesses: Vec::new(),
+            sets,
+            others,
+            ..self.clone()
+        };
+        Some((inquiry, case))
+    }
+
+    /// Returns true if its last trial is still to come.
+    pub fn is_unfinished(&self) -> bool {
+        self.stage != Stage::Ended
+    }
+
+    /// Returns the directories of the runs that it may still need.
+    pub(super) fn runs(&self) -> impl Iterator<Item = &str> {
+        let witnesses = self.witnesses.iter().filter_map(|case| case.run.as_deref());
+        witnesses.chain(self.run())
     }
 
     /// Says why it has named no file. `None` if it has, or still may.

@@ -3,12 +3,16 @@
 //! All of this is a pure function of the journal's records. So resuming, merging and testing need no cluster.
 
 mod agenda;
+mod audit;
 mod avoidance;
 mod control;
+mod entries;
 mod evidence;
 mod examination;
 mod experiment;
+mod filing;
 mod finding;
+mod identity;
 mod inquiry;
 mod night;
 mod obligations;
@@ -23,6 +27,7 @@ pub mod words;
 pub use agenda::{Agenda, FollowUp};
 pub use avoidance::Avoidance;
 pub use control::{Claim, Control};
+pub use entries::BroadEntry;
 pub use experiment::{Answer, Case, Question};
 pub use finding::{Counts, Finding, Sighting, State};
 pub use inquiry::{Gap, Inspected, RootCause};

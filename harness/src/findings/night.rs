@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::findings::experiment::Answer;
 use crate::findings::finding::{Finding, Occurrence, State};
 use crate::store;
-use crate::store::failures::{RunFailure, Symptom};
+use crate::store::failures::{Needs, RunFailure};
 use crate::store::plan::Spared;
 use crate::store::record::{Purpose, Record, Reproducer};
 use crate::store::tried::Tried;
@@ -41,6 +41,8 @@ pub struct Night {
     pub retries: Vec<Reproducer>,
     /// The search of this night and of earlier ones, by system.
     pub tried: BTreeMap<String, Tried>,
+    /// True if a finding keeps all the causes that its examination finds, because the user has asked about one run.
+    pub keeps_causes_together: bool,
 }
 
 impl Night {
@@ -73,6 +75,7 @@ impl Night {
             tried: tried.collect(),
             findings,
             retries,
+            keeps_causes_together: false,
         }
     }
 
@@ -91,11 +94,9 @@ impl Night {
     /// Returns what the next night needs.
     pub fn memory(&self) -> Memory {
         // The oldest journals do not name failures, so their failed runs are repeated in the same way.
-        let needs_retry = |record: &&Record| match record.purpose {
-            Purpose::Repeat(_) | Purpose::Experiment { .. } => false,
-            _ => {
-                record.lacked_time || record.failures.is_empty() && record.start_crashes.is_empty()
-            }
+        let needs_retry = |record: &&Record| {
+            let is_unnamed = record.failures.is_empty() && record.start_crashes.is_empty();
+            !record.purpose.is_about_finding() && (record.lacked_time || is_unnamed)
         };
         let tonight = self.records.iter().filter(needs_retry);
 
@@ -128,14 +129,15 @@ impl Night {
         let is_finding = |crash: &RunFailure| {
             self.findings.iter().any(|finding| {
                 finding.system == record.system
-                    && *finding.symptom() == crash.symptom
+                    && finding.shows(crash)
                     && finding.example().circumstances.is_at_start
             })
         };
 
         // An experiment may try a size or a setting that the database never had.
-        let is_experiment = matches!(record.purpose, Purpose::Experiment { .. });
-        if has_worked && !is_experiment || record.start_crashes.iter().any(is_finding) {
+        if has_worked && !record.purpose.is_experiment()
+            || record.start_crashes.iter().any(is_finding)
+        {
             record.blame_start_crashes();
         }
     }
@@ -145,11 +147,9 @@ impl Night {
         let mut occurrences = Vec::new();
 
         for (position, record) in self.records.iter_mut().enumerate() {
-            if record.system == system && !matches!(record.purpose, Purpose::Experiment { .. }) {
-                occurrences.extend(record.start_crashes.iter().map(|failure| Occurrence {
-                    failure: failure.clone(),
-                    record: position,
-                }));
+            if record.system == system && !record.purpose.is_experiment() {
+                let crashes = record.start_crashes.iter();
+                occurrences.extend(crashes.map(|crash| Occurrence::new(crash, &[], position)));
                 record.blame_start_crashes();
             }
         }
@@ -159,16 +159,19 @@ impl Night {
     /// Adds the result of a run.
     pub fn add(&mut self, mut record: Record) {
         self.judge_start(&mut record);
-
-        let position = self.records.len();
-        let mut unfiled = Vec::new();
-        let mut repeated = None;
+        self.learn_from(&record);
 
         for finding in &mut self.findings {
             if finding.system == record.system {
                 finding.note_build(&record);
             }
         }
+
+        // The failure that an experiment has provoked leaves its record, but others still came after it.
+        let all_failures = record.failures.clone();
+        let mut unfiled = Vec::new();
+        let mut repeated = None;
+        let mut examined = None;
 
         match record.purpose.clone() {
             Purpose::Search | Purpose::Survey => self
@@ -180,54 +183,28 @@ impl Night {
                 .retries
                 .retain(|retry| retry.plan.stimulus.seed != seed),
             Purpose::Repeat(id) => {
-                repeated = self.findings.iter().position(|finding| finding.id == id);
-                if let Some(repeated) = repeated {
-                    self.findings[repeated].count_repeat(&record);
+                if let Some(at) = self.position_of(&id) {
+                    self.findings[at].count_repeat(&record);
                 }
+                repeated = Some(id);
             }
             Purpose::Experiment {
                 finding: id,
                 number,
             } => {
-                repeated = self.findings.iter().position(|finding| finding.id == id);
-                if let Some(finding) = repeated.map(|at| &mut self.findings[at]) {
-                    let inspection = record.inspection.take();
-                    if !record.lacked_time {
-                        let answer = finding.answer(&record);
-                        if matches!(answer, Answer::Failed(..)) {
-                            finding.note_broken_build(&record);
-                        }
-                        if let Some((inquiry, inspection)) =
-                            finding.examination.inquiry.as_mut().zip(inspection)
-                        {
-                            inquiry.note(*inspection, &answer);
-                        }
-                        finding.examination.count(number, &answer, record.took_s);
-                    }
-                    unfiled = finding.take_unexplained();
-                    if finding.is_seen() {
-                        repeated = None;
-                    }
-
-                    // An experiment provokes these failures, and they would only inflate the night's counts. But the first
-                    // one of a night shows that the bug is still there.
-                    record.failures.retain(|failure| {
-                        let is_own = failure.symptom == *finding.symptom();
-                        let is_provoked = is_own || finding.companions.contains(&failure.symptom);
-                        !is_provoked || is_own && !finding.is_seen()
-                    });
-
-                    // Spared files reach the disk out of order, which the disk model may not allow.
-                    let plan = record
-                        .reproducer
-                        .as_ref()
-                        .map(|reproducer| &reproducer.plan);
-                    if plan.is_some_and(|plan| plan.stimulus.milder.spared != Spared::Nothing) {
-                        record
-                            .failures
-                            .retain(|failure| failure.symptom == *finding.symptom());
-                        record.reproducer = None;
-                    }
+                examined = self.position_of(&id);
+                if let Some(finding) = examined.map(|at| &mut self.findings[at]) {
+                    count_experiment(finding, number, &mut record);
+                    repeated = Some(id).filter(|_| !finding.is_seen());
+                }
+            }
+            Purpose::Audit {
+                finding: id,
+                without,
+            } => {
+                examined = self.position_of(&id);
+                if let Some(at) = examined {
+                    count_audit(&mut self.findings[at], &without, &mut record);
                 }
             }
         }
@@ -238,24 +215,25 @@ impl Night {
             finding.runs_since += u64::from(is_missed);
         }
 
+        if let Some(at) = examined {
+            let id = self.findings[at].id.clone();
+            self.regroup(at);
+
+            if let Some(at) = self.position_of(&id) {
+                unfiled = self.findings[at].take_unexplained();
+            }
+        }
         if record.has_worked() {
             unfiled.extend(self.blame_earlier_starts(&record.system));
         }
 
-        let failures = record.failures.iter().cloned();
-        unfiled.extend(failures.map(|failure| Occurrence {
-            failure,
-            record: position,
-        }));
+        let position = self.records.len();
+        let failures = record.failures.iter();
+        unfiled.extend(failures.map(|failure| Occurrence::new(failure, &all_failures, position)));
         self.records.push(record);
 
         for occurrence in unfiled {
-            let repeated =
-                repeated.filter(|at| *self.findings[*at].symptom() == occurrence.failure.symptom);
-            let owner =
-                repeated.unwrap_or_else(|| self.owner_of(&occurrence.failure, occurrence.record));
-            let record = &self.records[occurrence.record];
-            self.findings[owner].add(occurrence, record);
+            self.file(occurrence, repeated.as_deref());
         }
     }
 
@@ -272,17 +250,17 @@ impl Night {
             }
         }
 
+        // The findings of one shard are different bugs.
+        let earlier = self.findings.len();
         for mut theirs in other.findings {
             for occurrence in &mut theirs.occurrences {
                 occurrence.record += offset;
             }
 
             // Two shards may have given one ID to different bugs of one symptom.
-            let twins = self.findings.iter_mut().filter(|ours| {
-                ours.system == theirs.system
-                    && ours.explains(&theirs.failure)
-                    && theirs.explains(&ours.failure)
-            });
+            let twins = self.findings[..earlier]
+                .iter_mut()
+                .filter(|ours| are_twins(ours, &theirs));
             match twins.max_by_key(|ours| ours.id == theirs.id) {
                 Some(ours) => join_findings(ours, theirs),
                 None => {
@@ -294,39 +272,89 @@ impl Night {
             }
         }
     }
+}
 
-    /// Returns the position of the finding that explains a failure of a record. Creates it if there is none.
-    fn owner_of(&mut self, failure: &RunFailure, record: usize) -> usize {
-        let record = &self.records[record];
-        let candidates = self.findings.iter().enumerate();
-        let candidates = candidates
-            .filter(|(_, finding)| finding.system == record.system && finding.explains(failure));
+/// Counts a run of an experiment, and takes the failures that it has provoked out of its record.
+fn count_experiment(finding: &mut Finding, number: u32, record: &mut Record) {
+    let inspection = record.inspection.take();
 
-        // A gone finding is back only if no open one explains the failure.
-        let owner = candidates
-            .min_by_key(|(_, finding)| (finding.state() == State::Gone, &finding.first.utc));
-        if let Some((position, _)) = owner {
-            return position;
+    if !record.lacked_time {
+        let answer = finding.answer(record);
+        let experiment = finding.examination.experiment(number);
+        let inconclusive = experiment.map_or(0, |experiment| experiment.inconclusive);
+        match answer {
+            Answer::Failed(..) => finding.note_broken_build(record),
+            Answer::Passed => finding.note_extensions(inconclusive),
+            Answer::Inconclusive(_) => {}
         }
 
-        let id = self.free_id(&record.system, &failure.symptom);
-        self.findings.push(Finding::new(id, failure, record));
-        self.findings.len() - 1
-    }
-
-    /// Returns an unused ID. The first one for a symptom is the same on every machine.
-    fn free_id(&self, system: &str, symptom: &Symptom) -> String {
-        let identity = serde_json::json!([store::short_name(system), symptom]);
-        let mut hash = crc32c::crc32c(identity.to_string().as_bytes()) as u16;
-
-        loop {
-            let id = format!("{}-{hash:04x}", symptom.slug());
-            if self.finding(&id).is_none() {
-                return id;
-            }
-            hash = hash.wrapping_add(1);
+        if let Some((inquiry, inspection)) = finding.examination.inquiry.as_mut().zip(inspection) {
+            inquiry.note(*inspection, &answer);
         }
+        finding.examination.count(number, &answer, record.took_s);
     }
+
+    // These failures would only inflate the night's counts. But the first one of a night shows that the bug is still there.
+    drop_provoked(finding, record, !finding.is_seen());
+    if spares_files(record) {
+        record.reproducer = None;
+    }
+}
+
+/// Counts an audit. Its failure stays in the record only if it is another bug.
+fn count_audit(finding: &mut Finding, without: &Needs, record: &mut Record) {
+    let is_other_bug = finding.count_audit(without, record);
+
+    if !is_other_bug {
+        let all = record.failures.clone();
+        let follows_own = |failure: &RunFailure| {
+            failure
+                .graver_before(&all)
+                .is_some_and(|graver| finding.shows(graver))
+        };
+        record.failures.retain(|failure| !follows_own(failure));
+    }
+    drop_provoked(finding, record, is_other_bug);
+}
+
+/// Removes from a record the failures that a run about this finding was bound to have.
+fn drop_provoked(finding: &Finding, record: &mut Record, keeps_own: bool) {
+    // Spared files reach the disk out of order, which the disk model may not allow.
+    let trusts_others = !spares_files(record);
+
+    record.failures.retain(|failure| {
+        if finding.shows(failure) {
+            keeps_own
+        } else {
+            trusts_others && !finding.has_companion(failure)
+        }
+    });
+}
+
+fn spares_files(record: &Record) -> bool {
+    let reproducer = record.reproducer.as_ref();
+    reproducer.is_some_and(|reproducer| reproducer.plan.stimulus.milder.spared != Spared::Nothing)
+}
+
+/// Returns true if two shards have found the same bug.
+fn are_twins(ours: &Finding, theirs: &Finding) -> bool {
+    // A run may have lost the culprit files of both.
+    let files = [ours, theirs].map(|finding| finding.needs().files);
+    let have_other_files =
+        files.iter().all(|own| !own.is_empty()) && files[0].is_disjoint(&files[1]);
+
+    // Only one of the shards may have learned which words are data.
+    let fits = |finding: &Finding, other: &Finding| {
+        finding.explains(&other.failure)
+            || !finding.shows(&other.failure) && other.varying.is_some()
+    };
+    let have_symptom = ours.shows(&theirs.failure) || theirs.shows(&ours.failure);
+
+    ours.system == theirs.system
+        && have_symptom
+        && !have_other_files
+        && fits(ours, theirs)
+        && fits(theirs, ours)
 }
 
 /// Renames a system whose file has another path on this machine.
@@ -390,6 +418,9 @@ fn join_findings(ours: &mut Finding, mut theirs: Finding) {
     ours.tonight.seen += theirs.tonight.seen;
     ours.tonight.passed += theirs.tonight.passed;
     ours.tonight.inconclusive += theirs.tonight.inconclusive;
+    ours.varying = ours.varying.take().or(theirs.varying);
+    ours.only_after = ours.only_after.take().and(theirs.only_after);
+    ours.former_ids.extend(theirs.former_ids);
     ours.companions.extend(theirs.companions);
     ours.occurrences.extend(theirs.occurrences);
 }

@@ -33,9 +33,7 @@ impl<'a> Undecided<'a> {
         });
 
         // An experiment leaves out what the night is to test.
-        let witnesses = records
-            .iter()
-            .filter(|run| !matches!(run.purpose, Purpose::Experiment { .. }));
+        let witnesses = records.iter().filter(|run| !run.purpose.is_experiment());
         let is_made_up_for = |run: &Record, subject: &Subject| {
             // Each template may have a command of this name.
             let has_same_test = |other: &Record| {

@@ -33,6 +33,8 @@ pub struct Summary<'a> {
     pub runs: Vec<&'a Record>,
     /// The findings. Those that fail the job come first, and among them the gravest.
     pub findings: Vec<&'a Finding>,
+    /// Symptoms that have appeared only after a graver finding, each with the ID of that finding.
+    listed: Vec<(&'a str, &'a Finding)>,
     /// Checks and last commands that decided in no run.
     pub undecided: Option<Undecided<'a>>,
 }
@@ -40,6 +42,22 @@ pub struct Summary<'a> {
 impl<'a> Summary<'a> {
     /// Summarizes a night.
     pub fn of(night: &'a Night, known: &'a Known) -> Summary<'a> {
+        let mut summary = Summary::of_one_plan(night, known);
+        summary.undecided = Undecided::find(&summary.runs, &night.records);
+
+        summary.findings.retain(|finding| {
+            let host = night.host_of(finding, known);
+            summary
+                .listed
+                .extend(host.map(|host| (host.id.as_str(), *finding)));
+            host.is_none()
+        });
+        summary
+    }
+
+    /// Summarizes runs of one plan. They search for nothing, so a known failure excuses all that it has made impossible.
+    /// They have no cards either, so each symptom is a finding.
+    pub fn of_one_plan(night: &'a Night, known: &'a Known) -> Summary<'a> {
         let counts = |record: &&Record| match record.purpose {
             _ if record.verdict() == RunVerdict::Aborted(exit::INTERNAL) => true,
             Purpose::Search | Purpose::Retry(_) => true,
@@ -50,7 +68,7 @@ impl<'a> Summary<'a> {
             }
             // The finding reports a repeat without a verdict.
             Purpose::Repeat(_) => record.has_evidence() || !record.failures.is_empty(),
-            Purpose::Experiment { .. } => {
+            Purpose::Experiment { .. } | Purpose::Audit { .. } => {
                 !record.failures.is_empty() && !known.excuses(&record.failures)
             }
         };
@@ -72,27 +90,25 @@ impl<'a> Summary<'a> {
             )
         });
 
-        let runs = Vec::from_iter(night.records.iter().filter(counts));
         Summary {
             night,
             known,
-            undecided: Undecided::find(&runs, &night.records),
-            runs,
+            runs: night.records.iter().filter(counts).collect(),
             findings,
+            listed: Vec::new(),
+            undecided: None,
         }
     }
 
-    /// Summarizes runs of one plan. They search for nothing, so a known failure excuses all that it has made impossible.
-    pub fn of_one_plan(night: &'a Night, known: &'a Known) -> Summary<'a> {
-        Summary {
-            undecided: None,
-            ..Summary::of(night, known)
-        }
+    /// Returns the symptoms that have appeared only after this finding.
+    pub fn listed_on(&self, finding: &Finding) -> Vec<&'a Finding> {
+        let own = self.listed.iter().filter(|(host, _)| *host == finding.id);
+        own.map(|(_, listed)| *listed).collect()
     }
 
     /// Returns true if a finding fails the job: it was seen tonight, and is not known.
     pub fn fails(&self, finding: &Finding) -> bool {
-        finding.is_seen() && finding.entry(self.known).is_none()
+        finding.fails(self.known)
     }
 
     /// Returns the verdict of the job. It is invalid if any run was, whatever else happened.
@@ -208,7 +224,7 @@ impl<'a> Summary<'a> {
             .night
             .records
             .iter()
-            .filter(|record| matches!(record.purpose, Purpose::Experiment { .. }));
+            .filter(|record| record.purpose.is_experiment());
 
         match experiments.count() {
             0 => runs,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::findings::control::Claim;
 use crate::findings::finding::{Finding, Sighting, State};
 use crate::findings::summary::Summary;
-use crate::store::failures::entry_for;
+use crate::store::failures::Needs;
 use crate::store::plan::{Plan, ScheduledFault, Spared, Stimulus};
 use crate::util::counts::counted;
 use crate::util::program::{self, quoted_path};
@@ -15,6 +15,13 @@ use crate::util::program::{self, quoted_path};
 pub const DIRECTORY: &str = "findings";
 /// Most faults of a plan that a sentence lists.
 const MOST_LISTED: usize = 3;
+
+/// Returns the directory of the finding with this ID, relative to the campaign's.
+pub fn directory(id: &str) -> PathBuf {
+    // The ID may come from a file, and must not lead elsewhere.
+    let name = id.replace(['/', '.'], "-");
+    Path::new(DIRECTORY).join(if name.is_empty() { "-" } else { &name })
+}
 
 /// Describes the size of a plan: `1 fault, 3 nodes, 4 s`.
 pub fn size(plan: &Plan) -> String {
@@ -29,18 +36,38 @@ pub fn size(plan: &Plan) -> String {
     )
 }
 
-/// Describes a trial of an inquiry: `spare wal`.
+/// Describes a trial of an inquiry: `with wal synced`.
 pub(super) fn trial(stimulus: &Stimulus) -> String {
-    let listed = |files: &[String]| match files.len() {
+    match &stimulus.milder.spared {
+        _ if stimulus.traced_files.is_some() => "trace the calls on its files".into(),
+        Spared::Only(files) => format!("with {} synced", files_in_words(files)),
+        Spared::AllBut(files) => format!("with all but {} synced", files_in_words(files)),
+        Spared::Nothing => "see which files are lost".into(),
+    }
+}
+
+fn files_in_words(files: &[String]) -> String {
+    match files.len() {
         0..=MOST_LISTED => files.join(", "),
         count => format!("{count} kinds of files"),
-    };
-
-    match &stimulus.milder.spared {
-        Spared::Only(files) => format!("spare {}", listed(files)),
-        Spared::AllBut(files) => format!("lose only {}", listed(files)),
-        Spared::Nothing => "inspect the disks".into(),
     }
+}
+
+/// Describes runs that lack these needs: `without kill or term`.
+pub(super) fn without(needs: &Needs) -> String {
+    let describe = |need: Needs| {
+        if !need.files.is_empty() {
+            format!(
+                "with {} synced",
+                files_in_words(&Vec::from_iter(need.files))
+            )
+        } else if !need.faults.is_empty() {
+            format!("without {}", Vec::from_iter(need.faults).join(" or "))
+        } else {
+            "with three nodes".into()
+        }
+    };
+    Vec::from_iter(needs.parts().into_iter().map(describe)).join(", or ")
 }
 
 /// Describes a fault of a schedule.
@@ -69,8 +96,7 @@ impl fmt::Display for Sighting {
 impl Finding {
     /// Returns its directory, relative to the campaign's.
     pub fn directory(&self) -> PathBuf {
-        // The ID may come from a file, and must not lead elsewhere.
-        Path::new(DIRECTORY).join(self.id.replace(['/', '.'], "-"))
+        directory(&self.id)
     }
 
     /// Returns the command that repeats it. `out` is the campaign's directory.
@@ -130,6 +156,11 @@ impl Finding {
         }
 
         let mut sentence = format!("Smallest run: {}; fails in {rate}.", size(plan));
+        if let Spared::Only(files) = &plan.stimulus.milder.spared {
+            let files = files_in_words(files);
+            sentence +=
+                &format!(" It syncs {files} before each power loss, to keep another bug out.");
+        }
         if (1..=MOST_LISTED).contains(&plan.stimulus.schedule.len()) {
             // A schedule has roles, such as the leader, even where the database has none.
             let mut faults: Vec<String> = match &self.example().account {
@@ -146,6 +177,36 @@ impl Finding {
             }
         }
         Some(sentence)
+    }
+
+    /// Says that experiments are still to come. `None` if its examination has ended, or has not begun.
+    pub fn unfinished(&self) -> Option<String> {
+        let has_begun = self.examination.reproduced().tries > 0;
+        let is_open = has_begun && !self.examination.experiments().is_empty();
+
+        is_open.then(|| "Its examination is not finished. The next night goes on with it.".into())
+    }
+
+    /// Says which words of its key are data. `None` unless repeats have shown that.
+    pub fn variation(&self) -> Option<String> {
+        let pattern = self.varying.as_ref()?;
+        Some(format!(
+            "Its repeats differ only in data, so all of these are one finding: {pattern}"
+        ))
+    }
+
+    /// Says what tonight's audits have shown. `None` if none had a verdict.
+    pub fn audit(&self) -> Option<String> {
+        let rate = Some(self.audits.rate).filter(|rate| rate.tries > 0)?;
+        let condition = without(&self.audits.lacked);
+
+        Some(if rate.failed == 0 {
+            format!("Audit: its runs were repeated {condition}, and failed in {rate}.")
+        } else {
+            format!(
+                "Audit: one of its runs was repeated {condition}, and still failed. That is another bug, with a finding of its own."
+            )
+        })
     }
 
     /// Says when it was first and last seen. `None` if it is new.
@@ -185,35 +246,38 @@ impl Summary<'_> {
         } else if finding.is_seen() {
             lines.extend(finding.examination.claims().iter().map(Claim::sentence));
             lines.extend(finding.reproduction());
+            lines.extend(finding.unfinished());
         }
+
+        lines.extend(finding.variation());
+        lines.extend(finding.audit());
+        let later = self.later_symptoms(finding).into_iter();
+        lines.extend(later.map(|symptom| format!("Only seen after it: {symptom}")));
 
         lines.extend(self.night.avoidance_of(finding, self.known));
         lines.extend(finding.sightings());
         lines
     }
 
-    /// Returns the entry that would make a finding known. `None` unless it fails the job.
-    pub fn offered_entry(&self, finding: &Finding) -> Option<String> {
-        let mut unexcused = finding
-            .failures()
-            .filter(|failure| finding.is_seen() && self.known.entry(failure).is_none());
-        let mut failure = unexcused.next()?.clone();
+    /// Describes each symptom that tonight's runs have had only after this finding.
+    pub fn later_symptoms(&self, finding: &Finding) -> Vec<String> {
+        let seen = self
+            .listed_on(finding)
+            .into_iter()
+            .filter(|later| later.is_seen());
 
-        // The smallest run has the fewest faults. But the entry must also cover all of tonight's runs.
-        let faults = &mut failure.circumstances.faults;
-        faults.clone_from(&finding.example().circumstances.faults);
-        for other in finding.failures() {
-            if faults.is_disjoint(&other.circumstances.faults) {
-                faults.extend(other.circumstances.faults.clone());
-            }
-        }
-        if finding
-            .failures()
-            .chain([finding.example()])
-            .any(|other| other.circumstances.faults.is_empty())
-        {
-            faults.clear();
-        }
-        Some(entry_for(&failure, &finding.needs()))
+        let describe = |later: &Finding| {
+            let runs = counted(later.tonight.seen, "run");
+            let needs_entry =
+                later.fails(self.known) && !later.failure.can_follow_from(&finding.failure);
+            let remark = if needs_entry {
+                "; it may be another bug"
+            } else {
+                ""
+            };
+
+            format!("{} (in {runs}{remark})", later.symptom().title())
+        };
+        seen.map(describe).collect()
     }
 }

@@ -165,6 +165,14 @@ impl Statements {
             if let Some(inspected) = cause.inspected {
                 said.add_inspection(inspected, markup);
             }
+
+            if cause.spared.is_some() && said.calls.is_empty() {
+                said.gaps.push(if inquiry.is_unfinished() {
+                    "The calls on these files are not traced yet.".into()
+                } else {
+                    "The calls on these files are missing, because no traced run lost a change to them.".into()
+                });
+            }
         }
         said
     }
@@ -207,13 +215,13 @@ impl Markup {
             return vec!["No lost write is needed: a killed process is enough.".into()];
         };
 
-        let files = self.names(&cause.sets.concat());
+        let files = self.names(&[&cause.sets.concat(), cause.others].concat());
         let mut sentences = vec![
             format!("Had {files} been synced: {spared} fail."),
             format!("Otherwise {} fail.", cause.baseline),
         ];
 
-        let is_single_file = matches!(cause.sets, [set] if set.len() == 1);
+        let is_single_file = matches!((cause.sets, cause.others), ([set], []) if set.len() == 1);
         for set in cause.sets.iter().filter(|_| !is_single_file) {
             let files = self.names(set);
             sentences.push(match set.len() {
@@ -222,6 +230,13 @@ impl Markup {
                     "The loss of {files} together is enough, but not that of fewer of them."
                 ),
             });
+        }
+
+        if !cause.others.is_empty() {
+            let others = self.names(cause.others);
+            sentences.push(format!(
+                "The loss of {others} is another bug, with a finding of its own."
+            ));
         }
         sentences
     }

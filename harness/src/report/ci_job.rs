@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use checker::{Verdict, terminal};
 
-use crate::findings::{Finding, State, Summary};
+use crate::findings::{BroadEntry, Finding, State, Summary};
 use crate::report::account::words;
 use crate::report::cause;
 use crate::store::assertions::Unreached;
@@ -26,6 +26,8 @@ pub struct CiJob<'a> {
     pub findings: Vec<CiFinding>,
     /// Known failures that no run had.
     pub unused: Vec<&'a Entry>,
+    /// Entries that have excused several findings.
+    pub broad: Vec<BroadEntry<'a>>,
     /// Why the job fails for lack of evidence, whatever the flags.
     pub why_unknown: Option<String>,
     /// Assertions that never held.
@@ -138,7 +140,7 @@ impl CiRun {
         let (excused, others): (Vec<_>, Vec<_>) = record
             .failures
             .iter()
-            .partition(|failure| known.entry(failure).is_some());
+            .partition(|failure| known.excuses_in(failure, &record.failures));
         let failing = Vec::from_iter(others.iter().flat_map(|failure| failure.checks()));
         let excused = excused
             .iter()

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::checks;
 use crate::cluster::Cluster;
 use crate::run::online_check::OnlineFindings;
-use crate::store::failures::{Class, Symptom};
+use crate::store::failures::{Class, KeyPattern, RunFailure, Symptom};
 use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
 
@@ -14,6 +14,8 @@ use crate::store::run_end::RunEnd;
 pub struct Sought {
     /// Symptom of the finding.
     pub symptom: Symptom,
+    /// Its keys, if some of their words are data.
+    pub varying: Option<KeyPattern>,
     /// True if nothing else matters once it is certain. A repeat goes on, because its job needs a whole verdict.
     pub ends_run: bool,
 }
@@ -57,6 +59,16 @@ impl Sought {
 
         // A file that ends in the middle of a line may be readable the next time.
         let failures = tokio::task::spawn_blocking(judge).await;
-        matches!(failures, Ok(Ok(failures)) if failures.iter().any(|failure| failure.symptom == self.symptom))
+        matches!(failures, Ok(Ok(failures)) if failures.iter().any(|failure| self.is_shown_by(failure)))
+    }
+
+    fn is_shown_by(&self, failure: &RunFailure) -> bool {
+        let Some(pattern) = &self.varying else {
+            return failure.symptom == self.symptom;
+        };
+
+        failure.symptom.class == self.symptom.class
+            && failure.symptom.service == self.symptom.service
+            && pattern.matches(&failure.symptom.key)
     }
 }

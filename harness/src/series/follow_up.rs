@@ -9,7 +9,6 @@ use crate::run::repeat_command::RepeatCommand;
 use crate::run::sought::Sought;
 use crate::series::{Job, Misfit, again, guess_drawn};
 use crate::store::plan::{CrashModel, Plan, Stimulus};
-use crate::store::record::Purpose;
 
 /// Returns the options that do a stimulus again. `today` has what the user has chosen for this command.
 ///
@@ -49,7 +48,8 @@ pub fn job_of(
     let mut options = options_for(&follow_up.stimulus, today)?;
     options.sought = follow_up.symptom.map(|symptom| Sought {
         symptom,
-        ends_run: matches!(follow_up.purpose, Purpose::Experiment { .. }),
+        varying: follow_up.varying,
+        ends_run: follow_up.purpose.is_experiment(),
     });
 
     Ok(Job {

@@ -303,7 +303,7 @@ impl<S: Source> Series for Loop<'_, S> {
             build: Build::of_run(&outcome.folder),
             ..record::of_job(&job, &outcome, starved_s)
         };
-        if matches!(job.purpose, Purpose::Repeat(_) | Purpose::Experiment { .. }) {
+        if job.purpose.is_about_finding() {
             record.exercise = Some(exercise::of(&record, &outcome.folder));
         }
         let entry = self.source.ended(&job, record, &outcome)?;

@@ -203,7 +203,7 @@ fn worths(night: &Night) -> BTreeMap<&str, Option<Worth>> {
     for record in &night.records {
         let worth = match record.purpose {
             _ if !record.failures.is_empty() => Some(Worth::Duplicate),
-            Purpose::Experiment { .. } => None,
+            Purpose::Experiment { .. } | Purpose::Audit { .. } => None,
             _ if record.has_evidence() => Some(Worth::Valid),
             _ => Some(Worth::Unknown),
         };

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::store::assertions::Assertion;
 use crate::store::build::Build;
 use crate::store::exercise::Exercise;
-use crate::store::failures::{Known, RunFailure};
+use crate::store::failures::{Known, Needs, RunFailure};
 use crate::store::inspection::Inspection;
 use crate::store::obligations::{NotTested, Shortfall, Subject, Unmet};
 use crate::store::plan::{Plan, ScheduledFault};
@@ -150,6 +150,25 @@ pub enum Purpose {
         /// Number of the experiment within the finding.
         number: u32,
     },
+    /// It repeats a failed run without what a finding is said to need, to see whether another bug hides behind that finding.
+    Audit {
+        /// ID of the finding.
+        finding: String,
+        /// The need that it lacks.
+        without: Needs,
+    },
+}
+
+impl Purpose {
+    /// Returns true if the run asks only whether one symptom shows, and leaves out other things on purpose.
+    pub fn is_experiment(&self) -> bool {
+        matches!(self, Purpose::Experiment { .. } | Purpose::Audit { .. })
+    }
+
+    /// Returns true if the run follows up on a finding.
+    pub fn is_about_finding(&self) -> bool {
+        self.is_experiment() || matches!(self, Purpose::Repeat(_))
+    }
 }
 
 /// A run's plan and the faults that it injected. It needs none of the run's files.
@@ -311,7 +330,7 @@ impl Record {
             let (accepted, new): (Vec<_>, Vec<_>) = self
                 .failures
                 .iter()
-                .partition(|failure| known.entry(failure).is_some());
+                .partition(|failure| known.excuses_in(failure, &self.failures));
             let of_new = gravest(new).filter(|_| !accepted.is_empty());
 
             return Standing::Failed(of_new.unwrap_or(verdict));

@@ -226,15 +226,17 @@ impl Campaign<'_> {
             follow_ups.extend(agenda.repeats());
         }
 
-        let used = self.used(slot, EXPERIMENTS_WITHOUT_BUDGET, |purpose| {
-            matches!(purpose, Purpose::Experiment { .. })
-        });
+        let used = self.used(slot, EXPERIMENTS_WITHOUT_BUDGET, Purpose::is_experiment);
 
         // A finding without a control says little, so the search gives it a second share.
         let is_urgent = used <= 2.0 && agenda.lacks_first_control(self.known);
         if self.settings.examines && (used <= 1.0 || is_urgent) {
-            follow_ups
-                .extend(agenda.experiments(self.known, if used < 0.5 { SIDE_BY_SIDE } else { 1 }));
+            let side_by_side = if used < 0.5 { SIDE_BY_SIDE } else { 1 };
+
+            // A bug behind a known entry would pass the job, and a few runs can show it.
+            follow_ups.extend(agenda.audits_of_known(self.known));
+            follow_ups.extend(agenda.experiments(self.known, side_by_side));
+            follow_ups.extend(agenda.audits_of_examined(self.known));
         }
         follow_ups
     }

@@ -101,6 +101,10 @@ fn annotations(job: &CiJob<'_>) -> Vec<String> {
             vec![entry.name()],
         ));
     }
+    for broad in &job.broad {
+        let lines = vec![broad.entry.name(), broad.clause()];
+        all.push(("warning", "a known entry is too broad".into(), lines));
+    }
     let secrets = secrets::current();
     let escaped = |text: &String| terminal::one_line(&secrets.masked(text)).replace('%', "%25");
     let mut lines = Vec::new();

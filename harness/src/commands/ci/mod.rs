@@ -108,6 +108,7 @@ impl<'a> Ci<'a> {
                 })
                 .collect(),
             unused: summary.unused_entries(),
+            broad: summary.broad_entries(),
             why_unknown: (verdict == RunVerdict::Unknown)
                 .then(|| why_unknown(summary, ending, is_single))
                 .flatten(),
@@ -229,6 +230,18 @@ impl<'a> Ci<'a> {
 
     /// These come last, so that a script can take the rest of the output.
     fn print_entries(&self, job: &CiJob<'_>) {
+        // The indentation keeps such a script from taking these too.
+        for broad in &job.broad {
+            let place = format!("{}:{}", self.known_file(), broad.entry.begins_at);
+            complain(&format!(
+                "{place}: {}. These narrower entries can replace it:",
+                broad.clause()
+            ));
+
+            let lines = broad.narrower.iter().flat_map(|entry| entry.lines());
+            lines.for_each(|line| complain(&format!("  {line}")));
+        }
+
         let entries = Vec::from_iter(
             job.findings
                 .iter()

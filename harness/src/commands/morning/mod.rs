@@ -8,14 +8,16 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::findings::{Finding, Summary};
+use crate::findings::{Finding, Summary, words};
 use crate::report::{self, CampaignPage};
 use crate::run::options::RunOptions;
 use crate::store::campaign::{self, Shard};
+use crate::store::failures::KeyPattern;
 use crate::store::journal::Recorded;
 use crate::store::record::Record;
 use crate::store::{self, cannot_write};
 use crate::util::exit::{Error, RunVerdict};
+use crate::util::files;
 
 /// Version of the format of `findings.json`.
 const FORMAT: u32 = 1;
@@ -144,6 +146,12 @@ impl Morning {
     }
 
     fn write_directory(&mut self, finding: &Finding, summary: &Summary<'_>) -> Result<(), Error> {
+        for id in &finding.former_ids {
+            let former = self.out.join(words::directory(id));
+            self.directories.retain(|_, other| *other != former);
+            files::remove(&former).map_err(|error| cannot_write(&former, &error))?;
+        }
+
         let directory = self.out.join(finding.directory());
         let smallest = finding
             .examination
@@ -189,8 +197,14 @@ fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
         json!({"faults": case.plan.stimulus.schedule.len(), "nodes": case.plan.stimulus.nodes, "seconds": case.plan.stimulus.time.as_secs_f64()})
     });
 
+    let later = summary.listed_on(finding).into_iter().map(|later| {
+        json!({"title": later.symptom().title(), "symptom": later.symptom(), "runs": later.tonight.seen, "known": later.entry(summary.known).is_some()})
+    });
+    let audit = Some(finding.audits.rate).filter(|rate| rate.tries > 0);
+
     json!({
         "id": finding.id,
+        "former_ids": finding.former_ids,
         "title": finding.symptom().title(),
         "state": finding.state(),
         "known": finding.entry(summary.known).is_some(),
@@ -199,6 +213,9 @@ fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
         "directory": finding.directory(),
         "system": finding.system,
         "symptom": finding.symptom(),
+        "key_pattern": finding.varying.as_ref().map(KeyPattern::expression),
+        "later_symptoms": Vec::from_iter(later),
+        "audit": audit,
         "needs": finding.needs(),
         "controls": Vec::from_iter(controls),
         "cause": report::cause::json(finding),

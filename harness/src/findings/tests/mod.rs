@@ -1,6 +1,7 @@
 //! Tests of findings and of a night's exit code, on scripted results.
 
 mod gone;
+mod identity;
 mod inquiry;
 mod obligations;
 pub mod scripted;

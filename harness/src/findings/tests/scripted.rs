@@ -189,7 +189,8 @@ impl Database {
     }
 }
 
-fn loss(stimulus: &Stimulus) -> Record {
+/// Returns a run of this stimulus that has lost a write.
+pub fn loss(stimulus: &Stimulus) -> Record {
     let mut record = failed(Class::LostWrite, "");
     let circumstances = &mut record.failures[0].circumstances;
     circumstances.faults = stimulus.nemesis.iter().cloned().collect();

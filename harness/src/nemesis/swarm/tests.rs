@@ -566,8 +566,8 @@ fn the_needs_of_a_known_bug_are_drawn_less_often_but_not_never() {
     );
     assert_avoids(
         Needs {
-            nodes: None,
             faults: ["power-loss".into()].into(),
+            ..Needs::default()
         },
         |plan| {
             support::crash_model(plan) == CrashModel::PowerLoss

@@ -16,6 +16,8 @@ pub(super) mod operations;
 pub(super) mod tests;
 pub(super) mod words;
 
+use std::collections::BTreeSet;
+
 use crate::metrics::fault_windows::Window;
 use crate::os::host_info;
 use crate::report::account::incidents::Found;
@@ -26,6 +28,8 @@ use crate::util::secrets;
 
 /// Most faults of an account.
 const MOST_FAULTS: usize = 10;
+/// Most kinds of operations in an account.
+const MOST_VERBS: usize = 20;
 /// Most starts and ends of nodes in an account.
 const MOST_PROCESSES: usize = 10;
 
@@ -124,7 +128,13 @@ fn setup(run: &Run) -> Setup {
         let (_, value) = run.environment.iter().find(|(name, _)| name == label)?;
         Some(value.clone())
     };
-    let first = run.history.operations().first();
+    let operations = run.history.operations();
+    let first = operations.first();
+    let verbs = BTreeSet::from_iter(
+        operations
+            .iter()
+            .map(|operation| run.history.verb(operation).as_str()),
+    );
 
     let mut nodes = run.setups.clone();
     for setup in &mut nodes {
@@ -135,6 +145,11 @@ fn setup(run: &Run) -> Setup {
         build: fact(host_info::BUILD),
         kernel: fact(host_info::KERNEL),
         load: Load::of(&run.plan),
+        verbs: verbs
+            .into_iter()
+            .take(MOST_VERBS)
+            .map(String::from)
+            .collect(),
         load_began_ns: first.map(|operation| run.history.columns().time_ns(operation.invoke())),
         nodes,
     }

@@ -12,7 +12,8 @@ use crate::report::account::words;
 use crate::report::cause;
 use crate::store::account::Account;
 use crate::store::failures::{Class, RunFailure};
-use crate::util::markdown::{block, cell};
+use crate::store::plan::Spared;
+use crate::util::markdown::{block, cell, code};
 
 /// Marks a statement about one failed run. It proves no cause.
 const OBSERVED: &str = "**Observed:**";
@@ -157,8 +158,29 @@ fn repetition(finding: &Finding) -> String {
         format!("{SHOWN} when these steps were repeated, they failed in {rate}.\n")
     };
 
+    let unfinished = finding
+        .unfinished()
+        .map(|_| "The experiments are not finished, so fewer steps may do.\n".to_owned());
+    let absence = finding
+        .absence()
+        .map(|absence| format!("In the latest test it did not fail. {}\n", cell(&absence)));
+    let spared = match finding
+        .examination
+        .smallest()
+        .map(|case| &case.plan.stimulus.milder.spared)
+    {
+        Some(Spared::Only(files)) => format!(
+            "To keep another bug out, these steps sync {} before each power loss.\n",
+            Vec::from_iter(files.iter().map(|file| code(file))).join(", ")
+        ),
+        _ => String::new(),
+    };
+
     paragraphs([
         result,
+        spared,
+        unfinished.unwrap_or_default(),
+        absence.unwrap_or_default(),
         "With Ordeal, in the directory of this report:\n".into(),
         block("sh", "ordeal --replay . --out ../repeats"),
         "Add `--system FILE` if the system file has another path. Add `--binary PATH` to test another build. \

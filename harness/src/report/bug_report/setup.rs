@@ -23,7 +23,9 @@ pub(super) fn steps(finding: &Finding) -> String {
 
     let steps = match (&failure.account, finding.examination.smallest()) {
         (Some(account), _) => steps_of_run(account),
-        (None, Some(case)) => paragraphs([load(&Load::of(&case.plan)), planned_faults(&case.plan)]),
+        (None, Some(case)) => {
+            paragraphs([load(&Load::of(&case.plan), &[]), planned_faults(&case.plan)])
+        }
         (None, None) => return String::new(),
     };
     let has_power_loss = failure
@@ -49,18 +51,25 @@ pub(super) fn steps_of_run(account: &Account) -> String {
     }
 
     paragraphs([
-        load(&account.setup.load),
+        load(&account.setup.load, &account.setup.verbs),
         caption + "\n",
         observed::table(&rows),
     ])
 }
 
-fn load(load: &Load) -> String {
+fn load(load: &Load, verbs: &[String]) -> String {
     let start = format!("Start {}, and run", counted(load.nodes, "node"));
+    let sent = match verbs {
+        [] => String::new(),
+        verbs => format!(
+            " In this run the clients sent only these: {}.",
+            cell(&verbs.join(", "))
+        ),
+    };
 
     match workloads::find(&load.workload) {
         Some(workload) => format!(
-            "{start} {} on {}. The workload is {}: {}.\n",
+            "{start} {} on {}. The workload is {}: {}.{sent}\n",
             counted(load.clients, "client"),
             counted(load.keys, "key"),
             code(&load.workload),

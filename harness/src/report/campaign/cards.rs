@@ -37,6 +37,16 @@ pub(super) fn section(page: &CampaignPage<'_>) -> String {
         out += &card(page, finding, position < unfolded);
     }
 
+    for broad in summary.broad_entries() {
+        out += &format!(
+            "<details><summary>Line {} of the known failures: {}</summary>\n\
+             <p class=\"note\">These narrower entries can replace it.</p>\n{}</details>\n",
+            broad.entry.begins_at,
+            text(broad.clause()),
+            to_copy(&broad.narrower.join("\n\n"))
+        );
+    }
+
     let mut unused = Table::new(
         "Known failures that did not occur",
         &["Entry", "#Line", "Reason"],
@@ -143,14 +153,15 @@ fn suspects(finding: &Finding) -> String {
 /// Answers the questions of the morning, as far as the campaign can.
 fn answers(page: &CampaignPage<'_>, finding: &Finding) -> String {
     let entry = finding.entry(page.summary.known);
-    let is_unfinished = entry.is_none() && !finding.examination.experiments().is_empty();
 
     let mut reproduction = Vec::from_iter(finding.reproduction());
     if reproduction.is_empty() {
         reproduction.push("Its own plan has not been repeated yet.".into());
-    } else if is_unfinished {
-        reproduction.push("Its examination is not finished.".into());
+    } else if entry.is_none() {
+        reproduction.extend(finding.unfinished());
     }
+    reproduction.extend(finding.variation());
+
     let sightings = finding
         .sightings()
         .unwrap_or_else(|| format!("First seen: {}.", finding.first));
@@ -168,7 +179,12 @@ fn answers(page: &CampaignPage<'_>, finding: &Finding) -> String {
             list(entry.map(|entry| entry.reason.as_str())),
         ),
         (
-            "This time",
+            "Only seen after it",
+            list(page.summary.later_symptoms(finding)),
+        ),
+        ("Is another bug behind it?", list(finding.audit())),
+        (
+            "In this night",
             list(finding.absence().or_else(|| circumstances(finding))),
         ),
         (

@@ -6,7 +6,7 @@ use crate::report::campaign::{CampaignPage, grouped, list};
 use crate::report::html::{Html, Table, text};
 use crate::store::assertions::Reach;
 use crate::store::failures::Known;
-use crate::store::record::{Purpose, Record, Standing};
+use crate::store::record::{Record, Standing};
 
 /// Row of the runs that had no fault.
 const NO_FAULT: &str = "none";
@@ -32,7 +32,7 @@ pub(super) fn section(page: &CampaignPage<'_>) -> String {
 
     // Repeats of one small plan would make its cell look well tested.
     let mut searches = summary.runs.clone();
-    searches.retain(|run| !matches!(run.purpose, Purpose::Repeat(_) | Purpose::Experiment { .. }));
+    searches.retain(|run| !run.purpose.is_about_finding());
 
     let mut out = String::new();
     for (system, runs) in grouped(&searches, |run| &run.system) {

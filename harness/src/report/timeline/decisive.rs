@@ -11,6 +11,7 @@ use crate::report::{Run, units};
 use crate::store::account::{Kind, Line};
 use crate::store::cause::{self, LogLine};
 use crate::store::logs::{Log, Source};
+use crate::store::observation::Observation;
 
 /// Bytes of each log that the search reads, around the moments of the incident.
 const BYTES: u64 = 400_000;
@@ -22,6 +23,8 @@ const LONGEST: usize = 400;
 const AROUND_CAUSE: (usize, usize) = (2, 10);
 /// Last lines of a silent node that has logged no cause.
 const LAST: usize = 4;
+/// First lines of a node that started again before a wrong reply. They say what it has recovered.
+const AFTER_RESTART: usize = 4;
 /// Most alarming lines of a node that the incident concerns, and of another one.
 const ALARMING: (usize, usize) = (3, 1);
 
@@ -39,12 +42,17 @@ pub fn decisive_lines(run: &Run, found: &Found<'_>) -> Vec<Line> {
                 .filter_map(|cause| cause.line),
         );
     }
+    let restart = last_restart(run, found);
+    let fault_ns = incident.fault().map(|fault| fault.from_ns);
     let wanted = Wanted {
         failures: [incident.began_ns(), incident.certain_ns]
             .into_iter()
             .flatten()
             .collect(),
-        events: Vec::from_iter(incident.fault().map(|fault| fault.from_ns)),
+        events: fault_ns
+            .into_iter()
+            .chain(restart.map(|(at_ns, _)| at_ns))
+            .collect(),
         causes: causes
             .iter()
             .map(|line| (line.log.clone(), line.offset))
@@ -89,6 +97,13 @@ pub fn decisive_lines(run: &Run, found: &Found<'_>) -> Vec<Line> {
             let end = all.partition_point(|(at_ns, _)| *at_ns <= until_ns);
             chosen.extend(end.saturating_sub(LAST)..end);
         }
+        if let Some((restart_ns, node)) = restart
+            && has_times
+            && node == log.source.owner()
+        {
+            let first = all.partition_point(|(at_ns, _)| *at_ns < restart_ns);
+            chosen.extend(first..first + AFTER_RESTART);
+        }
         if let Some(focus) = focus.as_ref().filter(|_| has_times) {
             let alarming = striking(&all, focus).filter(|(tone, _)| *tone > Tone::Calm);
             let most = if is_concerned(log) {
@@ -114,6 +129,21 @@ pub fn decisive_lines(run: &Run, found: &Found<'_>) -> Vec<Line> {
     lines.truncate(MOST);
     lines.sort_by_key(|line| line.at_ns);
     lines
+}
+
+/// Returns the time and the node of the last restart between an operation and the reply that contradicts it.
+fn last_restart<'a>(run: &'a Run, found: &Found<'_>) -> Option<(u64, &'a str)> {
+    let incident = &found.incident;
+    let between = incident.missed.as_ref()?.start_ns..incident.certain_ns.unwrap_or(u64::MAX);
+
+    let changes = run
+        .observations
+        .iter()
+        .filter_map(Observation::start_or_end);
+    let mut restarts = changes.filter(|(at_ns, _, is_up)| *is_up && between.contains(at_ns));
+    let (at_ns, node, _) =
+        restarts.rfind(|(_, node, _)| found.node.as_deref().is_none_or(|own| own == *node))?;
+    Some((at_ns, node))
 }
 
 /// Returns the positions of the causes in a log. The first cause also gets its neighbours.

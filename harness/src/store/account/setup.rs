@@ -29,6 +29,9 @@ pub struct Setup {
     pub kernel: Option<String>,
     /// The cluster and its clients.
     pub load: Load,
+    /// The kinds of operations that the clients sent. A database may lack some of those of the workload.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub verbs: Vec<String>,
     /// When the clients began, in nanoseconds since the run began.
     pub load_began_ns: Option<u64>,
     /// The first node of each service, that under test first.

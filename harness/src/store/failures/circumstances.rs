@@ -225,6 +225,9 @@ pub struct Needs {
     pub nodes: Option<usize>,
     /// One of these faults. Empty if nothing is claimed.
     pub faults: BTreeSet<String>,
+    /// The loss of a change to a file with one of these patterns. Empty if nothing is claimed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub files: BTreeSet<String>,
 }
 
 impl Needs {
@@ -233,6 +236,38 @@ impl Needs {
         let has_nodes = self.nodes.is_none() || self.nodes == circumstances.nodes;
         let has_fault = self.faults.is_empty() || !self.faults.is_disjoint(&circumstances.faults);
 
-        has_nodes && has_fault
+        let is_culprit = |lost: &String| self.files.iter().any(|file| is_same_file(file, lost));
+        let has_loss = self.files.is_empty() || circumstances.damaged_files.iter().any(is_culprit);
+
+        has_nodes && has_fault && has_loss
     }
+
+    /// Returns each need on its own, the most telling first.
+    pub fn parts(&self) -> Vec<Needs> {
+        let mut parts = vec![Needs::default(); 3];
+        parts[0].files.clone_from(&self.files);
+        parts[1].faults.clone_from(&self.faults);
+        parts[2].nodes = self.nodes;
+
+        parts.retain(|part| *part != Needs::default());
+        parts
+    }
+
+    /// Returns the number of needs.
+    pub fn count(&self) -> usize {
+        self.parts().len()
+    }
+
+    /// Adds other needs. Their faults and files are further ones that will do.
+    pub fn add(&mut self, other: &Needs) {
+        self.nodes = self.nodes.or(other.nodes);
+        self.faults.extend(other.faults.iter().cloned());
+        self.files.extend(other.files.iter().cloned());
+    }
+}
+
+/// Returns true if two patterns are those of one kind of file. Each server or shard of a node may have its own `nodes.conf`.
+pub fn is_same_file(left: &str, right: &str) -> bool {
+    let name = |pattern: &str| pattern.rsplit('/').next().unwrap_or_default().to_owned();
+    left == right || name(left) == name(right) && name(left).starts_with(char::is_alphabetic)
 }

@@ -107,7 +107,13 @@ impl Entry {
                 .clone()
                 .or(self.faults.clone())
                 .unwrap_or_default(),
+            files: BTreeSet::new(),
         }
+    }
+
+    /// Returns true if it describes its keys by a regular expression.
+    pub fn has_key_pattern(&self) -> bool {
+        self.what_pattern.is_some()
     }
 
     fn key(&self) -> Option<&str> {

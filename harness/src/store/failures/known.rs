@@ -87,6 +87,18 @@ impl Known {
         first
     }
 
+    /// Returns the entry that makes a failure known, or else that of the graver failure `before` it, if that causes such failures.
+    pub fn entry_after(&self, failure: &RunFailure, before: Option<&RunFailure>) -> Option<&Entry> {
+        let cause = before.filter(|graver| failure.can_follow_from(graver));
+        self.entry(failure).or_else(|| self.entry(cause?))
+    }
+
+    /// Returns true if one of the failures of a run is known, or follows from a known one.
+    pub fn excuses_in(&self, failure: &RunFailure, run: &[RunFailure]) -> bool {
+        self.entry_after(failure, failure.graver_before(run))
+            .is_some()
+    }
+
     /// Returns true if an entry might match what a check has seen in a run that still goes on. `what` is the name of the
     /// anomaly, if that is known yet.
     pub fn may_cover(&self, check: &str, what: Option<&str>) -> bool {
@@ -110,7 +122,10 @@ impl Known {
 
     /// Returns true if a run has failures, and all of them are known.
     pub fn excuses(&self, failures: &[RunFailure]) -> bool {
-        !failures.is_empty() && failures.iter().all(|failure| self.entry(failure).is_some())
+        !failures.is_empty()
+            && failures
+                .iter()
+                .all(|failure| self.excuses_in(failure, failures))
     }
 
     /// Parses a text that another process has read already. A wrong one has no entries.

@@ -15,10 +15,12 @@ mod known;
 mod legacy;
 mod offer;
 mod output;
+mod sequence;
 mod start;
 mod symptom;
 #[cfg(test)]
 mod tests;
+mod varying;
 mod versions;
 mod wording;
 
@@ -39,13 +41,16 @@ use crate::store::run_end::RunEnd;
 use crate::store::verdict::{Figures, VerdictFile};
 
 pub use anomalies::is_lost_write;
-pub use circumstances::{Circumstances, Needs};
+pub use circumstances::{Circumstances, Needs, is_same_file};
 pub use detection::Detection;
 pub use entry::Entry;
 pub use known::Known;
+pub use offer::Offer;
+#[cfg(test)]
 pub use offer::entry_for;
 pub use output::cause_in_details;
 pub use symptom::{Class, Symptom};
+pub use varying::KeyPattern;
 
 /// One thing that went wrong in one run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

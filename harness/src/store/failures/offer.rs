@@ -1,59 +1,116 @@
 //! Writes the entry that a user can paste to accept a failure.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use checker::terminal;
 
-use crate::store::failures::{Class, Needs, RunFailure};
+use crate::store::failures::{Class, KeyPattern, Needs, RunFailure};
 
-/// Returns the entry that makes a failure known, without its reason.
-///
-/// Many bugs share a symptom that quotes no cause, such as a lost write. If `needs` names no fault, such an entry demands
-/// one of the faults of its run: whatever the bug needs is among them.
+/// An entry that makes a failure known.
+pub struct Offer<'a> {
+    /// The failure.
+    pub failure: &'a RunFailure,
+    /// The needs that experiments have shown.
+    ///
+    /// Many bugs share a symptom that quotes no cause, such as a lost write. If no fault is named here, such an entry demands
+    /// one of the faults of its run: whatever the bug needs is among them.
+    pub needs: Needs,
+    /// Faults that only other bugs with this symptom need.
+    pub unless: BTreeSet<String>,
+    /// Its keys, if some of their words are data.
+    pub varying: Option<&'a KeyPattern>,
+    /// Why it is accepted. The user fills in an empty one.
+    pub reason: &'a str,
+}
+
+/// Returns the entry of a failure with these needs.
+#[cfg(test)]
 pub fn entry_for(failure: &RunFailure, needs: &Needs) -> String {
-    let RunFailure {
-        symptom,
-        circumstances,
-        ..
-    } = failure;
-
-    let faults = if needs.faults.is_empty() && !quotes_cause(failure) {
-        &circumstances.faults
-    } else {
-        &needs.faults
+    let offer = Offer {
+        failure,
+        needs: needs.clone(),
+        unless: BTreeSet::new(),
+        varying: None,
+        reason: "",
     };
-    let clues = list(&circumstances.clues).filter(|_| !quotes_cause(failure));
+    offer.to_string()
+}
 
-    // A version that changes with each build would make the failure new each night, so the user decides.
-    let versions = circumstances
-        .versions
-        .last()
-        .map(|newest| format!("<={newest}"));
+/// Prints the entry as TOML.
+impl fmt::Display for Offer<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Offer { failure, needs, .. } = self;
+        let RunFailure {
+            symptom,
+            circumstances,
+            ..
+        } = failure;
 
-    let fields = [
-        ("system", Some(quoted(&circumstances.system))),
-        ("variant", circumstances.variant.as_deref().map(quoted)),
-        ("# versions", versions.as_deref().map(quoted)),
-        ("class", Some(quoted(&symptom.class.to_string()))),
-        ("service", symptom.service.as_deref().map(quoted)),
-        ("what", Some(quoted(&symptom.key))),
-        ("exit", common_status(failure).map(quoted)),
-        ("nodes", needs.nodes.map(|nodes| nodes.to_string())),
-        ("needs", list(faults)),
-        ("clues", clues),
-        ("reason", Some(quoted(""))),
-    ];
+        let faults = if needs.faults.is_empty() && !quotes_cause(failure) {
+            &circumstances.faults
+        } else {
+            &needs.faults
+        };
+        let clues = list(&circumstances.clues).filter(|_| !quotes_cause(failure));
 
-    let mut lines = vec!["[[known]]".to_owned()];
-    for (name, value) in fields {
-        lines.extend(value.map(|value| format!("{name} = {value}")));
+        let says_little = !quotes_cause(failure) || has_only_status(failure);
+        let is_broad = says_little && needs.files.is_empty() && clues.is_none();
+
+        // A version that changes with each build would make the failure new each night, so the user decides.
+        let versions = circumstances
+            .versions
+            .last()
+            .map(|newest| format!("<={newest}"));
+
+        let what = match self.varying {
+            Some(pattern) => ("what_pattern", Some(quoted(&pattern.expression()))),
+            None => ("what", Some(quoted(&symptom.key))),
+        };
+        let fields = [
+            ("system", Some(quoted(&circumstances.system))),
+            ("variant", circumstances.variant.as_deref().map(quoted)),
+            ("# versions", versions.as_deref().map(quoted)),
+            ("class", Some(quoted(&symptom.class.to_string()))),
+            ("service", symptom.service.as_deref().map(quoted)),
+            what,
+            ("exit", common_status(failure).map(quoted)),
+            ("nodes", needs.nodes.map(|nodes| nodes.to_string())),
+            ("needs", list(faults)),
+            ("unless", list(&self.unless)),
+            ("files", list(&needs.files)),
+            ("clues", clues),
+            ("reason", Some(quoted(self.reason))),
+        ];
+
+        f.write_str("[[known]]")?;
+        if is_broad {
+            f.write_str("\n# This entry is broad: it names no cause, so it also excuses other bugs with this symptom.")?;
+        }
+        for (name, value) in fields {
+            if let Some(value) = value {
+                write!(f, "\n{name} = {value}")?;
+            }
+        }
+        Ok(())
     }
-    lines.join("\n")
 }
 
 fn quotes_cause(failure: &RunFailure) -> bool {
     let class = failure.symptom.class;
     !class.is_deadline() && !matches!(class, Class::LostWrite | Class::Anomaly | Class::Damage)
+}
+
+/// Returns true if the key says only how a node or a command has ended.
+fn has_only_status(failure: &RunFailure) -> bool {
+    let key = &failure.symptom.key;
+
+    failure
+        .direct_reports()
+        .all(|report| match failure.symptom.class {
+            Class::Command => report.what == *key || report.check == *key,
+            _ => report.status.as_ref() == Some(key),
+        })
 }
 
 /// Returns the exit status that all crashes of a failure had, unless the key has it already.

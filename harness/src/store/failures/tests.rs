@@ -607,6 +607,7 @@ fn an_offered_entry_holds_the_needs_or_else_the_faults_of_its_run() {
     let needs = Needs {
         nodes: Some(1),
         faults: ["kill".into()].into(),
+        ..Needs::default()
     };
     let measured =
         known::parse(&entry_for(&seen[0], &needs).replace("reason = \"\"", "reason = 'x'"))

@@ -110,6 +110,21 @@ impl Spared {
             Spared::AllBut(patterns) => !patterns.contains(pattern),
         }
     }
+
+    /// Returns these spared files, and further ones.
+    #[must_use]
+    pub fn and(&self, further: impl IntoIterator<Item = String>) -> Spared {
+        let further = Vec::from_iter(further.into_iter().filter(|pattern| !self.has(pattern)));
+
+        match self {
+            Spared::Nothing => Spared::Only(further),
+            Spared::Only(patterns) => Spared::Only([&patterns[..], &further].concat()),
+            Spared::AllBut(patterns) => {
+                let lost = patterns.iter().filter(|pattern| !further.contains(pattern));
+                Spared::AllBut(lost.cloned().collect())
+            }
+        }
+    }
 }
 
 impl Stimulus {

@@ -1,0 +1,170 @@
+//! The entries that a night offers for the file of known failures. Each is as narrow as the evidence allows.
+
+use std::collections::BTreeSet;
+
+use crate::findings::control::Control;
+use crate::findings::finding::Finding;
+use crate::findings::summary::Summary;
+use crate::store::failures::{Entry, Offer, RunFailure};
+
+/// Most narrower entries that are offered for one entry.
+const MOST_NARROWER: usize = 10;
+
+/// An entry of the user's that excuses several findings.
+pub struct BroadEntry<'a> {
+    /// The entry.
+    pub entry: &'a Entry,
+    /// IDs of the findings.
+    pub ids: Vec<&'a str>,
+    /// An entry for each of the first findings.
+    pub narrower: Vec<String>,
+}
+
+impl BroadEntry<'_> {
+    /// Returns `this entry excuses 2 findings: crash-1a2b, crash-3c4d`.
+    pub fn clause(&self) -> String {
+        let named = &self.ids[..self.narrower.len()];
+        let more = if named.len() < self.ids.len() {
+            ", …"
+        } else {
+            ""
+        };
+
+        format!(
+            "this entry excuses {} findings: {}{more}",
+            self.ids.len(),
+            named.join(", ")
+        )
+    }
+}
+
+impl<'a> Summary<'a> {
+    /// Returns the entry that would make a finding known. `None` unless it fails the job.
+    pub fn offered_entry(&self, finding: &Finding) -> Option<String> {
+        let mut all = finding.occurrences.iter();
+        let unexcused = all.find(|occurrence| occurrence.entry(self.known).is_none())?;
+
+        Some(self.entry_for(finding, &unexcused.failure, ""))
+    }
+
+    /// Returns the entries that have excused several of tonight's findings.
+    pub fn broad_entries(&self) -> Vec<BroadEntry<'a>> {
+        let excused = |entry: &'a Entry| {
+            let is_own = |failure: &&RunFailure| {
+                (self.known.entry(failure)).is_some_and(|own| std::ptr::eq(own, entry))
+            };
+            let seen = self
+                .findings
+                .iter()
+                .copied()
+                .filter(|finding| finding.is_seen());
+            Vec::from_iter(
+                seen.filter_map(|finding| Some((finding, finding.failures().find(is_own)?))),
+            )
+        };
+
+        let mut broad = Vec::new();
+        for entry in &self.known.entries {
+            let findings = excused(entry);
+            let symptoms =
+                BTreeSet::from_iter(findings.iter().map(|(finding, _)| finding.symptom()));
+
+            // Whoever writes a pattern for the key means all of its keys.
+            if findings.len() < 2 || entry.has_key_pattern() && symptoms.len() == findings.len() {
+                continue;
+            }
+
+            let narrower = findings.iter().take(MOST_NARROWER);
+            broad.push(BroadEntry {
+                entry,
+                ids: findings
+                    .iter()
+                    .map(|(finding, _)| finding.id.as_str())
+                    .collect(),
+                narrower: narrower
+                    .map(|(finding, failure)| self.entry_for(finding, failure, &entry.reason))
+                    .collect(),
+            });
+        }
+        broad
+    }
+
+    /// Returns an entry that covers this failure of a finding, and the others that it had tonight.
+    fn entry_for(&self, finding: &Finding, failure: &RunFailure, reason: &str) -> String {
+        let runs = || finding.failures().map(|other| &other.circumstances);
+
+        let mut failure = failure.clone();
+        failure.circumstances.faults = faults_of_which_each_run_had_one(finding);
+        for run in runs() {
+            failure
+                .circumstances
+                .clues
+                .retain(|clue| run.clues.contains(clue));
+        }
+
+        let mut needs = finding.needs();
+        needs.files = finding.culprit_files();
+        if !runs().all(|run| needs.are_met_by(run)) {
+            needs.files.clear();
+        }
+
+        let offer = Offer {
+            failure: &failure,
+            unless: self.faults_of_siblings(finding),
+            needs,
+            varying: finding.varying.as_ref(),
+            reason,
+        };
+        offer.to_string()
+    }
+
+    /// Returns the faults that other findings with this symptom need, and that this one has never had.
+    fn faults_of_siblings(&self, finding: &Finding) -> BTreeSet<String> {
+        let all = self.night.findings.iter();
+        let siblings = Vec::from_iter(all.filter(|other| {
+            other.id != finding.id
+                && other.system == finding.system
+                && other.shows(&finding.failure)
+        }));
+
+        let mut faults = BTreeSet::new();
+        for sibling in &siblings {
+            let mut needs = sibling.needs();
+            needs.add(&sibling.stated_needs);
+
+            if needs.faults.is_empty() {
+                faults.extend(faults_of_which_each_run_had_one(sibling));
+            }
+            faults.extend(needs.faults);
+        }
+
+        // Until the sibling was examined, this finding got the runs that had the needs of both.
+        let own = finding
+            .failures()
+            .filter(|failure| !siblings.iter().any(|sibling| sibling.explains(failure)));
+        for failure in own.chain([finding.example()]) {
+            faults.retain(|fault| !failure.circumstances.faults.contains(fault));
+        }
+        faults
+    }
+}
+
+/// Returns the faults of the smallest run, and those of tonight's runs that had none of these. Empty if it needs none.
+fn faults_of_which_each_run_had_one(finding: &Finding) -> BTreeSet<String> {
+    let mut claims = finding.examination.claims().iter();
+    if claims.any(|claim| claim.control == Control::NoFaults && claim.rate.failed > 0) {
+        return BTreeSet::new();
+    }
+
+    let mut faults = BTreeSet::new();
+    for failure in [finding.example()].into_iter().chain(finding.failures()) {
+        let had = &failure.circumstances.faults;
+        if had.is_empty() {
+            return BTreeSet::new();
+        }
+        if faults.is_disjoint(had) {
+            faults.extend(had.iter().cloned());
+        }
+    }
+    faults
+}

@@ -1,0 +1,144 @@
+//! Decides which failures belong to a finding: those with its symptom, in runs that had what it needs.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::findings::control::Control;
+use crate::findings::finding::Finding;
+use crate::store::failures::{Class, KeyPattern, Needs, RunFailure};
+
+/// A key that so many repeats have given word for word has no data in it.
+const STABLE_AFTER: u32 = 4;
+/// Most words of data in a message. More than one need three different keys as evidence.
+const MOST_DATA: usize = 3;
+/// Most keys that wait for such evidence.
+const MOST_NEAR_MISSES: usize = 5;
+
+/// Whether faults come before the failures of a finding.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Onset {
+    /// That does not tell it from other findings.
+    #[default]
+    Any,
+    /// They do. That changes if its smallest run has none.
+    AfterFault,
+    /// They do not.
+    WithoutFault,
+}
+
+impl Onset {
+    /// All lost writes have one symptom, so a loss without a fault must not hide behind one with a fault.
+    pub(super) fn of(failure: &RunFailure) -> Onset {
+        if failure.symptom.class != Class::LostWrite {
+            Onset::Any
+        } else if failure.circumstances.faults.is_empty() {
+            Onset::WithoutFault
+        } else {
+            Onset::AfterFault
+        }
+    }
+}
+
+impl Finding {
+    /// Returns true if a failure has its symptom.
+    pub fn shows(&self, failure: &RunFailure) -> bool {
+        let own = self.symptom();
+        let other = &failure.symptom;
+        if other == own || self.has_former_symptom && failure.former_symptom() == Some(own) {
+            return true;
+        }
+
+        let fits = |pattern: &KeyPattern| pattern.matches(&other.key);
+        self.has_class_of(failure) && self.varying.as_ref().is_some_and(fits)
+    }
+
+    fn has_class_of(&self, failure: &RunFailure) -> bool {
+        let own = self.symptom();
+        own.class == failure.symptom.class && own.service == failure.symptom.service
+    }
+
+    /// Returns true if a failure has its symptom, and its run had all that the finding needs.
+    pub fn explains(&self, failure: &RunFailure) -> bool {
+        let run = &failure.circumstances;
+        let lacks_fault = self.examination.needs(Control::NoFaults) && run.faults.is_empty();
+        let has_onset = self.onset == Onset::Any || self.onset == Onset::of(failure);
+
+        self.shows(failure)
+            && has_onset
+            && !lacks_fault
+            && self.needs().are_met_by(run)
+            && self.stated_needs.are_met_by(run)
+    }
+
+    /// Returns true if a run of it has had this failure too. That failure evidently does not hide it.
+    pub(super) fn has_companion(&self, failure: &RunFailure) -> bool {
+        let mut symptoms = [&failure.symptom]
+            .into_iter()
+            .chain(failure.former_symptom());
+        symptoms.any(|symptom| self.companions.contains(symptom))
+    }
+
+    /// Returns the needs that experiments have shown.
+    pub fn needs(&self) -> Needs {
+        let mut needs = Needs::default();
+        for claim in self.examination.claims() {
+            claim.narrow(&mut needs);
+        }
+
+        if self.is_told_by_files() {
+            needs.files = self.culprit_files();
+        }
+        needs
+    }
+
+    /// Returns true if only its culprit files can tell it from other bugs. A crash has its message and its place.
+    pub(super) fn is_told_by_files(&self) -> bool {
+        matches!(self.symptom().class, Class::LostWrite | Class::Anomaly)
+    }
+
+    /// Returns the patterns of the files whose loss is its proven cause.
+    pub(super) fn culprit_files(&self) -> BTreeSet<String> {
+        let cause = self.cause().filter(|cause| cause.spared.is_some());
+        cause.iter().flat_map(|cause| cause.sets.concat()).collect()
+    }
+
+    /// Returns true if its repeats have given the same key again and again.
+    pub(super) fn has_stable_key(&self) -> bool {
+        let repeated = self.examination.repeated();
+        self.varying.is_none() && repeated.is_some_and(|case| case.rate.failed >= STABLE_AFTER)
+    }
+
+    /// Takes a failure that a repeat of its plan has had in place of its own. Returns true if they differ only in data.
+    pub(super) fn learn_from(&mut self, failure: &RunFailure) -> bool {
+        // Two failures of one run are two events, however alike their words are.
+        if self.has_stable_key() || !self.has_class_of(failure) || self.has_companion(failure) {
+            return false;
+        }
+        let Some(known) = (self.varying.clone()).or_else(|| KeyPattern::exact(&self.failure))
+        else {
+            return false;
+        };
+
+        let key = &failure.symptom.key;
+        let Some(wider) = known.widened(key, MOST_DATA) else {
+            return false;
+        };
+
+        let differs_alike = |other: &String| {
+            other != key && known.widened(other, MOST_DATA).as_ref() == Some(&wider)
+        };
+        if known.widened(key, 1).is_none() && !self.near_misses.iter().any(differs_alike) {
+            if self.near_misses.len() < MOST_NEAR_MISSES {
+                self.near_misses.insert(key.clone());
+            }
+            return false;
+        }
+
+        self.companions.retain(|other| !wider.matches(&other.key));
+        self.near_misses.clear();
+        self.varying = Some(wider);
+        true
+    }
+}

@@ -1,0 +1,354 @@
+//! Tests that one bug is one finding, and that two bugs are two.
+
+use super::*;
+use crate::report::fixture;
+use crate::store::failures::RunFailure;
+use crate::store::plan::Stimulus;
+
+/// Does all follow-ups of a night, one after another.
+fn follow_up(night: &mut Night, known: &Known, mut run: impl FnMut(&Stimulus) -> Record) {
+    for _ in 0..2000 {
+        let agenda = Agenda {
+            night,
+            running: &[],
+        };
+        let all = [
+            agenda.first(),
+            agenda.repeats(),
+            agenda.audits_of_known(known),
+            agenda.experiments(known, 3),
+            agenda.audits_of_examined(known),
+        ];
+        let Some(next) = all.into_iter().flatten().next() else {
+            return;
+        };
+
+        night.add(Record {
+            purpose: next.purpose,
+            ..run(&next.stimulus)
+        });
+    }
+    panic!("the follow-ups never end");
+}
+
+fn stimulus() -> Stimulus {
+    let sighting = Database::broken(1.0, 1).sighting();
+    sighting.reproducer.unwrap().plan.stimulus
+}
+
+fn next_night(last: &Night) -> Night {
+    let memory = serde_json::from_value(serde_json::json!(last.memory())).unwrap();
+    Night::after(memory, &[])
+}
+
+fn pasted(entries: impl IntoIterator<Item = String>) -> Known {
+    let text = Vec::from_iter(entries).join("\n");
+    let known = Known::from_text(text.replace("reason = \"\"", "reason = 'accepted'"));
+
+    assert!(!known.entries.is_empty(), "{text}");
+    known
+}
+
+fn offered(night: &Night, position: usize) -> String {
+    let known = Known::default();
+    Summary::of(night, &known)
+        .offered_entry(&night.findings[position])
+        .unwrap()
+}
+
+fn crash(stimulus: &Stimulus, key: &str) -> Record {
+    Record {
+        reproducer: scripted::loss(stimulus).reproducer,
+        ..failed(Class::Crash, key)
+    }
+}
+
+/// Returns a run of a store that loses a write if a power loss hits one of the `unsynced` files.
+fn with_unsynced(unsynced: &[&str], stimulus: &Stimulus) -> Record {
+    let mut faults = stimulus.schedule.iter();
+    let loses_power =
+        faults.any(|fault| fault.spec.row().ends_nodes) && !stimulus.milder.keeps_unsynced;
+
+    let mut lost = Vec::from_iter(unsynced.iter().map(|file| file.to_string()));
+    lost.retain(|file| !stimulus.milder.spared.has(file));
+    if !loses_power || lost.is_empty() {
+        return valid();
+    }
+
+    let mut record = scripted::loss(stimulus);
+    record.failures[0].circumstances.damaged_files = lost;
+    record
+}
+
+fn culprits(night: &Night) -> Vec<Vec<String>> {
+    let files = night
+        .findings
+        .iter()
+        .map(|finding| Vec::from_iter(finding.needs().files));
+    let mut files = Vec::from_iter(files);
+    files.sort();
+    files
+}
+
+/// Returns a run with these failures, a second apart.
+fn in_order(failures: &[(Class, &str)]) -> Record {
+    let account = fixture::account();
+
+    let at_second = |(second, (class, key)): (u64, &(Class, &str))| {
+        let mut account = account.clone();
+        account.incident.at_ns = Some(second * 1_000_000_000);
+        account.incident.certain_ns = account.incident.at_ns;
+
+        let mut failure = RunFailure::example(*class, key);
+        failure.account = Some(Box::new(account));
+        failure
+    };
+    let mut failures = Vec::from_iter((1..).zip(failures).map(at_second));
+    failures.sort_by_key(|failure| failure.symptom.class);
+
+    Record {
+        reported: failures[0].symptom.class.verdict(),
+        reproducer: scripted::loss(&stimulus()).reproducer,
+        failures,
+        ..valid()
+    }
+}
+
+#[test]
+fn words_that_differ_between_repeats_are_data() {
+    for message in [
+        "key WORD is missing",
+        "key WORD has the value WORD, and no other",
+    ] {
+        let rng = &mut StdRng::seed_from_u64(1);
+        let mut run = |stimulus: &Stimulus| {
+            let mut key = message.to_owned();
+            while key.contains("WORD") {
+                let word = String::from_iter((0..8).map(|_| rng.random_range('g'..='z')));
+                key = key.replacen("WORD", &word, 1);
+            }
+            Record {
+                seed: rng.random(),
+                ..crash(stimulus, &key)
+            }
+        };
+
+        let mut night =
+            Night::default().with((0..10).map(|_| run(&stimulus())).collect::<Vec<_>>());
+        let first_id = night.findings[0].id.clone();
+        assert_eq!(night.findings.len(), 10);
+
+        follow_up(&mut night, &Known::default(), &mut run);
+        assert_eq!(
+            Vec::from_iter(night.findings.iter().map(|finding| &finding.id)),
+            [&first_id]
+        );
+        assert!(night.findings[0].tonight.seen >= 10);
+
+        let known = pasted([offered(&night, 0)]);
+        assert!(known.excuses(&run(&stimulus()).failures));
+        assert!(!known.excuses(&failed(Class::Crash, "key apple is stale").failures));
+    }
+}
+
+#[test]
+fn a_key_that_always_repeats_has_no_data() {
+    let mut night = Night::default().with([crash(&stimulus(), "the index is torn")]);
+    follow_up(&mut night, &Known::default(), |stimulus| {
+        crash(stimulus, "the index is torn")
+    });
+
+    let mut night = next_night(&night);
+    follow_up(&mut night, &Known::default(), |stimulus| {
+        crash(stimulus, "the cache is torn")
+    });
+    assert_eq!(states(&night), [State::Open, State::New]);
+}
+
+#[test]
+fn a_symptom_is_listed_on_a_graver_card_until_it_appears_alone() {
+    let loss = (Class::LostWrite, "acknowledged write lost");
+    let stale = (Class::Anomaly, "stale read");
+    let torn = (Class::Crash, "torn page");
+    let nothing = Known::default();
+    let titles = |night: &Night, known: &Known| {
+        let findings = Summary::of(night, known).findings;
+        Vec::from_iter(findings.iter().map(|finding| finding.symptom().key.clone()))
+    };
+
+    let mut night = Night::default().with([in_order(&[loss, stale, torn])]);
+    assert_eq!(titles(&night, &nothing), [loss.1]);
+    assert_eq!(
+        Summary::of(&night, &nothing)
+            .later_symptoms(&night.findings[0])
+            .len(),
+        2
+    );
+
+    let agenda = Agenda {
+        night: &night,
+        running: &[],
+    };
+    assert_eq!(agenda.experiments(&nothing, 3).len(), 1);
+
+    // The entry of the loss excuses the anomaly, but not the crash.
+    let known = pasted([offered(&night, 0)]);
+    assert_eq!(titles(&night, &known), [torn.1, loss.1]);
+    assert_eq!(
+        Summary::of(&night, &known).verdict(Tolerance::Half),
+        RunVerdict::NodeFailed
+    );
+    assert!(known.excuses(&in_order(&[loss, stale]).failures));
+    assert!(!known.excuses(&in_order(&[stale, loss]).failures));
+    assert!(!known.excuses(&in_order(&[loss, (Class::Anomaly, "garbage-read")]).failures));
+
+    night.add(in_order(&[stale, loss]));
+    night.add(in_order(&[loss, stale]));
+    assert_eq!(titles(&night, &nothing), [loss.1, stale.1]);
+}
+
+#[test]
+fn each_culprit_file_is_a_finding_that_can_be_gone_on_its_own() {
+    let both = |stimulus: &Stimulus| with_unsynced(&["index", "wal"], stimulus);
+    let mut night = Night::default().with([both(&stimulus())]);
+    follow_up(&mut night, &Known::default(), both);
+    assert_eq!(culprits(&night), [["index"], ["wal"]]);
+
+    let mut merged = Night::default();
+    merged.join(night.clone());
+    merged.join(night.clone());
+    assert_eq!(culprits(&merged), culprits(&night));
+
+    for position in 0..2 {
+        let known = pasted([offered(&night, position)]);
+        let mut next = next_night(&night);
+        follow_up(&mut next, &known, both);
+
+        let is_excused = |id: &str| !next.finding(id).unwrap().fails(&known);
+        let excused = night.findings.iter().map(|finding| is_excused(&finding.id));
+        assert_eq!(Vec::from_iter(excused), [position == 0, position == 1]);
+    }
+
+    let mut next = next_night(&night);
+    follow_up(&mut next, &Known::default(), |stimulus| {
+        with_unsynced(&["wal"], stimulus)
+    });
+    for finding in &next.findings {
+        assert_eq!(
+            finding.state() == State::Gone,
+            finding.needs().files.contains("index")
+        );
+    }
+}
+
+#[test]
+fn the_same_file_of_two_servers_is_one_finding() {
+    let run =
+        |stimulus: &Stimulus| with_unsynced(&["first/nodes.conf", "second/nodes.conf"], stimulus);
+    let mut night = Night::default().with([run(&stimulus())]);
+    follow_up(&mut night, &Known::default(), run);
+
+    assert_eq!(
+        culprits(&night),
+        [["first/nodes.conf", "second/nodes.conf"]]
+    );
+}
+
+#[test]
+fn losses_with_and_without_a_fault_are_two_findings_unless_the_fault_is_needless() {
+    let calm = Stimulus {
+        keys: 7,
+        ..with_faults(&stimulus(), Vec::new())
+    };
+    let sightings = || [scripted::loss(&stimulus()), scripted::loss(&calm)];
+
+    let mut night = Night::default().with(sightings());
+    assert_eq!(night.findings.len(), 2);
+    follow_up(&mut night, &Known::default(), scripted::loss);
+    assert_eq!(
+        Vec::from_iter(night.findings.iter().map(|finding| finding.tonight.seen)),
+        [2]
+    );
+
+    let two_bugs = |stimulus: &Stimulus| {
+        if stimulus.keys == 7 {
+            scripted::loss(stimulus)
+        } else {
+            with_unsynced(&["wal"], stimulus)
+        }
+    };
+    let mut night = Night::default().with(sightings());
+    follow_up(&mut night, &Known::default(), two_bugs);
+    assert_eq!(night.findings.len(), 2);
+
+    for position in 0..2 {
+        let known = pasted([offered(&night, position)]);
+        let excused = sightings().map(|run| known.excuses(&run.failures));
+        assert_eq!(excused, [position == 0, position == 1]);
+    }
+}
+
+#[test]
+fn an_audit_finds_the_bug_behind_a_known_entry() {
+    let entry = |need: &str| {
+        pasted([format!(
+            "[[known]]\nclass = 'lost-write'\n{need}\nreason = 'x'"
+        )])
+    };
+    let in_wal = |stimulus: &Stimulus| with_unsynced(&["wal"], stimulus);
+    let in_both = |stimulus: &Stimulus| with_unsynced(&["wal", "index"], stimulus);
+
+    type Store<'a> = &'a dyn Fn(&Stimulus) -> Record;
+    let cases: [(&str, Store<'_>, bool); 5] = [
+        ("needs = ['kill', 'power-loss']", &in_wal, false),
+        ("needs = ['kill', 'power-loss']", &scripted::loss, true),
+        ("nodes = 1", &in_wal, true),
+        ("files = ['wal']", &in_wal, false),
+        ("files = ['wal']", &in_both, true),
+    ];
+    for (need, store, has_other_bug) in cases {
+        let known = entry(need);
+        let mut night = Night::default().with([store(&stimulus())]);
+        follow_up(&mut night, &known, store);
+
+        let summary = Summary::of(&night, &known);
+        let labels = Vec::from_iter(
+            summary
+                .findings
+                .iter()
+                .map(|finding| summary.label(finding)),
+        );
+        assert_eq!(
+            labels,
+            ["new", "known"][usize::from(!has_other_bug)..],
+            "{need}"
+        );
+        assert_eq!(
+            summary.verdict(Tolerance::Half) == RunVerdict::Invalid,
+            has_other_bug
+        );
+        assert!(night.findings[0].audit().is_some());
+    }
+}
+
+#[test]
+fn an_entry_that_excuses_several_findings_gets_narrower_ones() {
+    let keys = ["torn page, in scan", "torn page, in merge"];
+    let night = Night::default().with(keys.map(|key| failed(Class::Crash, key)));
+    let known =
+        pasted(["[[known]]\nclass = 'crash'\nline = 'torn page'\nreason = 'old'".to_owned()]);
+
+    let broad = Summary::of(&night, &known).broad_entries();
+    assert_eq!(broad[0].narrower.len(), 2);
+    for entry in &broad[0].narrower {
+        let narrow = pasted([entry.clone()]);
+        assert_eq!(
+            night
+                .records
+                .iter()
+                .filter(|run| narrow.excuses(&run.failures))
+                .count(),
+            1
+        );
+    }
+}
