@@ -5,9 +5,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::findings::control::Control;
-use crate::findings::examination::first_plans;
 use crate::findings::finding::{Finding, Occurrence};
 use crate::findings::night::Night;
+use crate::findings::originals::first_plans;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::with_faults;
 use crate::store::failures::{Known, Needs};

@@ -14,17 +14,16 @@ use crate::findings::experiment::{
     self, Answer, CONVINCING, Case, Experiment, MOST_TRIES, Question, ROUND,
 };
 use crate::findings::inquiry::Inquiry;
+use crate::findings::originals;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::{self, Reduction};
 use crate::store::failures::RunFailure;
-use crate::store::plan::{Plan, ScheduledFault, Stimulus};
+use crate::store::plan::{Plan, Stimulus};
 use crate::store::record::{Freedom, Reproducer};
 use crate::util::clock::whole_seconds;
 
-/// Most original plans that take turns until one fails again. A failed run gives up to two.
-const MOST_ORIGINALS: usize = 10;
-/// Time for which a plan goes on after the moment of its failure.
-const AFTER_FAILURE: Duration = Duration::from_secs(1);
+/// Most original plans that take turns until one fails again. A failed run gives up to three.
+const MOST_ORIGINALS: usize = 12;
 /// Seconds of unusual overhead until the controls no longer wait for the shrinking. A smaller
 /// plan makes the controls cheaper, but not a start or the wait for a failed recovery.
 const CONTROLS_AFTER_S: f64 = 50.0;
@@ -75,33 +74,6 @@ pub struct Examination {
     open: Vec<Experiment>,
     experiments: u32,
     overhead_s: f64,
-}
-
-/// Returns the plans that may show a failure again: one by roles that ends with it, and the exact one. Neither has a
-/// fault that began after the failure was certain.
-pub(super) fn first_plans(reproducer: &Reproducer, failure: &RunFailure) -> Vec<Plan> {
-    let recorded = &reproducer.plan.stimulus;
-    let certain = failure.certain_ns().zip(reproducer.faults_began_ns);
-    let certain = certain
-        .map(|(certain_ns, began_ns)| Duration::from_nanos(certain_ns.saturating_sub(began_ns)));
-    let moment = certain.or(reproducer.failed_by).unwrap_or(Duration::MAX);
-
-    let with_earlier = |faults: &[ScheduledFault]| {
-        let earlier = faults.iter().filter(|fault| fault.at <= moment);
-        reduction::with_faults(recorded, earlier.cloned().collect())
-    };
-    let end = moment.saturating_add(AFTER_FAILURE).min(recorded.time);
-    let mut stimuli = vec![
-        reduction::until(&with_earlier(&reproducer.by_roles), end),
-        with_earlier(&recorded.schedule),
-    ];
-
-    stimuli.dedup();
-    Vec::from_iter(
-        stimuli
-            .into_iter()
-            .map(|stimulus| reproducer.plan.with(stimulus)),
-    )
 }
 
 impl Serialize for Examination {
@@ -158,7 +130,11 @@ impl Examination {
         let plans = if lacks_faults(&reproducer.plan) {
             vec![reproducer.plan.clone()]
         } else {
-            first_plans(reproducer, failure)
+            let guess = originals::guess(reproducer, failure);
+            guess
+                .into_iter()
+                .chain(originals::first_plans(reproducer, failure))
+                .collect()
         };
 
         self.originals
@@ -582,7 +558,7 @@ impl Examination {
         let cases = self.originals.iter().map(|original| &original.case);
         let next = cases.enumerate().min_by_key(|(_, case)| {
             // This is the rule of succession. Among equals, no faults leave least to shrink, only roles allow all controls,
-            // and many crashes give many chances.
+            // a short plan answers soon, and many crashes give many chances.
             let tries_per_failure = 1000 * (case.rate.tries + 2) / (case.rate.failed + 1);
             let crashes = case
                 .plan
@@ -596,6 +572,7 @@ impl Examination {
                 case.rate.failed == 0,
                 !case.plan.stimulus.schedule.is_empty(),
                 !reduction::is_by_roles(&case.plan.stimulus),
+                case.plan.stimulus.time >= originals::LONG,
                 Reverse(crashes),
             )
         });

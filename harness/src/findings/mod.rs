@@ -16,6 +16,7 @@ mod identity;
 mod inquiry;
 mod night;
 mod obligations;
+mod originals;
 mod rate;
 mod reduction;
 mod summary;

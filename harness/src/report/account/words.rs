@@ -385,8 +385,15 @@ pub fn faults(account: &Account) -> Vec<String> {
 
             let when = match (blamed.from_ns.cmp(&at_ns), blamed.to_ns) {
                 (Ordering::Greater, _) if incident.lost_write().is_some() => {
+                    let is_write = |write: &Operation| write.outcome == Outcome::Acknowledged;
+                    let event = if incident.lost_write().is_some_and(is_write) {
+                        "acknowledged"
+                    } else {
+                        "last seen"
+                    };
+
                     format!(
-                        ", which began {} after the write was last seen",
+                        ", which began {} after the write was {event}",
                         duration(blamed.from_ns - at_ns)
                     )
                 }
