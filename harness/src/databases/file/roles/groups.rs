@@ -1,8 +1,9 @@
 //! Guesses which services of a Compose file form a cluster. One image often serves several roles, so it is not enough.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
-use compose::Service;
+use compose::{Service, Storage};
 
 use super::lifetime::runs_once;
 use super::words::{self, command_line, file_name, stem, without_member};
@@ -93,7 +94,10 @@ fn image_name(service: &Service) -> &str {
 
 /// Returns the evidence that two services belong together.
 fn likeness(a: &Service, b: &Service, all: &[Service]) -> Option<&'static str> {
-    if !share_image(a, b) {
+    if follows(a, b) || follows(b, a) {
+        return Some("a replica names its source");
+    }
+    if !share_image(a, b) || is_left_out(a, b, all) || is_left_out(b, a, all) {
         return None;
     }
 
@@ -137,12 +141,72 @@ fn likeness(a: &Service, b: &Service, all: &[Service]) -> Option<&'static str> {
     }
 }
 
+/// Returns true if numbered members dial each other or are configured together, and have no tie to a service without a number.
+fn is_left_out(lone: &Service, member: &Service, all: &[Service]) -> bool {
+    let names = |service: &Service, host: &Service| words::mentions(service, host).next().is_some();
+    let members = Vec::from_iter(
+        all.iter()
+            .filter(|other| other.name != lone.name && stem(&other.name) == lone.name),
+    );
+    if members.len() < 2 || members.iter().all(|other| other.name != member.name) {
+        return false;
+    }
+
+    let is_tied = members.iter().any(|other| {
+        names(other, lone) || names(lone, other) || other.depends_on.contains_key(&lone.name)
+    });
+    let dial_each_other = members.iter().all(|service| {
+        members
+            .iter()
+            .any(|other| other.name != service.name && names(service, other))
+    });
+    !is_tied && (dial_each_other || share_configuration(&members, lone))
+}
+
+/// Returns true if the members mount a file from one directory, and the lone service has its own from another one.
+fn share_configuration(members: &[&Service], lone: &Service) -> bool {
+    fn directory<'a>(service: &'a Service, target: &str) -> Option<&'a Path> {
+        match &service.mounts.get(target)?.storage {
+            Storage::Bind(path) if path.extension().is_some() => path.parent(),
+            _ => None,
+        }
+    }
+
+    lone.mounts.keys().any(|target| {
+        let shared = directory(members[0], target);
+        let own = directory(lone, target);
+
+        shared.is_some()
+            && own.is_some()
+            && own != shared
+            && members
+                .iter()
+                .all(|member| directory(member, target) == shared)
+    })
+}
+
+/// Returns true if a service is named like a replica, and names the other one as its source.
+fn follows(replica: &Service, source: &Service) -> bool {
+    if !words::names_replica(&replica.name) || words::mentions(replica, source).next().is_none() {
+        return false;
+    }
+
+    // A replica also names servers of other kinds, so with another image the setting must say what the host is.
+    share_image(replica, source)
+        || settings(replica).into_iter().any(|(name, value)| {
+            words::names_source(name) && value.split(':').next() == Some(&source.name)
+        })
+}
+
 /// Returns the evidence that two services have different roles, as a noun.
 pub fn difference(a: &Service, b: &Service) -> Option<String> {
-    if program(a)
-        .iter()
-        .zip(&program(b))
-        .any(|(own, other)| own != other)
+    // One member often has a script that starts the server and then forms the cluster. Two scripts may name two roles.
+    let has_script = |service| command_line(service).next().is_some_and(words::is_script);
+    if has_script(a) == has_script(b)
+        && program(a)
+            .iter()
+            .zip(&program(b))
+            .any(|(own, other)| own != other)
     {
         return Some("command".into());
     }

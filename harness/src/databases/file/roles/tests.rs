@@ -85,6 +85,36 @@ fn a_cluster_needs_more_than_a_shared_image() {
             "east command: --join west; west command: --join east",
             "store: east west",
         ),
+        (
+            "c1 entrypoint: /init.sh; c2 command: x --replSet c; c3 command: x --replSet c",
+            "c: c1 c2 c3",
+        ),
+        ("v1 entrypoint: /meta.sh; v2 entrypoint: /data.sh", ""),
+        (
+            "x-main; x-replica environment: [FROM=x-main]; x-backup",
+            "store: x-main x-replica",
+        ),
+        (
+            "kv image: own; replica command: kv --replicaof kv 6379",
+            "own: kv replica",
+        ),
+        ("locks image: own; replica environment: [LOCKS=locks]", ""),
+        (
+            "v; v1 command: --peer v2; v2 command: --peer v1",
+            "v-cluster: v1 v2",
+        ),
+        (
+            "v; v1 command: --peer v v2; v2 command: --peer v v1",
+            "v-cluster: v v1 v2",
+        ),
+        (
+            "v volumes: [./single/a.xml:/a]; v1 volumes: [./many/1.xml:/a]; v2 volumes: [./many/2.xml:/a]",
+            "v-cluster: v1 v2",
+        ),
+        (
+            "v volumes: [./many/0.xml:/a]; v1 volumes: [./many/1.xml:/a]; v2 volumes: [./many/2.xml:/a]",
+            "v-cluster: v v1 v2",
+        ),
         ("orders environment: [A=1]; users environment: [A=1]", ""),
     ] {
         let config = read(services, "");

@@ -14,6 +14,10 @@ const TOOL: &str = "admin tools console cli shell debug metrics";
 /// Words that tell the members of one cluster apart.
 const MEMBER: &str = "primary secondary master slave replica standby leader follower arbiter witness seed source \
     bootstrap join one two three four five";
+/// Those of them that stand for a copy of another member.
+const REPLICA: &str = "secondary slave replica standby follower";
+/// Words in the names of the settings that tell a replica what to copy.
+const SOURCE: &str = "primary master leader source upstream replicaof slaveof";
 const SHELLS: &str = "sh bash ash dash zsh";
 
 /// Returns true if `list`, whose words are separated by blanks, has this one.
@@ -79,6 +83,14 @@ pub fn has_member_word(name: &str) -> bool {
     split(name).any(|word| is_among(word, MEMBER))
 }
 
+pub fn names_replica(name: &str) -> bool {
+    split(name).any(|word| is_among(word, REPLICA))
+}
+
+pub fn names_source(setting: &str) -> bool {
+    split(setting).any(|word| is_among(word, SOURCE))
+}
+
 pub fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
@@ -95,6 +107,11 @@ pub fn command_line(service: &Service) -> impl Iterator<Item = &str> {
 
 pub fn is_shell(program: &str) -> bool {
     is_among(file_name(program), SHELLS)
+}
+
+pub fn is_script(program: &str) -> bool {
+    let name = file_name(program);
+    name.ends_with(".sh") || name.contains("entrypoint")
 }
 
 pub fn runs_script(service: &Service) -> bool {
