@@ -66,6 +66,23 @@ fn a_crash_quotes_its_panic_and_stops_the_run() {
 }
 
 #[test]
+fn a_node_is_asked_for_its_backtrace_unless_the_user_declines() {
+    let script = "SERVER & until [ -s {data}/../../history.jsonl ]; do sleep 0.1; done; echo FATAL trace=$RUST_BACKTRACE; exit 2";
+
+    for (more, flags, expected) in [
+        ("", "", "trace=1"),
+        ("environment.RUST_BACKTRACE = 'full'", "", "trace=full"),
+        ("", " --env RUST_BACKTRACE=0", "trace=0"),
+    ] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let flags = format!("--nemesis none --time 10m --stop-on-violation{flags}");
+
+        let (_, cause) = failed(run(folder.path(), script, more, &flags), 4, "nodes");
+        assert_eq!(cause.line.expect("a line").message, expected);
+    }
+}
+
+#[test]
 fn a_recovery_waits_for_the_restart_after_a_late_crash() {
     let folder = tempfile::tempdir().expect("a folder");
     let schedule = "[[fault]]\nat = '500ms'\nfor = '100ms'\nfault = 'kill'\ntargets = 'n1'\n";

@@ -27,6 +27,7 @@ pub(super) fn explain(
     let mut violations = Vec::new();
     let mut detections = Vec::new();
     let mut seen: BTreeMap<String, BTreeMap<String, Examples>> = BTreeMap::new();
+    let mut last_repeats = BTreeMap::new();
 
     for (violation, output) in numbers.filter_map(|number| describe(history, number, faults)) {
         let detection = Detection::call(&violation, &output);
@@ -35,6 +36,7 @@ pub(super) fn explain(
             continue;
         }
 
+        let cause = (violation.anomaly.clone(), detection.key().to_owned());
         let examples = causes.entry(detection.key().into()).or_default();
         let node = violation.operations[0].node.clone();
         if examples.is_empty() {
@@ -45,8 +47,13 @@ pub(super) fn explain(
         let is_new_node = examples.iter().all(|(known, _)| *known != node);
         if (is_new_node || examples.len() < MOST_OUTPUTS) && examples.insert((node, output)) {
             detections.push(detection);
+        } else {
+            last_repeats.insert(cause, detection);
         }
     }
+
+    // A crash may explain the first calls that failed for a cause, but not the last one.
+    detections.extend(last_repeats.into_values());
     (violations, detections)
 }
 

@@ -1,17 +1,19 @@
 //! Explains why nodes ended or do not answer: with their logs, and with the step at which they wait.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use nix::sys::signal::Signal;
 
+use crate::cluster::deployment::Witness;
 use crate::cluster::log_marks::LogMarks;
-use crate::cluster::log_search::{self, Log, Question, Reach, Span};
+use crate::cluster::log_search::{self, Answer, Log, Question, Reach, Span};
 use crate::cluster::programs::End;
 use crate::cluster::{Crash, Diagnosis};
 use crate::network::addresses::NodeId;
-use crate::store::cause::{Cause, Kind, LogLine, Sign};
+use crate::store::cause::{Cause, Kind, Sign, Status};
+use crate::store::logs;
+use crate::store::run_end::Clue;
 use crate::util::sync::lock;
 
 pub(super) fn length(log: &Path) -> u64 {
@@ -78,93 +80,113 @@ impl Diagnosis<'_> {
 
         self.0.programs[&node].iter().any(|program| {
             let name = program.name.as_deref();
-            log_search::has_line(&self.log_of(node, name), self.span(node, name), &patterns)
+            log_search::find_line(&self.log_of(node, name), self.span(node, name), &patterns)
+                .is_some()
         })
     }
 
-    /// Returns the names of the clues that any node has logged, also before its last start.
-    pub fn clues(self) -> BTreeSet<String> {
-        let logs: Vec<PathBuf> = lock(&self.0.log_marks)
-            .values()
-            .flat_map(|marks| marks.keys().cloned())
-            .collect();
+    /// Returns the first line of each clue in each log of a node, also before its last start.
+    pub fn clues(self) -> Vec<Clue> {
+        let patterns = self.0.deployment.log_patterns().clues;
+        let logs = logs::Log::all(self.0.addresses.folder());
 
-        let mut clues = self.0.deployment.log_patterns().clues;
-        clues.retain(|_, pattern| {
-            logs.iter().any(|log| {
-                self.own_parts(log).into_iter().any(|part| {
+        let mut clues = Vec::new();
+        for log in logs {
+            let logs::Source::Node { node, .. } = &log.source else {
+                continue;
+            };
+
+            for (name, pattern) in &patterns {
+                let offset = self.own_parts(&log.path).into_iter().find_map(|part| {
                     let span = Span {
                         begin: part.start,
                         end: part.end,
                         ..Span::default()
                     };
-                    log_search::has_line(log, span, std::slice::from_ref(pattern))
-                })
-            })
-        });
-        clues.into_keys().collect()
+                    log_search::find_line(&log.path, span, std::slice::from_ref(pattern))
+                });
+
+                clues.extend(offset.map(|offset| Clue {
+                    name: name.clone(),
+                    node: node.clone(),
+                    time_ns: log.time_ns(offset),
+                }));
+            }
+        }
+        clues
     }
 
-    fn search(self, path: &Path, span: Span, question: Question, reach: Reach) -> Option<LogLine> {
+    fn search(
+        self,
+        path: &Path,
+        span: Span,
+        question: Question,
+        reach: Reach,
+        has_client: bool,
+    ) -> Answer {
         let log = Log {
             folder: self.0.addresses.folder(),
             path,
             patterns: &self.0.deployment.log_patterns(),
+            has_client,
         };
         log_search::search(log, span, question, reach)
     }
 
     /// Returns the line of a span that explains an end.
-    pub(super) fn why_ended(
-        self,
-        node: NodeId,
-        end: &End,
-        span: Span,
-        reach: Reach,
-    ) -> Option<LogLine> {
+    pub(super) fn why_ended(self, node: NodeId, end: &End, span: Span, reach: Reach) -> Answer {
         let log = self.log_of(node, end.program.name.as_deref());
         self.why_ended_in(&log, end, span, reach)
     }
 
     /// Does the same for any log in the run's directory.
-    pub(super) fn why_ended_in(
-        self,
-        log: &Path,
-        end: &End,
-        span: Span,
-        reach: Reach,
-    ) -> Option<LogLine> {
+    pub(super) fn why_ended_in(self, log: &Path, end: &End, span: Span, reach: Reach) -> Answer {
         // A program has no last words for SIGKILL, and a clean end needs none.
         let least = match end.exit.signal() {
             Some(signal) if signal == Signal::SIGKILL as i32 => Sign::Fatal,
             None if end.exit.status.success() => Sign::Error,
-            _ => Sign::LastLine,
+            _ => Sign::Routine,
         };
-        // A program sends SIGABRT to itself, after it has said why.
-        let question = match end.exit.signal() {
-            Some(signal) if signal != Signal::SIGABRT as i32 => Question::Signal,
-            _ => Question::End,
-        };
-        let line = self.search(log, span, question, reach);
-        line.filter(|line| line.sign >= least)
+
+        let code = Status::Code(end.exit.code().unwrap_or_default());
+        let status = end.exit.signal().map_or(code, Status::Signal);
+        let answer = self.search(log, span, Question::about(status), reach, false);
+        answer.filter(|sign| sign >= least)
     }
 
     /// Returns the gravest line of all programs of a node that runs but does not work.
-    fn why_silent(self, node: NodeId) -> Option<LogLine> {
-        let lines = self.0.programs[&node].iter().filter_map(|program| {
+    fn why_not_working(self, node: NodeId, question: Question) -> Answer {
+        let has_client = self.0.deployment.witness(node) == Witness::Client;
+
+        // The last of equal lines wins.
+        let mut programs = Vec::from_iter(&self.0.programs[&node]);
+        programs.sort_by_key(|program| program.is_tested);
+        let answers = Vec::from_iter(programs.iter().map(|program| {
             let name = program.name.as_deref();
-            let (log, span) = (self.log_of(node, name), self.span(node, name));
-            let line = self.search(&log, span, Question::Silence, Reach::Full)?;
-            Some((line, program.is_tested))
-        });
-        let gravest = lines.max_by_key(|(line, is_tested)| (line.sign, *is_tested));
-        gravest.map(|(line, _)| line)
+            let log = self.log_of(node, name);
+            self.search(
+                &log,
+                self.span(node, name),
+                question,
+                Reach::Full,
+                has_client,
+            )
+        }));
+
+        let lines = answers.iter().filter_map(|answer| answer.line.as_ref());
+        let former = answers
+            .iter()
+            .max_by_key(|answer| answer.former_line().map(|line| line.sign));
+        Answer {
+            line: lines.max_by_key(|line| line.sign).cloned(),
+            former: former.and_then(|answer| answer.former.clone()),
+        }
     }
 
     /// Describes how the node has just ended: `exited with 2: panic: no log`.
     pub(super) fn describe_end(self, node: NodeId, end: &End) -> String {
         let span = self.span(node, end.program.name.as_deref());
-        match self.why_ended(node, end, span, Reach::Quick) {
+        match self.why_ended(node, end, span, Reach::Quick).line {
             Some(line) => format!("{}: {}", end.status_only(), line.text),
             None => end.status_only(),
         }
@@ -204,7 +226,12 @@ impl Diagnosis<'_> {
             };
             let is_telling =
                 |sign: Sign| sign >= least || sign == Sign::Warning && least < Sign::Fatal;
-            let line = self.why_silent(node).filter(|line| is_telling(line.sign));
+            let question = if waits_for.is_some() {
+                Question::Silence
+            } else {
+                Question::Malfunction
+            };
+            let Answer { line, former } = self.why_not_working(node, question).filter(is_telling);
             if waits_for.is_some() || line.is_some() {
                 causes.push(Cause {
                     kind,
@@ -214,6 +241,7 @@ impl Diagnosis<'_> {
                     end: None,
                     waits_for: waits_for.map(|(_, step)| step.clone()),
                     line,
+                    former,
                 });
             }
         }

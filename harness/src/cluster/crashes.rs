@@ -127,6 +127,8 @@ impl Diagnosis<'_> {
     }
 
     pub(super) fn cause_of(self, crash: &Crash, kind: Kind) -> Cause {
+        let answer = self.why_ended(crash.node, &crash.exit, crash.span, Reach::Full);
+
         Cause {
             kind,
             node: crash.node.to_string(),
@@ -134,7 +136,8 @@ impl Diagnosis<'_> {
             exit: Some(asked(crash.was_asked, &crash.exit.status_only())),
             end: Some(crash.end()),
             waits_for: None,
-            line: self.why_ended(crash.node, &crash.exit, crash.span, Reach::Full),
+            line: answer.line,
+            former: answer.former,
         }
     }
 

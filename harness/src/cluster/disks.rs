@@ -256,7 +256,7 @@ impl<'a> DiskControl<'a> {
     pub fn lose_power(self, owner: u64, node: NodeId, loss: Option<Loss>) -> Result<(), String> {
         let milder = &self.0.disks.milder;
         if !milder.keeps_unsynced {
-            self.0.record_harm(owner, Harm::PowerLoss);
+            self.0.record_harm(owner, node, Harm::PowerLoss);
         }
         let Some(disk) = self.0.disks.of.get(&node) else {
             return Ok(());
@@ -377,7 +377,7 @@ impl<'a> DiskControl<'a> {
     /// run has one, and else the preloaded library, if the database loads it.
     pub fn hang(self, owner: u64, node: NodeId, hangs: bool) {
         if hangs && (self.are_mounted() || self.0.deployment.preloads()) {
-            self.0.record_harm(owner, Harm::DiskStall);
+            self.0.record_harm(owner, node, Harm::DiskStall);
         }
         match hangs {
             true => lock(&self.0.disks.hanging).insert((owner, node)),
@@ -398,7 +398,7 @@ impl<'a> DiskControl<'a> {
     /// database loads it, and else the disk of the harness.
     pub fn fill(self, owner: u64, node: NodeId, full: bool) {
         if full {
-            self.0.record_harm(owner, Harm::DiskFull);
+            self.0.record_harm(owner, node, Harm::DiskFull);
         }
         if self.0.deployment.preloads() {
             return self.shim(node).set_disk_full(full);

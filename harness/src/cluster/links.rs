@@ -29,7 +29,8 @@ impl LinkControl<'_> {
     /// removes the owner's rule.
     pub fn want(self, owner: u64, (from, to): (NodeId, NodeId), rule: Rule) {
         if rule.cuts() && from != CLIENTS && to != CLIENTS {
-            self.0.record_harm(owner, Harm::Partition);
+            self.0.record_harm(owner, from, Harm::Partition);
+            self.0.record_harm(owner, to, Harm::Partition);
         }
         self.0.links.want(owner, from.0, to.0, rule);
     }

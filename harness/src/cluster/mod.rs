@@ -102,7 +102,7 @@ pub struct Cluster {
     /// Answers of nodes that should have been silent, by id of the injected fault.
     unsilenced: Mutex<BTreeMap<u64, silence::Answers>>,
     /// Harms that are on record, by id of the injected fault.
-    harms: Mutex<BTreeSet<(u64, Harm)>>,
+    harms: Mutex<BTreeSet<(u64, NodeId, Harm)>>,
     /// True once the cluster has been ready.
     was_ready: AtomicBool,
     /// True if no node may start any more.

@@ -202,7 +202,7 @@ impl ProcessControl<'_> {
         if let Some(program) = self.aim_on(owner, node) {
             let was_running = self.end_program(node, &mut member, &program, true)?;
             if was_running {
-                self.0.record_harm(owner, Harm::Kill);
+                self.0.record_harm(owner, node, Harm::Kill);
             }
             return Ok(was_running);
         }
@@ -229,7 +229,7 @@ impl ProcessControl<'_> {
         member.went_down();
         drop(member);
         self.0.happened(node, "killed", None);
-        self.0.record_harm(owner, Harm::Kill);
+        self.0.record_harm(owner, node, Harm::Kill);
         Ok(true)
     }
 
@@ -263,7 +263,7 @@ impl ProcessControl<'_> {
             }
         };
         if is_asked {
-            self.0.record_harm(owner, Harm::Term);
+            self.0.record_harm(owner, node, Harm::Term);
         }
         match aim {
             _ if !is_asked => Ok(false),
@@ -293,7 +293,7 @@ impl ProcessControl<'_> {
         Ok(())
     }
 
-    /// Returns the time that a container gets for a clean stop, beside the usual limit.
+    /// Returns the time that a node gets for a clean stop, beside the usual limit.
     pub(super) fn grace_period(self, node: NodeId) -> Duration {
         self.0
             .deployment
@@ -377,7 +377,8 @@ impl ProcessControl<'_> {
         let line = self
             .0
             .diagnosis()
-            .why_ended(node, &end, span, Reach::Quick)?;
+            .why_ended(node, &end, span, Reach::Quick)
+            .line?;
         end.exit.signal().is_none().then_some(line.text)
     }
 
@@ -440,7 +441,7 @@ impl ProcessControl<'_> {
             }
         }
         if has_stopped {
-            self.0.record_harm(owner, Harm::Pause);
+            self.0.record_harm(owner, node, Harm::Pause);
             member.tally.stops += 1;
             member.stopped_since.get_or_insert_with(Instant::now);
             let whole_since = aim.is_none().then(Instant::now);

@@ -174,6 +174,7 @@ mod tests {
             guessed: None,
             has_provoked: false,
             acts_as: Default::default(),
+            is_local: false,
             failure: None,
         }
     }

@@ -375,6 +375,7 @@ impl Nemesis {
             targets: fault.targets.iter().map(ToString::to_string).collect(),
             description: planned.description,
             acts_as: (settings.fault.injector.acts_as)(&planned.parameters),
+            is_local: settings.fault.is_local(),
             parameters: planned.parameters,
             at_ns: begin.saturating_sub(self.began_ns),
             planned_ns: [

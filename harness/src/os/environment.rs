@@ -31,6 +31,16 @@ const OWN_PREFIX: &str = "ORDEAL_";
 /// it is a folder of the run.
 pub const FIXED: [(&str, &str); 2] = [("LANG", "C.UTF-8"), ("TZ", "UTC")];
 
+/// Variables that ask the runtime of a server for the stack trace of a crash. Go and Java print it unasked.
+///
+/// A Rust library would take a trace for each error that it creates, which slows the server down.
+pub const BACKTRACES: [(&str, &str); 4] = [
+    ("RUST_BACKTRACE", "1"),
+    ("RUST_LIB_BACKTRACE", "0"),
+    ("PYTHONFAULTHANDLER", "1"),
+    ("UBSAN_OPTIONS", "print_stacktrace=1"),
+];
+
 /// The folder inside a run's folder that its programs get as `HOME`.
 pub const HOME: &str = "nodes";
 

@@ -40,9 +40,9 @@ impl KnownDeadline<'_> {
 
         let mut ending = RunEnd {
             environment: self.environment.clone(),
-            clues: cluster.diagnosis().clues(),
             ..RunEnd::default()
         };
+        ending.set_clues(cluster.diagnosis().clues());
         failed.clone().write_into(&mut ending);
 
         // A failed recovery may be the consequence of a crash.

@@ -27,6 +27,18 @@ pub struct Cause {
     pub waits_for: Option<String>,
     /// Line that says why. `None` if the log has none since the node's last start.
     pub line: Option<LogLine>,
+    /// The choice of earlier releases, if that differs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former: Option<FormerLine>,
+}
+
+/// Line that earlier releases took for a cause. Entries of known failures and journals have the keys that it gave.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FormerLine {
+    /// The line. `None` if they found none.
+    pub line: Option<LogLine>,
+    /// True if the node has survived it. An entry for that line is then about another failure.
+    pub is_survived: bool,
 }
 
 /// How a program of a node ended.
@@ -46,6 +58,19 @@ pub enum Status {
     Code(i32),
     /// This signal killed it.
     Signal(i32),
+}
+
+impl Status {
+    /// Returns the signal that ended the program, also if a shell or an init process has turned it into an exit code.
+    pub fn signal(self) -> Option<Signal> {
+        const OFFSET: i32 = 128;
+
+        let number = match self {
+            Status::Signal(number) => number,
+            Status::Code(code) => code - OFFSET,
+        };
+        Signal::try_from(number).ok()
+    }
 }
 
 /// Prints `(patroni) exited with 1`. Keys of failures have these words, so they must not change.
@@ -119,7 +144,10 @@ pub struct LogLine {
     pub text: String,
     /// The same without the time stamp and the level.
     pub message: String,
-    /// Function at the top of its stack trace, if any function could have caused the message.
+    /// The first functions of the program in its stack trace, the innermost first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub place: Vec<String>,
+    /// The function that earlier releases added to a generic message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub function: Option<String>,
     /// Reason why the harness chose the line.
@@ -130,7 +158,9 @@ pub struct LogLine {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Sign {
-    /// None: the program only printed it last.
+    /// None: the program printed it last, but prints such lines while all is well.
+    Routine,
+    /// The program printed it last, and it may be the reason.
     LastLine,
     /// It is a warning that a program which still runs has given up, or is its last line and complains.
     Warning,
@@ -158,7 +188,7 @@ impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let node = &self.node;
         match (&self.exit, &self.line) {
-            (Some(exit), Some(line)) if line.sign == Sign::LastLine => {
+            (Some(exit), Some(line)) if line.sign <= Sign::LastLine => {
                 write!(f, "{node} {exit}, and last printed: {line}")?;
             }
             (Some(exit), Some(line)) => write!(f, "{node} {exit}: {line}")?,

@@ -50,6 +50,9 @@ pub struct Injection {
     /// Simpler faults of which it consists, such as the `pause` and the `kill` of a failpoint.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub acts_as: BTreeSet<String>,
+    /// True if it acts within its targets, as on a clock or a disk, and not on links or on the cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_local: bool,
 }
 
 /// Shape of a requested fault that could not be injected. Its error says why.

@@ -117,6 +117,12 @@ impl Log {
         self.path.with_file_name(format!("{}{STAMPS}", self.source))
     }
 
+    /// Returns the time of the line at an offset. `None` if no stamp includes it.
+    pub fn time_ns(&self, offset: u64) -> Option<u64> {
+        let stamp = self.stamps().find(|stamp| stamp.bytes > offset)?;
+        Some(stamp.time_ns)
+    }
+
     /// Reads the stamps one by one. A run of an old version has none. Damaged stamps are skipped,
     /// because the next one then gives their lines a slightly later time.
     pub fn stamps(&self) -> impl Iterator<Item = Stamp> + use<> {

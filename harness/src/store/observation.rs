@@ -84,7 +84,7 @@ pub enum Observation {
         /// Which files lost what.
         lost: Lost,
     },
-    /// First time that an injected fault did this harm to any node.
+    /// First time that an injected fault did this harm to a node.
     Harm {
         /// Time of the harm.
         time_ns: u64,
@@ -92,6 +92,9 @@ pub enum Observation {
         fault: u64,
         /// What it did.
         harm: Harm,
+        /// Name of the node. Earlier releases recorded only the first harm to any node, without its name.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<String>,
     },
     /// Change of the nodes that form a connected majority. It names none while outages do not count.
     Majority(Period),

@@ -72,6 +72,9 @@ pub struct RunEnd {
     /// Names of the system file's clues that a node has logged.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub clues: BTreeSet<String>,
+    /// Who logged them, and when. Files of earlier releases lack that.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clue_lines: Vec<Clue>,
     /// Machine's monotonic clock when the run began, in nanoseconds. The nodes' evidence uses this
     /// clock.
     #[serde(default)]
@@ -128,7 +131,24 @@ pub struct RunEnd {
     pub environment: Vec<(String, String)>,
 }
 
+/// First line of a log that matches a clue of the system file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Clue {
+    /// Name of the clue.
+    pub name: String,
+    /// Name of the node, such as `n1`.
+    pub node: String,
+    /// Time of the line in nanoseconds since the run began. `None` if the harness had not noted it yet.
+    pub time_ns: Option<u64>,
+}
+
 impl RunEnd {
+    /// Records the clues that the nodes have logged.
+    pub fn set_clues(&mut self, clues: Vec<Clue>) {
+        self.clues = clues.iter().map(|clue| clue.name.clone()).collect();
+        self.clue_lines = clues;
+    }
+
     /// Returns false if Ordeal has left out or cut off a call. The user's checks would blame the database for its files.
     pub fn has_all_calls(&self) -> bool {
         self.commands_missing.is_empty()

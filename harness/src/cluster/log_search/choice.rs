@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher as _};
 
 use crate::cluster::log_search::signs::{self, Meaning, Patterns, TRACEBACK};
-use crate::cluster::log_search::{Question, Span};
+use crate::cluster::log_search::{Log, Question, Span};
 use crate::store::cause::Sign;
 
 /// Number of different lines that are kept for each sign. The last ones replace each other.
@@ -14,6 +14,11 @@ const MOST: usize = 4096;
 const REPEATED: u32 = 3;
 /// A program that prints this many lines of routine work after an error has survived it.
 const WENT_ON: u64 = 10;
+/// So many are enough if it has also answered, or has said that it is ready.
+const SERVED_ON: u64 = 3;
+
+/// Offset of a line, and the reason to choose it.
+type Choice = Option<(u64, Sign)>;
 
 /// Lines that look like a cause and differ only in their numbers.
 #[derive(Clone, Copy, Debug)]
@@ -21,6 +26,8 @@ struct Candidate {
     sign: Sign,
     is_symptom: bool,
     is_traceback: bool,
+    /// True if earlier releases took it for routine.
+    was_overlooked: bool,
     /// Offsets of the first and the last of these lines.
     first: u64,
     last: u64,
@@ -48,7 +55,9 @@ struct Progress {
 /// Notes on the lines that a search has read.
 pub(super) struct Candidates<'a> {
     span: Span,
+    question: Question,
     patterns: &'a Patterns,
+    has_client: bool,
     by_shape: HashMap<u64, Candidate>,
     /// Number of candidates of each sign, and the shape of the newest one.
     kept: HashMap<Sign, (usize, u64)>,
@@ -64,6 +73,14 @@ pub(super) struct Candidates<'a> {
     gave_up: Option<u64>,
     /// Text of the line at `last`.
     last_text: Vec<u8>,
+    /// Offset of the last line that was part of a report, such as a frame.
+    last_of_report: u64,
+    /// Offset of the last line that was fatal or a panic.
+    last_fatal: u64,
+    /// First offset and number of the lines without a level that differ only in their numbers.
+    plain: HashMap<u64, (u64, u32)>,
+    /// The choice of earlier releases just before a report that they did not ask for.
+    before_report: Option<(Choice, bool)>,
 }
 
 /// Place in a Python traceback that belongs to the line before it.
@@ -75,10 +92,12 @@ enum Traceback {
 }
 
 impl<'a> Candidates<'a> {
-    pub(super) fn new(span: Span, patterns: &'a Patterns) -> Candidates<'a> {
+    pub(super) fn new(log: Log<'a>, span: Span, question: Question) -> Candidates<'a> {
         Candidates {
             span,
-            patterns,
+            question,
+            patterns: log.patterns,
+            has_client: log.has_client,
             by_shape: HashMap::new(),
             kept: HashMap::new(),
             routine: 0,
@@ -89,6 +108,10 @@ impl<'a> Candidates<'a> {
             traceback: Traceback::Outside,
             gave_up: None,
             last_text: Vec::new(),
+            last_of_report: 0,
+            last_fatal: 0,
+            plain: HashMap::new(),
+            before_report: None,
         }
     }
 
@@ -110,8 +133,17 @@ impl<'a> Candidates<'a> {
             return;
         }
         let meaning = signs::meaning(line, self.patterns);
+        if meaning == Meaning::Cause(Sign::Panic)
+            && self.before_report.is_none()
+            && signs::is_pythons_signal(line)
+        {
+            self.before_report = Some(self.former_choice());
+        }
         let sign = match meaning {
-            Meaning::Nothing => return,
+            Meaning::Nothing => {
+                self.last_of_report = offset;
+                return;
+            }
             Meaning::Cause(sign) => Some(sign),
             Meaning::Symptom => Some(Sign::Complaint),
             _ => None,
@@ -123,6 +155,9 @@ impl<'a> Candidates<'a> {
             }
             Meaning::Ready => (self.ready, self.routine) = (offset, self.routine + 1),
             Meaning::Routine => self.routine += 1,
+            Meaning::Plain if self.plain.len() < MOST => {
+                self.plain.entry(shape(line)).or_insert((offset, 0)).1 += 1;
+            }
             _ => {}
         }
         if matches!(meaning, Meaning::Ready | Meaning::Routine | Meaning::Plain) {
@@ -144,6 +179,9 @@ impl<'a> Candidates<'a> {
         let Some(sign) = sign else {
             return;
         };
+        if matches!(sign, Sign::Fatal | Sign::Panic) {
+            self.last_fatal = offset;
+        }
         // The first line of a panic often has only its place, so equal ones may differ.
         let shape = match sign >= Sign::Panic {
             true => offset,
@@ -164,6 +202,7 @@ impl<'a> Candidates<'a> {
             sign,
             is_symptom: meaning == Meaning::Symptom,
             is_traceback,
+            was_overlooked: sign == Sign::Panic && signs::is_sanitizers_warning(line),
             first: offset,
             last: offset,
             count: 1,
@@ -175,38 +214,133 @@ impl<'a> Candidates<'a> {
     }
 
     /// Returns the offset of the cause, and the reason for the choice.
-    pub(super) fn choose(&self, question: Question) -> Option<(u64, Sign)> {
-        let mut all: Vec<Candidate> = self.by_shape.values().copied().collect();
-        all.retain(|one| !self.is_stale(one, question));
-        all.sort_by_key(|one| one.first);
-        let (survived, open): (Vec<_>, Vec<_>) =
-            all.iter().partition(|one| one.first < self.span.answered);
-        match question {
-            Question::End | Question::Signal => self.of_end(&survived, open),
-            Question::Silence => self.of_silence(&survived, &open),
+    pub(super) fn choose(&self) -> Choice {
+        let (offset, sign) = self.among(self.question, |line| !self.is_survived(line))?;
+
+        if sign == Sign::LastLine && self.ends_with_routine() {
+            Some((offset, Sign::Routine))
+        } else {
+            Some((offset, sign))
         }
     }
 
+    /// Returns the choice of earlier releases, and whether the program has survived that line.
+    pub(super) fn former_choice(&self) -> (Choice, bool) {
+        if let Some(choice) = self.before_report {
+            return choice;
+        }
+
+        let question = match self.question {
+            Question::ReportedSignal => Question::End,
+            other => other,
+        };
+        let choice = self.among(question, |line| !line.was_overlooked);
+
+        let is_survived = choice.is_some_and(|(offset, sign)| {
+            let mut all = self.by_shape.values();
+            let chosen = all.find(|line| line.first == offset || line.last == offset);
+            sign > Sign::LastLine && chosen.is_some_and(|line| self.is_survived(line))
+        });
+        (choice, is_survived)
+    }
+
+    fn among(&self, question: Question, may_be_cause: impl Fn(&Candidate) -> bool) -> Choice {
+        let mut all: Vec<Candidate> = self.by_shape.values().copied().collect();
+        all.retain(|line| !self.is_stale(line, question) && may_be_cause(line));
+        all.sort_by_key(|line| line.first);
+
+        let (answered, open): (Vec<_>, Vec<_>) =
+            all.iter().partition(|line| line.first < self.span.answered);
+        if question.is_about_end() {
+            self.of_end(&answered, open)
+        } else {
+            self.of_silence(&answered, &open)
+        }
+    }
+
+    /// Returns the number of lines of work after a line, up to the next way out.
+    fn work_after(&self, line: &Candidate) -> u64 {
+        let work = self.work_at_endings.get(line.progress.endings);
+        work.unwrap_or(&self.progress.work) - line.progress.work
+    }
+
     /// Returns true if the program went on after a line, which therefore does not explain its end.
-    fn is_stale(&self, one: &Candidate, question: Question) -> bool {
-        let work = self.work_at_endings.get(one.progress.endings);
-        let work = work.unwrap_or(&self.progress.work) - one.progress.work;
+    fn is_stale(&self, line: &Candidate, question: Question) -> bool {
         match question {
-            Question::Silence => false,
+            Question::Silence | Question::Malfunction => false,
             // Reports of a crash are long, and a program may take a while to miss a thread.
-            _ if one.sign == Sign::Panic && !one.is_traceback => false,
-            Question::Signal => self.progress.lines > one.progress.lines,
+            _ if line.sign == Sign::Panic && !line.is_traceback => false,
+            Question::Signal | Question::ReportedSignal => {
+                self.progress.lines > line.progress.lines
+            }
             // Servers log much on their way out, and not all announce it.
-            Question::End => {
-                (one.progress.is_at_traceback
-                    || one.sign == Sign::Pattern
-                    || one.last < self.span.late)
-                    && work >= WENT_ON
+            Question::End | Question::Abort => {
+                (line.progress.is_at_traceback
+                    || line.sign == Sign::Pattern
+                    || line.last < self.span.late)
+                    && self.work_after(line) >= WENT_ON
             }
         }
     }
 
-    fn of_end(&self, survived: &[&Candidate], open: Vec<&Candidate>) -> Option<(u64, Sign)> {
+    /// Returns true if the program has served after a line, which therefore is no cause, however grave it sounds.
+    fn is_survived(&self, line: &Candidate) -> bool {
+        let has_answered = line.last < self.span.answered.min(self.span.late);
+        let has_answered_for_long = line.last < self.span.recent;
+
+        // The lines of a panic's own report are no work.
+        let is_panic = line.sign == Sign::Panic && !line.is_traceback;
+        let has_worked = if is_panic {
+            self.routine - line.routine_before >= SERVED_ON
+        } else {
+            self.work_after(line) >= SERVED_ON
+        };
+
+        match self.question {
+            // A busy machine can take many seconds to print a stack trace, and other threads answer meanwhile.
+            Question::Abort if is_panic => false,
+            Question::End if is_panic => {
+                has_answered_for_long && self.last_of_report < self.span.recent
+                    || has_answered && has_worked && self.last_of_report < self.span.late
+            }
+            Question::Signal | Question::ReportedSignal if is_panic => {
+                has_answered && self.last_of_report < self.span.late
+            }
+
+            Question::End | Question::Abort | Question::Signal | Question::ReportedSignal => {
+                let is_passed =
+                    line.sign < Sign::Panic && (line.last < self.ready || line.count >= REPEATED);
+                has_worked && (has_answered || is_passed)
+            }
+
+            // A node that has given up may answer for a moment, and a thread that has died may be missed only much later.
+            Question::Silence if self.has_client && has_answered_for_long => {
+                has_worked || !is_panic
+            }
+            Question::Silence if !self.has_client => has_answered && has_worked,
+
+            // It has answered to the last, so only a later fatal line shows that this one did not end its work.
+            Question::Silence | Question::Malfunction => {
+                has_answered && has_worked && self.last_fatal > line.last
+            }
+        }
+    }
+
+    /// Returns true if the last line is one of those that the program prints while all is well.
+    fn ends_with_routine(&self) -> bool {
+        let Some((offset, may_be_cause)) = self.last else {
+            return false;
+        };
+        let shape = shape(&self.last_text);
+
+        let is_survived = offset < self.span.answered.min(self.span.late);
+        let is_usual = self.plain.get(&shape).is_some_and(|(first, count)| {
+            *count >= REPEATED || *first < self.span.answered.min(self.span.late)
+        });
+        is_survived || is_usual || !(may_be_cause || signs::complains(&self.last_text))
+    }
+
+    fn of_end(&self, survived: &[&Candidate], open: Vec<&Candidate>) -> Choice {
         // Another server of the node may have said that it is ready, so these lines come later, but
         // stay in the choice.
         let (passed, open): (Vec<_>, Vec<_>) = (open.into_iter())
@@ -275,7 +409,7 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    fn of_silence(&self, survived: &[&Candidate], open: &[&Candidate]) -> Option<(u64, Sign)> {
+    fn of_silence(&self, survived: &[&Candidate], open: &[&Candidate]) -> Choice {
         let first_of_gravest = |among: &mut dyn Iterator<Item = &&Candidate>| {
             let best = among.min_by_key(|one| (Reverse(one.sign), one.is_symptom, one.first));
             best.map(|one| (one.first, one.sign))
@@ -296,7 +430,7 @@ impl<'a> Candidates<'a> {
     }
 
     /// Returns the warning that best explains why a program no longer works.
-    fn warning(&self) -> Option<(u64, Sign)> {
+    fn warning(&self) -> Choice {
         let gave_up = self.gave_up.filter(|offset| *offset >= self.ready);
         let last = self
             .last

@@ -4,9 +4,10 @@
 //! looks like a cause, then chooses one that the program did not survive, and quotes it.
 
 mod choice;
+mod former_place;
+mod place;
 mod quote;
 mod signs;
-mod stack;
 #[cfg(test)]
 mod tests;
 
@@ -14,8 +15,10 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
+use nix::sys::signal::Signal;
+
 use crate::cluster::log_search::choice::Candidates;
-use crate::store::cause::LogLine;
+use crate::store::cause::{FormerLine, LogLine, Sign, Status};
 use crate::util::pattern::Pattern;
 
 pub use crate::cluster::log_search::signs::Patterns;
@@ -44,10 +47,60 @@ pub struct Span {
 pub enum Question {
     /// The program has ended.
     End,
+    /// The program has aborted, which it does after it has said why.
+    Abort,
     /// A signal has ended the program without warning, such as SIGSEGV or SIGKILL.
     Signal,
-    /// The program runs, but does not work.
+    /// A shell or an init process reports such a signal by its exit code.
+    ReportedSignal,
+    /// The program runs, but does not answer.
     Silence,
+    /// The program answers, but its cluster does not work.
+    Malfunction,
+}
+
+impl Question {
+    /// Returns the question about a program that has ended with this status.
+    pub fn about(status: Status) -> Question {
+        match (status, status.signal()) {
+            (_, Some(Signal::SIGABRT)) => Question::Abort,
+            (Status::Signal(_), _) => Question::Signal,
+            (Status::Code(_), Some(_)) => Question::ReportedSignal,
+            (Status::Code(_), None) => Question::End,
+        }
+    }
+
+    fn is_about_end(self) -> bool {
+        !matches!(self, Question::Silence | Question::Malfunction)
+    }
+}
+
+/// Result of a search.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Answer {
+    /// The line that answers the question.
+    pub line: Option<LogLine>,
+    /// The choice of earlier releases, if that differs.
+    pub former: Option<FormerLine>,
+}
+
+impl Answer {
+    /// Keeps only lines with such a sign.
+    #[must_use]
+    pub fn filter(mut self, is_telling: impl Fn(Sign) -> bool) -> Answer {
+        self.line.take_if(|line| !is_telling(line.sign));
+        if let Some(former) = &mut self.former {
+            former.line.take_if(|line| !is_telling(line.sign));
+        }
+        self
+    }
+
+    /// Returns the line that earlier releases chose.
+    pub fn former_line(&self) -> Option<&LogLine> {
+        self.former
+            .as_ref()
+            .map_or(self.line.as_ref(), |former| former.line.as_ref())
+    }
 }
 
 /// Effort of a search.
@@ -79,13 +132,37 @@ pub struct Log<'a> {
     pub path: &'a Path,
     /// Patterns of the system file.
     pub patterns: &'a Patterns,
+    /// True if a client probes the program. Otherwise an answer may only mean that its process runs.
+    pub has_client: bool,
 }
 
-/// Finds the line that answers the question. `None` if there is none, or if the log cannot be read.
-pub fn search(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Option<LogLine> {
+/// Finds the line that answers the question. A log that cannot be read has none.
+pub fn search(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Answer {
+    let Some(candidates) = read(log, span, question, reach) else {
+        return Answer::default();
+    };
+    let quoted = |(offset, sign)| quote_at(log, span, reach, offset, sign);
+
+    let mut line = candidates.choose().and_then(quoted);
+    if let Some(line) = &mut line
+        && question.is_about_end()
+    {
+        add_last_trace(line, log, span);
+    }
+
+    let (former_choice, is_survived) = candidates.former_choice();
+    let choice = line.as_ref().map(|line| (line.offset, line.sign));
+    let former = (former_choice != choice).then(|| FormerLine {
+        line: former_choice.and_then(quoted),
+        is_survived,
+    });
+    Answer { line, former }
+}
+
+fn read(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Option<Candidates<'_>> {
     let mut lines = Lines::open(log.path, span.end).ok()?;
-    let mut candidates = Candidates::new(span, log.patterns);
-    let (is_quick, reach) = (reach == Reach::Quick, reach.bytes());
+    let mut candidates = Candidates::new(log, span, question);
+    let reach = reach.bytes();
     let places = [
         span.begin,
         span.recent.max(span.begin),
@@ -104,42 +181,79 @@ pub fn search(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Opt
             candidates.read(offset, line);
         }
     }
-    let (offset, sign) = candidates.choose(question)?;
+    Some(candidates)
+}
+
+fn quote_at(log: Log<'_>, span: Span, reach: Reach, offset: u64, sign: Sign) -> Option<LogLine> {
+    let mut lines = Lines::open(log.path, span.end).ok()?;
     lines.go_to(offset).ok()?;
     let (text, message) = quote::at(&mut lines, log.folder)?;
+
     lines.go_to(offset).ok()?;
-    let function = stack::top_function(
-        &text,
-        std::iter::from_fn(|| Some(signs::plain(lines.next()?.1))),
-    );
+    let following = Vec::from_iter(lines.texts().take(place::MOST_LINES));
+    let place = if sign >= Sign::Complaint {
+        place::of_message(&text, sign, &following)
+    } else {
+        Vec::new()
+    };
+
+    let number = match reach {
+        Reach::Quick => 0,
+        Reach::Full => lines_before(log.path, offset).ok()? + 1,
+    };
     let name = log.path.strip_prefix(log.folder).unwrap_or(log.path);
     Some(LogLine {
         log: name.to_string_lossy().into_owned(),
         offset,
-        number: match is_quick {
-            true => 0,
-            false => lines_before(log.path, offset).ok()? + 1,
-        },
+        number,
+        function: former_place::top_function(&text, following.into_iter()),
+        place,
         text,
         message,
-        function,
         sign,
     })
 }
 
-/// Returns true if a line of the span matches one of the patterns.
-pub fn has_line(log: &Path, span: Span, patterns: &[Pattern]) -> bool {
-    if !patterns.is_empty()
-        && let Ok(mut lines) = Lines::open(log, span.end)
-        && lines.go_to(span.begin).is_ok()
+/// Gives the place of the trace that ends a log to a line that names no cause.
+fn add_last_trace(line: &mut LogLine, log: Log<'_>, span: Span) {
+    if line.sign >= Sign::Error {
+        return;
+    }
+
+    let from = span
+        .end
+        .saturating_sub(LONGEST_LINE)
+        .max(span.begin)
+        .max(span.recent);
+    if let Ok(mut lines) = Lines::open(log.path, span.end)
+        && lines.go_to(from).is_ok()
     {
-        while let Some((_, line)) = lines.next() {
-            if patterns.iter().any(|pattern| pattern.is_match(line)) {
-                return true;
-            }
+        let place = place::of_last_trace(&Vec::from_iter(lines.texts()));
+        if !place.is_empty() {
+            line.place = place;
         }
     }
-    false
+
+    // The outermost frame is no message.
+    if place::is_native_frame(&line.text) {
+        line.sign = Sign::Routine;
+    }
+}
+
+/// Returns the offset of the first line of the span that matches one of the patterns.
+pub fn find_line(log: &Path, span: Span, patterns: &[Pattern]) -> Option<u64> {
+    if patterns.is_empty() {
+        return None;
+    }
+
+    let mut lines = Lines::open(log, span.end).ok()?;
+    lines.go_to(span.begin).ok()?;
+    while let Some((offset, line)) = lines.next() {
+        if patterns.iter().any(|pattern| pattern.is_match(line)) {
+            return Some(offset);
+        }
+    }
+    None
 }
 
 /// Returns the last lines of a span that are not blank, at most `most` of them, each cut to the
@@ -179,6 +293,11 @@ impl Lines {
     fn go_to(&mut self, offset: u64) -> io::Result<()> {
         self.offset = self.file.seek(SeekFrom::Start(offset))?;
         Ok(())
+    }
+
+    /// Returns the next lines without colours.
+    fn texts(&mut self) -> impl Iterator<Item = String> {
+        std::iter::from_fn(|| Some(signs::plain(self.next()?.1)))
     }
 
     /// Returns the next line with its offset. A very long one comes in pieces.

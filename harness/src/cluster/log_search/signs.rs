@@ -234,6 +234,7 @@ pub(super) fn meaning(line: &[u8], patterns: &Patterns) -> Meaning {
     }
     let (level, end) = level(line).map_or((None, 0), |(level, end)| (Some(level), end));
     let sign = match level {
+        _ if is_sanitizers_warning(line) => Sign::Panic,
         // The text of an assertion may have the name of a level.
         Some(Level::Info | Level::Warning) if ASSERTS.is_match(&line[..end]) => Sign::Panic,
         // PostgreSQL reports the death of a server process at its level LOG.
@@ -253,11 +254,33 @@ pub(super) fn meaning(line: &[u8], patterns: &Patterns) -> Meaning {
     };
     if OF_A_SESSION.is_match(line) || (sign <= Sign::Error && SYMPTOM.is_match(line)) {
         Meaning::Symptom
-    } else if is_empty(line) {
+    } else if is_empty(line) && !is_sanitizers_warning(line) {
         routine(line, Meaning::Nothing)
     } else {
         Meaning::Cause(sign)
     }
+}
+
+/// Returns true for the reports that a sanitizer calls warnings, although it then fails the program.
+pub(super) fn is_sanitizers_warning(line: &[u8]) -> bool {
+    static WARNING: LazyLock<Regex> =
+        LazyLock::new(|| any(&[r"^(?:==\d+==)?WARNING: \w+Sanitizer: "]));
+    WARNING.is_match(line)
+}
+
+/// Returns true for the first line of what Python prints at a fatal signal, if it is asked to.
+pub(super) fn is_pythons_signal(line: &[u8]) -> bool {
+    static REPORT: LazyLock<Regex> = LazyLock::new(|| {
+        any(&[
+            r"^Fatal Python error: (?:Segmentation fault|Aborted|Bus error|Illegal instruction|Floating.point exception)$",
+        ])
+    });
+    REPORT.is_match(line)
+}
+
+/// Returns true if a line says that something is wrong, whatever its level.
+pub(super) fn complains(line: &[u8]) -> bool {
+    COMPLAINT.is_match(line) && !SYMPTOM.is_match(line)
 }
 
 /// Returns true for a warning about a trouble that may have ended the program's work.

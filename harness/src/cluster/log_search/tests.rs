@@ -6,6 +6,10 @@ use crate::util::pattern::Pattern;
 
 /// Searches a log. The lines `<start>`, `<recent>`, `<answered>` and `<late>` stand for the marks.
 fn found(text: &str, question: Question, patterns: &Patterns) -> Option<LogLine> {
+    answer(text, question, patterns, false).line
+}
+
+fn answer(text: &str, question: Question, patterns: &Patterns, has_client: bool) -> Answer {
     let (mut log, mut span) = (String::new(), Span::default());
     for line in text.split_inclusive('\n') {
         let here = log.len() as u64;
@@ -26,13 +30,16 @@ fn found(text: &str, question: Question, patterns: &Patterns) -> Option<LogLine>
         folder,
         path,
         patterns,
+        has_client,
     };
-    let line = search(place, span, question, Reach::Full)?;
-    let before = &log[..line.offset as usize];
-    assert!(line.offset >= span.begin && (before.is_empty() || before.ends_with('\n')));
-    assert_eq!(line.number, before.lines().count() as u64 + 1);
-    assert_eq!(line.log, "n1.log");
-    Some(line)
+    let answer = search(place, span, question, Reach::Full);
+    if let Some(line) = &answer.line {
+        let before = &log[..line.offset as usize];
+        assert!(line.offset >= span.begin && (before.is_empty() || before.ends_with('\n')));
+        assert_eq!(line.number, before.lines().count() as u64 + 1);
+        assert_eq!(line.log, "n1.log");
+    }
+    answer
 }
 
 fn of_end(text: &str) -> String {
@@ -224,7 +231,7 @@ fn errors_that_the_program_survived_do_not_displace_the_cause() {
     let line = found(silent_end, Question::End, &Patterns::default()).unwrap();
     assert_eq!(
         (line.message.as_str(), line.sign),
-        ("working", Sign::LastLine)
+        ("working", Sign::Routine)
     );
 }
 
@@ -291,15 +298,17 @@ fn a_search_reads_only_the_places_within_its_reach() {
                 folder,
                 path,
                 patterns,
+                has_client: false,
             },
             span,
             Question::End,
             Reach::Quick,
         )
+        .line
         .unwrap()
         .sign
     };
-    assert_eq!((sign(0), sign(filler.len())), (Sign::LastLine, Sign::Panic));
+    assert_eq!((sign(0), sign(filler.len())), (Sign::Routine, Sign::Panic));
 }
 
 #[test]
@@ -353,10 +362,7 @@ fn a_line_after_which_the_program_went_on_explains_no_end() {
             sign(format!("{stale}all is well\n"), Question::Signal),
             Sign::LastLine
         );
-        assert_eq!(
-            sign(format!("{stale}{work}"), Question::End),
-            Sign::LastLine
-        );
+        assert_eq!(sign(format!("{stale}{work}"), Question::End), Sign::Routine);
         assert_eq!(
             sign(format!("{stale}INFO on we go\nFATAL torn\n"), Question::End),
             Sign::Fatal
@@ -369,6 +375,123 @@ fn a_line_after_which_the_program_went_on_explains_no_end() {
         ),
         Sign::Panic
     );
+}
+
+#[test]
+fn only_a_last_line_that_may_be_a_reason_is_more_than_routine() {
+    for (log, sign) in [
+        ("INFO flushed table 7\n", Sign::Routine),
+        ("WARN a slow request\n", Sign::Routine),
+        ("flushed 1\nsaved\nflushed 2\nflushed 3\n", Sign::Routine),
+        ("flushed 1\n<answered>\n<late>\nflushed 2\n", Sign::Routine),
+        ("warming up\n<answered>\n<late>\n", Sign::Routine),
+        ("WARN cannot read a\n<answered>\n<late>\n", Sign::Routine),
+        ("WARN cannot read a\n", Sign::LastLine),
+        (
+            "flushed 1\n<late>\nthe lease is over\n<answered>\n",
+            Sign::LastLine,
+        ),
+    ] {
+        let line = found(log, Question::End, &Patterns::default());
+        assert_eq!(line.unwrap().sign, sign, "{log}");
+    }
+}
+
+#[test]
+fn a_line_after_which_the_program_served_is_no_cause_but_is_remembered() {
+    let patterns = Patterns {
+        causes: vec![Pattern::try_from("will retry".to_owned()).unwrap()],
+        ..Patterns::default()
+    };
+    let work = "INFO serving\n".repeat(3);
+    let marks = "<recent>\n<answered>\n<late>\n";
+
+    for (log, question, has_client, cause) in [
+        (
+            format!("WARN will retry\n{work}ERROR torn\n{marks}"),
+            Question::Silence,
+            false,
+            None,
+        ),
+        (
+            format!("WARN will retry\n{marks}"),
+            Question::Silence,
+            true,
+            None,
+        ),
+        (
+            format!("WARN will retry\n{work}<recent>\nFATAL torn\n<answered>\n<late>\n"),
+            Question::Malfunction,
+            true,
+            Some("torn"),
+        ),
+        (
+            format!("panic: of a request\n{work}{marks}"),
+            Question::Silence,
+            true,
+            None,
+        ),
+        (
+            format!("panic: of a request\n{marks}"),
+            Question::End,
+            true,
+            None,
+        ),
+        (
+            format!("panic: of a request\n{marks}"),
+            Question::Signal,
+            true,
+            None,
+        ),
+        (
+            format!("<recent>\nFATAL a lost session\n{work}<answered>\n<late>\n"),
+            Question::End,
+            true,
+            None,
+        ),
+        (
+            format!("ERROR no cache\nINFO ready to serve\n{work}"),
+            Question::End,
+            true,
+            None,
+        ),
+    ] {
+        let answer = answer(&log, question, &patterns, has_client);
+        let line = answer.line.filter(|line| line.sign > Sign::Routine);
+        let former = answer.former.expect(&log);
+
+        assert_eq!(line.as_ref().map(|line| &*line.message), cause, "{log}");
+        assert!(
+            former.is_survived && former.line.unwrap().offset == 0,
+            "{log}"
+        );
+    }
+
+    // Nothing shows that these have served on.
+    for (log, question, has_client) in [
+        (
+            format!("WARN will retry\n{marks}"),
+            Question::Silence,
+            false,
+        ),
+        (
+            format!("<recent>\nWARN will retry\n{work}<answered>\n<late>\n"),
+            Question::Silence,
+            true,
+        ),
+        (
+            format!("WARN will retry\n{work}{marks}"),
+            Question::Malfunction,
+            true,
+        ),
+        (format!("panic: torn\n{work}{marks}"), Question::Abort, true),
+    ] {
+        let answer = answer(&log, question, &patterns, has_client);
+        assert!(
+            answer.line.unwrap().sign >= Sign::Panic && answer.former.is_none(),
+            "{log}"
+        );
+    }
 }
 
 #[test]

@@ -305,7 +305,9 @@ impl Starts<'_> {
             ..Span::default()
         };
         let diagnosis = self.cluster.diagnosis();
-        let line = diagnosis.why_ended_in(log, &self.crash.exit, whole, Reach::Full);
+        let line = diagnosis
+            .why_ended_in(log, &self.crash.exit, whole, Reach::Full)
+            .line;
         Ok(line.is_some_and(|line| gist(&line.message) == gist(&expected.message)))
     }
 }

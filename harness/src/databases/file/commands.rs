@@ -20,6 +20,7 @@ use super::volumes::Placed;
 use super::{BINARY, advertised, containers, driver, template};
 use crate::databases::server_user::ServerUser;
 use crate::network::addresses::{NodeId, RunAddresses};
+use crate::os::environment::BACKTRACES;
 use crate::store;
 use crate::util::debug_log;
 use crate::util::exit::{self, Error};
@@ -331,12 +332,26 @@ impl Commands {
     /// test also gets the user's flags, and then `added`.
     pub fn program(&self, node: NodeId, name: Option<&str>, added: &[String]) -> Command {
         let mut command = match self.image(node).zip(self.container(node)) {
-            Some((image, container)) => {
+            Some((image, mut container)) => {
+                for (name, value) in BACKTRACES {
+                    container
+                        .environment
+                        .entry(name.into())
+                        .or_insert(value.into());
+                }
                 let mut command = container.command(Entry::Start);
                 command.args(self.first_words(node, &image));
                 command
             }
-            None => self.plain_command(node, name),
+            None => {
+                let mut command = self.plain_command(node, name);
+                for (name, value) in BACKTRACES {
+                    if command.get_envs().all(|(given, _)| given != name) {
+                        command.env(name, value);
+                    }
+                }
+                command
+            }
         };
 
         command.args(self.arguments(node, name, added));

@@ -244,7 +244,7 @@ pub struct Node {
     pub read_only: bool,
     /// Signal that ends the container, in place of the image's.
     pub stop_signal: Option<String>,
-    /// Time after that signal at which the container is killed.
+    /// Time after that signal at which the container is killed. Without an image, it adds to the time for a clean stop.
     pub stop_within: Option<Time<0>>,
     /// Directories in memory, as `PATH[:OPTIONS]`.
     #[serde(default)]

@@ -92,11 +92,11 @@ impl Commands {
         })
     }
 
-    /// Returns the time that the container of a node gets for a clean stop.
+    /// Returns the time that a node gets for a clean stop.
     pub fn grace_period(&self, node: NodeId) -> Option<Duration> {
         let service = self.described(node);
-        service.image.as_ref()?;
-        Some(service.stop_within.map_or(STOP_WITHIN, |time| time.0))
+        let of_container = service.image.as_ref().map(|_| STOP_WITHIN);
+        service.stop_within.map(|time| time.0).or(of_container)
     }
 
     /// Returns the command of a hook, which joins the container of a node.

@@ -55,7 +55,6 @@ pub fn check(node: &Node, known: &[String]) -> Result<(), Mistake> {
         ("node.init", node.init),
         ("node.read_only", node.read_only),
         ("node.stop_signal", node.stop_signal.is_some()),
-        ("node.stop_within", node.stop_within.is_some()),
         ("node.root_at_risk", node.root_at_risk.is_some()),
         ("node.group_add", !node.group_add.is_empty()),
         ("node.post_start", !node.post_start.is_empty()),

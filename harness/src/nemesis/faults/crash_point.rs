@@ -200,7 +200,7 @@ impl Injector for CrashPoint {
     async fn heal(&self, cluster: &Cluster, fault: &Active, (): ()) -> Healed {
         let sprung = traps::finish(cluster, fault, self.phase.word())?;
         if let (Some(sprung), Means::Error) = (&sprung, self.means) {
-            cluster.record_harm(fault.id, Harm::DiskError);
+            cluster.record_harm(fault.id, NodeId(sprung.disk), Harm::DiskError);
             super::disk_faults::until_it_ends(cluster, fault, NodeId(sprung.disk)).await?;
         }
         if let Some(sprung) = &sprung {

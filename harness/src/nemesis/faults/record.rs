@@ -60,6 +60,14 @@ pub struct Fault {
 }
 
 impl Fault {
+    /// Returns true if it acts within its targets, and not on links or on the cluster.
+    pub fn is_local(&self) -> bool {
+        matches!(
+            self.style.0,
+            Family::Down | Family::Halted | Family::Clock | Family::Resource
+        )
+    }
+
     /// Returns the record of a fault with these steps and the usual facts. Each fault replaces at least the name, the
     /// description, the needs and the style.
     pub(super) const fn of<S: Injector>() -> Fault {

@@ -136,6 +136,7 @@ impl Work {
             guessed: None,
             has_provoked: false,
             acts_as: Default::default(),
+            is_local: false,
             failure: None,
         };
         nemesis.write("inject", &record);

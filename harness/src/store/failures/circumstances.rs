@@ -7,6 +7,7 @@ use sandbox::disk::{Lost, pattern};
 use serde::{Deserialize, Serialize};
 
 use crate::os::host_info::BUILD;
+use crate::store::failures::scope::{Reach, Scope};
 use crate::store::failures::{Class, Detection, Records, RunFailure, versions};
 use crate::store::injection::Injection;
 use crate::store::observation::{Harm, Observation};
@@ -17,7 +18,7 @@ use crate::store::{load, upgrade};
 /// This fault stops a node for milliseconds at a time, which nobody would call a pause.
 const SLOW_CPU: &str = "slow-cpu";
 
-/// What was tested in a run, and what was done to it. Journals of earlier releases lack some of this.
+/// What was tested, and what was done to it before a failure. Journals of earlier releases lack some of this.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Circumstances {
@@ -37,7 +38,7 @@ pub struct Circumstances {
     pub settings: BTreeMap<String, String>,
     /// The faults that acted, and each [`Harm`] that they did.
     pub faults: BTreeSet<String>,
-    /// Only the faults that had a measured effect.
+    /// The faults of the whole run that had a measured effect.
     pub effective: BTreeSet<String>,
     /// Names of the system file's clues that a node has logged.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
@@ -57,7 +58,7 @@ impl Circumstances {
         detections: &[Detection],
     ) -> Circumstances {
         let effective = effective_faults(run, figures);
-        let mut faults = &effective | &harmful_faults(run);
+        let mut faults = &effective | &harmful_faults(run, &Scope::WHOLE_RUN);
 
         // An outage can keep a scenario from reaching its goal. The scenario has acted all the same.
         for outage in detections
@@ -86,13 +87,31 @@ impl Circumstances {
             settings: run.plan.settings(),
             faults,
             effective,
-            damaged_files: damaged_files(run),
+            damaged_files: damaged_files(run, &Scope::WHOLE_RUN),
             clues: run
                 .ending
                 .map(|ending| ending.clues.clone())
                 .unwrap_or_default(),
             is_at_start: false,
         }
+    }
+
+    /// Removes the faults, clues and damaged files that lie outside a scope.
+    pub(super) fn narrow(&mut self, scope: &Scope, run: Records<'_>) {
+        // A name that the records lack stays, because nothing says when it acted.
+        let outside = &fault_names(run, &Scope::WHOLE_RUN) - &fault_names(run, scope);
+        self.faults.retain(|name| !outside.contains(name));
+
+        let lines = run.ending.map_or(&[][..], |ending| &ending.clue_lines);
+        self.clues.retain(|name| {
+            let mut own = lines.iter().filter(|clue| clue.name == *name).peekable();
+            own.peek().is_none() || own.any(|clue| scope.has_clue(clue))
+        });
+
+        let inside = damaged_files(run, scope);
+        let all = damaged_files(run, &Scope::WHOLE_RUN);
+        self.damaged_files
+            .retain(|file| inside.contains(file) || !all.contains(file));
     }
 
     /// Returns the name of the system with its variant: `mydb:unsafe`.
@@ -104,49 +123,36 @@ impl Circumstances {
     }
 }
 
-/// Removes from the circumstances of each failure the faults that first acted after it was certain.
-pub(super) fn forget_later_faults(failures: &mut [RunFailure], directory: &Path, plan: &Plan) {
-    let has_later = |failure: &RunFailure| {
+/// Ends the circumstances of each failure at the moment at which its account finds it certain.
+pub(super) fn end_at_accounts(failures: &mut [RunFailure], directory: &Path, plan: &Plan) {
+    // Each crash has its own time and node from the start.
+    let end_ns = |failure: &RunFailure| {
         failure
-            .account
-            .as_ref()
-            .is_some_and(|account| account.later_faults > 0)
+            .certain_ns()
+            .filter(|_| failure.symptom.class != Class::Crash)
     };
-    if !failures.iter().any(has_later) {
+    if failures.iter().all(|failure| end_ns(failure).is_none()) {
         return;
     }
+
     let (Ok(injections), Ok(observations)) =
         (load::injections(directory), load::observations(directory))
     else {
         return;
     };
-
-    let names_until = |until_ns: u64| {
-        let mut begun = injections.clone();
-        begun.retain(|injection| {
-            injection
-                .injected_ns
-                .is_some_and(|[from_ns, _]| from_ns <= until_ns)
-        });
-
-        let mut names = harmful_faults(Records {
-            directory,
-            plan,
-            ending: None,
-            injections: &begun,
-            observations: &observations,
-        });
-        names.extend(begun.iter().flat_map(Injection::names).cloned());
-        names
+    let ending = load::ending(directory).unwrap_or_default();
+    let run = Records {
+        directory,
+        plan,
+        ending: ending.as_ref(),
+        injections: &injections,
+        observations: &observations,
     };
 
-    let all = names_until(u64::MAX);
     for failure in failures {
-        let later = &all - &names_until(failure.certain_ns().unwrap_or(u64::MAX));
-        failure
-            .circumstances
-            .faults
-            .retain(|name| !later.contains(name));
+        if let Some(end_ns) = end_ns(failure) {
+            failure.circumstances.narrow(&Scope::until(end_ns), run);
+        }
     }
 }
 
@@ -165,37 +171,79 @@ fn effective_faults(run: Records<'_>, figures: &Figures) -> BTreeSet<String> {
         .collect()
 }
 
-/// Returns what was done to the nodes, and the names of the faults that did it.
-fn harmful_faults(run: Records<'_>) -> BTreeSet<String> {
-    let names: BTreeMap<u64, &str> = run
+/// Returns the names of the faults within a scope, and what they did.
+fn fault_names(run: Records<'_>, scope: &Scope) -> BTreeSet<String> {
+    let injections = run
         .injections
         .iter()
-        .map(|injection| (injection.id, injection.fault.as_str()))
+        .filter(|injection| scope.has_fault(injection, run));
+
+    let mut names = harmful_faults(run, scope);
+    names.extend(injections.flat_map(Injection::names).cloned());
+    names
+}
+
+/// Returns what was done to the nodes, and the names of the faults that did it.
+fn harmful_faults(run: Records<'_>, scope: &Scope) -> BTreeSet<String> {
+    let injections: BTreeMap<u64, &Injection> = run
+        .injections
+        .iter()
+        .map(|injection| (injection.id, injection))
         .collect();
 
     let mut faults = BTreeSet::new();
     for observation in run.observations {
-        let (id, harms) = match observation {
-            Observation::Harm { fault, harm, .. } => (fault, std::slice::from_ref(harm)),
-            Observation::PowerLoss { fault, .. } => (fault, &[Harm::Kill, Harm::PowerLoss][..]),
+        let (id, time_ns, node, harms) = match observation {
+            Observation::Harm {
+                fault,
+                time_ns,
+                node,
+                harm,
+            } => (fault, time_ns, node.as_deref(), std::slice::from_ref(harm)),
+            Observation::PowerLoss {
+                fault,
+                time_ns,
+                node,
+                ..
+            } => (
+                fault,
+                time_ns,
+                Some(node.as_str()),
+                &[Harm::Kill, Harm::PowerLoss][..],
+            ),
             _ => continue,
         };
-        let Some(&name) = names.get(id) else {
+        let Some(injection) = injections.get(id) else {
             continue;
         };
 
-        faults.insert(name.to_owned());
-        if name != SLOW_CPU {
-            faults.extend(harms.iter().map(Harm::to_string));
+        for &harm in harms {
+            let reach = scope.reach_of(harm, node, *time_ns, injection, run);
+
+            // To the other nodes, a power loss is only a kill.
+            let is_felt = match reach {
+                Reach::None => continue,
+                Reach::ThroughCluster => injection.fault != Harm::PowerLoss.to_string(),
+                Reach::Direct => true,
+            };
+            faults.extend(is_felt.then(|| injection.fault.clone()));
+            faults.extend((injection.fault != SLOW_CPU).then(|| harm.to_string()));
         }
     }
     faults
 }
 
-fn damaged_files(run: Records<'_>) -> Vec<String> {
+fn damaged_files(run: Records<'_>, scope: &Scope) -> Vec<String> {
     let mut all = Lost::default();
     for observation in run.observations {
-        if let Observation::PowerLoss { lost, .. } = observation {
+        if let Observation::PowerLoss {
+            lost,
+            node,
+            time_ns,
+            ..
+        } = observation
+            && scope.has(node, *time_ns)
+        {
             all.add(lost.clone());
         }
     }

@@ -10,7 +10,7 @@ use checker::{AnomalyKind, Violation, terminal};
 
 use crate::store::assertions::Counterexample;
 use crate::store::calls::Prefix;
-use crate::store::cause::{Cause, Kind, LogLine, Obstacle, Sign, Status};
+use crate::store::cause::{Cause, End, Kind, LogLine, Obstacle, Sign, Status};
 use crate::store::failures::anomalies::{self, Loss};
 use crate::store::failures::{Class, Records, Report, Symptom, legacy, output, wording};
 use crate::store::injection::Injection;
@@ -20,6 +20,9 @@ use crate::store::verdict::LostWrite;
 const LONGEST_LINE: usize = 2000;
 /// Fewest words of an error that tells its cause without the name of its command.
 const TELLING_WORDS: usize = 4;
+
+/// Stands in a key between the message and the place.
+pub(super) const IN_PLACE: &str = ", in ";
 
 /// A failure as one check sees it. Other checks may see the same event.
 #[derive(Clone, Debug)]
@@ -216,39 +219,60 @@ impl Detection {
             .clone()
             .or_else(|| legacy::end_of(cause.exit.as_deref()?));
 
-        // A program that exits says why in its last line. Any other was in the middle of something, which is chance.
-        let has_exited = end
-            .as_ref()
-            .is_some_and(|end| matches!(end.status, Status::Code(_)));
         let line = cause
             .line
             .as_ref()
-            .filter(|line| has_exited || line.sign >= Sign::Error);
+            .filter(|line| is_reason(line, end.as_ref()));
+        let place = cause.line.as_ref().map_or(&[][..], |line| &line.place);
 
-        let symptom = match (&end, line) {
-            (Some(end), None) => Symptom::new(Class::Crash, end.to_string()),
-            (Some(end), Some(line)) if line.sign == Sign::LastLine => {
-                Symptom::new(Class::Crash, with_cause(&end.to_string(), &key_of(line)))
-            }
-            (Some(_), Some(line)) => Symptom::new(Class::Crash, key_of(line)),
-            (None, Some(line)) if line.sign >= Sign::Fatal => {
-                Symptom::new(Class::Stuck, key_of(line))
-            }
-            (None, Some(line)) => Symptom::new(Class::NoRecovery, key_of(line)),
-            (None, None) => return None,
+        let message = line.map(|line| {
+            (
+                line.sign,
+                wording::key_of_cause(&line.message, !place.is_empty()),
+            )
+        });
+        let mut symptom = node_symptom(end.as_ref(), message)?;
+        if !place.is_empty() {
+            symptom.key += &format!("{IN_PLACE}{}", place.join(", called by "));
+        }
+
+        // Entries without a class have the words of the line that earlier releases quoted.
+        let former = legacy::FormerCause::of(cause, end.as_ref());
+        let former_line = former.line.filter(|_| !former.is_survived);
+        let name = |line: Option<&LogLine>| {
+            line.map(|line| wording::normalized(&line.message))
+                .or(cause.exit.clone())
+        };
+        let what = name(line.or(former_line))?;
+        let former_name = if former.is_survived {
+            None
+        } else {
+            legacy::former_name(cause.kind, former_line).or_else(|| name(former_line))
         };
 
-        let what = line
-            .map(|line| wording::normalized(&line.message))
-            .or(cause.exit.clone())?;
+        let lines = Vec::from_iter(
+            [
+                line,
+                former_line.filter(|former| line.is_none_or(|line| line.offset != former.offset)),
+            ]
+            .into_iter()
+            .flatten()
+            .flat_map(|line| quoted_and_raw(line, directory)),
+        );
+
+        let routine = former_line.filter(|_| line.is_none());
         let report = Report {
-            former: legacy::former_name(cause.kind, line).filter(|former| *former != what),
+            former: former_name.filter(|former| *former != what),
+            former_symptom: former.symptom.filter(|former| *former != symptom),
+            has_survived_former: former.is_survived,
             what,
             exit: cause.exit.clone(),
+            shown: end
+                .as_ref()
+                .zip(routine)
+                .map(|(end, line)| format!("{end}, and last printed: {}", line.text)),
             status: end.map(|end| end.to_string()),
-            lines: line
-                .map(|line| quoted_and_raw(line, directory))
-                .unwrap_or_default(),
+            lines,
             ..Report::default()
         };
 
@@ -287,14 +311,18 @@ impl Detection {
             }],
         };
 
-        let describe = |obstacle: &Obstacle| Detection {
-            node: obstacle.node.clone(),
-            source: Source::Recovery,
-            ..Detection::unnamed(
-                Symptom::new(Class::NoRecovery, obstacle_key(obstacle)),
-                &what,
-                summary,
-            )
+        let former = causes
+            .iter()
+            .find_map(|cause| legacy::FormerCause::of(cause, None).symptom);
+        let describe = |obstacle: &Obstacle| {
+            let symptom = Symptom::new(Class::NoRecovery, obstacle_key(obstacle));
+            let mut detection = Detection::unnamed(symptom, &what, summary);
+
+            detection.node.clone_from(&obstacle.node);
+            detection.source = Source::Recovery;
+            detection.report.former_symptom.clone_from(&former);
+            detection.report.has_survived_former = former.is_some();
+            detection
         };
         obstacles.iter().map(describe).collect()
     }
@@ -383,12 +411,27 @@ pub(super) fn with_cause(name: &str, cause: &str) -> String {
     }
 }
 
-fn key_of(line: &LogLine) -> String {
-    let message = wording::key(&line.message);
-    match &line.function {
-        Some(function) => format!("{message}, in {function}"),
-        None => message,
-    }
+/// Returns true if a line says why a node has ended, or why it does not work.
+fn is_reason(line: &LogLine, end: Option<&End>) -> bool {
+    // A program that exits says why in its last line. Any other was in the middle of something, which is chance.
+    let has_exited = end
+        .is_some_and(|end| matches!(end.status, Status::Code(_)) && end.status.signal().is_none());
+
+    line.sign >= Sign::Error || has_exited && line.sign >= Sign::LastLine
+}
+
+/// Returns the symptom of a node that has ended or does not work. `reason` has the sign and the key of its line.
+pub(super) fn node_symptom(end: Option<&End>, reason: Option<(Sign, String)>) -> Option<Symptom> {
+    Some(match (end, reason) {
+        (Some(end), None) => Symptom::new(Class::Crash, end.to_string()),
+        (Some(end), Some((Sign::LastLine, key))) => {
+            Symptom::new(Class::Crash, with_cause(&end.to_string(), &key))
+        }
+        (Some(_), Some((_, key))) => Symptom::new(Class::Crash, key),
+        (None, Some((sign, key))) if sign >= Sign::Fatal => Symptom::new(Class::Stuck, key),
+        (None, Some((_, key))) => Symptom::new(Class::NoRecovery, key),
+        (None, None) => return None,
+    })
 }
 
 /// Returns the quote of a line, and the line as the log has it, unless that is the same or the log is gone.

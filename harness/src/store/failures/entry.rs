@@ -37,6 +37,8 @@ pub struct Entry {
     faults: Option<BTreeSet<String>>,
     /// Clues of the system file that the logs must all have.
     clues: BTreeSet<String>,
+    /// Patterns of files. A power loss must have taken something from one of them.
+    files: BTreeSet<String>,
 
     // What a check said.
     check: Option<String>,
@@ -76,10 +78,13 @@ impl Entry {
                 .is_some_and(|exit| format!("{exit} ").contains(&format!("{words} ")))
         };
 
-        self.matches_symptom(&failure.symptom)
+        failure
+            .symptoms()
+            .any(|symptom| self.matches_symptom(symptom))
             && self.matches_system(&failure.circumstances)
             && self.matches_faults(&failure.circumstances)
             && self.clues.is_subset(&failure.circumstances.clues)
+            && self.matches_files(&failure.circumstances)
             && legacy::has_name(
                 report,
                 failure.symptom.class,
@@ -108,6 +113,11 @@ impl Entry {
                 .or(self.faults.clone())
                 .unwrap_or_default(),
         }
+    }
+
+    /// Returns the patterns of the culprit files. Empty if it names none.
+    pub fn files(&self) -> &BTreeSet<String> {
+        &self.files
     }
 
     fn key(&self) -> Option<&str> {
@@ -168,6 +178,16 @@ impl Entry {
             && self.faults.as_ref().is_none_or(has_only)
     }
 
+    fn matches_files(&self, run: &Circumstances) -> bool {
+        let is_damaged = |file: &String| {
+            run.damaged_files
+                .iter()
+                .any(|damaged| names_file(file, damaged))
+        };
+
+        self.files.is_empty() || self.files.iter().any(is_damaged)
+    }
+
     /// See [`super::Known::may_cover`]. A wrong yes only lets a run go on to its end.
     pub(super) fn may_match(&self, check: &str, what: Option<&str>) -> bool {
         let class = legacy::class_of_check(check);
@@ -193,6 +213,12 @@ impl Entry {
             Some("this entry names no failure: add class or check")
         } else if self.needs.as_ref().is_some_and(BTreeSet::is_empty) {
             Some("needs is empty: name the faults that can cause this failure, or drop it")
+        } else if self
+            .files
+            .iter()
+            .any(|file| file.is_empty() || glob::Pattern::new(file).is_err())
+        {
+            Some("files has a wrong pattern: write one like \"wal/*.log\"")
         } else {
             None
         }
@@ -228,6 +254,19 @@ impl Entry {
             None => kind,
         }
     }
+}
+
+/// Returns true if a file of an entry describes damaged files, which a pattern stands for. It may lack their directories.
+fn names_file(file: &str, damaged: &str) -> bool {
+    let glob = glob::Pattern::new(file);
+    let without_numbers = sandbox::disk::pattern(file.as_ref());
+    let tails = damaged.match_indices('/').map(|(at, _)| &damaged[at + 1..]);
+
+    [damaged].into_iter().chain(tails).any(|path| {
+        path == file
+            || path == without_numbers
+            || glob.as_ref().is_ok_and(|glob| glob.matches(path))
+    })
 }
 
 /// A pattern may spell out the value of a variable, such as the name of a user. Keys and stored lines no longer have it.

@@ -9,8 +9,10 @@ use serde_json::json;
 
 use crate::store::account::Account;
 use crate::store::assertions::{Assertion, Assertions};
-use crate::store::cause::{self, End, Kind, LogLine, Obstacle, Sign, Status, Unrecovered};
-use crate::store::failures::detection::{anomaly_symptom, call_key, obstacle_key, with_cause};
+use crate::store::cause::{self, Cause, End, Kind, LogLine, Obstacle, Sign, Status, Unrecovered};
+use crate::store::failures::detection::{
+    anomaly_symptom, call_key, node_symptom, obstacle_key, with_cause,
+};
 use crate::store::failures::{
     Circumstances, Class, Detection, Records, Report, RunFailure, Symptom, output, wording,
 };
@@ -199,6 +201,44 @@ pub(super) fn end_of(exit: &str) -> Option<End> {
 
     let program = before.split(['(', ')']).nth(1).map(String::from);
     Some(End { program, status })
+}
+
+/// The cause of a node's failure in the releases whose keys had no place.
+pub(super) struct FormerCause<'a> {
+    pub(super) symptom: Option<Symptom>,
+    /// The line that gave its key.
+    pub(super) line: Option<&'a LogLine>,
+    /// True if the node has survived that line.
+    pub(super) is_survived: bool,
+}
+
+impl<'a> FormerCause<'a> {
+    pub(super) fn of(cause: &'a Cause, end: Option<&End>) -> FormerCause<'a> {
+        let has_exited = end.is_some_and(|end| matches!(end.status, Status::Code(_)));
+        let line = cause
+            .former
+            .as_ref()
+            .map_or(cause.line.as_ref(), |former| former.line.as_ref())
+            .filter(|line| has_exited || line.sign >= Sign::Error);
+
+        let reason = line.map(|line| {
+            let message = wording::key(&line.message);
+            match &line.function {
+                Some(function) => (line.sign, format!("{message}, in {function}")),
+                None => (line.sign, message),
+            }
+        });
+
+        FormerCause {
+            symptom: node_symptom(end, reason),
+            line,
+            is_survived: line.is_some()
+                && cause
+                    .former
+                    .as_ref()
+                    .is_some_and(|former| former.is_survived),
+        }
+    }
 }
 
 /// Returns the `what` of a crash or a failed recovery in the first release.

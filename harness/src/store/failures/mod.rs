@@ -15,6 +15,7 @@ mod known;
 mod legacy;
 mod offer;
 mod output;
+mod scope;
 mod start;
 mod symptom;
 #[cfg(test)]
@@ -30,6 +31,7 @@ use serde::{Deserialize, Serialize};
 use crate::store::account::{self, Account};
 use crate::store::assertions::Assertion;
 use crate::store::calls::Prefix;
+use crate::store::failures::scope::Scope;
 use crate::store::injection::Injection;
 use crate::store::load::StoredRun;
 use crate::store::node_names::NodeNames;
@@ -84,6 +86,12 @@ struct Report {
     /// Value of `what` in earlier releases, which users' entries may have.
     #[serde(skip_serializing_if = "Option::is_none")]
     former: Option<String>,
+    /// Symptom that the releases whose keys had no place gave it, if that differs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    former_symptom: Option<Symptom>,
+    /// True if that symptom quotes a line that the node has survived. An entry for it is about another failure.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_survived_former: bool,
     /// End of the node that crashed, such as `exited with 2`.
     #[serde(skip_serializing_if = "Option::is_none")]
     exit: Option<String>,
@@ -131,19 +139,24 @@ impl<'a> Records<'a> {
 impl RunFailure {
     /// Returns one failure for each event that the checks have detected, the gravest first.
     pub fn from_detections(
-        detections: Vec<Detection>,
+        mut detections: Vec<Detection>,
         run: Records<'_>,
         figures: &Figures,
     ) -> Vec<RunFailure> {
         let circumstances = Circumstances::of(run, figures, &detections);
         let names = NodeNames::new(&run.plan.layout());
 
-        events::group(detections, run)
+        events::group(&mut detections, run)
             .into_iter()
             .map(|(symptom, reports)| {
+                let mut circumstances = circumstances.clone();
+                if let Some(scope) = Scope::of_nodes(&symptom, &detections, run) {
+                    circumstances.narrow(&scope, run);
+                }
+
                 RunFailure {
                     symptom,
-                    circumstances: circumstances.clone(),
+                    circumstances,
                     reports,
                     account: None,
                 }
@@ -164,7 +177,7 @@ impl RunFailure {
                 Class::Assertion | Class::Command => names.in_users_failure(stored),
                 Class::LostWrite | Class::Anomaly | Class::Outage => names.in_sentence(stored),
                 // The others quote a log.
-                _ => stored.clone(),
+                _ => report.shown.as_ref().unwrap_or(stored).clone(),
             };
             report.shown = (named != *stored).then_some(named);
         }
@@ -189,7 +202,7 @@ impl RunFailure {
                 failure.account = Some(Box::new(stored.account));
             }
         }
-        circumstances::forget_later_faults(&mut failures, directory, plan);
+        circumstances::end_at_accounts(&mut failures, directory, plan);
         failures
     }
 
@@ -198,6 +211,23 @@ impl RunFailure {
     /// A fault that began later cannot be its cause. `None` if only the whole run shows it, or if it has no account.
     pub fn certain_ns(&self) -> Option<u64> {
         self.account.as_ref()?.incident.certain_ns
+    }
+
+    /// Returns the symptom that the releases whose keys had no place gave this failure, if that differs.
+    ///
+    /// Several failures may share it, and it may quote a line that the node has survived.
+    pub fn former_symptom(&self) -> Option<&Symptom> {
+        self.reports.first()?.former_symptom.as_ref()
+    }
+
+    /// Returns its symptom, and the former ones under which an entry may describe it.
+    fn symptoms(&self) -> impl Iterator<Item = &Symptom> {
+        let reports = self
+            .direct_reports()
+            .filter(|report| !report.has_survived_former);
+        let former = reports.filter_map(|report| report.former_symptom.as_ref());
+
+        [&self.symptom].into_iter().chain(former)
     }
 
     /// Returns true if this check has seen the failure itself, and not just a consequence.

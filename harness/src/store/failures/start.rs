@@ -4,7 +4,7 @@ use std::path::Path;
 
 use nix::sys::signal::Signal;
 
-use crate::store::cause::{self, Cause, Sign, Status};
+use crate::store::cause::{self, Cause, Sign};
 use crate::store::failures::{Detection, Records, RunFailure};
 use crate::store::plan::Plan;
 use crate::store::verdict::{Figures, VerdictFile};
@@ -19,8 +19,6 @@ const FATAL_SIGNALS: [Signal; 6] = [
     Signal::SIGFPE,
     Signal::SIGTRAP,
 ];
-/// A shell or an init process adds this to the number of the signal that killed its child.
-const SIGNAL_OFFSET: i32 = 128;
 
 impl RunFailure {
     /// Returns the panics and fatal signals that kept the cluster of a stored run from starting.
@@ -63,11 +61,8 @@ fn is_crash(cause: &Cause) -> bool {
         return sign == Some(Sign::Panic);
     };
 
-    let signal = match end.status {
-        Status::Signal(number) => number,
-        Status::Code(code) => code - SIGNAL_OFFSET,
-    };
-    let is_fatal = Signal::try_from(signal).is_ok_and(|signal| FATAL_SIGNALS.contains(&signal));
+    let signal = end.status.signal();
+    let is_fatal = signal.is_some_and(|signal| FATAL_SIGNALS.contains(&signal));
 
     is_fatal || sign >= Some(Sign::Panic)
 }
@@ -75,7 +70,7 @@ fn is_crash(cause: &Cause) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::cause::{End, Kind, LogLine};
+    use crate::store::cause::{End, Kind, LogLine, Status};
 
     fn cause(status: Option<Status>, sign: Sign) -> Cause {
         Cause {
@@ -88,12 +83,14 @@ mod tests {
                 status,
             }),
             waits_for: None,
+            former: None,
             line: Some(LogLine {
                 log: "nodes/n1.log".into(),
                 offset: 0,
                 number: 1,
                 text: String::new(),
                 message: String::new(),
+                place: Vec::new(),
                 function: None,
                 sign,
             }),

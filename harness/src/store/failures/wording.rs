@@ -84,6 +84,36 @@ pub(super) fn key(message: &str) -> String {
     key
 }
 
+/// Does the same for a line that explains the failure of a node, and also leaves out which thread has failed.
+///
+/// `has_trace` says that a stack trace follows. Loggers that print one have the thread in brackets before the message.
+pub(super) fn key_of_cause(message: &str, has_trace: bool) -> String {
+    static THREAD: LazyLock<Regex> = LazyLock::new(|| {
+        ascii(
+            r#"thread '[ -&(-~]*' (?:\(\d+\) )?|Exception in thread (?:"[ !#-~]*" |[ !#-9;-~]+: )"#,
+        )
+    });
+    static BRACKETS: LazyLock<Regex> = LazyLock::new(|| ascii(r"^\[[ -~]*?\] +(?:- )?"));
+    // Erlang describes the process before the exception, and its callers after it.
+    static EXCEPTION: LazyLock<Regex> = LazyLock::new(|| ascii("exception (?:error|exit|throw): "));
+    static CALLERS: LazyLock<Regex> = LazyLock::new(|| {
+        ascii(
+            r" in (?:function|operator|call from) +[!-~]+/\d| ancestors: \[|, ?\[\{\w+, ?[\w'/-]+, ?[\d\[]",
+        )
+    });
+
+    let message = THREAD.replace(message, "");
+    let mut message = &*message;
+    if has_trace {
+        message = &message[BRACKETS.find(message).map_or(0, |found| found.end())..];
+        message = &message[EXCEPTION.find(message).map_or(0, |found| found.start())..];
+        message = &message[..CALLERS
+            .find(message)
+            .map_or(message.len(), |found| found.start())];
+    }
+    key(message)
+}
+
 /// Returns a message up to the place at which its quote was cut.
 fn before_cut(message: &str) -> String {
     let mut letters = message.chars();

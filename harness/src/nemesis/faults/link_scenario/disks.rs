@@ -143,7 +143,7 @@ pub(super) async fn bad_disk(stage: &mut Stage<'_>, failing: Failing) -> Result<
     } else {
         Harm::DiskError
     };
-    stage.cluster.record_harm(id, harm);
+    stage.cluster.record_harm(id, shared, harm);
     let bad = BadNode::new(stage, shared, None);
     disk.want(
         id,

@@ -3,15 +3,15 @@
 //! An entry for a failure also excuses its consequences. So each rule here needs a tie between the two, such as a shared
 //! operation. That both are in one run is not enough.
 
+mod cut_off;
 mod losses;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::store::failures::detection::{Source, with_cause};
-use crate::store::failures::{Class, Detection, Records, Report, Symptom, output};
-use crate::store::observation::Observation;
+use crate::store::failures::detection::{IN_PLACE, Source, with_cause};
+use crate::store::failures::{Class, Detection, Records, Report, Symptom};
 
 /// Most occurrences of a failure that keep their lines. No entry with a pattern excuses a further one.
 const MOST_REPORTS: usize = 100;
@@ -20,14 +20,14 @@ const MOST_CAUSES: usize = 10;
 /// Longest time from a crash until the harness sees it.
 const NOTICED_WITHIN_NS: u64 = 1_000_000_000;
 
-/// Returns the symptom of each event, with what the checks said about it.
+/// Returns the symptom of each event, with what the checks said about it. Each detection gets the symptom of its event.
 pub(super) fn group(
-    mut detections: Vec<Detection>,
+    detections: &mut [Detection],
     run: Records<'_>,
 ) -> BTreeMap<Symptom, Vec<Report>> {
-    name_services(&mut detections, run);
-    limit_causes(&mut detections);
-    losses::join(&mut detections, run);
+    name_services(detections, run);
+    limit_causes(detections);
+    losses::join(detections, run);
 
     // A cause may be a consequence itself, so it must have its final symptom before others take that over.
     detections.sort_by_key(|detection| {
@@ -49,8 +49,8 @@ pub(super) fn group(
     let mut events: BTreeMap<Symptom, Vec<Report>> = BTreeMap::new();
     for detection in detections {
         add_report(
-            events.entry(detection.symptom).or_default(),
-            detection.report,
+            events.entry(detection.symptom.clone()).or_default(),
+            detection.report.clone(),
         );
     }
     events
@@ -100,6 +100,9 @@ fn name_services(detections: &mut [Detection], run: Records<'_>) {
             .filter(|detection| detection.node == node)
         {
             detection.symptom.service = Some(name.into());
+            if let Some(former) = &mut detection.report.former_symptom {
+                former.service = Some(name.into());
+            }
         }
     }
 }
@@ -175,11 +178,7 @@ fn cause_of<'a>(
                 call == asserting
                     && ((call.is_some() && cause.is_empty()) || quotes_assertion(effect, other))
             }
-            _ => {
-                is_crash(other)
-                    && output::is_connection_error(cause)
-                    && is_down_during(other, effect, run)
-            }
+            _ => is_crash(other) && cut_off::explains(other, effect, cause, run),
         }),
 
         _ => None,
@@ -187,27 +186,11 @@ fn cause_of<'a>(
 }
 
 fn quotes_assertion(effect: &Detection, assertion: &Detection) -> bool {
-    matches!(&assertion.source, Source::Assertion { message, .. } if !message.is_empty() && effect.symptom.key.ends_with(message.as_str()))
-}
-
-/// Returns true if a crash kept a node from answering a call.
-fn is_down_during(crash: &Detection, call: &Detection, run: Records<'_>) -> bool {
-    // Nothing tells which of several services the call has tried to reach.
-    let (Some(crash_ns), Some(call_ns), None) =
-        (&crash.time_ns, &call.time_ns, &crash.symptom.service)
-    else {
+    let Source::Assertion { message, .. } = &assertion.source else {
         return false;
     };
+    let key = &effect.symptom.key;
 
-    let has_crashed = *crash_ns.start() <= call_ns.end().saturating_add(NOTICED_WITHIN_NS);
-    let before_call_ns = *crash_ns.start()..call_ns.start().saturating_sub(NOTICED_WITHIN_NS);
-    let mut changes = run
-        .observations
-        .iter()
-        .filter_map(Observation::start_or_end);
-    let is_back = changes.any(|(time_ns, node, is_up)| {
-        is_up && Some(node) == crash.node.as_deref() && before_call_ns.contains(&time_ns)
-    });
-
-    has_crashed && !is_back
+    !message.is_empty()
+        && (key.ends_with(message.as_str()) || key.contains(&format!("{message}{IN_PLACE}")))
 }

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::*;
 use crate::network::layout::Service;
+use crate::store::observation::Observation;
 use crate::store::plan::Plan;
 
 const SECOND: u64 = 1_000_000_000;
@@ -40,7 +41,7 @@ fn events(plan: &Plan, detections: &[Detection]) -> BTreeMap<Symptom, Vec<Report
         observations: &observations,
     };
 
-    group(detections.to_vec(), run)
+    group(&mut detections.to_vec(), run)
 }
 
 fn titles(plan: &Plan, detections: &[Detection]) -> Vec<String> {
@@ -144,11 +145,37 @@ fn a_crash_explains_complaints_but_no_other_cause() {
         (call(45, "connection refused"), 1),
         (call(20, "connection refused"), 2),
         (call(70, "connection refused"), 2),
-        (call(45, "a row is missing"), 2),
+        (call(40, "curl: (52) Empty reply from server"), 1),
+        (call(45, "no luck"), 1),
+        (call(38, "a row is missing"), 2),
+        (call(70, "a row is missing"), 2),
     ] {
         let stays_down = logged("failed-recovery", "n1", "panic", "page 5 is torn");
         let found = titles(&PLAN, &[crash("n1", "page 5 is torn"), stays_down, other]);
         assert_eq!(found.len(), failures, "{found:?}");
+    }
+}
+
+#[test]
+fn a_crash_in_a_cluster_explains_only_the_calls_that_ended_with_it() {
+    let mut plan = PLAN.clone();
+    plan.stimulus.nodes = 3;
+
+    for (seconds, failures) in [
+        (39..=40, 1),
+        (10..=41, 1),
+        (39..=45, 2),
+        (41..=41, 2),
+        (30..=38, 2),
+    ] {
+        let mut call = call(0, "a row is missing");
+        call.time_ns = Some(seconds.start() * SECOND..=seconds.end() * SECOND);
+
+        assert_eq!(
+            events(&plan, &[crash("n1", "torn"), call]).len(),
+            failures,
+            "{seconds:?}"
+        );
     }
 }
 

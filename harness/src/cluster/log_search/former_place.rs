@@ -1,4 +1,4 @@
-//! Finds the function that failed. Two nil pointers have the same message, and only their stack traces tell them apart.
+//! Finds the function that earlier releases added to a generic message. Entries of known failures have their keys.
 
 use std::sync::LazyLock;
 

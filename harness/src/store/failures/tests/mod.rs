@@ -1,5 +1,8 @@
 //! Tests of entries against the verdicts of made-up runs: each excuses its failure, and no near miss.
 
+mod scopes;
+mod shipped;
+
 use std::sync::LazyLock;
 
 use serde_json::{Value, json};
@@ -12,7 +15,6 @@ use crate::store::verdict::{FaultFigures, Figures, LOST_WRITE};
 use crate::store::{self, upgrade};
 
 static PLAN: LazyLock<Plan> = LazyLock::new(|| crate::report::fixture::calm().plan);
-const SEGFAULT: &str = "killed by signal 11 (SIGSEGV)";
 
 #[derive(Clone, Copy)]
 struct Run<'a> {
@@ -263,311 +265,100 @@ fn entries_and_journals_of_earlier_releases_still_match() {
     assert!(old("[Sun Mar N N] torn").excuses(&but!(RUN, line = "[Mon Apr 5 02:10:44] torn")));
 }
 
-/// For each shipped entry: system, exit, line, and a change that makes the line another failure.
-const SHIPPED: [[&str; 5]; 20] = [
-    [
-        "galera:safe",
-        "",
-        "2 [ERROR] WSREP: Writeset deserialization failed: Unsupported WS version: 0",
-        "version: 0",
-        "version: 7",
-    ],
-    [
-        "nats:safe-stream",
-        "",
-        "[WRN] RAFT [fjFyEjc1 - S-R3F-Aqk13YkQ] Expected first catchup entry to be a snapshot and peerstate, will retry",
-        "first",
-        "last",
-    ],
-    [
-        "galera:safe",
-        SEGFAULT,
-        "WSREP: Donor 46a7be16-0304 is no longer in the group. State transfer cannot be completed, need to abort.",
-        "Donor",
-        "Member",
-    ],
-    [
-        "galera:safe",
-        "was asked to end and killed by signal 6 (SIGABRT)",
-        "WSREP: Application received wrong state: Received: 00000000-0000-0000 Required: 42160679-0304-11f2",
-        "00000000",
-        "eb45dfe6",
-    ],
-    [
-        "galera:safe",
-        "killed by signal 6 (SIGABRT)",
-        "0 [ERROR] Bad magic header in tc log",
-        "tc",
-        "redo",
-    ],
-    [
-        "galera:safe",
-        SEGFAULT,
-        "WSREP: ./gcs/src/gcs_group.cpp:gcs_group_handle_join_msg():1207: Will never receive state. Need to abort.",
-        "join",
-        "sync",
-    ],
-    [
-        "mysql-single",
-        "exited with 2",
-        "[InnoDB] [FATAL] Unable to read page [page id: space=0, page number=5] into the buffer pool after 100 attempts.",
-        "=5",
-        "=52",
-    ],
-    [
-        "patroni",
-        "(patroni) exited with 1",
-        "etcd.EtcdConnectionFailed: No more machines in the cluster",
-        "etcd.",
-        "KeyError: 1; caused by etcd.",
-    ],
-    [
-        "postgres",
-        "exited with 1",
-        "FATAL:  lock file \"postmaster.pid\" is empty",
-        "is empty",
-        "already exists",
-    ],
-    [
-        "postgres-single",
-        "exited with 1",
-        "FATAL:  lock file \"postmaster.pid\" is empty",
-        "is empty",
-        "already exists",
-    ],
-    [
-        "rabbitmq",
-        "exited with 1",
-        "BOOT FAILED: Error during startup: {error, {{shutdown, {failed_to_start_child,ra_log_sup, {shutdown, {failed_to_start_child,ra_log_meta, {{badmatch, {error, {not_a_dets_file, \"meta.dets\"}}},",
-        "not_a_dets_file",
-        "not_closed",
-    ],
-    [
-        "valkey-cluster",
-        "",
-        "I have keys for unassigned slot 325. Taking responsibility for it.",
-        "unassigned ",
-        "",
-    ],
-    [
-        "valkey-cluster",
-        SEGFAULT,
-        "Guru Meditation: Unrecoverable error: corrupted cluster config file \"07c3\".",
-        "cluster config",
-        "manifest",
-    ],
-    [
-        "valkey-cluster",
-        "exited with 1",
-        "Bad file format reading the append only file appendonly.aof.1.incr.aof: make a backup of your AOF file",
-        "incr.aof",
-        "base.rdb",
-    ],
-    [
-        "zookeeper",
-        "exited with 1",
-        "Unable to load database on disk: java.io.IOException: The current epoch, 1, is older than the last zxid, 8589934854",
-        "current",
-        "accepted",
-    ],
-    [
-        "zookeeper",
-        "exited with 1",
-        "Unable to load database on disk: java.io.IOException: Found null in /n2/version-2/currentEpoch.tmp",
-        ".tmp",
-        "",
-    ],
-    [
-        "zookeeper",
-        "exited with 1",
-        "Unable to load database on disk: java.io.EOFException",
-        "EOF",
-        "IO",
-    ],
-    [
-        "zookeeper",
-        "exited with 1",
-        "Unable to load database on disk: java.io.IOException: Transaction log: /n2/log.20000003a has invalid magic number 0 != 1514884167",
-        "number 0",
-        "number 7",
-    ],
-    [
-        "galera:safe",
-        SEGFAULT,
-        "Reversing history: 547 -> 511, this member has applied 36 more events than the primary component.Data loss is possible.",
-        "more",
-        "fewer",
-    ],
-    [
-        "rabbitmq",
-        "",
-        "reason: reached_max_restart_intensity",
-        "reached_max_restart_intensity",
-        "noproc",
-    ],
-];
+/// Returns the failures of a run whose node exited. `cause` has the lines of its log.
+fn crashed(code: i32, cause: &Value) -> Vec<RunFailure> {
+    let mut whole = json!({ "kind": "crash", "node": "n1", "time_ns": 1, "exit": format!("exited with {code}") });
+    whole
+        .as_object_mut()
+        .unwrap()
+        .extend(cause.as_object().unwrap().clone());
+
+    RUN.with(&[failed("nodes", "", &[], json!({ "causes": [whole] }))])
+}
+
+fn log_line(message: &str, sign: &str, place: &[&str]) -> Value {
+    json!({ "log": "none", "offset": 0, "number": 1, "text": message, "message": message, "sign": sign, "place": place })
+}
 
 #[test]
-fn each_shipped_entry_excuses_its_finding_and_no_near_miss() {
-    let files = crate::util::build::sources()
-        .join("known")
-        .read_dir()
-        .unwrap();
-    let entries = files.flat_map(|file| Known::read(&file.unwrap().path()).unwrap().entries);
-    let known = Known {
-        entries: entries.collect(),
-        ..Known::default()
-    };
-    let mut proved = Vec::new();
-    for [system, exit, line, from, to] in SHIPPED {
-        let faults: &[&str] = if line.contains("max_restart") {
-            &["disk-full"]
-        } else {
-            &["kill", "power-loss", "term"]
-        };
-        let run = Run {
-            system,
-            exit,
-            line,
-            faults,
-            ..RUN
-        };
-        assert!(known.excuses(&run.down()), "{line}");
-        proved.extend(run.down());
-        for miss in [
-            but!(run, line = &line.replace(from, to)),
-            but!(run, faults = &[]),
-            but!(run, faults = &["latency", "clock-skew"]),
-            but!(run, exit = if exit == SEGFAULT { "" } else { SEGFAULT }),
-            run.with(&[failed("kept", "", &[(LOST_WRITE, 7)], json!({}))]),
-        ] {
-            assert!(!known.excuses(&miss), "{miss:#?}");
-        }
-    }
-    let nats = Run {
-        system: "nats:safe-stream",
-        ..RUN
-    };
-    let lost = [failed(
-        "native-queue",
-        "",
-        &[("lost message", 7)],
-        json!({}),
-    )];
-    assert!(
-        !known.excuses(
-            &Run {
-                version: "2.11.0",
-                ..nats
-            }
-            .with(&lost)
+fn an_entry_without_a_place_matches_every_place_and_a_pasted_one_only_its_own() {
+    let at = |function| {
+        crashed(
+            2,
+            &json!({ "line": log_line("page 5 is torn", "panic", &[function]) }),
         )
+    };
+
+    assert!(!pasted(&at("export")).excuses(&at("replay")));
+    assert_eq!(at("export")[0].symptom.key, "page N is torn, in export");
+    assert_eq!(
+        at("export")[0].former_symptom(),
+        Some(&Symptom::new(Class::Crash, "page N is torn"))
     );
-    proved.extend(nats.with(&lost));
+    assert_eq!(RUN.down()[0].former_symptom(), None);
 
-    let write_error = "Raft encountered write error: sync N.blk: input/output error";
-    for (system, version, class, key, nodes, need) in [
-        (
-            "etcd",
-            "3.4.23",
-            Class::Anomaly,
-            "change out of order",
-            3,
-            "partition",
-        ),
-        (
-            "etcd",
-            "3.4.23",
-            Class::Anomaly,
-            "lease that ended early",
-            3,
-            "pause",
-        ),
-        (
-            "nats:safe-stream",
-            "2.15.1",
-            Class::Assertion,
-            write_error,
-            3,
-            "disk-error",
-        ),
-        (
-            "valkey-cluster",
-            "9.1.0",
-            Class::NoRecovery,
-            "cluster_state is not ok",
-            3,
-            "clock-skew",
-        ),
-        (
-            "mongodb-sharded",
-            "8.3.7",
-            Class::NoRecovery,
-            "no node could read 2 keys any more",
-            1,
-            "clock-skew",
-        ),
-        (
-            "zookeeper",
-            "3.8.0",
-            Class::Anomaly,
-            "found nothing though something was in",
-            1,
-            "power-loss",
-        ),
-        ("zookeeper", "3.8.0", Class::LostWrite, "", 3, "kill"),
-        ("zookeeper", "3.9.1", Class::LostWrite, "", 3, "kill"),
-        ("zookeeper", "3.9.3", Class::LostWrite, "", 1, "power-loss"),
-        ("zookeeper", "3.9.3", Class::LostWrite, "", 3, "disk-full"),
+    for fields in [
+        "class = 'crash'\nwhat = 'page N is torn'",
+        "class = 'crash'\nwhat_pattern = 'is torn$'",
+        "check = 'nodes'\nwhat = 'page N is torn'",
     ] {
-        let under = |fault: &str| {
-            let mut failure = RunFailure::example(class, key);
-            failure.circumstances.system = system.into();
-            failure.circumstances.versions = vec![version.into()];
-            failure.circumstances.nodes = Some(nodes);
-            failure.circumstances.faults = [fault.into()].into();
-            [failure]
-        };
+        assert!(
+            entry(fields).excuses(&[at("export"), at("replay")].concat()),
+            "{fields}"
+        );
+    }
+}
 
-        assert!(known.excuses(&under(need)), "{system} under {need}");
-        assert!(!known.excuses(&under("latency")), "{system}: {key}");
-        proved.extend(under(need));
+#[test]
+fn an_entry_for_a_routine_line_still_matches_but_none_for_a_survived_line() {
+    let after = |message: &str, sign: &str| {
+        let former =
+            json!({ "line": log_line(message, sign, &[]), "is_survived": sign != "last-line" });
+        crashed(
+            1,
+            &json!({ "line": log_line("flushed 7", "routine", &[]), "former": former }),
+        )
+    };
+
+    let routine = after("flushed 7", "last-line");
+    assert_eq!(routine[0].symptom.key, "exited with 1");
+    for fields in [
+        "class = 'crash'\nwhat = 'exited with 1: flushed N'",
+        "check = 'nodes'\nwhat = 'flushed N'",
+        "check = 'nodes'\nline = 'flushed'",
+    ] {
+        assert!(entry(fields).excuses(&routine), "{fields}");
     }
 
-    for (system, version, class, key, need, clue) in [
-        (
-            "mysql-group",
-            "8.4.2",
-            Class::LostWrite,
-            "",
-            "rejoin",
-            "extra-transactions",
-        ),
-        (
-            "zookeeper",
-            "3.8.0",
-            Class::Anomaly,
-            "stale read",
-            "power-loss",
-            "digest-mismatch",
-        ),
+    let survived = after("no cache", "error");
+    assert_eq!(survived[0].former_symptom().unwrap().key, "no cache");
+    for fields in [
+        "class = 'crash'\nwhat = 'no cache'",
+        "check = 'nodes'\nwhat = 'no cache'",
+        "check = 'nodes'\nline = 'no cache'",
     ] {
-        let mut failure = RunFailure::example(class, key);
-        failure.circumstances.system = system.into();
-        failure.circumstances.versions = vec![version.into()];
-        failure.circumstances.faults = [need.into()].into();
-        assert!(known.entry(&failure).is_none(), "{system} without {clue}");
-
-        failure.circumstances.clues = [clue.into()].into();
-        assert!(known.entry(&failure).is_some(), "{system} with {clue}");
-        proved.push(failure.clone());
-
-        failure.circumstances.faults = ["latency".into()].into();
-        assert!(known.entry(&failure).is_none(), "{system} without {need}");
+        assert!(!entry(fields).excuses(&survived), "{fields}");
     }
+}
 
-    let unproved = known.unused(proved.iter());
-    assert!(unproved.is_empty(), "add a row for {unproved:#?}");
+#[test]
+fn an_entry_names_a_damaged_file_by_its_pattern_or_its_name() {
+    let mut loss = [RunFailure::example(Class::LostWrite, "")];
+    loss[0].circumstances.damaged_files = vec!["db/wal/*.log".into(), "db/nodes.conf".into()];
+
+    for (file, is_known) in [
+        ("db/wal/*.log", true),
+        ("wal/000007.log", true),
+        ("nodes.conf", true),
+        ("*.conf", true),
+        ("des.conf", false),
+        ("other/nodes.conf", false),
+        ("*.snap", false),
+    ] {
+        let known = entry(&format!("class = 'lost-write'\nfiles = ['x', '{file}']"));
+        assert_eq!(known.excuses(&loss), is_known, "{file}");
+    }
+    assert!(known::parse("[[known]]\nreason = 'x'\nclass = 'lost-write'\nfiles = ['[']").is_err());
 }
 
 #[test]
