@@ -51,7 +51,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
     source.retention = Some(Retention::new(&out, DISK_LIMIT_MB));
     stdout::complain(&format!(
         "the failure: {}",
-        source.finding().symptom().title()
+        source.finding().title()
     ));
 
     let mut scheduler = Scheduler::new(Limits {
@@ -153,7 +153,7 @@ fn night_of(run: &Path, plan: &Plan, known: &Known) -> Result<Night, Error> {
         .skip(1)
         .filter(|other| other.entry(known).is_none())
     {
-        let title = other.symptom().title();
+        let title = other.title();
         stdout::complain(&format!(
             "not shrunk, unless --known lists the graver failures: {title}"
         ));

@@ -105,7 +105,7 @@ fn print(
     let counts = finding.tonight;
     let mut text = format!(
         "{answer}: {}. Repeats: {} failed, {} valid, {} without a verdict on it.",
-        finding.symptom().title(),
+        finding.title(),
         counts.seen,
         counts.passed,
         counts.inconclusive

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 use crate::findings::summary::Summary;
-use crate::store::failures::{Entry, Offer, RunFailure};
+use crate::store::failures::{Entry, Offer, RunFailure, is_same_file};
 
 /// Most narrower entries that are offered for one entry.
 const MOST_NARROWER: usize = 10;
@@ -107,6 +107,11 @@ impl<'a> Summary<'a> {
         if !runs().all(|run| needs.are_met_by(run)) {
             needs.files.clear();
         }
+
+        // Another server of the node may have lost its own copy of a culprit.
+        let is_culprit = |lost: &&String| needs.files.iter().any(|file| is_same_file(file, lost));
+        let copies = Vec::from_iter(runs().flat_map(|run| &run.damaged_files).filter(is_culprit).cloned());
+        needs.files.extend(copies);
 
         let offer = Offer {
             failure: &failure,

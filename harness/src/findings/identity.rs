@@ -62,7 +62,8 @@ impl Finding {
     /// Returns true if a failure has its symptom, and its run had all that the finding needs.
     pub fn explains(&self, failure: &RunFailure) -> bool {
         let run = &failure.circumstances;
-        let lacks_fault = self.examination.needs(Control::NoFaults) && run.faults.is_empty();
+        let had_fault = !self.example().circumstances.faults.is_empty();
+        let lacks_fault = self.examination.needs(Control::NoFaults) && had_fault && run.faults.is_empty();
         let has_onset = self.onset == Onset::Any || self.onset == Onset::of(failure);
 
         self.shows(failure)
@@ -85,6 +86,11 @@ impl Finding {
         let mut needs = Needs::default();
         for claim in self.examination.claims() {
             claim.narrow(&mut needs);
+        }
+
+        // A node may crash over what another one has lost. Its circumstances then lack the power loss.
+        if needs.faults.is_disjoint(&self.example().circumstances.faults) {
+            needs.faults.clear();
         }
 
         if self.is_told_by_files() {

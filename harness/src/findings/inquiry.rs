@@ -158,9 +158,9 @@ impl Inquiry {
         };
 
         if claim.shows_need() {
-            let damaged = &failure.circumstances.damaged_files;
+            let damaged = failure.circumstances.suspected_files();
             if !damaged.is_empty() {
-                inquiry.search(Suspects::new(damaged.clone()));
+                inquiry.search(Suspects::new(damaged));
             }
             return Some(inquiry);
         }
@@ -205,7 +205,8 @@ impl Inquiry {
     /// Takes the result of that trial.
     pub fn conclude(&mut self, case: &Case) {
         let lost = case.failure.as_ref();
-        let lost = lost.map(|failure| &failure.circumstances.damaged_files);
+        let lost = lost.map(|failure| failure.circumstances.suspected_files());
+        let lost = lost.as_ref();
         let is_cured = lost.is_none() && self.baseline.chance_of(case.rate.tries) < CHANCE;
         self.trials += 1;
 

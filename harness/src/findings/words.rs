@@ -94,6 +94,15 @@ impl fmt::Display for Sighting {
 }
 
 impl Finding {
+    /// Describes it in a line, which stays the same over nights.
+    pub fn title(&self) -> String {
+        let mut symptom = self.symptom().clone();
+        if let Some(pattern) = &self.varying {
+            symptom.key = pattern.to_string();
+        }
+        symptom.title()
+    }
+
     /// Returns its directory, relative to the campaign's.
     pub fn directory(&self) -> PathBuf {
         directory(&self.id)
@@ -189,10 +198,8 @@ impl Finding {
 
     /// Says which words of its key are data. `None` unless repeats have shown that.
     pub fn variation(&self) -> Option<String> {
-        let pattern = self.varying.as_ref()?;
-        Some(format!(
-            "Its repeats differ only in data, so all of these are one finding: {pattern}"
-        ))
+        let sentence = "Its repeats differ in the words that … stands for, so these are data.";
+        self.varying.as_ref().map(|_| sentence.into())
     }
 
     /// Says what tonight's audits have shown. `None` if none had a verdict.
@@ -233,7 +240,7 @@ impl Summary<'_> {
         format!(
             "{}, {runs}{system}: {}",
             self.label(finding),
-            finding.symptom().title()
+            finding.title()
         )
     }
 
@@ -276,7 +283,7 @@ impl Summary<'_> {
                 ""
             };
 
-            format!("{} (in {runs}{remark})", later.symptom().title())
+            format!("{} (in {runs}{remark})", later.title())
         };
         seen.map(describe).collect()
     }

@@ -61,7 +61,7 @@ pub struct CiFinding {
 impl CiFinding {
     /// Describes a finding. `out` has its directory, if it has one.
     pub fn of(finding: &Finding, summary: &Summary<'_>, out: Option<&Path>) -> CiFinding {
-        let title = finding.symptom().title();
+        let title = finding.title();
         let example = finding.example();
         let incident = example.account.as_ref().map(|account| &account.incident);
 

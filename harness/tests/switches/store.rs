@@ -150,8 +150,15 @@ impl Store {
         }
     }
 
+    /// Two flaws panic here, with the same message and in the same line. Only their callers differ.
+    fn check_index(&self, switch: &str) {
+        let is_broken = is_on(switch) && self.writes >= HEALTHY_WRITES;
+        assert!(!is_broken, "the index is out of order");
+    }
+
     fn read(&self, key: &str) -> io::Result<String> {
         self.show_flaws()?;
+        self.check_index("panics-in-read");
         let is_away =
             is_on("lost-shard") || is_on("late-shard") && self.began.elapsed().as_secs() < 18;
         if self.restarts > 0 && is_away && key.ends_with(['1', '3', '7']) {
@@ -175,6 +182,7 @@ impl Store {
 
     fn write(&mut self, key: &str, value: &[u8]) -> io::Result<()> {
         self.show_flaws()?;
+        self.check_index("panics-in-write");
         let is_slow = is_on("slow") && self.began.elapsed().as_secs() < 3;
         if self.restarts > 0 && (is_slow || is_on("read-only")) {
             return Err(io::ErrorKind::ReadOnlyFilesystem.into());

@@ -198,14 +198,14 @@ fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
     });
 
     let later = summary.listed_on(finding).into_iter().map(|later| {
-        json!({"title": later.symptom().title(), "symptom": later.symptom(), "runs": later.tonight.seen, "known": later.entry(summary.known).is_some()})
+        json!({"title": later.title(), "symptom": later.symptom(), "runs": later.tonight.seen, "known": later.entry(summary.known).is_some()})
     });
     let audit = Some(finding.audits.rate).filter(|rate| rate.tries > 0);
 
     json!({
         "id": finding.id,
         "former_ids": finding.former_ids,
-        "title": finding.symptom().title(),
+        "title": finding.title(),
         "state": finding.state(),
         "known": finding.entry(summary.known).is_some(),
         "runs": finding.tonight.seen,

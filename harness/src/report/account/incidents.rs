@@ -14,7 +14,7 @@ use crate::report::Run;
 use crate::report::account::{blame, operations};
 use crate::store::account::{Blame, Incident, Kind, Role};
 use crate::store::calls;
-use crate::store::cause::{self, Cause};
+use crate::store::cause::{self, Cause, LogLine};
 use crate::store::failures::{RunFailure, is_lost_write};
 use crate::store::observation::Observation;
 use crate::store::verdict::LOST_WRITE;
@@ -116,13 +116,15 @@ pub(super) fn of_failure<'f, 'a>(
         failure.evidence().contains(&head)
     };
 
-    // Assertions, commands and crashes may share their name, and differ only in their text.
+    let is_at = |line: &LogLine| line.place.iter().all(|function| failure.symptom.key.contains(function));
+
+    // Assertions, commands and crashes may share their name, and differ only in their text or their place.
     let misfit = |found: &&Found<'_>| match (found.violation, &found.incident.line) {
         (Some(violation), _) if !failure.is_called(&violation.anomaly) => 2,
         (Some(violation), _) => {
             u8::from(is_users_own(found.verdict) && !is_quoted(&violation.explanation))
         }
-        (None, Some(line)) if is_quoted(&line.text) => 0,
+        (None, Some(line)) if is_quoted(&line.text) => u8::from(!is_at(line)),
         (None, Some(_)) if found.incident.kind == Kind::Crash => 2,
         (None, _) => 1,
     };

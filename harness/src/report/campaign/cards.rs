@@ -76,7 +76,7 @@ fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> String
         "pending"
     };
 
-    let mut title = finding.symptom().title();
+    let mut title = finding.title();
     let own_runs = summary
         .runs
         .iter()

@@ -36,7 +36,7 @@ impl<'a> Header<'a> {
             .filter(|finding| summary.fails(finding))
             .collect();
         if let [gravest, others @ ..] = failing.as_slice() {
-            let mut title = excerpt(&gravest.symptom().title(), LONGEST_TITLE);
+            let mut title = excerpt(&gravest.title(), LONGEST_TITLE);
             if !others.is_empty() {
                 title += &format!(", and {}", counted(others.len(), "more finding"));
             }

@@ -1,6 +1,7 @@
 //! Which anomalies show a lost write. Each workload has its own kinds for what clients see of one.
 
 use checker::AnomalyKind;
+use checker::isolation::Model;
 
 /// What an anomaly says about a lost write, the most direct first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -106,6 +107,24 @@ pub(super) fn canonical(kind: AnomalyKind) -> AnomalyKind {
         G2ItemProcess => G2ItemRealtime,
         other => other,
     }
+}
+
+/// Returns the mildest cycle that a model forbids. `None` if that has no anti-dependency.
+///
+/// Where reads leave the order of writes open, a check proves only that each order has such a cycle, or a worse one. The
+/// same bug gives the cycle itself in a workload that shows the order.
+pub(super) fn mildest_cycle(model: Model) -> Option<AnomalyKind> {
+    let forbidding = [
+        ("strong-session-serializable", AnomalyKind::G2ItemRealtime),
+        ("repeatable-read", AnomalyKind::G2Item),
+        ("strong-session-snapshot-isolation", AnomalyKind::GNonadjacentRealtime),
+        ("snapshot-isolation", AnomalyKind::GNonadjacent),
+        ("consistent-view", AnomalyKind::GSingle),
+    ];
+
+    let is_implied = |name: &str| name.parse().is_ok_and(|weaker| model.implies(weaker));
+    let (_, kind) = forbidding.into_iter().find(|(name, _)| is_implied(name))?;
+    Some(kind)
 }
 
 /// Returns true if the anomaly with this name says that an acknowledged write is gone.

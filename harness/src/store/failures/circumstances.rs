@@ -49,6 +49,9 @@ pub struct Circumstances {
     /// Patterns of the files from which power losses took something.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub damaged_files: Vec<String>,
+    /// The same of the other nodes, for a crash or a hang. No entry sees them, but an experiment may show that one matters.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub damaged_elsewhere: Vec<String>,
 }
 
 impl Circumstances {
@@ -72,6 +75,11 @@ impl Circumstances {
             );
         }
 
+        // Under this control, a fault of that name only kills.
+        if run.plan.stimulus.milder.keeps_unsynced {
+            faults.remove(&Harm::PowerLoss.to_string());
+        }
+
         let path = Path::new(&run.plan.target.system);
         let extension = path.extension().and_then(|extension| extension.to_str());
         Circumstances {
@@ -88,6 +96,7 @@ impl Circumstances {
             faults,
             effective,
             damaged_files: damaged_files(run, &Scope::WHOLE_RUN),
+            damaged_elsewhere: Vec::new(),
             clues: run
                 .ending
                 .map(|ending| ending.clues.clone())
@@ -110,8 +119,16 @@ impl Circumstances {
 
         let inside = damaged_files(run, scope);
         let all = damaged_files(run, &Scope::WHOLE_RUN);
-        self.damaged_files
-            .retain(|file| inside.contains(file) || !all.contains(file));
+        let is_outside = |file: &mut String| !inside.contains(file) && all.contains(file);
+        self.damaged_elsewhere.extend(self.damaged_files.extract_if(.., is_outside));
+
+        let earlier = damaged_files(run, &scope.of_all_nodes());
+        self.damaged_elsewhere.retain(|file| earlier.contains(file));
+    }
+
+    /// Returns the patterns of the files that any node lost changes to before the failure, its own node's first.
+    pub fn suspected_files(&self) -> Vec<String> {
+        [&self.damaged_files[..], &self.damaged_elsewhere].concat()
     }
 
     /// Returns the name of the system with its variant: `mydb:unsafe`.

@@ -33,6 +33,8 @@ pub struct Entry {
     nodes: Option<Range>,
     /// Faults of which one must have acted, whatever others did.
     needs: Option<BTreeSet<String>>,
+    /// Faults of which none may have acted.
+    unless: BTreeSet<String>,
     /// Faults of which one must have had an effect, and no other.
     faults: Option<BTreeSet<String>>,
     /// Clues of the system file that the logs must all have.
@@ -102,6 +104,7 @@ impl Entry {
                 .as_ref()
                 .is_some_and(|range| !range.contains(&size.to_string()))
         };
+        let is_culprit = |damaged: &&String| self.files.iter().any(|file| names_file(file, damaged));
 
         Needs {
             nodes: seen
@@ -112,7 +115,7 @@ impl Entry {
                 .clone()
                 .or(self.faults.clone())
                 .unwrap_or_default(),
-            files: BTreeSet::new(),
+            files: seen.damaged_files.iter().filter(is_culprit).cloned().collect(),
         }
     }
 
@@ -176,6 +179,7 @@ impl Entry {
         self.needs
             .as_ref()
             .is_none_or(|needs| !needs.is_disjoint(&run.faults))
+            && self.unless.is_disjoint(&run.faults)
             && self.faults.as_ref().is_none_or(has_only)
     }
 
@@ -214,6 +218,8 @@ impl Entry {
             Some("this entry names no failure: add class or check")
         } else if self.needs.as_ref().is_some_and(BTreeSet::is_empty) {
             Some("needs is empty: name the faults that can cause this failure, or drop it")
+        } else if (self.needs.as_ref()).is_some_and(|needs| needs.is_subset(&self.unless)) {
+            Some("unless has all the faults of needs, so this entry can never match: drop one of them")
         } else if self
             .files
             .iter()

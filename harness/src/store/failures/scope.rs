@@ -89,6 +89,11 @@ impl Scope {
         })
     }
 
+    /// Returns the same time in the whole cluster.
+    pub(super) fn of_all_nodes(&self) -> Scope {
+        Scope::until(self.until_ns)
+    }
+
     fn has_node(&self, node: &str) -> bool {
         self.nodes.as_ref().is_none_or(|nodes| nodes.contains(node))
     }

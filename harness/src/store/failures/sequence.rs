@@ -33,9 +33,4 @@ impl RunFailure {
             && self.symptom.class == Class::Anomaly
             && Loss::shown_by(AnomalyKind::named(&self.symptom.key)) != Loss::Impossible
     }
-
-    /// TEMPORARY
-    pub fn former_symptom(&self) -> Option<&super::Symptom> {
-        None
-    }
 }

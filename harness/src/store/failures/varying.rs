@@ -4,12 +4,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::store::failures::detection::IN_PLACE;
 use crate::store::failures::{Class, RunFailure, Witness};
 
 /// Stands between the messages of a key.
 const BETWEEN_MESSAGES: &str = "; ";
-/// Stands before the functions in which a node has failed.
-const BEFORE_PLACE: &str = ", in ";
 /// Signs after which even the only other word of a message is a name: `KeyError: 'apple'`.
 const BEFORE_NAME: [char; 4] = ['\'', '"', '`', '='];
 
@@ -60,7 +59,7 @@ impl KeyPattern {
         let mut heads = names.iter().map(|name| format!("{name}: "));
         let head = heads.find(|head| key.starts_with(head)).unwrap_or_default();
         let rest = &key[head.len()..];
-        let place_at = rest.rfind(BEFORE_PLACE).filter(|_| has_place);
+        let place_at = rest.rfind(IN_PLACE).filter(|_| has_place);
         let (text, place) = rest.split_at(place_at.unwrap_or(rest.len()));
 
         Some(KeyPattern {
@@ -68,6 +67,12 @@ impl KeyPattern {
             messages: text.split(BETWEEN_MESSAGES).map(Message::exact).collect(),
             place: place.into(),
         })
+    }
+
+    /// Returns true if a single word of data could be all that two keys differ in.
+    pub(super) fn differ_in_one_word(left: &str, right: &str) -> bool {
+        let joined = Message::exact(left).join(&Message::exact(right));
+        joined.is_some_and(|joined| joined.is_telling(1))
     }
 
     /// Returns true if it describes this key.

@@ -10,8 +10,11 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use checker::AnomalyKind;
+use checker::isolation::Model;
+
 use crate::store::failures::detection::{IN_PLACE, Source, with_cause};
-use crate::store::failures::{Class, Detection, Records, Report, Symptom};
+use crate::store::failures::{Class, Detection, KeyPattern, Records, Report, Symptom, anomalies};
 
 /// Most occurrences of a failure that keep their lines. No entry with a pattern excuses a further one.
 const MOST_REPORTS: usize = 100;
@@ -28,6 +31,7 @@ pub(super) fn group(
     name_services(detections, run);
     limit_causes(detections);
     losses::join(detections, run);
+    name_cycles(detections, run);
 
     // A cause may be a consequence itself, so it must have its final symptom before others take that over.
     detections.sort_by_key(|detection| {
@@ -111,6 +115,20 @@ fn unnumbered(name: &str) -> &str {
     name.trim_end_matches(|letter: char| !letter.is_alphabetic())
 }
 
+/// Gives a proof that no order of writes is allowed the symptom of the cycle that it stands for.
+fn name_cycles(detections: &mut [Detection], run: Records<'_>) {
+    let model = run.plan.terms().promise.unwrap_or(Model::STRICT_SERIALIZABLE);
+    let Some(cycle) = anomalies::mildest_cycle(model) else {
+        return;
+    };
+
+    let unnamed = Symptom::new(Class::Anomaly, AnomalyKind::NoWriteOrder);
+    for detection in detections.iter_mut().filter(|detection| detection.symptom == unnamed) {
+        detection.report.former_symptom = Some(unnamed.clone());
+        detection.symptom = Symptom::new(Class::Anomaly, cycle);
+    }
+}
+
 fn limit_causes(detections: &mut [Detection]) {
     let mut causes: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for detection in detections {
@@ -124,7 +142,10 @@ fn limit_causes(detections: &mut [Detection]) {
         if keys.len() < MOST_CAUSES {
             keys.insert(detection.symptom.key.clone());
         } else if !keys.contains(&detection.symptom.key) {
-            detection.symptom.key = with_cause(name, "further causes");
+            // So many keys that differ in one word have one cause, and the entry for it must cover them all.
+            let key = &detection.symptom.key;
+            let twin = keys.iter().find(|known| KeyPattern::differ_in_one_word(known, key));
+            detection.symptom.key = twin.cloned().unwrap_or_else(|| with_cause(name, "further causes"));
         }
     }
 }
