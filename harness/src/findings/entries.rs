@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 use crate::findings::summary::Summary;
-use crate::store::failures::{Entry, Offer, RunFailure, is_same_file};
+use crate::store::culprits;
+use crate::store::failures::{Entry, Offer, RunFailure};
 
 /// Most narrower entries that are offered for one entry.
 const MOST_NARROWER: usize = 10;
@@ -109,8 +110,11 @@ impl<'a> Summary<'a> {
         }
 
         // Another server of the node may have lost its own copy of a culprit.
-        let is_culprit = |lost: &&String| needs.files.iter().any(|file| is_same_file(file, lost));
-        let copies = Vec::from_iter(runs().flat_map(|run| &run.damaged_files).filter(is_culprit).cloned());
+        let is_copy = |lost: &&String| {
+            let any = |relates: fn(&str, &str) -> bool| needs.files.iter().any(|file| relates(file, lost));
+            any(culprits::is_same_kind) && !any(culprits::covers)
+        };
+        let copies = Vec::from_iter(runs().flat_map(|run| &run.damaged_files).filter(is_copy).cloned());
         needs.files.extend(copies);
 
         let offer = Offer {

@@ -12,7 +12,8 @@ use crate::findings::control::{Claim, Control};
 use crate::findings::experiment::{Answer, Case};
 use crate::findings::rate::{CHANCE, Rate};
 use crate::findings::suspects::{Step, Suspects};
-use crate::store::failures::{Class, is_same_file};
+use crate::store::culprits;
+use crate::store::failures::{Class, RunFailure};
 use crate::store::inspection::Inspection;
 use crate::store::plan::{Plan, Spared, Stimulus};
 
@@ -99,6 +100,12 @@ pub struct Inquiry {
     trials: u32,
     /// Sets of files. The loss of each set is enough.
     sets: Vec<Vec<String>>,
+    /// Key on which the latest failure showed. The culprit may be named after it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    key: Option<String>,
+    /// Patterns of the files that a set with any key was found by.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    keyed_files: Vec<String>,
     /// Failures with all these sets spared, once that is a proof.
     spared: Option<Rate>,
     /// Trials that failed although some sets were spared. Each shows the bug of another set on its own.
@@ -150,6 +157,8 @@ impl Inquiry {
             stage: Stage::Cure,
             trials: 0,
             sets: Vec::new(),
+            key: key_of(failure),
+            keyed_files: Vec::new(),
             spared: None,
             witnesses: Vec::new(),
             others: Vec::new(),
@@ -209,6 +218,7 @@ impl Inquiry {
         let lost = lost.as_ref();
         let is_cured = lost.is_none() && self.baseline.chance_of(case.rate.tries) < CHANCE;
         self.trials += 1;
+        self.key = case.failure.as_ref().and_then(key_of).or(self.key.take());
 
         match self.stage {
             Stage::Cure | Stage::Review(_) if lost.is_some() => self.witnesses.push(case.clone()),
@@ -300,7 +310,7 @@ impl Inquiry {
     pub(super) fn parts(&self) -> Vec<(Inquiry, Case)> {
         let are_alike = |left: &[String], right: &[String]| {
             left.iter()
-                .all(|file| right.iter().any(|other| is_same_file(file, other)))
+                .all(|file| right.iter().any(|other| culprits::is_same_kind(file, other)))
         };
 
         let mut kinds: Vec<Vec<Vec<String>>> = Vec::new();
@@ -364,7 +374,8 @@ impl Inquiry {
     fn search(&mut self, suspects: Suspects) {
         self.stage = match suspects.step() {
             Step::Found(files) => {
-                self.sets.push(files);
+                let set = Vec::from_iter(files.into_iter().map(|file| self.for_any_key(file)));
+                self.sets.push(set);
                 Stage::Cure
             }
             Step::Probe(_) | Step::Prove(_) if self.trials < MOST_TRIALS => Stage::Search(suspects),
@@ -373,6 +384,16 @@ impl Inquiry {
                 Stage::Ended
             }
         };
+    }
+
+    /// One missing sync hits the files of all keys, whichever of them this workload happened to lose.
+    fn for_any_key(&mut self, file: String) -> String {
+        let Some(wider) = self.key.as_ref().and_then(|key| culprits::for_any_key(&file, key)) else {
+            return file;
+        };
+
+        self.keyed_files.push(file);
+        wider
     }
 
     /// The last set needs no review, because the failure came without sparing it.
@@ -388,9 +409,17 @@ impl Inquiry {
         if self.sets.is_empty() {
             files_of_crash_points(&self.plan.stimulus)
         } else {
-            self.sets.concat()
+            let files = self.sets.concat();
+            let is_own = |keyed: &&String| files.iter().any(|file| culprits::covers(file, keyed));
+            let keyed = Vec::from_iter(self.keyed_files.iter().filter(is_own).cloned());
+
+            [files, keyed].concat()
         }
     }
+}
+
+fn key_of(failure: &RunFailure) -> Option<String> {
+    failure.account.as_ref()?.incident.key.clone()
 }
 
 fn files_of_crash_points(stimulus: &Stimulus) -> Vec<String> {

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::findings::{Finding, Gap, Inspected, RootCause};
 use crate::report::html::{self, Html, Table};
+use crate::store::culprits;
 use crate::store::inspection::{
     CrashCalls, DATA, Damage, LARGEST_PROOF_MIB, NoProof, PROOF, Proof, SCRIPT,
 };
@@ -139,11 +140,14 @@ pub fn json(finding: &Finding) -> Value {
     let crash = inspection.and_then(|inspection| inspection.crash.as_ref());
     let proof = inspection.and_then(|inspection| inspection.proof.as_ref()?.as_ref().ok());
 
+    let globs = |set: &Vec<String>| Vec::from_iter(set.iter().map(|file| culprits::glob(file)));
+    let sets = Vec::from_iter(cause.sets.iter().map(globs));
+
     json!({
-        "files": cause.sets.concat(),
+        "files": sets.concat(),
         "spared": cause.spared,
         "functions": crash.map(functions).unwrap_or_default(),
-        "sets": cause.sets,
+        "sets": sets,
         "calls": crash.map(|crash| &crash.calls[..]).unwrap_or_default(),
         "proof": proof.map(|proof| json!({"directory": PROOF, "error": proof.error, "damage": proof.damage})),
     })

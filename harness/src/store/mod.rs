@@ -9,6 +9,7 @@ pub mod calls;
 pub mod campaign;
 pub mod cause;
 pub mod client_load;
+pub mod culprits;
 pub mod exercise;
 pub mod failures;
 pub mod fault_spec;

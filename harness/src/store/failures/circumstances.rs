@@ -13,7 +13,7 @@ use crate::store::injection::Injection;
 use crate::store::observation::{Harm, Observation};
 use crate::store::plan::Plan;
 use crate::store::verdict::Figures;
-use crate::store::{load, upgrade};
+use crate::store::{culprits, load, upgrade};
 
 /// This fault stops a node for milliseconds at a time, which nobody would call a pause.
 const SLOW_CPU: &str = "slow-cpu";
@@ -301,7 +301,7 @@ impl Needs {
         let has_nodes = self.nodes.is_none() || self.nodes == circumstances.nodes;
         let has_fault = self.faults.is_empty() || !self.faults.is_disjoint(&circumstances.faults);
 
-        let is_culprit = |lost: &String| self.files.iter().any(|file| is_same_file(file, lost));
+        let is_culprit = |lost: &String| self.files.iter().any(|file| culprits::is_same_kind(file, lost));
         let has_loss = self.files.is_empty() || circumstances.damaged_files.iter().any(is_culprit);
 
         has_nodes && has_fault && has_loss
@@ -329,10 +329,4 @@ impl Needs {
         self.faults.extend(other.faults.iter().cloned());
         self.files.extend(other.files.iter().cloned());
     }
-}
-
-/// Returns true if two patterns are those of one kind of file. Each server or shard of a node may have its own `nodes.conf`.
-pub fn is_same_file(left: &str, right: &str) -> bool {
-    let name = |pattern: &str| pattern.rsplit('/').next().unwrap_or_default().to_owned();
-    left == right || name(left) == name(right) && name(left).starts_with(char::is_alphabetic)
 }

@@ -43,7 +43,7 @@ use crate::store::run_end::RunEnd;
 use crate::store::verdict::{Figures, VerdictFile};
 
 pub use anomalies::is_lost_write;
-pub use circumstances::{Circumstances, Needs, is_same_file};
+pub use circumstances::{Circumstances, Needs};
 pub use detection::Detection;
 pub use entry::Entry;
 pub use known::Known;

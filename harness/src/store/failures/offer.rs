@@ -5,6 +5,7 @@ use std::fmt;
 
 use checker::terminal;
 
+use crate::store::culprits;
 use crate::store::failures::{Class, KeyPattern, Needs, RunFailure};
 
 /// An entry that makes a failure known.
@@ -54,8 +55,11 @@ impl fmt::Display for Offer<'_> {
         };
         let clues = list(&circumstances.clues).filter(|_| !quotes_cause(failure));
 
+        let mut files = BTreeSet::from_iter(needs.files.iter().map(|file| culprits::glob(file)));
+        files.remove("*");
+
         let says_little = !quotes_cause(failure) || has_only_status(failure);
-        let is_broad = says_little && needs.files.is_empty() && clues.is_none();
+        let is_broad = says_little && files.is_empty() && clues.is_none();
 
         // A version that changes with each build would make the failure new each night, so the user decides.
         let versions = circumstances
@@ -78,7 +82,7 @@ impl fmt::Display for Offer<'_> {
             ("nodes", needs.nodes.map(|nodes| nodes.to_string())),
             ("needs", list(faults)),
             ("unless", list(&self.unless)),
-            ("files", list(&needs.files)),
+            ("files", list(&files)),
             ("clues", clues),
             ("reason", Some(quoted(self.reason))),
         ];
