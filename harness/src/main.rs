@@ -34,6 +34,8 @@ const SYSTEM_FILES: build::Carried = system_files![
     "cockroachdb.toml",
     "etcd.toml",
     "galera.toml",
+    "garage.toml",
+    "minio.toml",
     "mongodb-sharded.toml",
     "mongodb.toml",
     "mysql-group.toml",

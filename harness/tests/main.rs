@@ -18,6 +18,8 @@ mod messages;
 mod pages;
 mod programs;
 mod released;
+mod s3;
+mod sealed_store;
 mod series;
 mod services;
 mod shipped;

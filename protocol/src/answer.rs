@@ -13,6 +13,9 @@ pub const FIELDS: &[&[&str]] = &[
     &["disk_full", "voters", "learners", "settled", "ids"],
 ];
 
+/// Value of a read that found bytes which no single write has stored, such as parts of two objects. No workload writes it.
+pub const TORN: i64 = -999_999_999_999;
+
 /// Answer of the database.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer {

@@ -39,7 +39,7 @@ mod driver;
 mod greeting;
 mod request;
 
-pub use answer::{Answer, FIELDS, Failure, to_json};
+pub use answer::{Answer, FIELDS, Failure, TORN, to_json};
 pub use driver::{Driver, WRONG_SETTINGS, serve};
 pub use greeting::{Greeting, PROTOCOL};
 pub use request::{Act, Compare, Compared, Effect, Lease, Operation, Request, Step};

@@ -28,6 +28,8 @@ pub enum Request {
     Acquire { key: String, holder: i64, ttl_ms: u64 },
     Renew { key: String, holder: i64 },
     Release { key: String, holder: i64 },
+    Add { key: String, value: i64 },
+    List { key: String },
     Setup,
     Status,
     Members,
@@ -37,7 +39,11 @@ impl Request {
     /// Returns true if the request changes nothing.
     pub fn only_reads(&self) -> bool {
         match self {
-            Self::Read { .. } | Self::Watch { .. } | Self::Status | Self::Members => true,
+            Self::Read { .. }
+            | Self::List { .. }
+            | Self::Watch { .. }
+            | Self::Status
+            | Self::Members => true,
             Self::Txn { steps } => steps.iter().all(|step| step.0 == Act::R),
             Self::ConditionalTxn { then, r#else, .. } => {
                 then.iter().chain(r#else).all(|one| one.0 == Effect::Get)

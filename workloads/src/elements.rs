@@ -6,6 +6,7 @@ use checker::{AnomalyKind, Checker, History, Involved, Outcome, Valid, Verdict, 
 use serde_json::{Value, json};
 use smol_str::SmolStr;
 
+use crate::allowances::Reads;
 use crate::violation::violation;
 
 /// Checker for sets that only grow. The operations are transactions with the steps `append`, which
@@ -13,6 +14,8 @@ use crate::violation::violation;
 pub(crate) struct Elements {
     /// True if a stale read is no violation.
     pub(crate) may_be_old: bool,
+    /// Says from when on a read must have an element.
+    pub(crate) reads: Reads,
 }
 
 /// Maximum number of violations that the verdict explains.
@@ -133,7 +136,7 @@ pub(crate) fn stories(history: &History) -> BTreeMap<SmolStr, Story> {
 impl Story {
     /// Returns one proof for each wrong element and kind of mistake. O(elements of all reads, and
     /// reads times elements of the set).
-    pub(crate) fn wrong(&self) -> Vec<Proof> {
+    pub(crate) fn wrong(&self, promise: Reads) -> Vec<Proof> {
         let mut found: BTreeMap<(Wrong, i64), Proof> = BTreeMap::new();
         let mut add = |wrong, element, read: &Read, before, after| {
             found.entry((wrong, element)).or_insert(Proof {
@@ -169,7 +172,8 @@ impl Story {
         }
         for (element, addition) in &self.additions {
             let seen = first.get(element);
-            let known = [addition.acknowledged, seen.map(|read| read.ended)];
+            let binding = seen.filter(|_| promise.is_linearizable());
+            let known = [addition.acknowledged, binding.map(|read| read.ended)];
             let Some(known) = known.into_iter().flatten().min() else {
                 continue;
             };
@@ -246,7 +250,7 @@ impl Checker for Elements {
         let mut invisible = Vec::new();
         let (mut acknowledged, mut unread, mut reads) = (0, 0, 0);
         for (key, story) in &stories {
-            let wrong = story.wrong().into_iter();
+            let wrong = story.wrong(self.reads).into_iter();
             let wrong = wrong.filter(|proof| !self.may_be_old || !story.may_be_lag(proof));
             proofs.extend(wrong.map(|proof| (proof, key)));
             invisible.extend(story.invisible(history));
@@ -394,7 +398,7 @@ mod tests {
     }
 
     /// Returns what is wrong, straight from the definitions.
-    fn defined(story: &Story) -> BTreeSet<(Wrong, i64)> {
+    fn defined(story: &Story, promise: Reads) -> BTreeSet<(Wrong, i64)> {
         let mut wrong = BTreeSet::new();
         for element in 0..4 {
             let addition = story.additions.get(&element);
@@ -412,7 +416,8 @@ mod tests {
                 let mut with = story.reads.iter().filter(has);
                 let was_seen = with.any(|other| other.ended < read.began);
                 let acknowledged = addition.and_then(|added| added.acknowledged);
-                let is_due = was_seen || acknowledged.is_some_and(|event| event < read.began);
+                let is_due = was_seen && promise.is_linearizable()
+                    || acknowledged.is_some_and(|event| event < read.began);
                 if count > 0 || !is_due || addition.is_none() {
                     continue;
                 }
@@ -434,11 +439,12 @@ mod tests {
     fn the_judge_finds_what_the_definitions_say() {
         let mut rng = StdRng::seed_from_u64(1);
         let mut all = BTreeSet::new();
-        for _ in 0..20_000 {
+        for round in 0..20_000 {
+            let promise = [Reads::Linearizable, Reads::ReadAfterWrite][round % 2];
             let story = random(&mut rng);
-            let found = story.wrong().into_iter();
+            let found = story.wrong(promise).into_iter();
             let found: BTreeSet<_> = found.map(|proof| (proof.wrong, proof.element)).collect();
-            assert_eq!(found, defined(&story));
+            assert_eq!(found, defined(&story, promise));
             all.extend(found.into_iter().map(|(wrong, _)| wrong));
         }
         assert_eq!(all, Wrong::ALL.into(), "every mistake must occur");

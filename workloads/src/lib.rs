@@ -66,6 +66,15 @@ pub trait Workload: Sync {
     fn about(&self) -> &'static str;
     /// Returns the verbs that a database must support. [`Op::verb`] names that of each operation.
     fn verbs(&self) -> &'static [&'static str];
+    /// Returns the verbs that it needs of a certain client. They differ from [`Workload::verbs`] if others do as well.
+    fn verbs_for(&self, _speaks: &dyn Fn(&str) -> bool) -> &'static [&'static str] {
+        self.verbs()
+    }
+    /// Returns the first verb that it needs and a client lacks.
+    fn lacked_verb(&self, speaks: &dyn Fn(&str) -> bool) -> Option<&'static str> {
+        let mut needed = self.verbs_for(speaks).iter().copied();
+        needed.find(|verb| !speaks(verb))
+    }
     /// Returns the number of successful operations below which a verdict means nothing.
     fn least(&self) -> u64 {
         100
@@ -128,7 +137,7 @@ macro_rules! follows_load {
 use follows_load;
 
 /// All verbs that a workload can need. The client protocol has the same names.
-pub const VERBS: [&str; 15] = [
+pub const VERBS: [&str; 17] = [
     "read",
     "write",
     "cas",
@@ -144,6 +153,8 @@ pub const VERBS: [&str; 15] = [
     "acquire",
     "renew",
     "release",
+    "add",
+    "list",
 ];
 
 /// All workloads.

@@ -39,10 +39,10 @@ const FEWEST_PARTS: usize = 3;
 /// Returns the parts of a run. All workloads at once would leave too few clients for each, so the seed chooses among
 /// those that are not [`ALWAYS`] there.
 fn parts(settings: &Load) -> Vec<(&'static dyn Workload, Load)> {
-    let speaks = |verb: &&str| settings.speaks(verb);
+    let speaks = |verb: &str| settings.speaks(verb);
     let possible = (0..)
         .zip(all())
-        .filter(|(_, part)| part.verbs().iter().all(&speaks));
+        .filter(|(_, part)| part.lacked_verb(&speaks).is_none());
     let (mut chosen, mut others): (Vec<_>, Vec<_>) =
         possible.partition(|(_, part)| ALWAYS.contains(&part.name()));
 

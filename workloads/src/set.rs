@@ -5,6 +5,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use smol_str::{SmolStr, format_smolstr};
 
+use crate::allowances::{self, Allowances, Reads};
 use crate::draw::{self, Keys};
 use crate::elements::Elements;
 use crate::generator::{Context, Generator, Next, Once, Request};
@@ -16,6 +17,9 @@ use crate::{Load, Terms, Workload};
 /// Nothing is ever overwritten, so a database that loses a write shows it until the end. Sets that
 /// are full are still read, because databases also lose what nobody has touched for a while.
 pub struct Set;
+
+/// Verbs that do for a client without transactions. Each transaction of this workload has one step.
+const SET_VERBS: [&str; 2] = ["add", "list"];
 
 /// Number of elements after which clients begin a new set. Each read returns the whole set.
 const LARGEST: u32 = 100;
@@ -40,6 +44,14 @@ impl Workload for Set {
 
     fn verbs(&self) -> &'static [&'static str] {
         &["txn"]
+    }
+
+    fn verbs_for(&self, speaks: &dyn Fn(&str) -> bool) -> &'static [&'static str] {
+        if !speaks("txn") && SET_VERBS.iter().any(|verb| speaks(verb)) {
+            &SET_VERBS
+        } else {
+            self.verbs()
+        }
     }
 
     fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
@@ -78,7 +90,17 @@ impl Workload for Set {
     fn checkers_under(&self, terms: &Terms) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Elements {
             may_be_old: terms.may_be_old,
+            reads: Reads::Linearizable,
         })]
+    }
+
+    fn checkers_allowing(&self, terms: &Terms, allowances: &Allowances) -> Vec<Box<dyn Checker>> {
+        // The check needs all reads to tell a lost element from a late one, so it applies this promise itself.
+        let elements = Elements {
+            may_be_old: terms.may_be_old,
+            reads: allowances.reads,
+        };
+        allowances::lenient(vec![Box::new(elements)], self, allowances)
     }
 }
 

@@ -7,6 +7,7 @@ mod leases;
 mod lost_writes;
 mod memory;
 mod native;
+mod read_after_write;
 mod side_by_side;
 
 /// Returns `full` if `FULL_SIZE` is set, as in the nightly.

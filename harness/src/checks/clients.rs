@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use checker::availability::Availability;
-use checker::{Checker, History, Valid, Verdict};
+use checker::{Checker, History, Involved, Valid, Verdict};
 
 use crate::checks::{Input, MAX_BUDGET, catalogue, failed_operations, kept};
 use crate::util::counts::counted;
@@ -17,7 +17,20 @@ pub(super) fn workload(input: &Input<'_>) -> Vec<Verdict> {
         verdicts.push(input.losses.adjust(with_budget_hint(verdict, budget)));
     }
     kept::name_old_values(&mut verdicts, input);
+    verdicts.iter_mut().for_each(explain_torn_values);
     verdicts
+}
+
+/// Says what the number means with which a client reports damaged bytes.
+fn explain_torn_values(verdict: &mut Verdict) {
+    let torn = serde_json::json!(protocol::TORN);
+    let is_torn = |read: &Involved| read.value == torn || read.current.as_ref() == Some(&torn);
+
+    for violation in &mut verdict.violations {
+        if violation.operations.iter().any(is_torn) {
+            violation.explanation += " This number stands for a torn or mixed object: nodes/clients.log says what the client found.";
+        }
+    }
 }
 
 pub(super) fn availability(input: &Input<'_>) -> [Verdict; 1] {

@@ -106,7 +106,11 @@ impl Input<'_> {
 
     /// Returns what the final reads show about the acknowledged writes.
     fn audit(&self) -> &Audit {
-        (self.audit).get_or_init(|| Ledger::of(&self.run.history).audit())
+        (self.audit).get_or_init(|| {
+            Ledger::allowing(self.allowances)
+                .with(&self.run.history)
+                .audit()
+        })
     }
 }
 

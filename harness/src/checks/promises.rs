@@ -16,21 +16,17 @@ pub(super) fn allowances(run: &StoredRun) -> Allowances {
     let promises = run.plan.promised();
     // No lock with a time limit can stop a holder that is paused.
     let expired_holders = !run.plan.contract.strict;
-    if !promises.allow_anomalies() {
+    if !promises.allow_anomalies_at_times() {
         return Allowances {
             expired_holders,
-            ..Allowances::default()
+            ..promises.allowances()
         };
     }
     let (began_ns, margin_ns) = (clients_ns(run)[0], nanos(promises.margin()));
     Allowances {
-        lost_writes: promises.lost_writes,
-        stale_reads: promises.stale_reads,
-        duplicates: promises.duplicates,
-        double_acks: promises.double_acks,
-        reordering: promises.reordering,
         expired_holders,
         failovers: failovers::of_run(run, began_ns, margin_ns),
+        ..promises.allowances()
     }
 }
 
@@ -71,13 +67,14 @@ pub(super) fn count(input: &Input<'_>) -> Option<Verdict> {
         .map(|one| [one.start, one.end].map(|ns| ns.clamp(first_ns, last_ns)))
         .collect();
     let covered_ns: u64 = failovers.iter().map(|[from, to]| to - from).sum();
-    clauses.push(match failovers.is_empty() {
-        true => "there was no failover".into(),
-        false => format!(
+    if !failovers.is_empty() {
+        clauses.push(format!(
             "failovers with their margins took {:.0} % of the time",
             100.0 * covered_ns as f64 / (last_ns - first_ns).max(1) as f64
-        ),
-    });
+        ));
+    } else if run.plan.promised().allow_anomalies_at_times() {
+        clauses.push("there was no failover".into());
+    }
     Some(Verdict {
         details: json!({ "allowed": allowed, "failovers_ns": failovers }),
         ..verdict(Valid::Yes, clauses.join("; "))

@@ -153,7 +153,7 @@ impl Capabilities {
     /// Returns the workloads whose verbs the clients speak.
     pub fn workloads(&self) -> impl Iterator<Item = &'static dyn Workload> {
         let all = workloads::WORKLOADS.iter().copied();
-        all.filter(|workload| workload.verbs().iter().all(|verb| self.speaks(verb)))
+        all.filter(|workload| workload.lacked_verb(&|verb| self.speaks(verb)).is_none())
     }
 }
 

@@ -118,6 +118,43 @@ pub fn request(op: &Op) -> Request {
     }
 }
 
+/// Returns the request for an operation on a set, if the client has no transactions.
+pub fn request_of_set(op: &Op, client: &Hello) -> Option<Request> {
+    let ReadWriteTxn(steps) = op else {
+        return None;
+    };
+    if client.verbs.iter().any(|verb| verb == "txn") {
+        return None;
+    }
+
+    match &steps[..] {
+        [Step::Read(key)] => Some(Request::List {
+            key: key.to_string(),
+        }),
+        [Step::Append(key, value)] => Some(Request::Add {
+            key: key.to_string(),
+            value: *value,
+        }),
+        _ => None,
+    }
+}
+
+/// Reads the answer to such a request. The history records it as a transaction of one step.
+pub fn reply_of_set(op: &Op, answer: &Value) -> Result<Reply, Error> {
+    let is_list = matches!(op, ReadWriteTxn(steps) if matches!(steps[..], [Step::Read(_)]));
+    if answer["type"] != "ok" {
+        return reply(op, answer);
+    }
+    if !is_list {
+        return Ok(ReadWriteReply(Vec::new()));
+    }
+
+    match Vec::<i64>::deserialize(&answer["value"]) {
+        Ok(elements) => Ok(ReadWriteReply(vec![Found::List(elements)])),
+        Err(_) => Err(Error::Indefinite(format!("an unexpected answer: {answer}"))),
+    }
+}
+
 /// Returns the revision of the value that an operation wrote or read. No value has the revision of a delete.
 pub fn revision(op: &Op, answer: &Value) -> Option<u64> {
     answer["revision"].as_u64().filter(|_| match op {

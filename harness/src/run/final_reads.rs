@@ -107,6 +107,7 @@ pub(super) fn may_be_stale(plan: &Plan) -> bool {
         || reads_replicas(plan)
         || !plan.promise().keeps()
         || plan.promised().lost_writes != When::Never
+        || !plan.promised().reads.is_linearizable()
 }
 
 fn reads_replicas(plan: &Plan) -> bool {

@@ -163,7 +163,8 @@ impl<'a> Phases<'a> {
         let mut supervisor = JoinSet::new();
         self.start_cluster(&mut supervisor).await?;
         let clients = self.start_clients().await?;
-        let ledger = Arc::new(Mutex::new(Ledger::default()));
+        let ledger = Ledger::allowing(&self.plan.promised().allowances());
+        let ledger = Arc::new(Mutex::new(ledger));
         let (nemesis, operator, is_certain) =
             self.break_it_while_clients_work(&clients, &ledger).await?;
         let mut ending = self.main_phase_ended();

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
-pub use workloads::allowances::When;
+use workloads::allowances::Allowances;
+pub use workloads::allowances::{Reads, When};
 
 use crate::network::layout::Service;
 use crate::util::time::Time;
@@ -28,6 +29,12 @@ pub struct Promises {
     pub lost_writes: When,
     /// When a read may return what was true earlier.
     pub stale_reads: When,
+    /// Guarantee for the reads of a key.
+    #[serde(skip_serializing_if = "Reads::is_linearizable")]
+    pub reads: Reads,
+    /// True if a write that was never acknowledged may stay on some replicas only.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub partial_writes: bool,
     /// When a queue may deliver a message again.
     pub duplicates: When,
     /// When two consumers may acknowledge a message that both got before either had done so.
@@ -101,6 +108,11 @@ impl Promises {
 
     /// Returns true if they allow an anomaly that clients can see.
     pub fn allow_anomalies(&self) -> bool {
+        self.allow_anomalies_at_times() || !self.reads.is_linearizable()
+    }
+
+    /// Returns true if a promise that names a time, such as `at-failover`, allows one.
+    pub fn allow_anomalies_at_times(&self) -> bool {
         [
             self.lost_writes,
             self.stale_reads,
@@ -108,6 +120,25 @@ impl Promises {
             self.double_acks,
             self.reordering,
         ] != [When::Never; 5]
+    }
+
+    /// Returns the anomalies that they allow, for a run without failovers.
+    pub fn allowances(&self) -> Allowances {
+        Allowances {
+            lost_writes: self.lost_writes,
+            stale_reads: self.stale_reads,
+            reads: self.reads,
+            partial_writes: self.partial_writes,
+            duplicates: self.duplicates,
+            double_acks: self.double_acks,
+            reordering: self.reordering,
+            ..Allowances::default()
+        }
+    }
+
+    /// Returns true if the database promises nothing once it loses unsynced writes. A kill must then keep those.
+    pub fn are_void_at_power_loss(&self) -> bool {
+        self.void_under.iter().any(|fault| fault == "power-loss")
     }
 
     /// Returns the margin of a failover.

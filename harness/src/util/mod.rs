@@ -6,6 +6,7 @@ pub mod counts;
 pub mod debug_log;
 pub mod excerpt;
 pub mod exit;
+pub mod headers;
 pub mod histogram;
 pub mod http_server;
 pub mod markdown;

@@ -25,6 +25,8 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const ACKNOWLEDGED: &str = "acknowledged";
 /// Files that both get each write with the switch `two-copies`, and never a sync.
 const COPIES: [&str; 2] = ["journal", "mirror"];
+/// File that each start creates with the switch `sealed`. The store serves only after somebody has removed it.
+const SEAL: &str = "seal";
 
 fn main() -> io::Result<()> {
     let program = env::args().next().unwrap_or_default();
@@ -104,6 +106,9 @@ impl Store {
         let data = variable("DATA");
         let mark = |start: usize| Path::new(&data).join(format!("start-{start}"));
         let restarts = (0..).take_while(|start| mark(*start).exists()).count();
+        if is_on("sealed") {
+            File::create(Path::new(&data).join(SEAL))?;
+        }
         File::create(mark(restarts))?;
         // This also saves a rename that a kill has left unsynced, before anybody reads it.
         File::open(&data)?.sync_all()?;
@@ -260,7 +265,11 @@ fn answer(mut stream: TcpStream, store: &Mutex<Store>, status: &str) -> io::Resu
 
     let key = head.split(' ').nth(1).unwrap_or_default().replace('/', "");
     // As in many servers, the health check does not notice a deadlock.
-    let result = if key == "status" {
+    let result = if is_on("sealed") && Path::new(&variable("DATA")).join(SEAL).exists() {
+        Err(io::ErrorKind::ResourceBusy.into())
+    } else if is_on("sealed") && !head.contains("x-token: let-me-in\r\n") {
+        Err(io::ErrorKind::PermissionDenied.into())
+    } else if key == "status" {
         Ok(status.into())
     } else if head.starts_with("PUT") {
         store

@@ -47,7 +47,7 @@ impl Excuses<'_> {
             let may_be_stale = match self.each[number] {
                 Excuse::StaleSince(_) => true,
                 Excuse::Void => self.allowances.stale_reads != When::Never,
-                Excuse::None | Excuse::MayBeLost => false,
+                Excuse::None | Excuse::MayBeLost | Excuse::Regular => false,
             };
             stale += usize::from(kept && may_be_stale);
             unaware += usize::from(may_be_lost && !kept);
@@ -68,9 +68,15 @@ impl Excuses<'_> {
             ),
             ("stale reads", stale, "stale_reads", staleness),
         ];
+        let inversions = (!self.allowances.reads.is_linearizable()).then(|| Allowed {
+            what: "reads of an older value than an earlier read".into(),
+            count: self.regular.inversions,
+            promise: "reads = \"read-after-write\"".into(),
+        });
         (counts.into_iter())
             .filter(|(.., when)| *when != When::Never)
             .map(|(what, count, field, when)| Allowed::new(what, count, field, when))
+            .chain(inversions)
             .collect()
     }
 

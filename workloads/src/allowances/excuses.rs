@@ -10,6 +10,7 @@ use checker::{History, Kind, Operation, Outcome};
 use serde_json::Value;
 use smol_str::SmolStr;
 
+use super::regular::RegularReads;
 use super::{Allowances, When};
 use crate::ledger::Effect;
 use crate::ledger::access::{self, Route};
@@ -25,6 +26,8 @@ pub(super) enum Excuse {
     Void,
     /// It may show any state since this time, in nanoseconds.
     StaleSince(u64),
+    /// It is a read that keeps the promise read-after-write, or has no reply. It need not agree with other reads.
+    Regular,
 }
 
 /// What an operation wrote and saw.
@@ -85,6 +88,8 @@ pub struct Excuses<'a> {
     pub(super) erasable: HashSet<SmolStr>,
     /// For each operation, the failover that it may not have survived.
     pub(super) unsettled: Vec<Option<usize>>,
+    /// Empty unless the database promises only read-after-write.
+    pub(super) regular: RegularReads,
     /// The excuse of each operation.
     pub(super) each: Vec<Excuse>,
 }
@@ -98,8 +103,13 @@ impl<'a> Excuses<'a> {
             writers: HashMap::new(),
             erasable: HashSet::new(),
             unsettled: Vec::new(),
+            regular: RegularReads::default(),
             each: Vec::new(),
         };
+        if !allowances.reads.is_linearizable() {
+            excuses.regular = RegularReads::of(history);
+        }
+
         let all = 0..history.operations().len();
         let mut last_reads = HashMap::new();
         for (number, operation) in history.operations().iter().enumerate() {
@@ -183,6 +193,14 @@ impl<'a> Excuses<'a> {
 
     fn excuse(&self, number: usize) -> Excuse {
         let operation = &self.history.operations()[number];
+
+        // If only the failed reads stayed, the writes would look unchecked.
+        let is_failed_read =
+            operation.outcome != Outcome::Ok && self.history.verb(operation) == "read";
+        if self.regular.has(number) || is_failed_read && !self.allowances.reads.is_linearizable() {
+            return Excuse::Regular;
+        }
+
         let error = (operation.complete()).and_then(|end| self.history.columns().error(end));
         let is_reply = match operation.outcome {
             Outcome::Ok => true,

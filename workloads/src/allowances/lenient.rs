@@ -1,11 +1,13 @@
 //! Judges a history without what the allowances excuse.
 
+use checker::enough::Minimum;
 use checker::linearizable::Linearizable;
 use checker::{Checker, Event, History, Involved, Kind, Process, Valid, Verdict};
 use serde_json::json;
 
 use super::excuses::{Excuse, Excuses};
 use super::{Allowances, When};
+use crate::translate::{note, undecided};
 use crate::{Terms, Workload};
 
 /// An excused operation gets a client of its own, because its own client goes on meanwhile. The numbers of these
@@ -18,8 +20,18 @@ pub(crate) fn checkers(
     terms: &Terms,
     allowances: &Allowances,
 ) -> Vec<Box<dyn Checker>> {
-    let strict = workload.checkers_under(terms);
-    if [allowances.lost_writes, allowances.stale_reads] == [When::Never; 2] {
+    lenient(workload.checkers_under(terms), workload, allowances)
+}
+
+/// Lets the checkers of a workload overlook what these allowances excuse.
+pub(crate) fn lenient(
+    strict: Vec<Box<dyn Checker>>,
+    workload: &(impl Workload + ?Sized),
+    allowances: &Allowances,
+) -> Vec<Box<dyn Checker>> {
+    if [allowances.lost_writes, allowances.stale_reads] == [When::Never; 2]
+        && allowances.reads.is_linearizable()
+    {
         return strict;
     }
     // Clients that build a queue from registers go on behind a lost slot. That is no queue any more, but the database
@@ -69,6 +81,15 @@ impl Checker for Lenient {
             false => self.strict.check_with_budget(&rest, factor),
         };
         restore(&mut verdict, history, &origins);
+
+        // The rest has no regular reads, so only the whole history shows whether reads have checked the writes.
+        if verdict.valid == Valid::Yes
+            && excuses.each.contains(&Excuse::Regular)
+            && let Some(reason) = Minimum::default().lacking_in(history)
+        {
+            verdict = undecided(self.name(), &reason);
+        }
+
         let found = verdict.summary.split_once(": ");
         let (word, found) = found.unwrap_or(("Unknown", &verdict.summary));
         verdict.summary = format!("{word}: apart from what the promises allow, {found}");
@@ -87,6 +108,13 @@ fn rest(excuses: &Excuses<'_>) -> Option<(History, Vec<usize>)> {
     // Each event comes just before the original one at this position.
     let mut places: Vec<usize> = (0..events.len()).collect();
     for (operation, excuse) in history.operations().iter().zip(&excuses.each) {
+        if *excuse == Excuse::Regular {
+            for event in operation.complete().into_iter().chain([operation.invoke()]) {
+                events[event] = note(events[event].clone());
+            }
+            continue;
+        }
+
         let Some(end) = operation.complete().filter(|_| *excuse != Excuse::None) else {
             continue;
         };
@@ -98,7 +126,9 @@ fn rest(excuses: &Excuses<'_>) -> Option<(History, Vec<usize>)> {
         };
         match *excuse {
             Excuse::MayBeLost => events[end] = without_reply(Kind::Info),
-            Excuse::Void | Excuse::None => events[end] = without_reply(Kind::Fail),
+            Excuse::Void | Excuse::None | Excuse::Regular => {
+                events[end] = without_reply(Kind::Fail)
+            }
             Excuse::StaleSince(since_ns) => {
                 let is_earlier = |event: &Event| event.time.as_nanos() < since_ns.into();
                 places[invoke] = events[..invoke].partition_point(is_earlier);

@@ -13,10 +13,12 @@
 //! | | a read during that failover that saw such a write | absent from the history |
 //! | `stale_reads` | a read during a failover | invoked at the start of the failover |
 //! | | with `always`, any read | invoked at the start of the run |
+//! | `reads` | with `read-after-write`, a read that a regular register can give | absent from the history |
 
 mod count;
 mod excuses;
 mod lenient;
+mod regular;
 
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
@@ -24,7 +26,7 @@ use std::ops::{Range, RangeInclusive};
 use serde::{Deserialize, Serialize};
 
 pub use excuses::Excuses;
-pub(crate) use lenient::checkers;
+pub(crate) use lenient::{checkers, lenient};
 
 /// Times at which a database may show an anomaly.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -49,6 +51,24 @@ impl fmt::Display for When {
     }
 }
 
+/// Guarantee for the reads of a key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reads {
+    /// Once a read has found a write, all later reads find it or a newer one.
+    #[default]
+    Linearizable,
+    /// Once a write is acknowledged, all later reads find it or a newer one. Until then it may come and go.
+    ReadAfterWrite,
+}
+
+impl Reads {
+    /// Returns true for the strongest guarantee.
+    pub fn is_linearizable(&self) -> bool {
+        *self == Reads::Linearizable
+    }
+}
+
 /// Anomalies that one run may have. The default allows none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Allowances {
@@ -56,6 +76,10 @@ pub struct Allowances {
     pub lost_writes: When,
     /// When a read may return what was true earlier.
     pub stale_reads: When,
+    /// Guarantee for the reads of a key.
+    pub reads: Reads,
+    /// True if a write that was never acknowledged may stay on some replicas only.
+    pub partial_writes: bool,
     /// When a queue may deliver a message again.
     pub duplicates: When,
     /// When two consumers may acknowledge a message that both got before either had done so. `duplicates` allows that too.

@@ -49,6 +49,13 @@ impl Copies {
         }
     }
 
+    /// Leaves a node out of the comparison of a key, until its next answer.
+    pub(super) fn forget(&mut self, key: &str, node: u32) {
+        if let Some(answers) = self.keys.get_mut(key) {
+            answers.retain(|answer| answer.node != node);
+        }
+    }
+
     /// Returns the number of keys for which several nodes have answered.
     pub(super) fn compared(&self) -> usize {
         self.keys.values().filter(|all| all.len() > 1).count()

@@ -14,6 +14,7 @@ use checker::{Event, History, Kind, Process};
 use serde_json::Value;
 use smol_str::SmolStr;
 
+use crate::allowances::{Allowances, Reads as Guarantee};
 use crate::native_queue::Tally;
 use crate::op::Op;
 pub use access::Effect;
@@ -46,6 +47,9 @@ pub struct Ledger {
     writers: Writers,
     /// Nodes that answered final reads, as for `nodes`. A node may pass a read on.
     answering: Vec<SmolStr>,
+    /// As in [`Allowances`].
+    guarantee: Guarantee,
+    partial_writes: bool,
 }
 
 struct Key {
@@ -55,6 +59,8 @@ struct Key {
     writes: Vec<Write>,
     /// `None` until a final read gets an answer.
     reads: Option<Reads>,
+    /// True if a delete has an unknown outcome.
+    may_be_deleted: bool,
 }
 
 /// The answered final reads of a key.
@@ -118,9 +124,23 @@ pub struct Audit {
 impl Ledger {
     /// Returns the ledger of a whole history. O(size of the history).
     pub fn of(history: &History) -> Ledger {
-        let mut ledger = Ledger::default();
-        history.events().for_each(|event| ledger.record(&event));
-        ledger
+        Ledger::default().with(history)
+    }
+
+    /// Returns an empty ledger for a database with these allowances. Only those for unacknowledged writes count.
+    pub fn allowing(allowances: &Allowances) -> Ledger {
+        Ledger {
+            guarantee: allowances.reads,
+            partial_writes: allowances.partial_writes,
+            ..Ledger::default()
+        }
+    }
+
+    /// Takes all events of a history.
+    #[must_use]
+    pub fn with(mut self, history: &History) -> Ledger {
+        history.events().for_each(|event| self.record(&event));
+        self
     }
 
     /// Takes the next event of the run. Final reads must begin after all other operations have ended.
@@ -152,10 +172,10 @@ impl Ledger {
             self.copies.silent &= !node;
             for (key, found) in access::reads(&invocation, event) {
                 self.final_read(key, found, position(&invocation), [node, by]);
-                self.copies
-                    .read(key, found, node, [&invocation, event].map(position));
+                self.compare(key, found, node, [&invocation, event].map(position));
             }
-        } else if invocation.f == "read" {
+        } else if invocation.f == "read" && self.guarantee.is_linearizable() && !self.partial_writes
+        {
             // Reads in transactions do not count: at weak levels they see writes that commit later.
             self.read(event);
         }
@@ -170,10 +190,12 @@ impl Ledger {
                 // A queue has a key for each item, with two writes.
                 writes: Vec::with_capacity(2),
                 reads: None,
+                may_be_deleted: false,
             });
         }
         let (key, is_acknowledged) = (&mut self.keys[number], end.kind == Kind::Ok);
-        if !is_acknowledged && key.route == Route::Plain {
+        key.may_be_deleted |= !is_acknowledged && effect == Effect::Delete;
+        if !is_acknowledged && (key.route == Route::Plain || self.partial_writes) {
             let unseen = |value| ((number, value), key.writes.len());
             self.unseen.extend(effect.value().map(unseen));
         }
@@ -197,6 +219,27 @@ impl Ledger {
             && let Some(at) = self.unseen.remove(&seen)
         {
             self.keys[seen.0].writes[at].ended = position(end);
+        }
+    }
+
+    /// Compares a final read with those of the other nodes, apart from writes that may stay on some of them.
+    fn compare(&mut self, name: &str, found: &Value, node: u32, events: [u32; 2]) {
+        let Some(&number) = self.numbers.get(name).filter(|_| self.partial_writes) else {
+            return self.copies.read(name, found, node, events);
+        };
+        let is_partial = |value: &Value| match value.as_i64() {
+            Some(value) => self.unseen.contains_key(&(number, value)),
+            None => value.is_null() && self.keys[number].may_be_deleted,
+        };
+
+        match found {
+            Value::Array(elements) => {
+                let acknowledged = elements.iter().filter(|element| !is_partial(element));
+                let acknowledged = Value::from_iter(acknowledged.cloned());
+                self.copies.read(name, &acknowledged, node, events);
+            }
+            value if is_partial(value) => self.copies.forget(name, node),
+            value => self.copies.read(name, value, node, events),
         }
     }
 

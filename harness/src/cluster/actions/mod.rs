@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 use crate::cluster::deployment::{BoxFuture, Members};
 use crate::network::addresses::NodeId;
 use crate::network::layout::Service;
+use crate::util::headers::Headers;
 use crate::util::values;
 
 pub use crate::cluster::actions::members::tend;
@@ -66,6 +67,9 @@ pub struct Action {
     /// As in [`Call`].
     pub body: Option<String>,
     /// As in [`Call`].
+    #[serde(default)]
+    pub headers: Headers,
+    /// As in [`Call`].
     pub port: Option<String>,
     /// Time limit of each call, and of the wait for the effect.
     #[serde(default = "seconds::<10>", deserialize_with = "time")]
@@ -102,6 +106,7 @@ impl Action {
             command: self.command.clone(),
             request: self.request.clone(),
             body: self.body.clone(),
+            headers: self.headers.clone(),
             port: self.port.clone(),
             pattern: None,
         }
@@ -180,6 +185,9 @@ pub struct Call {
     pub request: Option<String>,
     /// Body of the request.
     pub body: Option<String>,
+    /// Headers of the request.
+    #[serde(default)]
+    pub headers: Headers,
     /// Named port that gets the request. By default it is that for clients.
     pub port: Option<String>,
     /// Part of the output that counts: the first group, or the whole match.
@@ -191,7 +199,10 @@ impl Call {
     /// Returns the texts that may have placeholders.
     pub fn texts(&self) -> impl Iterator<Item = &String> {
         let words = self.command.iter().flatten();
-        words.chain(&self.request).chain(&self.body)
+        words
+            .chain(&self.request)
+            .chain(&self.body)
+            .chain(self.headers.texts())
     }
 }
 

@@ -314,13 +314,7 @@ fn check_workload(name: &str, system: &dyn Database) -> Result<(), Error> {
         let known: Vec<&str> = workloads::WORKLOADS.iter().map(|w| w.name()).collect();
         return Err(usage(no_such("workload", name, &known)));
     };
-    let lacked = |workload: &dyn workloads::Workload| {
-        let mut verbs = workload.verbs().iter();
-        verbs
-            .find(|verb| !system.capabilities().speaks(verb))
-            .copied()
-    };
-    let Some(needed) = lacked(workload) else {
+    let Some(needed) = workload.lacked_verb(&|verb| system.capabilities().speaks(verb)) else {
         return Ok(());
     };
     let usable = system.capabilities().workloads();
@@ -341,6 +335,9 @@ pub(super) fn crash_model(
     sandbox: Wanted,
 ) -> Result<CrashModel, Error> {
     let Some(kind) = args.crash_model.as_deref() else {
+        if !args.strict && system.capabilities().promises.are_void_at_power_loss() {
+            return Ok(CrashModel::Process);
+        }
         return Ok(usual_kill(system, sandbox));
     };
     let kind = word("crash model", kind)?;

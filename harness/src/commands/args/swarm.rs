@@ -98,8 +98,9 @@ pub fn of(
     let is_void = |name: &str| void.iter().any(|void| void == name);
     let faults =
         faults.filter(|name| !is_void(name) && !record(name).swarm.includes.is_some_and(is_void));
-    // The user has ruled out power losses, so no fault that always is one may bring them back.
-    let keeps_power = given.has("crash-model") && plan.contract.crash_model == CrashModel::Process;
+    // The user or the file has ruled out power losses, so no fault that always is one may bring them back.
+    let is_chosen = given.has("crash-model") || plan.promised().are_void_at_power_loss();
+    let keeps_power = is_chosen && plan.contract.crash_model == CrashModel::Process;
     let faults = faults.filter(|name| !keeps_power || record(name).power != Power::Lost);
     let view = View::of(can, largest);
     let faults = faults.filter(|name| FaultSpec::plain(name).can_aim(&view));

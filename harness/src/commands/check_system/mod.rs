@@ -196,7 +196,7 @@ pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
     }
     leader(&calm);
     if args.workload.is_none() {
-        steps.further_verbs(&usable)?;
+        steps.further_verbs(&usable, can)?;
     }
     // The last step is about a client.
     for (nemesis, shows) in FAULTS
@@ -281,10 +281,10 @@ impl Trials<'_> {
     }
 
     /// Runs a workload for each verb that the steps have not used yet.
-    fn further_verbs(&mut self, usable: &[&dyn Workload]) -> Result<(), Error> {
+    fn further_verbs(&mut self, usable: &[&dyn Workload], can: &Capabilities) -> Result<(), Error> {
         let mut tried = BTreeSet::from(["read", "write", "cas"]);
         for workload in usable {
-            let verbs = workload.verbs().iter().copied();
+            let verbs = workload.verbs_for(&|verb| can.speaks(verb)).iter().copied();
             let new: Vec<&str> = verbs.filter(|verb| tried.insert(verb)).collect();
             if !new.is_empty() && workload.name() != self.workload {
                 let (name, verbs) = (workload.name(), new.join(", "));

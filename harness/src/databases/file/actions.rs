@@ -152,6 +152,9 @@ fn call(service: &Node, field: &str, call: &Call, known: &[String]) -> Result<()
         (Some(_), None) if call.body.is_some() || call.port.is_some() => {
             return wrong("", "body and port belong to a request: drop them");
         }
+        (Some(_), None) if call.headers.texts().next().is_some() => {
+            return wrong(".headers", "they belong to a request: drop them");
+        }
         (Some(_), None) => {}
         (None, Some(request)) => {
             let (method, path) = request.split_once(' ').unwrap_or_default();

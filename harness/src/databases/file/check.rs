@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::config::{Client, Config, DRIVERS, Leader, Node, Request, SetupOn};
+use super::config::{Config, DRIVERS, Leader, Node, Request, SetupOn};
 use super::{levels, ports, programs, template};
+use crate::store::promises::When;
 use crate::util::closest::no_such;
 
 /// Placeholders of the texts about nodes.
@@ -17,6 +18,7 @@ const OF_NODES: &[&str] = &[
     "peer_port",
     "advertised_peer",
     "data",
+    "shared",
     "peers",
     "clients",
     "first",
@@ -63,7 +65,7 @@ pub fn check(config: &Config) -> Result<(), Mistake> {
     ports::check("ports", &config.ports)?;
     super::settings::check(config)?;
     if let Some(table) = &config.leader {
-        leader("leader", table, config.service_or_led(None))?;
+        leader(config, "leader", table, config.service_or_led(None))?;
     }
     for service in &config.services {
         node(config, service).map_err(|mistake| Mistake {
@@ -87,6 +89,7 @@ pub fn check(config: &Config) -> Result<(), Mistake> {
         &config.client.settings,
         &of_nodes(config),
     )?;
+    promises(config)?;
     super::actions::check(config)?;
     levels::check(&config.client)?;
     super::suite::check(config)?;
@@ -94,7 +97,7 @@ pub fn check(config: &Config) -> Result<(), Mistake> {
     let may_have_commands = config.commands.directory.is_some()
         || config.services.iter().any(|one| one.image.is_some());
     match config.client.is_given() || !may_have_commands {
-        true => client(&config.client),
+        true => client(config),
         false => Ok(()),
     }
 }
@@ -109,7 +112,27 @@ fn client_settings(field: &str, settings: &toml::Table, known: &[String]) -> Res
     })
 }
 
-fn leader(field: &str, leader: &Leader, of: &Node) -> Result<(), Mistake> {
+fn promises(config: &Config) -> Result<(), Mistake> {
+    let promises = &config.promises;
+    if promises.partial_writes
+        && promises.reads.is_linearizable()
+        && promises.stale_reads != When::Always
+    {
+        return Err(mistake(
+            "promises.partial_writes",
+            "reads would see such a write come and go: add reads = \"read-after-write\" or stale_reads = \"always\"",
+        ));
+    }
+    Ok(())
+}
+
+fn leader(config: &Config, field: &str, leader: &Leader, of: &Node) -> Result<(), Mistake> {
+    texts(
+        &format!("{field}.headers"),
+        leader.headers.texts(),
+        &of_service(config, of),
+    )?;
+
     let given = [
         ("path", leader.path.is_some()),
         ("role", leader.role.is_some()),
@@ -239,7 +262,7 @@ fn node(config: &Config, node: &Node) -> Result<(), Mistake> {
     super::image_fields::check(node, known)?;
     programs::check(node, known)?;
     if let Some(table) = &node.leader {
-        leader("node.leader", table, node)?;
+        leader(config, "node.leader", table, node)?;
     }
     if let Some(settings) = &node.client_settings {
         if config.client.driver.is_none() && config.client.program.is_none() {
@@ -259,6 +282,12 @@ fn node(config: &Config, node: &Node) -> Result<(), Mistake> {
     if node.setup.iter().any(Vec::is_empty) {
         return Err(mistake("node.setup", "a command is empty: name a program"));
     }
+    if node.after_start.iter().any(Vec::is_empty) {
+        return Err(mistake(
+            "node.after_start",
+            "a command is empty: name a program",
+        ));
+    }
     if node.version_flag.is_some() && !node.version_command.is_empty() {
         return Err(mistake(
             "node.version_command",
@@ -271,6 +300,7 @@ fn node(config: &Config, node: &Node) -> Result<(), Mistake> {
     texts("node.files", node.files.keys(), known)?;
     texts("node.files", node.files.values(), known)?;
     texts("node.setup", node.setup.iter().flatten(), known)?;
+    texts("node.after_start", node.after_start.iter().flatten(), known)?;
     texts("node.ready", node.ready.iter().flatten(), known)?;
     texts("node.peer_arguments", &node.peer_arguments, known)?;
     for (name, list) in &node.peers {
@@ -280,7 +310,8 @@ fn node(config: &Config, node: &Node) -> Result<(), Mistake> {
     texts("node.peer", [&node.peer], known)
 }
 
-fn client(client: &Client) -> Result<(), Mistake> {
+fn client(config: &Config) -> Result<(), Mistake> {
+    let client = &config.client;
     if !client.is_given() {
         return Err(mistake(
             "client",
@@ -325,7 +356,7 @@ fn client(client: &Client) -> Result<(), Mistake> {
     }
     for (name, described) in requests {
         match described {
-            Some(described) => request(name, described)?,
+            Some(described) => request(config, name, described)?,
             None if name == "cas" => {}
             None => {
                 return Err(mistake(
@@ -338,10 +369,15 @@ fn client(client: &Client) -> Result<(), Mistake> {
     Ok(())
 }
 
-fn request(verb: &str, request: &Request) -> Result<(), Mistake> {
+fn request(config: &Config, verb: &str, request: &Request) -> Result<(), Mistake> {
     let field = |name: &str| format!("client.{verb}.{name}");
     texts(&field("path"), [&request.path], OF_REQUESTS)?;
     texts(&field("body"), &request.body, OF_REQUESTS)?;
+
+    let settings = config.settings.keys().map(|name| format!("setting.{name}"));
+    let of_headers = Vec::from_iter(OF_REQUESTS.iter().map(ToString::to_string).chain(settings));
+    texts(&field("headers"), request.headers.texts(), &of_headers)?;
+
     if verb == "read" && request.value.is_none() {
         return Err(mistake(
             &field("value"),

@@ -1,6 +1,8 @@
 //! Commands of a system file: how they are filled in for each node, and how they start.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -27,6 +29,9 @@ use crate::util::sync::lock;
 
 /// Number of last lines of a failed command that a message quotes.
 const LINES: usize = 5;
+
+/// Name of the directory `{shared}`, beside those of the nodes.
+const SHARED: &str = "shared";
 
 /// Everything that the commands of one run need.
 pub struct Commands {
@@ -97,6 +102,27 @@ impl Commands {
         commands.volumes = (commands.place_volumes(&folder))
             .map_err(|problem| Error::new(exit::DAMAGED, problem))?;
         Ok(commands)
+    }
+
+    /// Returns the directory `{shared}`, if the file uses it. Containers have it at the same path.
+    pub(super) fn shared(&self) -> Option<PathBuf> {
+        let is_used = self.config.places.mentions("{shared}");
+        is_used.then(|| self.nodes.join(SHARED))
+    }
+
+    /// Creates that directory. It is on no node's disk, so no fault reaches it.
+    ///
+    /// # Errors
+    /// Exit code 73.
+    pub(super) fn create_shared(&self) -> Result<(), Error> {
+        let Some(shared) = self.shared() else {
+            return Ok(());
+        };
+
+        // Each service may have a user of its own.
+        std::fs::create_dir_all(&shared)
+            .and_then(|()| std::fs::set_permissions(&shared, Permissions::from_mode(0o777)))
+            .map_err(|error| store::cannot_write(&shared, &error))
     }
 
     /// Returns the image that a node runs now, if it has one.
@@ -212,6 +238,7 @@ impl Commands {
             "advertised_peer" => advertised::address(addresses, node),
             "data" if service.image.is_some() => containers::DATA.into(),
             "data" => self.nodes.join(node.to_string()).display().to_string(),
+            "shared" => self.nodes.join(SHARED).display().to_string(),
             "binary" => self.binary(node).display().to_string(),
             "first" => self.value("peer", viewer, peers[0])?,
             "first_address" => self.value("address", viewer, peers[0])?,
@@ -484,8 +511,8 @@ impl Commands {
     /// Returns the place where episodes share the result of a node's setup. `None` if they do not.
     fn prepared(&self, node: NodeId, written: &BTreeMap<PathBuf, String>) -> Option<Prepared> {
         let described = self.described(node);
-        if !described.after.0.is_empty() {
-            // Its setup may depend on other services, or change them.
+        if !described.after.0.is_empty() || self.shared().is_some() {
+            // Its setup may depend on other nodes, or change them.
             return None;
         }
         let texts = (described.setup.iter().flatten()).chain(described.environment.values());

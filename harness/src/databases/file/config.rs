@@ -27,6 +27,7 @@ use crate::network::addresses::{self, NodeId};
 use crate::network::layout::{FaultClass, MOST_NODES};
 use crate::store::plan::TimeLimits;
 use crate::store::promises::Promises;
+use crate::util::headers::Headers;
 use crate::util::time::Time;
 
 /// Contents of a system file.
@@ -191,6 +192,9 @@ pub struct Node {
     /// Commands to run before the first start, such as `initdb`.
     #[serde(default)]
     pub setup: Vec<Vec<String>>,
+    /// Commands to run after each start, such as one that unseals the store. Each is repeated until it succeeds.
+    #[serde(default, deserialize_with = "commands")]
+    pub after_start: Vec<Vec<String>>,
     /// How `{peers}` names one node.
     #[serde(default = "each")]
     pub peer: String,
@@ -280,6 +284,24 @@ impl Default for Node {
     fn default() -> Node {
         Node::deserialize(toml::Table::new()).expect("each field has a default")
     }
+}
+
+/// Reads one command, or a list of commands.
+fn commands<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Vec<String>>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(
+        untagged,
+        expecting = "give a command as a list of words, such as [\"./unseal\", \"{client}\"], or a list of such commands"
+    )]
+    enum Commands {
+        Several(Vec<Vec<String>>),
+        One(Vec<String>),
+    }
+
+    Ok(match Commands::deserialize(input)? {
+        Commands::Several(commands) => commands,
+        Commands::One(command) => vec![command],
+    })
 }
 
 fn yes() -> bool {
@@ -501,6 +523,9 @@ pub struct Request {
     pub path: String,
     /// Body, with placeholders.
     pub body: Option<String>,
+    /// Headers, with placeholders.
+    #[serde(default)]
+    pub headers: Headers,
     /// Status codes of success.
     #[serde(default = "ok")]
     pub ok: Vec<u16>,
@@ -537,6 +562,9 @@ pub struct Leader {
     pub port: Option<String>,
     /// Path of a `GET` request that every node answers with JSON. Without it, the table only names a service.
     pub path: Option<String>,
+    /// Headers of that request, with placeholders.
+    #[serde(default)]
+    pub headers: Headers,
     /// JSON pointer to the field that names the role.
     pub role: Option<String>,
     /// Value of that field at the leader.
@@ -562,6 +590,7 @@ pub const DRIVERS: &[&str] = &[
     "postgres",
     "rabbitmq",
     "redis",
+    "s3",
     "zookeeper",
 ];
 
@@ -640,6 +669,26 @@ mod tests {
                 "command =",
                 "programs.a.started_by = 'c'\nprograms.b.command =",
                 "my.toml:4: node.programs.a.started_by: there is no program with a command named 'c'",
+            ),
+            (
+                "command =",
+                "after_start = 'unseal'\ncommand =",
+                "my.toml:4: give a command as a list of words",
+            ),
+            (
+                "command =",
+                "after_start = [['unseal', '{sharde}/key']]\ncommand =",
+                "my.toml:4: node.after_start: the placeholder {sharde} is unknown",
+            ),
+            (
+                "method =",
+                "headers.X-Token = '{token}'\nmethod =",
+                "my.toml:9: client.write.headers: the placeholder {token} is unknown",
+            ),
+            (
+                "[node]",
+                "promises.partial_writes = true\n[node]",
+                "my.toml:3: promises.partial_writes: reads would see such a write come and go",
             ),
             ("command =", "comand =", "my.toml:4: unknown field `comand`"),
             (

@@ -69,6 +69,21 @@ impl Http {
         if let Some(body) = body {
             asked = asked.header("content-type", "application/json").body(body);
         }
+
+        let of_settings = |name: &str| {
+            let setting = self
+                .described
+                .settings
+                .get(name.strip_prefix("setting.")?)?;
+            Some(setting.0.clone())
+        };
+        let fill = |text: &str| {
+            Ok(template::fill(text, |name| {
+                known(name).or_else(|| of_settings(name))
+            }))
+        };
+        let asked = asked.headers(request.headers.filled(fill).map_err(Error::Definite)?);
+
         let answer = asked.send().await.map_err(|error| lost(&error))?;
         let status = answer.status().as_u16();
         let body = answer.bytes().await.map_err(|error| lost(&error))?;

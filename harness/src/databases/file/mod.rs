@@ -536,6 +536,7 @@ impl Database for Described {
         let commands = Arc::new(commands);
         let suite = suite::OwnSuite::new(&self.file, commands.clone(), &templates)?;
         commands.publish_names()?;
+        commands.create_shared()?;
         commands.create_volumes(|_| true)?;
         // The others are prepared when their wait is over.
         for node in addresses

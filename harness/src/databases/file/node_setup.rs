@@ -42,6 +42,8 @@ impl Commands {
             });
         let preparation = (described.setup.iter())
             .map(|words| NodeSetup::command(words.iter().map(|word| fill(word))));
+        let after_start = (described.after_start.iter())
+            .map(|words| NodeSetup::command(words.iter().map(|word| fill(word))));
 
         NodeSetup {
             node: node.to_string(),
@@ -51,6 +53,7 @@ impl Commands {
                 .start_commands(node)
                 .into_iter()
                 .map(relative)
+                .chain(after_start)
                 .collect(),
             environment: described.environment.iter().map(variable).collect(),
             client: client.collect(),

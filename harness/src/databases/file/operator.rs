@@ -143,7 +143,13 @@ impl Commands {
                 .header("content-type", "application/json")
                 .body(body);
         }
-        Ok((line.clone(), Box::pin(send(request, within))))
+        let headers = call
+            .headers
+            .filled(|text| self.fill_in_scope(text, scope))?;
+        Ok((
+            line.clone(),
+            Box::pin(send(request.headers(headers), within)),
+        ))
     }
 }
 

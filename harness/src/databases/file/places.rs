@@ -113,6 +113,11 @@ impl Places {
             .any(|(own, at)| own == field && at.start >= own_end)
     }
 
+    /// Returns true if the file has this text anywhere.
+    pub fn mentions(&self, text: &str) -> bool {
+        self.source.text.contains(text)
+    }
+
     /// Refuses the file because of a field: exit code 65.
     pub fn refuse(&self, field: &str, problem: &str) -> Error {
         let place = self.of(field, quoted(problem));

@@ -4,6 +4,7 @@
 //!
 //! - The run uses `--links packets`, which gives every episode the same addresses.
 //! - The node, setup commands, environment and `files` are the same as in the earlier episode.
+//! - The file does not use `{shared}`.
 //! - The setup changed no file from `files`, and did not write the data directory's path into that directory.
 
 use std::collections::BTreeMap;

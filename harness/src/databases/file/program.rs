@@ -171,6 +171,15 @@ impl Client for Program {
     fn invoke<'a>(&'a mut self, op: &'a Op) -> BoxFuture<'a, Result<Reply, Error>> {
         Box::pin(async move {
             self.revision = None;
+            self.broken = None;
+            self.named = None;
+
+            let hello = &self.ready(self.timeout).await?.hello;
+            if let Some(request) = messages::request_of_set(op, hello) {
+                let answer = self.ask(&request).await?;
+                return messages::reply_of_set(op, &answer);
+            }
+
             let answer = self.ask(&messages::request(op)).await?;
             let reply = messages::reply(op, &answer)?;
             self.revision = messages::revision(op, &answer);

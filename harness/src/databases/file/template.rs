@@ -16,6 +16,9 @@ static BRACES: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&pattern).expect("the pattern is valid")
 });
 
+/// Placeholders that the first release lacked. Its files mean text by `${shared}` and `{{shared}}`.
+const NEWER: [&str; 1] = ["shared"];
+
 /// One match of [`BRACES`].
 struct Braces<'a> {
     at: Range<usize>,
@@ -85,6 +88,8 @@ pub fn fill(text: &str, value: impl Fn(&str) -> Option<String>) -> String {
     for one in braces(text) {
         let new = match one.name.strip_prefix('=') {
             Some(name) => Some(format!("{{{name}}}")),
+            None if one.follows_dollar && NEWER.contains(&one.name) => None,
+            None if one.is_doubled && NEWER.contains(&one.name) => Some(one.name.into()),
             None => value(one.name).or_else(|| {
                 (one.is_doubled && service_in(one.name).is_none()).then(|| one.name.into())
             }),
@@ -132,6 +137,8 @@ mod tests {
             assert_eq!(fill(written, value), meant);
             assert_eq!(fill(&literal(written), value), written);
         }
+        let newer = fill("${shared} {{shared}} {shared}", |_| Some("7".into()));
+        assert_eq!(newer, "${shared} {shared} 7");
         assert_eq!(unknown("${port.x} {print}", &["id"]), Some("port.x"));
     }
 

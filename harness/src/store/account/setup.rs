@@ -70,7 +70,7 @@ pub struct NodeSetup {
     pub image: Option<String>,
     /// Commands that run once before its first start.
     pub preparation: Vec<String>,
-    /// The command of each of its programs.
+    /// The command of each of its programs, and then those that follow each start.
     pub commands: Vec<String>,
     /// Its environment variables, each as `NAME=VALUE`, or as `NAME` alone.
     pub environment: Vec<String>,

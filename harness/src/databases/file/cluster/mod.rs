@@ -1,5 +1,6 @@
 //! Cluster that a system file describes: its clients, and what the harness learns about its nodes.
 
+mod after_start;
 mod hooks;
 mod journal;
 mod order;
@@ -17,7 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use sandbox::links::Links;
 use serde_json::Value;
 use tracing::debug;
@@ -91,6 +92,7 @@ pub struct Cluster {
 #[derive(Default)]
 struct Probe {
     starts: hooks::Starts,
+    after_start: after_start::AfterStart,
     client: tokio::sync::Mutex<Option<Connection>>,
     /// Client that asks for the members. With the other one, the node would seem silent meanwhile.
     for_members: tokio::sync::Mutex<Option<Connection>>,
@@ -383,9 +385,18 @@ impl Cluster {
         if self.awaits_hooks(node) {
             return Err(Step::Hooks(self.place_of_hooks(node)));
         }
+        let is_set_up = probe.set_up.get().is_some();
+        let after_start = self.is_past_start(node);
+        // The setup and `after_start` may wait for each other, so a message needs the errors of both.
+        if let Err(Step::AfterStart(own)) = &after_start
+            && let Some(setup @ Step::Setup(..)) =
+                lock(&probe.setting_up).as_ref().filter(|_| !is_set_up)
+        {
+            return Err(Step::AfterStart(format!("{own}; and for {setup}")));
+        }
+        after_start?;
         // A refused connection is a certain failure of an operation, but no answer.
         self.listens(node).await?;
-        let is_set_up = probe.set_up.get().is_some();
         let setup = || lock(&probe.setting_up).clone().unwrap_or(Step::Process);
         // `ready` may look for the result of the setup. But the setup may need a node that waits for this one.
         if !is_set_up
@@ -513,7 +524,14 @@ impl Deployment for Cluster {
                     .into_iter()
                     .map(|node| cluster.run_hooks(&hosts, node)),
             );
+            let after_starts = Vec::from_iter(
+                hosts
+                    .nodes()
+                    .into_iter()
+                    .map(|node| cluster.run_after_starts(&hosts, node)),
+            );
             if let Err(problem) = tokio::try_join!(
+                async { Ok(join_all(after_starts).await) },
                 try_join_all(starts),
                 try_join_all(setups),
                 try_join_all(hooks)

@@ -155,7 +155,15 @@ impl Cluster {
                 .address(addresses, node, leader.port.as_deref());
         let url = format!("http://{address}{path}");
         let failed = |problem: String| Step::Role(format!("GET {path} {problem}"));
-        let answer = self.http.get(url).send().await;
+        let headers = leader
+            .headers
+            .filled(|text| Ok(self.commands.fill(text, node)));
+        let answer = self
+            .http
+            .get(url)
+            .headers(headers.map_err(Step::Role)?)
+            .send()
+            .await;
         let answer = answer.map_err(|_| failed("got no answer".into()))?;
         let code = answer.status().as_u16();
         let body: Value =

@@ -19,6 +19,8 @@ pub(super) enum Step {
     Process,
     /// The hooks at this `FILE:LINE` have ended.
     Hooks(String),
+    /// The commands of `after_start` have succeeded.
+    AfterStart(String),
     /// A node that runs once has ended.
     End,
     /// The port for clients accepts connections.
@@ -52,6 +54,7 @@ impl fmt::Display for Step {
                 format!("the cluster's setup command, which runs for {node}"),
                 error,
             ),
+            Step::AfterStart(error) => ("the command `after_start`".into(), error),
             Step::Ready(error) => ("the command `ready`".into(), error),
             Step::Probe(verb, Error::Definite(error) | Error::Indefinite(error)) => {
                 (format!("an answer to the probe's {verb}"), error)
