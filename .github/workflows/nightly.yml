@@ -114,6 +114,8 @@ jobs:
         include:
           - { system: etcd }
           - { system: galera, variant: ":safe" }
+          - { system: garage }
+          - { system: minio }
           - { system: mongodb }
           - { system: mongodb-sharded }
           - { system: mysql-group }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use checker::availability::Availability;
 use checker::{Checker, History, Involved, Valid, Verdict};
 
-use crate::checks::{Input, MAX_BUDGET, catalogue, failed_operations, kept};
+use crate::checks::{Input, MAX_BUDGET, catalogue, failed_operations, kept, vanished};
 use crate::util::counts::counted;
 
 pub(super) fn workload(input: &Input<'_>) -> Vec<Verdict> {
@@ -17,7 +17,10 @@ pub(super) fn workload(input: &Input<'_>) -> Vec<Verdict> {
         verdicts.push(input.losses.adjust(with_budget_hint(verdict, budget)));
     }
     kept::name_old_values(&mut verdicts, input);
-    verdicts.iter_mut().for_each(explain_torn_values);
+    for verdict in &mut verdicts {
+        explain_torn_values(verdict);
+        vanished::point_out(verdict, input);
+    }
     verdicts
 }
 

@@ -27,6 +27,7 @@ mod rollback;
 #[cfg(test)]
 mod tests;
 mod upgrade;
+mod vanished;
 
 use std::cell::OnceCell;
 use std::cmp::Reverse;

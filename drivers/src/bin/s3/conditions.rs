@@ -6,7 +6,7 @@
 
 use drivers::Failure;
 
-use crate::store::{Condition, Store, Upload, Written};
+use crate::store::{Condition, NOT_IMPLEMENTED, Store, Upload, Written};
 
 /// Object that the setup writes to, and that holds the result in the end.
 const OBJECT: &str = "ordeal-conditions";
@@ -46,22 +46,17 @@ impl Support {
     pub async fn probe(store: &mut Store, has_multipart: bool) -> Result<Support, Failure> {
         store.put(OBJECT, b"?".into(), Upload::Single, None).await?;
 
-        let results = false_conditions(store, Upload::Single).await;
-        // A server that refuses the header says so at each compare-and-set.
-        Ok(match results.map(|result| result == Ok(Written::Done)) {
-            [true, true] => Support::IgnoresBoth,
-            [true, false] => Support::IgnoresIfMatch,
-            [false, true] => Support::IgnoresIfNoneMatch,
-            [false, false] if has_multipart && refuses_multipart(store).await => Support::All,
-            [false, false] => Support::NoMultipart,
+        let [unchanged, absent] = false_conditions(store, Upload::Single).await;
+        Ok(match (is_ignored(unchanged)?, is_ignored(absent)?) {
+            (true, true) => Support::IgnoresBoth,
+            (true, false) => Support::IgnoresIfMatch,
+            (false, true) => Support::IgnoresIfNoneMatch,
+            (false, false) if has_multipart && refuses_multipart(store).await => Support::All,
+            (false, false) => Support::NoMultipart,
         })
     }
 
     pub async fn save(self, store: &mut Store) -> Result<(), Failure> {
-        if self != Support::All {
-            eprintln!("the setup found that the server {}", self.name());
-        }
-
         let saved = store.put(OBJECT, self.name().into(), Upload::Single, None);
         saved.await.map(drop)
     }
@@ -91,8 +86,25 @@ impl Support {
     }
 }
 
+fn is_ignored(result: Result<Written, Failure>) -> Result<bool, Failure> {
+    match result {
+        Ok(written) => Ok(written == Written::Done),
+        // A server that refuses the header says so at each compare-and-set.
+        Err(Failure::NotDone(error)) if error.contains(NOT_IMPLEMENTED) => Ok(false),
+        Err(failure) => Err(failure),
+    }
+}
+
 async fn refuses_multipart(store: &mut Store) -> bool {
-    false_conditions(store, Upload::Multipart).await == [Ok(Written::Refused), Ok(Written::Refused)]
+    let results = false_conditions(store, Upload::Multipart).await;
+    let refuses = results == [Ok(Written::Refused), Ok(Written::Refused)];
+
+    if !refuses {
+        eprintln!(
+            "multipart uploads with false conditions gave {results:?}, so each compare-and-set takes one request"
+        );
+    }
+    refuses
 }
 
 /// Overwrites the object with a false `If-Match`, and then with a false `If-None-Match`.

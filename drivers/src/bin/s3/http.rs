@@ -89,7 +89,11 @@ impl Http {
         let body = Limited::new(body, LARGEST_REPLY).collect().await;
         let body = body.map_err(|_| Failure::Unknown("the reply broke off".into()))?;
 
-        self.idle = Some(connection);
+        // MinIO closes the connection after some errors, and the next write on it would have an unknown outcome.
+        if head.status.is_success() || head.status == StatusCode::NOT_FOUND {
+            self.idle = Some(connection);
+        }
+
         let etag = head.headers.get(ETAG).and_then(|etag| etag.to_str().ok());
         Ok(Reply {
             status: head.status,

@@ -14,6 +14,9 @@ use crate::http::{Http, Reply};
 /// Size of each part of a multipart upload but the last. S3 allows no less.
 pub const PART: usize = 5 << 20;
 
+/// Code with which a server refuses a header that it knows and does not support.
+pub const NOT_IMPLEMENTED: &str = "NotImplemented";
+
 /// Names in one page of a listing. A full set takes several pages.
 const PAGE: usize = 40;
 /// Most pages of a listing.
@@ -144,7 +147,7 @@ impl Store {
             (412, _) | (_, Some("PreconditionFailed")) if condition.is_some() => {
                 Ok(Written::Refused)
             }
-            (_, Some("ConditionalRequestConflict" | "NoSuchKey" | "NotImplemented"))
+            (_, Some("ConditionalRequestConflict" | "NoSuchKey" | NOT_IMPLEMENTED))
                 if condition.is_some() =>
             {
                 Err(Failure::NotDone(reply.error()))

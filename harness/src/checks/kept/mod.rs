@@ -19,7 +19,7 @@ use checker::{AnomalyKind, History, Valid, Verdict, Violation};
 use serde_json::json;
 
 use crate::checks::losses::Losses;
-use crate::checks::{Input, Output, verdict};
+use crate::checks::{Input, Output, vanished, verdict};
 use crate::store::failures::{Class, Detection};
 use crate::store::verdict::LostWrite;
 pub(super) use log::Log;
@@ -40,7 +40,8 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     // The missing end of a history may have the read that found a late write.
     let by_reads = (input.gap.is_none() && ending.reads_every_key)
         .then(|| reads::check(&run.history, input.audit().clone(), ending, losses));
-    let verdict = join(by_reads.flatten(), by_log)?;
+    let mut verdict = join(by_reads.flatten(), by_log)?;
+    vanished::point_out(&mut verdict, input);
 
     // Only logs that differ make it invalid without a lost write.
     if verdict.violations.is_empty() {
