@@ -45,6 +45,12 @@ impl Behaviour {
         count(&self.earlier) + count(&lock(&self.seen).kinds)
     }
 
+    /// Returns how often a kind of request has failed in one way, in this run and in earlier episodes.
+    pub fn failures_of(&self, request: &str) -> u32 {
+        let count = |kinds: &Kinds| kinds.requests.get(request).copied().unwrap_or(0);
+        count(&self.earlier) + count(&lock(&self.seen).kinds)
+    }
+
     /// Returns the functions that threads have reached, in this run and in earlier episodes.
     pub fn functions(&self) -> MutexGuard<'_, BTreeMap<String, Function>> {
         lock(&self.functions)

@@ -167,6 +167,10 @@ pub trait Deployment: Send + Sync {
     fn session_client(&self, first: NodeId, timeout: Duration) -> Box<dyn Client> {
         self.client(first, timeout)
     }
+    /// Returns true if the clients conclude the outcome of an operation from this HTTP status.
+    fn trusts_status(&self, _status: u16) -> bool {
+        false
+    }
     /// Returns the insides of the database, if the harness knows them.
     fn white_box(&self) -> Option<&'static dyn WhiteBox> {
         None
@@ -376,6 +380,8 @@ pub enum Capability {
     Disk,
     /// The machine lets the harness trace the nodes. Any program works with it.
     Tracing,
+    /// A service has a port that is marked as HTTP.
+    Requests,
 }
 
 impl fmt::Display for Capability {
@@ -393,6 +399,7 @@ impl fmt::Display for Capability {
             Capability::Clocks => "x86-64, seccomp, ptrace",
             Capability::Files => "library in node, or /dev/fuse",
             Capability::Tracing => "x86-64, ptrace",
+            Capability::Requests => "an HTTP port",
             Capability::Disk => "/dev/fuse",
         })
     }

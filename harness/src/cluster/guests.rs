@@ -11,18 +11,45 @@ use sandbox::process::{ProcessTree, Surroundings};
 
 use crate::cluster::ProcessControl;
 use crate::network::addresses::{CLIENTS, NodeId};
+use crate::util::sync::lock;
 
 /// Processes whose end is not that of their host.
 pub struct Guest {
     /// The processes.
     pub tree: ProcessTree,
     has_lost_host: AtomicBool,
+    is_expendable: AtomicBool,
+    was_killed_at_request: AtomicBool,
 }
 
 impl Guest {
     /// Returns true if its node has ended since it started.
     pub fn has_lost_host(&self) -> bool {
         self.has_lost_host.load(Relaxed)
+    }
+
+    /// Says whether the test must tolerate its death anyway.
+    pub fn set_expendable(&self, is_expendable: bool) {
+        self.is_expendable.store(is_expendable, Relaxed);
+    }
+
+    /// Returns true if the test must tolerate its death anyway.
+    pub fn is_expendable(&self) -> bool {
+        self.is_expendable.load(Relaxed)
+    }
+
+    /// Kills it for a fault that holds one of its requests.
+    ///
+    /// # Errors
+    /// A process hangs in the kernel.
+    pub fn kill_at_request(&self) -> io::Result<()> {
+        self.was_killed_at_request.store(true, Relaxed);
+        self.tree.kill().map(drop)
+    }
+
+    /// Returns true after [`Guest::kill_at_request`].
+    pub fn was_killed_at_request(&self) -> bool {
+        self.was_killed_at_request.load(Relaxed)
     }
 
     pub(super) fn end_with_host(&self) -> io::Result<()> {
@@ -35,6 +62,15 @@ impl ProcessControl<'_> {
     /// Returns true while a fault may make the programs of a node fail, such as a disk that returns errors.
     pub fn is_impaired(self, node: NodeId) -> bool {
         !self.0.member(node).may_end_by.is_empty()
+    }
+
+    /// Returns the command on a node, or else among the clients, that has a connection from this port.
+    pub fn guest_at(self, node: Option<NodeId>, port: u16) -> Option<Arc<Guest>> {
+        let guests = lock(&self.0.guests).clone();
+        let there = guests.iter().filter(|(host, _)| *host == node);
+        there
+            .filter_map(|(_, guest)| guest.upgrade())
+            .find(|guest| guest.tree.has_port(port))
     }
 
     /// Starts a command on a node, or else among the clients. Returns `None` if the node is down or paused.
@@ -50,10 +86,17 @@ impl ProcessControl<'_> {
         let spawn = |surroundings| {
             let tree = ProcessTree::spawn(surroundings, command, log)?;
             tree.outlive_first();
-            io::Result::Ok(Arc::new(Guest {
+            let guest = Arc::new(Guest {
                 tree,
                 has_lost_host: AtomicBool::new(false),
-            }))
+                is_expendable: AtomicBool::new(false),
+                was_killed_at_request: AtomicBool::new(false),
+            });
+
+            let mut guests = lock(&self.0.guests);
+            guests.retain(|(_, earlier)| earlier.strong_count() > 0);
+            guests.push((node, Arc::downgrade(&guest)));
+            io::Result::Ok(guest)
         };
         let Some(node) = node else {
             let network = self.0.links.namespace(CLIENTS.0);

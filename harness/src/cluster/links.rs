@@ -96,7 +96,9 @@ pub(super) fn start(addresses: &RunAddresses, deployment: &dyn Deployment) -> Re
                 to: to.0,
             },
             listen: addresses.link(from, to),
-            target: deployment.peer(to).unwrap_or_else(|| addresses.peer(to)),
+            target: deployment
+                .peer(to)
+                .unwrap_or_else(|| addresses.dialled_by(from, addresses.peer(to))),
         })
         .collect();
     let asked = addresses.nodes().filter(|_| addresses.has_client_links());
@@ -106,7 +108,7 @@ pub(super) fn start(addresses: &RunAddresses, deployment: &dyn Deployment) -> Re
             to: to.0,
         },
         listen: addresses.client_address(to),
-        target: addresses.client(to),
+        target: addresses.dialled_by(CLIENTS, addresses.client(to)),
     }));
     Links::start(&routes).map_err(|error| Error::new(exit::UNAVAILABLE, error.to_string()))
 }

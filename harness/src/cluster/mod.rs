@@ -25,6 +25,7 @@ pub mod programs;
 mod proof;
 pub mod recipe;
 pub mod recovery;
+mod requests;
 pub mod sdk;
 pub mod serving;
 mod silence;
@@ -40,7 +41,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
 use sandbox::links::Links;
@@ -86,6 +87,10 @@ pub struct Cluster {
     aims: Mutex<BTreeMap<u64, Program>>,
     library: Library,
     links: Links,
+    /// Proxy of the HTTP ports, or the reason why there is none.
+    http_proxy: Result<http_proxy::Proxy, String>,
+    /// Calls of the user's commands, each with its node.
+    guests: Mutex<Vec<(Option<NodeId>, Weak<guests::Guest>)>>,
     members: BTreeMap<NodeId, Mutex<Member>>,
     disks: Disks,
     shims: BTreeMap<NodeId, Shim>,
@@ -256,6 +261,8 @@ impl Cluster {
             deployment,
             library,
             links,
+            http_proxy: Err("the run has no proxy for requests".into()),
+            guests: Mutex::default(),
             members,
             disks,
             observations,

@@ -27,6 +27,8 @@ pub enum Theme {
     Failpoints,
     /// Majorities that follow each other, with power losses in between.
     Handovers,
+    /// Single HTTP requests that fail.
+    Requests,
     /// A named schedule.
     Schedule,
     /// No faults, but as many transactions as possible.

@@ -118,6 +118,7 @@ impl Capabilities {
     pub fn has(&self, need: Capability) -> bool {
         match need {
             Capability::Frames | Capability::Checksums => self.white_box.is_some(),
+            Capability::Requests => self.services.iter().any(|service| !service.http.is_empty()),
             Capability::Membership if self.actions.contains_key(ADD_MEMBER) => true,
             _ => self.offered.contains(&need),
         }
@@ -140,6 +141,9 @@ impl Capabilities {
             (Some((_, why)), _) => why.clone(),
             (None, Capability::Membership) => format!(
                 "it needs {need}, which a system file offers with the actions {ADD_MEMBER} and remove-member"
+            ),
+            (None, Capability::Requests) => format!(
+                "it needs {need}, which a system file marks with http = true in the table of a service"
             ),
             (None, _) => format!("it needs {need}"),
         }

@@ -62,7 +62,7 @@ pub fn ways(fault: &Fault) -> Vec<Way> {
     match fault.needs {
         Capability::Signals => vec![own(Some(Facility::Signals))],
         Capability::Limits | Capability::Memory => vec![own(Some(Facility::Prlimit))],
-        Capability::Membership | Capability::Checksums => vec![own(None)],
+        Capability::Membership | Capability::Checksums | Capability::Requests => vec![own(None)],
         Capability::Clocks => vec![any(Facility::Clocks)],
         Capability::Tracing => vec![any(Facility::Tracing)],
         Capability::Disk => vec![any(Facility::Disks)],

@@ -133,7 +133,7 @@ fn value(setting: &Setting, parameters: &Value) -> Option<String> {
         (Kind::Percent, Value::Number(share)) => format!("{:.1}%", share.as_f64()? * 100.0),
         (Kind::Words(_), Value::Bool(yes)) => if *yes { "yes" } else { "no" }.into(),
         (
-            Kind::Words(_) | Kind::Frames | Kind::Files | Kind::Name | Kind::Pattern,
+            Kind::Words(_) | Kind::Frames | Kind::Files | Kind::Path | Kind::Name | Kind::Pattern,
             Value::String(text),
         ) => text.clone(),
         (Kind::Number, Value::Number(number)) => number.to_string(),

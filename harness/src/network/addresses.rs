@@ -9,6 +9,7 @@ use rand::RngExt as _;
 use sandbox::links::{LinkBackend, packets};
 use serde::{Deserialize, Serialize};
 
+use crate::network::http_ports::HttpRoute;
 use crate::network::layout::Layout;
 use crate::os::environment::{self, Variables};
 use crate::os::{orphans, temporary};
@@ -50,6 +51,7 @@ pub struct RunAddresses {
     folder: PathBuf,
     /// True if clients reach nodes through links of their own.
     client_links: bool,
+    http_routes: Vec<HttpRoute>,
     /// Environment variables that the user adds for nodes and helper programs.
     variables: Variables,
     /// Folder in which the episodes of a swarm share the results of slow setups.
@@ -75,6 +77,7 @@ impl RunAddresses {
                 layout: Layout::single(nodes),
                 folder: folder.to_path_buf(),
                 client_links: false,
+                http_routes: Vec::new(),
                 variables: Variables::default(),
                 prepared: None,
                 temporary: None,
@@ -95,6 +98,7 @@ impl RunAddresses {
                     layout: Layout::single(nodes),
                     folder: folder.to_path_buf(),
                     client_links: false,
+                    http_routes: Vec::new(),
                     variables: Variables::default(),
                     prepared: None,
                     temporary: None,
@@ -125,6 +129,25 @@ impl RunAddresses {
     pub fn with_client_links(mut self, wanted: bool) -> RunAddresses {
         self.client_links = wanted;
         self
+    }
+
+    /// Gives callers other addresses for the HTTP ports, at which a proxy will answer. Packet links need none.
+    ///
+    /// # Errors
+    /// Exit code 69 if no port or descriptor is free.
+    pub fn with_http_routes(mut self, wanted: bool) -> Result<RunAddresses, Error> {
+        if wanted && self.way != LinkBackend::Packets {
+            self.http_routes = self.bind_http_routes().map_err(|error| {
+                let text = format!("cannot listen in front of the HTTP ports: {error}; raise `ulimit -n`, or use fewer --nodes");
+                Error::new(exit::UNAVAILABLE, text)
+            })?;
+        }
+        Ok(self)
+    }
+
+    /// Returns those addresses.
+    pub fn http_routes(&self) -> &[HttpRoute] {
+        &self.http_routes
     }
 
     /// Adds the user's environment variables for all programs of this run.
@@ -238,13 +261,13 @@ impl RunAddresses {
         self.folder.join("nodes").join(format!("{node}.log"))
     }
 
-    /// Returns the address at which workers reach the node: the proxy of their link, or the node
-    /// itself.
+    /// Returns the address at which workers reach the node: the proxy of their link or of their
+    /// requests, or the node itself.
     pub fn client_address(&self, node: NodeId) -> SocketAddr {
         if self.client_links && self.way == LinkBackend::Proxies {
             self.link(CLIENTS, node)
         } else {
-            self.client(node)
+            self.dialled_by(CLIENTS, self.client(node))
         }
     }
 

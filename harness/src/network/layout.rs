@@ -8,6 +8,7 @@ use std::net::Ipv4Addr;
 use serde::{Deserialize, Serialize};
 
 use crate::network::addresses::NodeId;
+use crate::network::http_ports::HttpPort;
 use crate::util::closest::no_such;
 use crate::util::word::word_enum;
 
@@ -70,6 +71,9 @@ pub struct Service {
     /// Fixed address of each node, or none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<Ipv4Addr>,
+    /// Its ports that speak HTTP.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub http: Vec<HttpPort>,
 }
 
 impl Default for Service {
@@ -91,6 +95,7 @@ impl Default for Service {
             client_port: None,
             peer_port: None,
             addresses: Vec::new(),
+            http: Vec::new(),
         }
     }
 }

@@ -2,5 +2,6 @@
 
 pub mod addresses;
 pub mod frames;
+pub mod http_ports;
 pub mod layout;
 pub mod name_server;

@@ -215,6 +215,7 @@ fn run_in_sandbox(
         let earlier = options.earlier.clone().unwrap_or_default();
         let addresses = addresses.with_variables(options.variables.clone()).with_prepared(earlier.prepared);
         let addresses = addresses.with_temporary(temporary.as_ref().map(TemporaryDirectories::path));
+        let addresses = addresses.with_http_routes(support::needs(plan, Capability::Requests))?;
         let addresses = Arc::new(addresses.with_client_links(support::needs(plan, Capability::Clients)));
         let mut disks = match support::needs_disks(plan, database) {
             true => Disks::mount(&addresses, plan.disk_model(), plan.stimulus.seed)?,
@@ -269,6 +270,7 @@ fn run_in_sandbox(
                 observations.clone(),
             )?
             .with_clocks(support::needs(plan, Capability::Clocks))?
+            .with_http_proxy(support::needs(plan, Capability::Requests))
             .with_restarts(plan.stimulus.restart_crashed)
             .with_crash_stacks(options.sought.as_ref().is_some_and(|sought| sought.symptom.is_bare_crash()))
             .with_sdk(sdk)

@@ -1,5 +1,6 @@
 //! Observations of the harness about the nodes and its own machine (`observations.jsonl`).
 
+use http_proxy::Exchange;
 use sandbox::disk::Lost;
 use serde::{Deserialize, Serialize};
 
@@ -93,6 +94,8 @@ pub enum Observation {
         /// What it did.
         harm: Harm,
     },
+    /// HTTP request that a fault has hit, or a neighbour of it on the same path. Its caller 0 stands for the clients.
+    Request(Exchange),
     /// Change of the nodes that form a connected majority. It names none while outages do not count.
     Majority(Period),
     /// A connected majority that had lost its leader has a new one, or has acknowledged a write.
@@ -212,5 +215,6 @@ pub fn time_ns(observation: &Observation) -> u64 {
         | Observation::Majority(Period { time_ns, .. })
         | Observation::Failover { time_ns, .. }
         | Observation::Process { time_ns, .. } => *time_ns,
+        Observation::Request(exchange) => exchange.end_ns,
     }
 }

@@ -16,6 +16,9 @@ pub struct Kinds {
     pub steps: BTreeSet<String>,
     /// Number of crashes at each kind of step.
     pub crashes: BTreeMap<String, u32>,
+    /// Number of failed requests, by means and kind: `refuse: PUT /data/*`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub requests: BTreeMap<String, u32>,
     /// Checksums of their log lines, without the data in them.
     pub lines: BTreeSet<u32>,
     /// Faults and scenarios that were injected, and whether they ever had an effect.
@@ -48,6 +51,9 @@ impl Kinds {
             for (phase, times) in function.reached {
                 *known.reached.entry(phase).or_default() += times;
             }
+        }
+        for (request, count) in other.requests {
+            *self.requests.entry(request).or_default() += count;
         }
         for (step, count) in other.crashes {
             *self.crashes.entry(step).or_default() += count;

@@ -10,7 +10,7 @@ use crate::store::seen::Kinds;
 /// Most entries of each list that a night takes over. A longer list begins anew, which keeps the journal small.
 const MOST: usize = 5_000;
 
-/// The combinations, functions and disk steps that episodes have tried.
+/// The combinations, functions, disk steps and requests that episodes have tried.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Tried {
@@ -20,6 +20,9 @@ pub struct Tried {
     pub functions: BTreeMap<String, u32>,
     /// Number of crashes at each kind of disk step.
     pub disk_steps: BTreeMap<String, u32>,
+    /// Number of failed requests, by means and kind.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub requests: BTreeMap<String, u32>,
 }
 
 /// Pairs each fault of a plan with its workload, its size, its other faults and its settings: `kill + 3 nodes`.
@@ -67,6 +70,7 @@ impl Tried {
                 .map(|(name, function)| (name.clone(), function.holds))
                 .collect(),
             disk_steps: seen.crashes.clone(),
+            requests: seen.requests.clone(),
         }
     }
 
@@ -91,6 +95,7 @@ impl Tried {
         for (ours, theirs) in [
             (&mut self.functions, &other.functions),
             (&mut self.disk_steps, &other.disk_steps),
+            (&mut self.requests, &other.requests),
         ] {
             for (name, count) in theirs {
                 let known = ours.entry(name.clone()).or_default();
@@ -105,7 +110,11 @@ impl Tried {
             self.combinations.clear();
         }
 
-        for counts in [&mut self.functions, &mut self.disk_steps] {
+        for counts in [
+            &mut self.functions,
+            &mut self.disk_steps,
+            &mut self.requests,
+        ] {
             if counts.len() > MOST {
                 counts.clear();
             }

@@ -309,6 +309,7 @@ fn every_module_says_what_it_is_in_its_first_line() {
         "harness/src",
         "sandbox/src",
         "sandbox/shim/src",
+        "harness/proxy/src",
         "harness/spill/src",
         "node/src",
         "simulator/src",

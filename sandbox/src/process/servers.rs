@@ -133,6 +133,28 @@ fn pipe(pid: u32, descriptor: u8) -> Option<(u64, u64)> {
 
 /// Returns true if the process has a TCP socket that listens.
 fn listens(pid: u32) -> bool {
+    // A table begins with the sockets that listen, whose state is 0A.
+    let is_listening = |row: &str| row.split_whitespace().nth(3) == Some("0A");
+    has_socket(pid, is_listening, |_| true)
+}
+
+/// Returns true if the process has a TCP socket with this local port.
+pub(super) fn has_port(pid: u32, port: u16) -> bool {
+    let end = format!(":{port:04X}");
+    let has_it = |row: &str| {
+        row.split_whitespace()
+            .nth(1)
+            .is_some_and(|local| local.ends_with(&end))
+    };
+    has_socket(pid, |_| true, has_it)
+}
+
+/// Searches the first rows of the tables of sockets (Documentation/networking/proc_net_tcp.rst) for one of the process.
+fn has_socket(
+    pid: u32,
+    is_among_first: impl Fn(&str) -> bool,
+    is_wanted: impl Fn(&str) -> bool,
+) -> bool {
     let descriptors = fs::read_dir(format!("/proc/{pid}/fd"))
         .into_iter()
         .flatten()
@@ -140,15 +162,16 @@ fn listens(pid: u32) -> bool {
     let inode = |link: PathBuf| Some(link.to_str()?.strip_prefix("socket:[")?.replace(']', ""));
     let links = descriptors.flat_map(|entry| fs::read_link(entry.path()));
     let sockets: BTreeSet<String> = links.filter_map(inode).collect();
-    // A table begins with the sockets that listen, whose state is 0A: Documentation/networking/proc_net_tcp.rst.
+
+    let is_own = |row: &str| {
+        row.split_whitespace()
+            .nth(9)
+            .is_some_and(|inode| sockets.contains(inode))
+    };
     let has_one = |table: File| {
         let rows = BufReader::new(table).lines().map_while(Result::ok).skip(1);
-        rows.take_while(|row| row.split_whitespace().nth(3) == Some("0A"))
-            .any(|row| {
-                row.split_whitespace()
-                    .nth(9)
-                    .is_some_and(|inode| sockets.contains(inode))
-            })
+        rows.take_while(|row| is_among_first(row))
+            .any(|row| is_own(&row) && is_wanted(&row))
     };
     let open = |table| File::open(format!("/proc/{pid}/net/{table}"));
     !sockets.is_empty() && ["tcp", "tcp6"].into_iter().flat_map(open).any(has_one)

@@ -202,6 +202,12 @@ impl ProcessTree {
         lookout.finds(&self.processes(), self.keeper.pid())
     }
 
+    /// Returns true if a process has a TCP socket with this local port.
+    pub fn has_port(&self, port: u16) -> bool {
+        let has_it = |process: &Descendant| super::servers::has_port(process.pid, port);
+        self.processes().iter().any(has_it)
+    }
+
     /// Returns true if a process of this part lives.
     pub fn has(&self, part: &Part) -> bool {
         part.of(self.processes()).iter().any(lives)

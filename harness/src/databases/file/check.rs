@@ -236,6 +236,7 @@ fn advice(name: &str, known: &[&str]) -> String {
 fn node(config: &Config, node: &Node) -> Result<(), Mistake> {
     let known = &of_service(config, node)[..];
     ports::check("node.ports", &node.ports)?;
+    super::http_ports::check(node)?;
     super::image_fields::check(node, known)?;
     programs::check(node, known)?;
     if let Some(table) = &node.leader {

@@ -19,7 +19,7 @@ use super::programs::Program;
 use super::volumes::Placed;
 use super::{BINARY, advertised, containers, driver, template};
 use crate::databases::server_user::ServerUser;
-use crate::network::addresses::{NodeId, RunAddresses};
+use crate::network::addresses::{CLIENTS, NodeId, RunAddresses};
 use crate::store;
 use crate::util::debug_log;
 use crate::util::exit::{self, Error};
@@ -191,6 +191,22 @@ impl Commands {
     /// Returns a placeholder's value for `node`, as `viewer` sees it: with proxies, each node reaches
     /// its peers at other addresses. `None` if there is no such placeholder.
     pub fn value(&self, name: &str, viewer: NodeId, node: NodeId) -> Option<String> {
+        self.value_for(viewer, name, viewer, node)
+    }
+
+    /// Returns the same for clients, and for commands that run where they do.
+    pub fn value_for_clients(&self, name: &str, node: NodeId) -> Option<String> {
+        self.value_for(CLIENTS, name, node, node)
+    }
+
+    /// Returns the same with the HTTP ports at the addresses that `caller` dials.
+    fn value_for(
+        &self,
+        caller: NodeId,
+        name: &str,
+        viewer: NodeId,
+        node: NodeId,
+    ) -> Option<String> {
         let (addresses, service) = (&self.addresses, self.described(node));
         let peers = addresses.layout().peers_of(node);
         let list = |each: &str, only_others: bool, separator: &str| {
@@ -201,12 +217,13 @@ impl Commands {
             true => addresses.peer(node),
             false => addresses.link(viewer, node),
         };
+        let client = |node| addresses.dialled_by(caller, addresses.client(node));
         Some(match name {
             "id" => (peers.iter().position(|peer| *peer == node)? + 1).to_string(),
             "name" => node.to_string(),
             "address" => addresses.client(node).ip().to_string(),
-            "client" => addresses.client(node).to_string(),
-            "client_port" => addresses.client(node).port().to_string(),
+            "client" => client(node).to_string(),
+            "client_port" => client(node).port().to_string(),
             "peer" => peer.to_string(),
             "peer_port" => peer.port().to_string(),
             "advertised_peer" => advertised::address(addresses, node),
@@ -220,11 +237,13 @@ impl Commands {
                 service.only_other_peers,
                 &service.peer_separator,
             ),
-            "clients" => list("{client}", false, ","),
+            "clients" => {
+                Vec::from_iter(peers.iter().map(|peer| client(*peer).to_string())).join(",")
+            }
             _ => match name.split_once('.')? {
                 ("setting", name) => self.config.settings.get(name)?.0.clone(),
-                ("port", port) => service
-                    .address(addresses, node, Some(port))
+                ("port", port) => addresses
+                    .dialled_by(caller, service.address(addresses, node, Some(port)))
                     .port()
                     .to_string(),
                 ("peers", name) => {
@@ -243,7 +262,7 @@ impl Commands {
                         Some((number.parse::<usize>().ok()?.checked_sub(1)?, part))
                     });
                     let (at, part) = numbered.unwrap_or((0, part));
-                    self.value(part, viewer, *nodes.get(at)?)?
+                    self.value_for(caller, part, viewer, *nodes.get(at)?)?
                 }
                 _ => return None,
             },

@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 
+use super::http_ports::Marks;
 use super::image_fields::Hook;
 use super::install::Install;
 use super::kernel_settings::Limit;
@@ -159,6 +160,8 @@ pub struct Node {
     /// Further ports. The reader adds those that all services have.
     #[serde(default)]
     pub ports: Ports,
+    /// Ports that speak HTTP. Without the field, known S3 images have one.
+    pub http: Option<Marks>,
     /// How to find the leader of this service.
     pub leader: Option<Leader>,
     /// With these settings the client program sets the service up, and asks its nodes for their roles.

@@ -23,6 +23,7 @@ pub struct Http {
     node: NodeId,
     /// After an error, the client goes on with the next node, as a driver would.
     follows_leader: bool,
+    is_of_harness: bool,
 }
 
 impl Http {
@@ -41,6 +42,24 @@ impl Http {
                 .expect("the same client was built before"),
             node,
             follows_leader,
+            is_of_harness: false,
+        }
+    }
+
+    /// Lets the client bypass links and proxies, so that no fault is spent on a probe.
+    pub fn of_harness(self, timeout: Duration) -> Http {
+        Http {
+            http: http_from(None, timeout).expect("the same client was built before"),
+            is_of_harness: true,
+            ..self
+        }
+    }
+
+    fn address(&self) -> std::net::SocketAddr {
+        if self.is_of_harness {
+            self.addresses.client(self.node)
+        } else {
+            self.addresses.client_address(self.node)
         }
     }
 
@@ -59,7 +78,7 @@ impl Http {
         let method = Method::from_bytes(request.method.as_bytes()).expect("it was checked");
         let known = |name: &str| OF_REQUESTS.contains(&name).then(|| value(op, name));
         let path = template::fill(&request.path, known);
-        let url = format!("http://{}{path}", self.addresses.client_address(self.node));
+        let url = format!("http://{}{path}", self.address());
         let body = (request.body.as_ref()).map(|body| template::fill(body, known));
         debug!(
             "HTTP request: {method} {url} {}",

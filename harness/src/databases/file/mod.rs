@@ -14,6 +14,7 @@ mod discovery;
 mod driver;
 mod flags;
 mod http;
+mod http_ports;
 mod image_builds;
 mod image_fields;
 mod image_files;

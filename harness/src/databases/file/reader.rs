@@ -9,7 +9,7 @@ use toml::de::{DeTable, Deserializer};
 
 use super::config::Config;
 use super::places::{Places, Source, quoted};
-use super::{check, compose, services, variants};
+use super::{check, compose, http_ports, services, variants};
 use crate::util::closest::no_such;
 use crate::util::exit::{self, Error};
 
@@ -28,6 +28,12 @@ type Wrong = (usize, String);
 /// Exit code 66 if the file cannot be read, 64 if it has no such variant, and 65 if it is wrong. The text names the
 /// file, the line and what is allowed.
 pub fn read(path: &Path, variant: Option<&str>) -> Result<Config, Error> {
+    let mut config = as_written(path, variant)?;
+    http_ports::mark_known_images(&mut config);
+    Ok(config)
+}
+
+fn as_written(path: &Path, variant: Option<&str>) -> Result<Config, Error> {
     let file = path.display();
     let (text, named) = match compose::is_compose(path) {
         true => (format!("format = {FORMAT}"), Some(path.into())),

@@ -117,6 +117,7 @@ impl Config {
             client_port: one.client_port.map(NonZeroU16::get),
             peer_port: one.peer_port.map(NonZeroU16::get),
             addresses: one.addresses.clone(),
+            http: one.http_ports(),
         });
         Layout::new(&described.collect::<Vec<_>>(), self.services[0].size())
     }

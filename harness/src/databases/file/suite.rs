@@ -271,6 +271,7 @@ impl OwnSuite {
             "run" => shown(addresses.folder()),
             "history" => shown(&addresses.folder().join(store::HISTORY)),
             "client" if host.is_none() => Some(addresses.client_address(node).to_string()),
+            _ if host.is_none() => self.commands.value_for_clients(name, node),
             _ => self.commands.value(name, node, node),
         })
     }

@@ -49,6 +49,7 @@ mod memory;
 mod messages;
 mod partition;
 mod pause;
+mod request_point;
 mod reset;
 mod rolling_restart;
 mod scenario;
@@ -77,6 +78,7 @@ pub use on_program::PROGRAM;
 pub use partition::PARTITION;
 pub use pause::PAUSE;
 pub use record::{Family, Fault, Hatch, Power, Reported, Weights};
+pub use request_point::REQUEST_POINT;
 pub use scenario::SCENARIO;
 pub use services::SERVICE;
 pub use settings::Settings;
@@ -193,6 +195,7 @@ pub static FAULTS: &[Fault] = &[
     pause::PAUSE,
     kill::POWER_LOSS,
     message_faults::REORDER,
+    REQUEST_POINT,
     reset::RESET,
     rolling_restart::ROLLING_RESTART,
     scenario::SCENARIO,

@@ -204,7 +204,11 @@ impl Settings {
         };
         let has_action =
             (whole.actions.get(self.name())).is_none_or(|action| action.runs_on(service));
-        Err(if !service.faults {
+        // The mark of a port is a wish for this fault, which leaves the server itself alone.
+        let is_on_requests = self.fault.needs == Capability::Requests;
+        Err(if is_on_requests && service.http.is_empty() {
+            format!("the service {name} marks no port with http")
+        } else if !service.faults && !is_on_requests {
             format!("the service {name} is exempt from faults")
         } else if service
             .exempt_from
@@ -253,6 +257,7 @@ pub(in crate::nemesis) mod tests {
 
     use super::*;
     use crate::nemesis::faults::FAULTS;
+    use crate::network::http_ports::HttpPort;
     use crate::store::plan::FaultPlan;
 
     /// n1 to n3 are `db`, n4 to n6 the group `store`, n7 is a `router`, n8 is spared, and n9 exempt.
@@ -267,6 +272,7 @@ pub(in crate::nemesis) mod tests {
             has_clients: name == "db",
             has_leader: name == "db",
             is_tested: name == "db",
+            http: Vec::from_iter((name == "db").then_some(HttpPort::Client)),
             programs: Vec::from_iter((name == "router").then(|| "proxy".into())),
             ..Service::default()
         });

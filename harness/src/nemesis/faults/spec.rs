@@ -9,7 +9,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::nemesis::faults::{self, Fault, Settings};
-use crate::store::fault_spec::{Chosen, FaultSpec, Role, Shape, Value};
+use crate::store::fault_spec::{Chosen, FaultSpec, Files, Role, Shape, Value};
 use crate::util::closest::closest;
 use crate::util::values::seconds;
 use crate::util::word::Word as _;
@@ -74,6 +74,8 @@ pub enum Kind {
     Text,
     /// Files in the data folder of a node, such as `pg_wal/*`.
     Files,
+    /// Paths of requests, such as `/bucket/*.json`.
+    Path,
     /// A name from the system file.
     Name,
     /// A regular expression.
@@ -195,6 +197,7 @@ impl fmt::Display for Kind {
             Kind::Name => f.write_str("a name"),
             Kind::Pattern => f.write_str("a regular expression"),
             Kind::Text => f.write_str("words"),
+            Kind::Path => f.write_str("a path such as /bucket/log/* or *.json"),
             Kind::Files => f.write_str("files in the data directory such as pg_wal/*"),
         }
     }
@@ -240,6 +243,10 @@ impl Kind {
             Kind::Cut | Kind::Links => cut(value),
             Kind::Pattern => value.to_owned().try_into().map(Value::Pattern),
             Kind::Text | Kind::Name => Ok(Value::Text(value.into())),
+            Kind::Path => match glob::Pattern::new(value) {
+                Ok(pattern) => Ok(Value::Files(Files(Some(pattern)))),
+                Err(error) => Err(format!("it is no pattern for paths: {error}")),
+            },
             Kind::Files => value.to_owned().try_into().map(Value::Files),
         }
     }

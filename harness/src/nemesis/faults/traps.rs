@@ -1,4 +1,4 @@
-//! Common parts of faults that stop a node at a step of its disk. Steps at which nodes have rarely crashed come first.
+//! Common parts of faults that stop a node at a step of its disk, or fail a request. Kinds that were rarely hit come first.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,6 +12,9 @@ use crate::cluster::sdk::mixed;
 /// nodes soon have crashed often, leave most of the time to the rare ones.
 const OFTEN: f64 = 3.0;
 
+/// Share of its time after which a trap takes whatever comes.
+pub(super) const LAST_CALL: f64 = 0.9;
+
 /// Draws the number of steps that pass after the wanted one. A rare step often begins a sequence of usual ones.
 pub(super) fn draw_skip(rng: &mut StdRng) -> u32 {
     rng.random_range(0..12_u32).saturating_sub(4)
@@ -20,6 +23,18 @@ pub(super) fn draw_skip(rng: &mut StdRng) -> u32 {
 /// Draws a number from 0 to 1 for the thing with this name. Threads ask in any order, so they cannot share a generator.
 pub(super) fn lot(seed: u32, name: &str) -> f64 {
     mixed(seed.into(), name) as f64 / u64::MAX as f64
+}
+
+/// Decides whether a trap takes an event of this kind, which has come `times` times and was hit `hits` times. `waited` is
+/// the share of the trap's time that is over.
+pub(super) fn is_chosen(seed: u32, kind: &str, times: u32, hits: u32, waited: f64) -> bool {
+    let hits = f64::from(hits);
+    let is_due = waited >= 0.8 * hits / (hits + OFTEN);
+
+    // So each kind has the same chance in a given time, however frequent it is. And a trap can get past the first
+    // steps of a rare sequence, which is over too soon for the time to matter.
+    let chance = 1.0 / (f64::from(times) * (1.0 + hits.min(OFTEN)));
+    waited >= LAST_CALL || (is_due && lot(seed, &format!("{kind} {times}")) < chance)
 }
 
 /// Returns a choice of steps for a trap that waits for at most `time`. `phase` says what the nodes do meanwhile,
@@ -32,13 +47,12 @@ pub(super) fn rare_steps(
 ) -> impl Fn(&Step) -> bool + use<> {
     let (behaviour, began) = (cluster.behaviour().clone(), Instant::now());
     move |step| {
-        let crashes = f64::from(behaviour.crashes_at(&format!("{phase}: {}", step.kind)));
-        let is_due = began.elapsed() >= time.mul_f64(0.8 * crashes / (crashes + OFTEN));
-        // So each kind has the same chance in a given time, however frequent it is. And a trap can get past the first
-        // steps of a rare sequence, which is over too soon for the time to matter.
-        let chance = 1.0 / (f64::from(step.times) * (1.0 + crashes.min(OFTEN)));
-        began.elapsed() >= time.mul_f64(0.9)
-            || (is_due && lot(seed, &format!("{} {}", step.kind, step.times)) < chance)
+        let kind = step.kind.to_string();
+        let crashes = behaviour.crashes_at(&format!("{phase}: {kind}"));
+        let waited = began
+            .elapsed()
+            .div_duration_f64(time.max(Duration::from_nanos(1)));
+        is_chosen(seed, &kind, step.times, crashes, waited)
     }
 }
 

@@ -12,7 +12,7 @@ use super::{Swarm, interval, varied, weight};
 use crate::cluster::recipe::{Load, Recipe, Theme, one};
 use crate::nemesis::faults::{
     CLOCK_SKEW, CRASH_POINT, FAILPOINT, Fault, HANDOVER, KILL, LINK_SCENARIO, MEMBERSHIP,
-    NEW_MEMBERS, PAUSE, PROGRAM, SCENARIO, SERVICE, View,
+    NEW_MEMBERS, PAUSE, PROGRAM, REQUEST_POINT, SCENARIO, SERVICE, View,
 };
 use crate::nemesis::schedule;
 use crate::store::fault_spec::{Chosen, Shape};
@@ -41,6 +41,9 @@ const SUBSTITUTES: [Theme; 5] = [
     Theme::CrashPoints,
 ];
 
+/// Turns that go to requests, if a service has an HTTP port. No cycle of themes is a multiple of its length.
+const FOR_REQUESTS: [bool; 3] = [true, false, false];
+
 /// Fewest clients of a load that is cut down for its cost. A mix keeps twice as many.
 const FEWEST_CLIENTS: usize = 8;
 
@@ -68,6 +71,7 @@ pub(super) fn main_fault(theme: Theme) -> Option<&'static Fault> {
         Theme::CrashPoints => Some(&CRASH_POINT),
         Theme::Failpoints => Some(&FAILPOINT),
         Theme::Handovers => Some(&HANDOVER),
+        Theme::Requests => Some(&REQUEST_POINT),
         _ => None,
     }
 }
@@ -114,7 +118,8 @@ impl Swarm {
         let kill = FaultSpec::plain(KILL.name)
             .with("targets", Chosen::shape(Shape::Leader))
             .with("restart", Chosen::word("at-once"));
-        let mut specs = [scenario, kill, FaultSpec::plain(PAUSE.name)].into_iter();
+        let others = [PAUSE.name, REQUEST_POINT.name].map(FaultSpec::plain);
+        let mut specs = [scenario, kill].into_iter().chain(others);
         plan.stimulus.set_specs(Vec::from_iter(
             specs.find(|spec| self.has(spec.row()) && spec.can_aim(&view)),
         ));
@@ -226,6 +231,14 @@ impl Swarm {
         let all = self.recipes();
         let acting = || all.iter().copied().filter(can_act);
 
+        // They also get half of the turns of themes that cannot act.
+        let is_free = !can_act(&turn.in_cycle(&all)) && turn.in_cycle(&[true, false]);
+        if self.fails_requests()
+            && (turn.in_cycle(&FOR_REQUESTS) || is_free || self.faults.len() == 1)
+        {
+            return usual(Theme::Requests);
+        }
+
         // Only transactions are likely to go wrong under load alone.
         let has_transactions = plan.has_clients()
             && self
@@ -247,6 +260,12 @@ impl Swarm {
                     .choose(rng)
             })
             .unwrap_or(usual(Theme::All))
+    }
+
+    /// Returns true unless requests cannot fail, or the proxy has been tried and has seen none, as with TLS.
+    fn fails_requests(&self) -> bool {
+        let had_effect = self.earlier.kinds.faults.get(REQUEST_POINT.name);
+        self.has(&REQUEST_POINT) && had_effect != Some(&false)
     }
 
     fn size(&self, recipe: Recipe, rng: &mut StdRng) -> u16 {
@@ -384,6 +403,8 @@ impl Swarm {
                 _ if plan.limits().is_slow() => one([0, 0, 1], rng),
                 // It provokes failovers, restarts and actions itself.
                 Theme::Failpoints => one([0, 0, 1], rng),
+                // A retry must get through to meet its own write.
+                Theme::Requests => one([0, 0, 0, 1], rng),
                 _ => rng.random_range(0..=2),
             });
             specs.insert(0, FaultSpec::plain(main.name));
@@ -394,8 +415,8 @@ impl Swarm {
         let slowness = (failover.max(self.profile.restart())).div_duration_f64(FITTING);
         let stretch = slowness.min((2.0 * slowness).sqrt()).max(1.0);
         let interval = interval(one(PACES, rng), specs.len()).mul_f64(stretch);
-        // A failpoint waits by itself until the cluster serves.
-        let needs_pause = theme != Theme::Failpoints || specs.len() > 1;
+        // A failpoint waits by itself until the cluster serves, and a request point for its request.
+        let needs_pause = !matches!(theme, Theme::Failpoints | Theme::Requests) || specs.len() > 1;
         plan.stimulus.interval =
             whole_millis(interval.min(plan.stimulus.time / 5) * u32::from(needs_pause));
         plan.stimulus.set_specs(specs);

@@ -29,6 +29,8 @@ pub(super) enum Ending {
     Doubted(Exit),
     /// It died with its node.
     LostHost(NodeId),
+    /// A fault killed it at one of its requests.
+    KilledAtRequest,
     /// It was killed to make way for an `eventually_` command.
     Dropped,
     /// The run ended early.
@@ -48,6 +50,7 @@ impl Ending {
             }
             Ending::Doubted(exit) => exit.status_only(),
             Ending::LostHost(node) => format!("was killed with {node}"),
+            Ending::KilledAtRequest => "was killed at one of its requests".into(),
             Ending::Dropped => "was killed at the end of the run".into(),
             Ending::CutOff => "was cut off by the end of the run".into(),
             Ending::Hung(limit) => format!(
@@ -64,7 +67,7 @@ pub(super) struct Call {
     pub(super) output: Output,
     pub(super) node: Option<NodeId>,
     pub(super) began: Instant,
-    guest: Arc<Guest>,
+    pub(super) guest: Arc<Guest>,
     inbox: (Arc<Sdk>, InboxId),
     died: Option<Instant>,
 }
@@ -99,6 +102,10 @@ impl Call {
     pub(super) fn look(&mut self) -> Option<Ending> {
         self.output.read();
         let exit = self.guest.tree.exit_of_first()?;
+        if self.guest.was_killed_at_request() {
+            return Some(Ending::KilledAtRequest);
+        }
+
         let was_killed = exit.signal() == Some(libc::SIGKILL)
             || exit.code().is_some_and(|code| OF_CONTAINER.contains(&code));
         match self.node.filter(|_| was_killed) {

@@ -380,6 +380,14 @@ impl<'a> Runner<'a> {
         Call::start(self.cluster, command, self.last_number, &writer)
     }
 
+    /// Returns true if the test must tolerate the death of such a call, because the end of the run may kill it too.
+    fn is_expendable(&self, role: usize) -> bool {
+        matches!(self.prefix(role), Prefix::Parallel | Prefix::Anytime)
+            && !self.with(Prefix::Eventually).is_empty()
+            && self.with(Prefix::Finally).is_empty()
+            && self.plan.contract.checks.is_empty()
+    }
+
     /// Begins a call. Returns false if it could not begin.
     fn start(&mut self, role: usize) -> bool {
         let Some(node) = self.hosts_up(role).choose(&mut self.rng).copied() else {
@@ -399,6 +407,7 @@ impl<'a> Runner<'a> {
         );
         match self.spawn(self.suite.call(&command.path, node), node, (&label, seed)) {
             Ok(Some(call)) => {
+                call.guest.set_expendable(self.is_expendable(role));
                 let slot = (0..=self.running.len()).find(|slot| !self.running.contains_key(slot));
                 let (slot, running) = (
                     slot.unwrap_or_default(),

@@ -8,6 +8,7 @@
 //! The kernel forwards the packets of a healthy link by itself, so that they cost little. The switch
 //! gets them from the moment at which a rule acts on their link.
 
+mod divert;
 mod netlink;
 mod packet;
 mod queue;
@@ -40,6 +41,7 @@ use crate::links::rule::Rule;
 use crate::links::{LinkId, impairment};
 
 pub use crate::isolation::namespaces::within;
+pub use crate::links::packets::divert::{divert, exempt};
 pub(super) use crate::links::packets::shortcut::Shortcut;
 
 /// Network of the nodes. Their addresses are 10.77.0.1, 10.77.0.2 and so on.

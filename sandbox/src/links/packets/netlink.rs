@@ -20,11 +20,20 @@ pub(super) struct Netlink(Mutex<OwnedFd>);
 
 impl Netlink {
     pub(super) fn open() -> io::Result<Netlink> {
+        Netlink::of(libc::NETLINK_ROUTE)
+    }
+
+    /// Opens a connection for [`Netlink::create_in_tables`].
+    pub(super) fn of_netfilter() -> io::Result<Netlink> {
+        Netlink::of(libc::NETLINK_NETFILTER)
+    }
+
+    fn of(protocol: libc::c_int) -> io::Result<Netlink> {
         let kind = libc::SOCK_RAW | libc::SOCK_CLOEXEC;
         // SAFETY: the arguments are numbers. The new descriptor is checked, and nothing else owns
         // it.
         let socket = unsafe {
-            let fd = libc::socket(libc::AF_NETLINK, kind, libc::NETLINK_ROUTE);
+            let fd = libc::socket(libc::AF_NETLINK, kind, protocol);
             Errno::result(fd)?;
             OwnedFd::from_raw_fd(fd)
         };
@@ -35,6 +44,25 @@ impl Netlink {
     pub(super) fn create(&self, what: u16, body: &[u8]) -> io::Result<()> {
         let flags = libc::NLM_F_ACK | libc::NLM_F_CREATE | libc::NLM_F_EXCL;
         self.ask(what, flags, body).map(drop)
+    }
+
+    /// Creates tables, chains and rules of nftables for IPv4, all or none. Each change has its kind and its attributes.
+    pub(super) fn create_in_tables(&self, changes: &[(libc::c_int, Vec<u8>)]) -> io::Result<()> {
+        // Each message begins with a `struct nfgenmsg`.
+        let of_batch = [0, 0, 0, libc::NFNL_SUBSYS_NFTABLES as u8];
+        let of_change = [libc::NFPROTO_IPV4 as u8, 0, 0, 0];
+        let flags = libc::NLM_F_ACK | libc::NLM_F_CREATE | libc::NLM_F_APPEND;
+
+        let mut batch = message(libc::NFNL_MSG_BATCH_BEGIN as u16, 0, &of_batch);
+        for (kind, attributes) in changes {
+            let what = (libc::NFNL_SUBSYS_NFTABLES << 8 | kind) as u16;
+            batch.extend(message(what, flags, &[&of_change[..], attributes].concat()));
+        }
+        batch.extend(message(libc::NFNL_MSG_BATCH_END as u16, 0, &of_batch));
+
+        let socket = lock(&self.0);
+        send(&socket, &batch)?;
+        changes.iter().try_for_each(|_| receive(&socket).map(drop))
     }
 
     /// Deletes something.
@@ -48,40 +76,67 @@ impl Netlink {
     }
 
     fn ask(&self, what: u16, flags: libc::c_int, body: &[u8]) -> io::Result<Vec<u8>> {
-        let mut message = ((HEADER + body.len()) as u32).to_ne_bytes().to_vec();
-        message.extend(what.to_ne_bytes());
-        message.extend(((libc::NLM_F_REQUEST | flags) as u16).to_ne_bytes());
-        message.extend([0; 8]);
-        message.extend(body);
-        let mut answer = vec![0_u8; 4096];
         let socket = lock(&self.0);
-        let fd = socket.as_raw_fd();
-        // SAFETY: both buffers outlive the calls, which get their lengths.
-        let read = unsafe {
-            let sent = libc::send(fd, message.as_ptr().cast(), message.len(), 0);
-            Errno::result(sent)?;
-            Errno::result(libc::recv(fd, answer.as_mut_ptr().cast(), answer.len(), 0))?
-        };
-        answer.truncate(read as usize);
-        let number = |at| {
-            answer
-                .get(at..at + 4)
-                .and_then(|n| n.first_chunk().copied())
-        };
-        let kind = answer
-            .get(4..6)
-            .and_then(|kind| kind.first_chunk().copied());
-        match (kind.map(u16::from_ne_bytes), number(HEADER)) {
-            // This kind of answer begins with the negative error number.
-            (Some(kind), Some(error)) if i32::from(kind) == libc::NLMSG_ERROR => {
-                match i32::from_ne_bytes(error) {
-                    0 => Ok(Vec::new()),
-                    error => Err(io::Error::from_raw_os_error(-error)),
-                }
+        send(&socket, &message(what, flags, body))?;
+        receive(&socket)
+    }
+}
+
+fn message(what: u16, flags: libc::c_int, body: &[u8]) -> Vec<u8> {
+    let mut message = ((HEADER + body.len()) as u32).to_ne_bytes().to_vec();
+    message.extend(what.to_ne_bytes());
+    message.extend(((libc::NLM_F_REQUEST | flags) as u16).to_ne_bytes());
+    message.extend([0; 8]);
+    message.extend(body);
+    message
+}
+
+fn send(socket: &OwnedFd, messages: &[u8]) -> io::Result<()> {
+    // SAFETY: the buffer outlives the call, which gets its length.
+    let sent = unsafe {
+        libc::send(
+            socket.as_raw_fd(),
+            messages.as_ptr().cast(),
+            messages.len(),
+            0,
+        )
+    };
+    Errno::result(sent)?;
+    Ok(())
+}
+
+/// Returns the body of the next answer.
+fn receive(socket: &OwnedFd) -> io::Result<Vec<u8>> {
+    let mut answer = vec![0_u8; 4096];
+    // SAFETY: the buffer outlives the call, which gets its length.
+    let read = unsafe {
+        libc::recv(
+            socket.as_raw_fd(),
+            answer.as_mut_ptr().cast(),
+            answer.len(),
+            0,
+        )
+    };
+    let read = Errno::result(read)?;
+    answer.truncate(read as usize);
+    let number = |at| {
+        answer
+            .get(at..at + 4)
+            .and_then(|n| n.first_chunk().copied())
+    };
+    let kind = answer
+        .get(4..6)
+        .and_then(|kind| kind.first_chunk().copied());
+    match (kind.map(u16::from_ne_bytes), number(HEADER)) {
+        // This kind of answer begins with the negative error number.
+        (Some(kind), Some(error)) if i32::from(kind) == libc::NLMSG_ERROR => {
+            match i32::from_ne_bytes(error) {
+                0 => Ok(Vec::new()),
+                error => Err(io::Error::from_raw_os_error(-error)),
             }
-            (Some(_), Some(_)) => Ok(answer.split_off(HEADER)),
-            _ => Err(io::Error::other("the kernel's answer makes no sense")),
         }
+        (Some(_), Some(_)) => Ok(answer.split_off(HEADER)),
+        _ => Err(io::Error::other("the kernel's answer makes no sense")),
     }
 }
 

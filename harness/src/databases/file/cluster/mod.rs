@@ -255,7 +255,11 @@ impl Cluster {
         } = &*self.commands;
         let Some(client) = &self.client else {
             let http = Http::new(addresses, config, node, timeout, follows_leader);
-            return Connection::Http(http);
+            return Connection::Http(if of_harness {
+                http.of_harness(timeout)
+            } else {
+                http
+            });
         };
         let address = |node: NodeId| match of_harness {
             true => addresses.client(node),
@@ -272,7 +276,14 @@ impl Cluster {
                 .unwrap_or_default(),
         );
         let settings = serde_json::to_value(settings).unwrap_or_default();
-        let settings = template::fill_all(settings, &|text| self.commands.fill(text, node));
+        let value = |name: &str| {
+            if of_harness {
+                self.commands.value(name, node, node)
+            } else {
+                self.commands.value_for_clients(name, node)
+            }
+        };
+        let settings = template::fill_all(settings, &|text| template::fill(text, value));
         let greeting = protocol::Greeting {
             node: node.to_string(),
             nodes: nodes.collect(),
@@ -587,6 +598,23 @@ impl Deployment for Cluster {
             true => Box::new(ToLeader::new(self, None, timeout)),
             false => Box::new(self.connection(first, timeout, true, false)),
         }
+    }
+
+    fn trusts_status(&self, status: u16) -> bool {
+        let client = &self.commands.config.client;
+        let requests = [&client.read, &client.write, &client.cas]
+            .into_iter()
+            .flatten();
+        requests
+            .flat_map(|request| {
+                [
+                    &request.ok,
+                    &request.absent,
+                    &request.mismatch,
+                    &request.not_done,
+                ]
+            })
+            .any(|codes| codes.contains(&status))
     }
 
     fn witness(&self, node: NodeId) -> Witness {
