@@ -22,6 +22,8 @@ pub struct Found {
 pub enum OldReads {
     /// No way to read helps: the database has lost data, or has only one node.
     Database,
+    /// The promises of the database allow it.
+    Promises,
     /// The client may have asked a replica.
     Replica,
     /// The client may have asked another node than the leader.
@@ -156,7 +158,7 @@ pub fn find(events: impl Iterator<Item = Event>, old_reads: OldReads) -> Found {
         )
     }));
     let advice = match old_reads {
-        OldReads::Database => None,
+        OldReads::Database | OldReads::Promises => None,
         OldReads::Replica => Some("ask for linearizable reads"),
         OldReads::Follower => Some("ask for linearizable reads, or read from the leader"),
     };

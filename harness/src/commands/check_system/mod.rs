@@ -78,7 +78,9 @@ impl Done {
             .iter()
             .any(|stored| stored.symptom.class == Class::LostWrite);
 
-        if has_loss || self.stored.plan.layout().serving() == 1 {
+        if self.verdict == RunVerdict::Valid && self.stored.plan.promised().allow_anomalies() {
+            OldReads::Promises
+        } else if has_loss || self.stored.plan.layout().serving() == 1 {
             OldReads::Database
         } else if has_leader(&self.stored) {
             OldReads::Follower
