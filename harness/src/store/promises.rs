@@ -136,9 +136,9 @@ impl Promises {
         }
     }
 
-    /// Returns true if the database promises nothing once it loses unsynced writes. A kill must then keep those.
-    pub fn are_void_at_power_loss(&self) -> bool {
-        self.void_under.iter().any(|fault| fault == "power-loss")
+    /// Returns true if the database promises nothing under the fault with this name.
+    pub fn are_void_under(&self, fault: &str) -> bool {
+        self.void_under.iter().any(|void| void == fault)
     }
 
     /// Returns the margin of a failover.

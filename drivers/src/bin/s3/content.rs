@@ -12,9 +12,6 @@ pub const LARGEST: usize = PART + (1 << 20);
 /// Distance between two headings. Disks tear writes at such sectors.
 const PIECE: usize = 512;
 
-/// The harness writes this key all the time, to see whether a node answers.
-const PROBE: &str = "ordeal-probe";
-
 /// Size of an object, and the way to store it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {
@@ -42,10 +39,6 @@ impl Sizes {
     /// Stores keep small objects with their metadata, and split large ones: Garage at 3 KiB and 1 MiB, MinIO at 128 KiB
     /// for each drive. Large objects are rare, because they cost as much as hundreds of small ones.
     pub fn shape(&self, key: &str, value: i64) -> Shape {
-        if key == PROBE {
-            return Shape::SMALLEST;
-        }
-
         let random = hash(key, value);
         let (sizes, upload) = match random % 256 {
             0 => (PART + 1..LARGEST, Upload::Multipart),

@@ -36,7 +36,12 @@ const SETTINGS: [&str; 7] = [
     "max_size",
 ];
 
+/// The harness reads and writes this key all the time, to see whether a node answers.
+const PROBE: &str = "ordeal-probe";
+
 struct S3 {
+    /// Object for [`PROBE`]. Each node has its own, so that the probes do not wait for each other's locks.
+    probe: String,
     store: Store,
     sizes: Sizes,
     has_conditions: bool,
@@ -57,6 +62,7 @@ impl Driver for S3 {
         greeting.only(&SETTINGS)?;
 
         Ok(S3 {
+            probe: format!("{PROBE}-{}", greeting.node),
             store: Store::new(greeting)?,
             sizes: Sizes {
                 least: greeting.value_size,
@@ -81,8 +87,13 @@ impl Driver for S3 {
     async fn act(&mut self, request: &Request) -> Result<Answer, Failure> {
         match request {
             Request::Read { key } => {
-                let found = self.read(key).await?;
+                let name = if key == PROBE { &self.probe } else { key };
+                let found = self.read(&name.clone()).await?;
                 Ok(Answer::Value(found.map(|found| found.value)))
+            }
+            Request::Write { key, value } if key == PROBE => {
+                let name = self.probe.clone();
+                self.write(&name, *value, Shape::SMALLEST, None).await
             }
             Request::Write { key, value } => {
                 let shape = self.sizes.shape(key, *value);

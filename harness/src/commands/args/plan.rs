@@ -335,7 +335,8 @@ pub(super) fn crash_model(
     sandbox: Wanted,
 ) -> Result<CrashModel, Error> {
     let Some(kind) = args.crash_model.as_deref() else {
-        if !args.strict && system.capabilities().promises.are_void_at_power_loss() {
+        let promises = &system.capabilities().promises;
+        if !args.strict && promises.are_void_under(faults::POWER_LOSS.name) {
             return Ok(CrashModel::Process);
         }
         return Ok(usual_kill(system, sandbox));

@@ -94,12 +94,12 @@ pub fn of(
     let mut commands = can.templates.iter().flat_map(|template| &template.commands);
     let has_client_host = plan.has_clients() || commands.any(|command| command.services.is_empty());
     let faults = faults.filter(|name| has_client_host || record(name).needs != Capability::Clients);
-    let void = plan.promised().void_under;
-    let is_void = |name: &str| void.iter().any(|void| void == name);
+    let promises = plan.promised();
+    let is_void = |name: &str| promises.are_void_under(name);
     let faults =
         faults.filter(|name| !is_void(name) && !record(name).swarm.includes.is_some_and(is_void));
     // The user or the file has ruled out power losses, so no fault that always is one may bring them back.
-    let is_chosen = given.has("crash-model") || plan.promised().are_void_at_power_loss();
+    let is_chosen = given.has("crash-model") || is_void(crate::nemesis::faults::POWER_LOSS.name);
     let keeps_power = is_chosen && plan.contract.crash_model == CrashModel::Process;
     let faults = faults.filter(|name| !keeps_power || record(name).power != Power::Lost);
     let view = View::of(can, largest);

@@ -177,7 +177,7 @@ fn kind_of(verdict: &Verdict, violation: &Violation) -> Kind {
 
 fn of_violation<'a>(run: &Run, verdict: &'a Verdict, violation: &'a Violation) -> Found<'a> {
     let kind = kind_of(verdict, violation);
-    let pair = operations::Pair::of(&run.history, violation, &kind);
+    let pair = operations::Pair::of(&run.history, violation, &kind, run.plan.promised().reads);
     let node_of =
         |operation: &Option<Involved>| Some(operation.as_ref()?.node.as_ref()?.to_string());
 

@@ -132,6 +132,7 @@ fn setup(run: &Run) -> Setup {
     }
 
     Setup {
+        reads: run.plan.promised().reads,
         build: fact(host_info::BUILD),
         kernel: fact(host_info::KERNEL),
         load: Load::of(&run.plan),

@@ -8,6 +8,7 @@ use serde_json::Value;
 use crate::report::account::incidents::Found;
 use crate::report::{Run, operation, units};
 use crate::store::account::{Kind, Operation, Outcome, Role};
+use crate::store::promises::Reads;
 
 /// Most operations of the contradiction itself. A chain of compare-and-sets can have thousands.
 const MOST_INVOLVED: usize = 8;
@@ -35,7 +36,12 @@ pub(super) struct Pair {
 }
 
 impl Pair {
-    pub(super) fn of(history: &History, violation: &Violation, kind: &Kind) -> Pair {
+    pub(super) fn of(
+        history: &History,
+        violation: &Violation,
+        kind: &Kind,
+        promise: Reads,
+    ) -> Pair {
         let essential = || {
             violation
                 .operations
@@ -57,7 +63,7 @@ impl Pair {
             }
             (Kind::Gone { .. }, Some(_)) => pair.missed = violation.operations.first().cloned(),
             (_, Some(wrong)) if is_old_value(violation, wrong) => {
-                pair.missed = newer_value(history, violation, wrong);
+                pair.missed = newer_value(history, violation, wrong, promise);
                 pair.says_all = pair.missed.is_some();
             }
             _ => {}
@@ -106,7 +112,12 @@ fn value_after(operation: &Involved) -> Option<&Value> {
 }
 
 /// Returns the last operation before `wrong` that showed a newer value. The proof may rest on a much earlier one.
-fn newer_value(history: &History, violation: &Violation, wrong: &Involved) -> Option<Involved> {
+fn newer_value(
+    history: &History,
+    violation: &Violation,
+    wrong: &Involved,
+    promise: Reads,
+) -> Option<Involved> {
     let shows_newer = |operation: &Involved| {
         operation.complete.is_some_and(|end| end < wrong.invoke)
             && value_after(operation).is_some_and(|value| Some(value) != value_before(wrong))
@@ -133,7 +144,11 @@ fn newer_value(history: &History, violation: &Violation, wrong: &Involved) -> Op
     let confirms = |read: &Involved| {
         value_after(read) == value_after(&newest) && read.complete > newest.complete
     };
-    let last_read = reads.into_iter().find(confirms);
+    // Under read-after-write, only an acknowledgement binds later reads.
+    let last_read = reads
+        .into_iter()
+        .find(confirms)
+        .filter(|_| promise.is_linearizable());
     Some(last_read.unwrap_or(newest))
 }
 

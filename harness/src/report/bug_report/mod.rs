@@ -96,9 +96,14 @@ fn what_happened(failure: &RunFailure) -> String {
 fn expectation(failure: &RunFailure) -> &'static str {
     let is_old_value =
         (failure.account.as_ref()).is_some_and(|account| account.incident.explanation.is_none());
+    let is_read_after_write =
+        (failure.account.as_ref()).is_some_and(|account| !account.setup.reads.is_linearizable());
 
     match failure.symptom.class {
         Class::LostWrite => "A write that the database has acknowledged stays.",
+        Class::Anomaly if is_old_value && is_read_after_write => {
+            "Once a write is acknowledged, every later read finds it or a newer one (read-after-write)."
+        }
         Class::Anomaly if is_old_value => {
             "Once a reply has shown a value, no later request finds the value that it replaced (linearizability)."
         }

@@ -10,6 +10,7 @@ use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use crate::store::plan::Plan;
+use crate::store::promises::Reads;
 use crate::util::program::quoted;
 
 /// Most characters of a command or a file.
@@ -29,6 +30,9 @@ pub struct Setup {
     pub kernel: Option<String>,
     /// The cluster and its clients.
     pub load: Load,
+    /// What the database promises for the reads of a key.
+    #[serde(skip_serializing_if = "Reads::is_linearizable")]
+    pub reads: Reads,
     /// When the clients began, in nanoseconds since the run began.
     pub load_began_ns: Option<u64>,
     /// The first node of each service, that under test first.
