@@ -75,7 +75,12 @@ impl Vanished {
             })
         };
         let present = answered().rfind(|operation| !history.value(operation).is_null())?;
+        let created = answered()
+            .filter(|operation| !history.value(operation).is_null())
+            .filter_map(|operation| operation.complete())
+            .min()?;
         let gone = answered()
+            .filter(|operation| operation.invoke() > created)
             .filter(|operation| history.value(operation).is_null())
             .filter_map(|operation| operation.complete())
             .filter(|end| *end > present.invoke())
