@@ -27,6 +27,7 @@ mod rollback;
 #[cfg(test)]
 mod tests;
 mod upgrade;
+mod vanished;
 
 use std::cell::OnceCell;
 use std::cmp::Reverse;
@@ -106,7 +107,11 @@ impl Input<'_> {
 
     /// Returns what the final reads show about the acknowledged writes.
     fn audit(&self) -> &Audit {
-        (self.audit).get_or_init(|| Ledger::of(&self.run.history).audit())
+        (self.audit).get_or_init(|| {
+            Ledger::allowing(self.allowances)
+                .with(&self.run.history)
+                .audit()
+        })
     }
 }
 

@@ -118,6 +118,7 @@ impl Capabilities {
     pub fn has(&self, need: Capability) -> bool {
         match need {
             Capability::Frames | Capability::Checksums => self.white_box.is_some(),
+            Capability::Requests => self.services.iter().any(|service| !service.http.is_empty()),
             Capability::Membership if self.actions.contains_key(ADD_MEMBER) => true,
             _ => self.offered.contains(&need),
         }
@@ -141,6 +142,9 @@ impl Capabilities {
             (None, Capability::Membership) => format!(
                 "it needs {need}, which a system file offers with the actions {ADD_MEMBER} and remove-member"
             ),
+            (None, Capability::Requests) => format!(
+                "it needs {need}, which a system file marks with http = true in the table of a service"
+            ),
             (None, _) => format!("it needs {need}"),
         }
     }
@@ -153,7 +157,7 @@ impl Capabilities {
     /// Returns the workloads whose verbs the clients speak.
     pub fn workloads(&self) -> impl Iterator<Item = &'static dyn Workload> {
         let all = workloads::WORKLOADS.iter().copied();
-        all.filter(|workload| workload.verbs().iter().all(|verb| self.speaks(verb)))
+        all.filter(|workload| workload.lacked_verb(&|verb| self.speaks(verb)).is_none())
     }
 }
 

@@ -1,6 +1,8 @@
 //! Commands of a system file: how they are filled in for each node, and how they start.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -19,8 +21,8 @@ use super::programs::Program;
 use super::volumes::Placed;
 use super::{BINARY, advertised, containers, driver, template};
 use crate::databases::server_user::ServerUser;
-use crate::network::addresses::{NodeId, RunAddresses};
 use crate::os::environment::BACKTRACES;
+use crate::network::addresses::{CLIENTS, NodeId, RunAddresses};
 use crate::store;
 use crate::util::debug_log;
 use crate::util::exit::{self, Error};
@@ -28,6 +30,9 @@ use crate::util::sync::lock;
 
 /// Number of last lines of a failed command that a message quotes.
 const LINES: usize = 5;
+
+/// Name of the directory `{shared}`, beside those of the nodes.
+const SHARED: &str = "shared";
 
 /// Everything that the commands of one run need.
 pub struct Commands {
@@ -98,6 +103,27 @@ impl Commands {
         commands.volumes = (commands.place_volumes(&folder))
             .map_err(|problem| Error::new(exit::DAMAGED, problem))?;
         Ok(commands)
+    }
+
+    /// Returns the directory `{shared}`, if the file uses it. Containers have it at the same path.
+    pub(super) fn shared(&self) -> Option<PathBuf> {
+        let is_used = self.config.places.mentions("{shared}");
+        is_used.then(|| self.nodes.join(SHARED))
+    }
+
+    /// Creates that directory. It is on no node's disk, so no fault reaches it.
+    ///
+    /// # Errors
+    /// Exit code 73.
+    pub(super) fn create_shared(&self) -> Result<(), Error> {
+        let Some(shared) = self.shared() else {
+            return Ok(());
+        };
+
+        // Each service may have a user of its own.
+        std::fs::create_dir_all(&shared)
+            .and_then(|()| std::fs::set_permissions(&shared, Permissions::from_mode(0o777)))
+            .map_err(|error| store::cannot_write(&shared, &error))
     }
 
     /// Returns the image that a node runs now, if it has one.
@@ -192,6 +218,22 @@ impl Commands {
     /// Returns a placeholder's value for `node`, as `viewer` sees it: with proxies, each node reaches
     /// its peers at other addresses. `None` if there is no such placeholder.
     pub fn value(&self, name: &str, viewer: NodeId, node: NodeId) -> Option<String> {
+        self.value_for(viewer, name, viewer, node)
+    }
+
+    /// Returns the same for clients, and for commands that run where they do.
+    pub fn value_for_clients(&self, name: &str, node: NodeId) -> Option<String> {
+        self.value_for(CLIENTS, name, node, node)
+    }
+
+    /// Returns the same with the HTTP ports at the addresses that `caller` dials.
+    fn value_for(
+        &self,
+        caller: NodeId,
+        name: &str,
+        viewer: NodeId,
+        node: NodeId,
+    ) -> Option<String> {
         let (addresses, service) = (&self.addresses, self.described(node));
         let peers = addresses.layout().peers_of(node);
         let list = |each: &str, only_others: bool, separator: &str| {
@@ -202,17 +244,19 @@ impl Commands {
             true => addresses.peer(node),
             false => addresses.link(viewer, node),
         };
+        let client = |node| addresses.dialled_by(caller, addresses.client(node));
         Some(match name {
             "id" => (peers.iter().position(|peer| *peer == node)? + 1).to_string(),
             "name" => node.to_string(),
             "address" => addresses.client(node).ip().to_string(),
-            "client" => addresses.client(node).to_string(),
-            "client_port" => addresses.client(node).port().to_string(),
+            "client" => client(node).to_string(),
+            "client_port" => client(node).port().to_string(),
             "peer" => peer.to_string(),
             "peer_port" => peer.port().to_string(),
             "advertised_peer" => advertised::address(addresses, node),
             "data" if service.image.is_some() => containers::DATA.into(),
             "data" => self.nodes.join(node.to_string()).display().to_string(),
+            "shared" => self.nodes.join(SHARED).display().to_string(),
             "binary" => self.binary(node).display().to_string(),
             "first" => self.value("peer", viewer, peers[0])?,
             "first_address" => self.value("address", viewer, peers[0])?,
@@ -221,11 +265,13 @@ impl Commands {
                 service.only_other_peers,
                 &service.peer_separator,
             ),
-            "clients" => list("{client}", false, ","),
+            "clients" => {
+                Vec::from_iter(peers.iter().map(|peer| client(*peer).to_string())).join(",")
+            }
             _ => match name.split_once('.')? {
                 ("setting", name) => self.config.settings.get(name)?.0.clone(),
-                ("port", port) => service
-                    .address(addresses, node, Some(port))
+                ("port", port) => addresses
+                    .dialled_by(caller, service.address(addresses, node, Some(port)))
                     .port()
                     .to_string(),
                 ("peers", name) => {
@@ -244,7 +290,7 @@ impl Commands {
                         Some((number.parse::<usize>().ok()?.checked_sub(1)?, part))
                     });
                     let (at, part) = numbered.unwrap_or((0, part));
-                    self.value(part, viewer, *nodes.get(at)?)?
+                    self.value_for(caller, part, viewer, *nodes.get(at)?)?
                 }
                 _ => return None,
             },
@@ -499,8 +545,8 @@ impl Commands {
     /// Returns the place where episodes share the result of a node's setup. `None` if they do not.
     fn prepared(&self, node: NodeId, written: &BTreeMap<PathBuf, String>) -> Option<Prepared> {
         let described = self.described(node);
-        if !described.after.0.is_empty() {
-            // Its setup may depend on other services, or change them.
+        if !described.after.0.is_empty() || self.shared().is_some() {
+            // Its setup may depend on other nodes, or change them.
             return None;
         }
         let texts = (described.setup.iter().flatten()).chain(described.environment.values());

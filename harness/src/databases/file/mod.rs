@@ -14,6 +14,7 @@ mod discovery;
 mod driver;
 mod flags;
 mod http;
+mod http_ports;
 mod image_builds;
 mod image_fields;
 mod image_files;
@@ -536,6 +537,7 @@ impl Database for Described {
         let commands = Arc::new(commands);
         let suite = suite::OwnSuite::new(&self.file, commands.clone(), &templates)?;
         commands.publish_names()?;
+        commands.create_shared()?;
         commands.create_volumes(|_| true)?;
         // The others are prepared when their wait is over.
         for node in addresses

@@ -10,6 +10,7 @@ use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use crate::store::plan::Plan;
+use crate::store::promises::Reads;
 use crate::util::program::quoted;
 
 /// Most characters of a command or a file.
@@ -32,6 +33,9 @@ pub struct Setup {
     /// The kinds of operations that the clients sent. A database may lack some of those of the workload.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub verbs: Vec<String>,
+    /// What the database promises for the reads of a key.
+    #[serde(skip_serializing_if = "Reads::is_linearizable")]
+    pub reads: Reads,
     /// When the clients began, in nanoseconds since the run began.
     pub load_began_ns: Option<u64>,
     /// The first node of each service, that under test first.
@@ -73,7 +77,7 @@ pub struct NodeSetup {
     pub image: Option<String>,
     /// Commands that run once before its first start.
     pub preparation: Vec<String>,
-    /// The command of each of its programs.
+    /// The command of each of its programs, and then those that follow each start.
     pub commands: Vec<String>,
     /// Its environment variables, each as `NAME=VALUE`, or as `NAME` alone.
     pub environment: Vec<String>,

@@ -1,5 +1,6 @@
 //! Cluster that a system file describes: its clients, and what the harness learns about its nodes.
 
+mod after_start;
 mod hooks;
 mod journal;
 mod order;
@@ -17,7 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use sandbox::links::Links;
 use serde_json::Value;
 use tracing::debug;
@@ -91,6 +92,7 @@ pub struct Cluster {
 #[derive(Default)]
 struct Probe {
     starts: hooks::Starts,
+    after_start: after_start::AfterStart,
     client: tokio::sync::Mutex<Option<Connection>>,
     /// Client that asks for the members. With the other one, the node would seem silent meanwhile.
     for_members: tokio::sync::Mutex<Option<Connection>>,
@@ -255,7 +257,11 @@ impl Cluster {
         } = &*self.commands;
         let Some(client) = &self.client else {
             let http = Http::new(addresses, config, node, timeout, follows_leader);
-            return Connection::Http(http);
+            return Connection::Http(if of_harness {
+                http.of_harness(timeout)
+            } else {
+                http
+            });
         };
         let address = |node: NodeId| match of_harness {
             true => addresses.client(node),
@@ -272,7 +278,14 @@ impl Cluster {
                 .unwrap_or_default(),
         );
         let settings = serde_json::to_value(settings).unwrap_or_default();
-        let settings = template::fill_all(settings, &|text| self.commands.fill(text, node));
+        let value = |name: &str| {
+            if of_harness {
+                self.commands.value(name, node, node)
+            } else {
+                self.commands.value_for_clients(name, node)
+            }
+        };
+        let settings = template::fill_all(settings, &|text| template::fill(text, value));
         let greeting = protocol::Greeting {
             node: node.to_string(),
             nodes: nodes.collect(),
@@ -383,9 +396,18 @@ impl Cluster {
         if self.awaits_hooks(node) {
             return Err(Step::Hooks(self.place_of_hooks(node)));
         }
+        let is_set_up = probe.set_up.get().is_some();
+        let after_start = self.is_past_start(node);
+        // The setup and `after_start` may wait for each other, so a message needs the errors of both.
+        if let Err(Step::AfterStart(own)) = &after_start
+            && let Some(setup @ Step::Setup(..)) =
+                lock(&probe.setting_up).as_ref().filter(|_| !is_set_up)
+        {
+            return Err(Step::AfterStart(format!("{own}; and for {setup}")));
+        }
+        after_start?;
         // A refused connection is a certain failure of an operation, but no answer.
         self.listens(node).await?;
-        let is_set_up = probe.set_up.get().is_some();
         let setup = || lock(&probe.setting_up).clone().unwrap_or(Step::Process);
         // `ready` may look for the result of the setup. But the setup may need a node that waits for this one.
         if !is_set_up
@@ -513,7 +535,14 @@ impl Deployment for Cluster {
                     .into_iter()
                     .map(|node| cluster.run_hooks(&hosts, node)),
             );
+            let after_starts = Vec::from_iter(
+                hosts
+                    .nodes()
+                    .into_iter()
+                    .map(|node| cluster.run_after_starts(&hosts, node)),
+            );
             if let Err(problem) = tokio::try_join!(
+                async { Ok(join_all(after_starts).await) },
                 try_join_all(starts),
                 try_join_all(setups),
                 try_join_all(hooks)
@@ -587,6 +616,23 @@ impl Deployment for Cluster {
             true => Box::new(ToLeader::new(self, None, timeout)),
             false => Box::new(self.connection(first, timeout, true, false)),
         }
+    }
+
+    fn trusts_status(&self, status: u16) -> bool {
+        let client = &self.commands.config.client;
+        let requests = [&client.read, &client.write, &client.cas]
+            .into_iter()
+            .flatten();
+        requests
+            .flat_map(|request| {
+                [
+                    &request.ok,
+                    &request.absent,
+                    &request.mismatch,
+                    &request.not_done,
+                ]
+            })
+            .any(|codes| codes.contains(&status))
     }
 
     fn witness(&self, node: NodeId) -> Witness {
