@@ -1,6 +1,8 @@
 //! Accepts the connections of callers, finds out their protocol, and pairs each with one to the server.
 
 use std::io;
+use std::net::Shutdown;
+use std::os::fd::AsFd as _;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -9,7 +11,7 @@ use std::time::Duration;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use tokio::io::copy_bidirectional;
+use tokio::io::{Interest, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::ledger::Ledger;
@@ -106,10 +108,7 @@ async fn serve(mut caller: TcpStream, ends: Ends, ledger: Arc<Ledger>) -> io::Re
         _ = server.peek(&mut first) => None,
     };
     match protocol {
-        Some(Protocol::Http1) => {
-            let served = serve_http(caller, server, ends, ledger).await;
-            return served.map_err(io::Error::other);
-        }
+        Some(Protocol::Http1) => return serve_http(caller, server, ends, ledger).await,
         Some(Protocol::Http2) => ledger.count(ends.server, |traffic| traffic.http2 += 1),
         Some(Protocol::Tls) => ledger.count(ends.server, |traffic| traffic.tls += 1),
         Some(Protocol::Other) => ledger.count(ends.server, |traffic| traffic.other += 1),
@@ -125,7 +124,7 @@ async fn protocol_of(caller: &TcpStream) -> io::Result<Option<Protocol>> {
         let length = caller.peek(&mut first).await?;
         let protocol = protocol(&first[..length]);
 
-        let readiness = caller.ready(tokio::io::Interest::READABLE);
+        let readiness = caller.ready(Interest::READABLE);
         if protocol.is_some() || length == 0 || readiness.await?.is_read_closed() {
             return Ok(protocol);
         }
@@ -153,8 +152,10 @@ async fn serve_http(
     server: TcpStream,
     ends: Ends,
     ledger: Arc<Ledger>,
-) -> hyper::Result<()> {
-    let (upstream, to_server) = Upstream::over(server).await?;
+) -> io::Result<()> {
+    let of_caller = TcpStream::from_std(duplicate(&caller)?)?;
+    let of_server = duplicate(&server)?;
+    let (upstream, to_server) = Upstream::over(server).await.map_err(io::Error::other)?;
     let connection = Arc::new(Connection {
         ends,
         ledger,
@@ -166,6 +167,7 @@ async fn serve_http(
     let from_caller = Builder::new()
         .preserve_header_case(true)
         .auto_date_header(false)
+        .half_close(true)
         .max_headers(MOST_HEADERS)
         .header_read_timeout(None)
         .serve_connection(TokioIo::new(caller), service);
@@ -174,12 +176,31 @@ async fn serve_http(
     tokio::select! {
         biased;
         _ = to_server => {}
-        ended = &mut from_caller => return ended,
+        ended = &mut from_caller => return ended.map_err(io::Error::other),
+        () = forward_end(of_caller, of_server, &connection.upstream) => {}
     }
 
     // The caller must not keep a connection that the server has closed.
     if !connection.upgrades.load(Relaxed) {
         from_caller.as_mut().graceful_shutdown();
     }
-    from_caller.await
+    from_caller.await.map_err(io::Error::other)
+}
+
+fn duplicate(stream: &TcpStream) -> io::Result<std::net::TcpStream> {
+    Ok(stream.as_fd().try_clone_to_owned()?.into())
+}
+
+/// Passes on the end of what a caller writes, after its last request. Only the server decides whether that is a hang-up:
+/// `nc` does it, and still waits for its reply. This never returns.
+async fn forward_end(caller: TcpStream, server: std::net::TcpStream, upstream: &Upstream) {
+    // This interest is also met by the end, but not by ordinary data.
+    let _ = caller.ready(Interest::PRIORITY).await;
+    while caller.peek(&mut [0]).await.is_ok_and(|unread| unread > 0) {
+        tokio::time::sleep(AGAIN).await;
+    }
+
+    upstream.progress.sent().await;
+    let _ = server.shutdown(Shutdown::Write);
+    std::future::pending().await
 }

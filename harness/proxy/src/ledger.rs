@@ -27,6 +27,7 @@ pub struct Exchange {
     /// Time at which its head arrived.
     pub start_ns: u64,
     /// Time at which the head of the reply arrived, or at which it was given up.
+    #[serde(rename = "time_ns")]
     pub end_ns: u64,
     /// Number of the caller.
     pub caller: u16,

@@ -117,8 +117,8 @@ impl Upstream {
         mut body: Body,
     ) -> hyper::Result<impl Future<Output = hyper::Result<Response<Incoming>>> + use<>> {
         let mut sender = self.sender.lock().await;
-        sender.ready().await?;
         self.progress.0.send_replace(Stage::Sending);
+        sender.ready().await?;
         body.progress = Some(self.progress.clone());
 
         let waits = expects_continue(&head);

@@ -7,7 +7,7 @@ use checker::{Valid, Verdict};
 
 use crate::checks::plain;
 use crate::report::account::incidents::{self, Found};
-use crate::report::account::{losses, words};
+use crate::report::account::{losses, request_words, words};
 use crate::report::{self, Run, account, stacks};
 use crate::store;
 use crate::store::account::{Account, Kind, Role};
@@ -159,6 +159,7 @@ fn details(account: &Account) -> Vec<String> {
         }
     }
 
+    lines.extend(request_words::lines(account));
     if account
         .leaders
         .iter()

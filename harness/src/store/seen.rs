@@ -19,6 +19,9 @@ pub struct Kinds {
     /// Number of failed requests, by means and kind: `refuse: PUT /data/*`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub requests: BTreeMap<String, u32>,
+    /// Number of faults that waited for a request although none had ever passed the proxy.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub blind_waits: u32,
     /// Checksums of their log lines, without the data in them.
     pub lines: BTreeSet<u32>,
     /// Faults and scenarios that were injected, and whether they ever had an effect.
@@ -37,11 +40,16 @@ pub struct Function {
     pub holds: u32,
 }
 
+fn is_zero(count: &u32) -> bool {
+    *count == 0
+}
+
 impl Kinds {
     /// Adds those of another episode.
     pub fn add(&mut self, other: Kinds) {
         self.steps.extend(other.steps);
         self.lines.extend(other.lines);
+        self.blind_waits += other.blind_waits;
         for (name, had_effect) in other.faults {
             *self.faults.entry(name).or_default() |= had_effect;
         }

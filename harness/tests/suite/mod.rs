@@ -8,6 +8,7 @@ mod failures;
 mod findings;
 mod nights;
 mod obligations;
+mod requests;
 mod sdks;
 mod secrets;
 

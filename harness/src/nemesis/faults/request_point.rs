@@ -38,7 +38,7 @@ pub const REQUEST_POINT: Fault = Fault {
         Setting::new("delay", Kind::Time, "").about("how long a late request is held"),
     ],
     // It ends with its request. A command may need this long until it sends any.
-    least_time: Duration::from_secs(3),
+    least_time: Duration::from_secs(8),
     without_effect: Some("no such request came while it waited"),
     ..Fault::of::<RequestPoint>()
 };
@@ -60,6 +60,8 @@ const AT_LAST_BYTE: f64 = 0.2;
 const DELAYS_MS: [f64; 2] = [10.0, 2000.0];
 /// Numbers of requests for which a trap may wait for a rare kind. Short waits leave time for many faults.
 const PATIENCE: [u32; 5] = [10, 10, 30, 100, 300];
+/// Longest time for the same, from the first request that it sees.
+const CHOOSES_WITHIN: Duration = Duration::from_secs(2);
 /// One of so many traps takes reads like writes. The others take one only if no write comes.
 const FOR_READS: u32 = 5;
 /// Time that the heal gives a request in progress, before and after it releases that.
@@ -99,21 +101,18 @@ impl RequestPoint {
     }
 
     /// Returns a choice among requests that prefers the kinds which have rarely failed in this way.
-    fn rare_requests(
-        &self,
-        cluster: &Cluster,
-        lasts: Duration,
-    ) -> impl FnMut(&Request) -> bool + use<> {
+    fn rare_requests(&self, cluster: &Cluster) -> impl FnMut(&Request) -> bool + use<> {
         let behaviour = cluster.behaviour().clone();
         let RequestPoint { means, seed, .. } = *self;
         let patience = PATIENCE[(seed / FOR_READS) as usize % PATIENCE.len()];
         let takes_reads = seed.is_multiple_of(FOR_READS) || self.method.is_some();
 
-        let began = Instant::now();
+        let mut began = None;
         let mut counts = BTreeMap::new();
         let mut passed = 0;
         move |request| {
-            let by_time = began.elapsed().div_duration_f64(lasts);
+            let began = began.get_or_insert_with(Instant::now);
+            let by_time = began.elapsed().div_duration_f64(CHOOSES_WITHIN);
             if request.kind.is_safe() && !takes_reads {
                 return by_time >= traps::LAST_CALL;
             }
@@ -295,7 +294,7 @@ impl Injector for RequestPoint {
 
         let point = self.clone();
         let servers = fault.targets.clone();
-        let mut is_rare = self.rare_requests(cluster, fault.lasts);
+        let mut is_rare = self.rare_requests(cluster);
         let wants = move |request: &Request| {
             servers.contains(&NodeId(request.server))
                 && point.matches(request)
@@ -339,9 +338,9 @@ impl Injector for RequestPoint {
     }
 
     async fn heal(&self, cluster: &Cluster, fault: &Active, (): ()) -> Healed {
-        let proxy = cluster.http_proxy().map_err(|reason| fault.failed(reason));
-        let (Ok(proxy), Some(trap)) = (proxy, trap_of(cluster, fault)) else {
-            return Ok(None);
+        let (proxy, trap) = match cluster.http_proxy() {
+            Ok(proxy) => (proxy, proxy.trap(fault.id).ok_or("its trap is gone")?),
+            Err(reason) => return was_blind(cluster, fault, &reason),
         };
 
         // No held request may reach its server after the heal.
@@ -356,10 +355,8 @@ impl Injector for RequestPoint {
 
         let Some(sprung) = trap.disarm() else {
             let servers = Vec::from_iter(fault.targets.iter().map(|node| node.0));
-            if let Some(reason) = why_blind(proxy.traffic(&servers), cluster.addresses().way()) {
-                fault.failed(reason.into());
-            }
-            return Ok(None);
+            let reason = why_blind(proxy.traffic(&servers), cluster.addresses().way());
+            return reason.map_or(Ok(None), |reason| was_blind(cluster, fault, reason));
         };
         if !sprung.has_acted {
             fault.failed("its request failed by itself, or got no reply in time".into());
@@ -380,6 +377,13 @@ impl Injector for RequestPoint {
             answer.unwrap_or_default()
         )))
     }
+}
+
+/// Records why a fault could not see any request. The swarm soon stops spending episodes on it.
+fn was_blind(cluster: &Cluster, fault: &Active, reason: &str) -> Healed {
+    fault.failed(reason.into());
+    cluster.behaviour().note(|seen| seen.kinds.blind_waits += 1);
+    Ok(None)
 }
 
 fn trap_of(cluster: &Cluster, fault: &Active) -> Option<std::sync::Arc<Trap>> {

@@ -8,12 +8,16 @@ use rand::seq::IndexedRandom as _;
 
 use super::Swarm;
 use super::theme::Turn;
+use crate::cluster::deployment::Capability;
 use crate::cluster::suite::Template;
+use crate::nemesis::faults;
 use crate::store::calls::Prefix;
 use crate::store::plan::Plan;
 
 /// Numbers of parallel drivers.
 const AT_ONCE: [u8; 6] = [1, 2, 3, 4, 4, 8];
+/// The same if only requests fail. One fails at a time, so more drivers would mostly add cost.
+const BESIDE_REQUESTS: [u8; 4] = [1, 2, 2, 3];
 /// Chances of a driver to be left out of an episode.
 const LEFT_OUT: [f64; 3] = [0.0, 0.5, 0.5];
 
@@ -25,10 +29,16 @@ impl Swarm {
         let with_all_skips = &plan.commands()?;
         let template = Template::choose(&self.templates, with_all_skips, rng)?;
 
+        let needs = |name: &String| faults::record(name).needs;
+        let at_once: &[u8] = match &plan.stimulus.nemesis[..] {
+            [only] if needs(only) == Capability::Requests => &BESIDE_REQUESTS,
+            _ => &AT_ONCE,
+        };
+
         let load = plan.stimulus.commands.as_mut()?;
         load.template = Some(template.name.clone());
         if !is_given {
-            load.at_once = *AT_ONCE.choose(rng)?;
+            load.at_once = *at_once.choose(rng)?;
         }
 
         // A check may read the files of any command, and would blame the database for one that is left out.

@@ -44,6 +44,9 @@ const SUBSTITUTES: [Theme; 5] = [
 /// Turns that go to requests, if a service has an HTTP port. No cycle of themes is a multiple of its length.
 const FOR_REQUESTS: [bool; 3] = [true, false, false];
 
+/// Number of faults without any request after which requests get no more turns.
+const BLIND_WAITS: u32 = 8;
+
 /// Fewest clients of a load that is cut down for its cost. A mix keeps twice as many.
 const FEWEST_CLIENTS: usize = 8;
 
@@ -149,6 +152,7 @@ impl Swarm {
             let mut length = match theme {
                 Theme::Scenarios | Theme::Members => self.profile.length_for_scenarios(failover),
                 Theme::Load => self.profile.length(Duration::ZERO),
+                Theme::Requests => self.profile.length_for_requests(),
                 _ => self.profile.length(failover),
             };
             // One failpoint follows the other, so a single node needs this long to use the CPU time of a cluster.
@@ -264,8 +268,8 @@ impl Swarm {
 
     /// Returns true unless requests cannot fail, or the proxy has been tried and has seen none, as with TLS.
     fn fails_requests(&self) -> bool {
-        let had_effect = self.earlier.kinds.faults.get(REQUEST_POINT.name);
-        self.has(&REQUEST_POINT) && had_effect != Some(&false)
+        let kinds = &self.earlier.kinds;
+        self.has(&REQUEST_POINT) && (!kinds.requests.is_empty() || kinds.blind_waits < BLIND_WAITS)
     }
 
     fn size(&self, recipe: Recipe, rng: &mut StdRng) -> u16 {

@@ -188,6 +188,14 @@ impl Profile {
             .max(Duration::from_secs_f64(by_steps.min(LONG).round()))
     }
 
+    /// Returns the same for requests. A command may take seconds to load its libraries before it sends any, which shows in
+    /// the time that episodes take beyond their plan.
+    pub(super) fn length_for_requests(&self) -> Duration {
+        let by_commands = self.extra().as_secs_f64().min(LONG).round();
+        self.length(Duration::ZERO)
+            .max(Duration::from_secs_f64(by_commands))
+    }
+
     fn cores_used(&self) -> f64 {
         (self.usage.cpu_time.as_secs_f64() / self.usage.time.as_secs_f64().max(1.0)).max(0.01)
     }

@@ -10,7 +10,9 @@ use crate::store::plan::CrashModel;
 use crate::store::tried::Tried;
 
 fn swarm() -> Swarm {
+    // The store has no marked port.
     let faults = faults::survivable().map(|fault| fault.name.to_owned());
+    let faults = faults.filter(|name| name != faults::REQUEST_POINT.name);
     let workloads = workloads::WORKLOADS.iter();
     Swarm {
         faults: faults.collect(),
@@ -52,6 +54,28 @@ fn surveyed(failover_s: f64) -> Swarm {
     };
     swarm.learn(&fixture::valid().plan, Some(seen), Usage::default());
     swarm
+}
+
+#[test]
+fn requests_get_a_third_of_the_turns_until_the_proxy_proves_blind() {
+    let mut swarm = surveyed(0.3);
+    swarm.faults.push(faults::REQUEST_POINT.name.into());
+    let mut base = fixture::valid().plan;
+    base.stimulus.services = vec![crate::network::layout::Service {
+        http: vec![crate::network::http_ports::HttpPort::Client],
+        ..Default::default()
+    }];
+
+    let alone = |swarm: &Swarm| {
+        let plans = (0..300).map(|seed| swarm.plan(seed, &base));
+        plans
+            .filter(|plan| plan.stimulus.nemesis == [faults::REQUEST_POINT.name])
+            .count()
+    };
+    assert!((60..150).contains(&alone(&swarm)), "{}", alone(&swarm));
+
+    swarm.earlier.kinds.blind_waits = 8;
+    assert!(alone(&swarm) < 10);
 }
 
 fn theme_of(seed: u64) -> Theme {
@@ -118,7 +142,7 @@ fn seeds_spread_over_all_faults_sizes_workloads_and_paces() {
     }
     // The built-in store has its own scenarios.
     assert!(faults.insert(faults::LINK_SCENARIO.name));
-    assert_eq!(faults.len(), faults::survivable().count());
+    assert_eq!(faults.len(), swarm().faults.len());
     let sizes: BTreeSet<u16> = plans.iter().map(|plan| plan.stimulus.nodes).collect();
     assert_eq!(sizes, (1..=5).collect());
     let workloads: BTreeSet<&str> = plans

@@ -3,7 +3,7 @@
 use checker::explain::lanes_svg;
 use checker::{Involved, NO_EVENT, Violation};
 
-use crate::report::account::words;
+use crate::report::account::{request_words, words};
 use crate::report::html::{Html, Table, code, text};
 use crate::report::units;
 use crate::store::account::{Account, Incident, Kind, Operation, Outcome, PowerLoss, Role};
@@ -33,7 +33,7 @@ pub fn explanation(incident: &Incident) -> String {
     out
 }
 
-/// Returns the last operations on the key and the faults between them. Empty if there are none.
+/// Returns the last operations on the key and the faults between them, and then the failed requests. Empty if there are none.
 pub fn table(account: &Account) -> String {
     let caption = match &account.incident.key {
         Some(key) => format!("The last operations on key {key}, and the faults between them"),
@@ -55,9 +55,9 @@ pub fn table(account: &Account) -> String {
     }
 
     if table.is_empty() {
-        return String::new();
+        return request_words::html(account);
     }
-    format!("<div class=\"account\">{table}</div>\n")
+    format!("<div class=\"account\">{table}</div>\n") + &request_words::html(account)
 }
 
 /// Returns the short answers about an account, each with its question.

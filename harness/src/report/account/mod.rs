@@ -12,6 +12,8 @@ pub(super) mod incidents;
 mod leaders;
 pub(super) mod losses;
 pub(super) mod operations;
+pub(super) mod request_words;
+mod requests;
 #[cfg(test)]
 pub(super) mod tests;
 pub(super) mod words;
@@ -52,6 +54,7 @@ pub fn of(run: &Run, found: &Found<'_>) -> Account {
         processes: processes(run, &faults, certain_ns),
         faults,
         losses: losses::before(run, found),
+        requests: requests::suspects(run, incident),
         leaders: leaders::around(run, incident),
         lines: timeline::decisive_lines(run, found),
         stacks: stacks::of_incident(run, incident),

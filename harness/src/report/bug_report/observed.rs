@@ -1,5 +1,6 @@
 //! The parts of a bug report that say what one failed run showed.
 
+use crate::report::account::request_words;
 use crate::report::account::words::{self, Row};
 use crate::report::bug_report::{OBSERVED, paragraphs, quotation};
 use crate::report::stacks;
@@ -31,6 +32,7 @@ pub(super) fn what_happened(account: &Account) -> String {
         stacks::markdown(&account.stacks, OBSERVED),
         caption,
         table(&rows),
+        request_words::markdown(account, OBSERVED),
         leaders.as_deref().map(observed).unwrap_or_default(),
         held.as_deref().map(observed).unwrap_or_default(),
     ])

@@ -3,6 +3,7 @@
 //! `report::account` builds it from the files of a run. A failure takes it along into the journal, so every list here has a
 //! limit. Times are nanoseconds since the run began, and nodes have the names that readers see.
 
+mod requests;
 mod setup;
 
 use std::path::Path;
@@ -17,6 +18,7 @@ use crate::store::stacks::Dump;
 use crate::util::exit::Error;
 use crate::util::files;
 
+pub use requests::{FailedRequest, Request};
 pub use setup::{Load, NodeSetup, Setup};
 
 /// Version of the format of `accounts.json`.
@@ -41,6 +43,9 @@ pub struct Account {
     pub processes: Vec<ProcessChange>,
     /// Power losses that took something before the failure was certain, the likeliest suspect first.
     pub losses: Vec<PowerLoss>,
+    /// HTTP requests that faults hit before the failure was certain, the likeliest suspect first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<FailedRequest>,
     /// Nodes that claimed to lead at that time. `None` if no node of the run ever did.
     pub leaders: Option<Vec<Leader>>,
     /// The decisive lines of the logs.

@@ -1,0 +1,110 @@
+//! The failed requests of an account, for the terminal, the pages and `report.md`.
+
+use http_proxy::Means;
+
+use crate::report::html::Table;
+use crate::report::units::moment;
+use crate::store::account::{Account, FailedRequest, Request};
+use crate::util::markdown::{cell, code};
+
+/// Returns the lines of the likeliest suspect.
+pub fn lines(account: &Account) -> Vec<String> {
+    let Some(failed) = account.requests.first() else {
+        return Vec::new();
+    };
+
+    let line = |(request, is_own): (&Request, bool)| {
+        let mark = if is_own { '*' } else { ' ' };
+        let time = moment(request.at_ns);
+        format!("{mark} {time:>9}  {}: {}", request.words, outcome(request))
+    };
+    let heading = format!("a fault hit this request of {}:", ends(&failed.request));
+    [heading]
+        .into_iter()
+        .chain(rows(failed).map(line))
+        .collect()
+}
+
+/// Returns a table for each suspect.
+pub fn html(account: &Account) -> String {
+    let table = |failed: &FailedRequest| {
+        let caption = "A request that a fault hit, and the others on its path";
+        let mut table = Table::new(caption, &["Time", "Between", "Request", "Outcome"]);
+
+        for (request, is_own) in rows(failed) {
+            let cells = [
+                moment(request.at_ns),
+                ends(request),
+                request.words.clone(),
+                outcome(request),
+            ];
+            let class = if is_own { "essential" } else { "around" };
+            table.classed(class, cells.map(Into::into).into());
+        }
+        format!("<div class=\"account\">{table}</div>\n")
+    };
+    account.requests.iter().map(table).collect()
+}
+
+/// Returns the same in Markdown. `mark` begins each paragraph.
+pub fn markdown(account: &Account, mark: &str) -> String {
+    let table = |failed: &FailedRequest| {
+        let mut table = format!(
+            "{mark} before the failure, a fault hit the request {}. These were the requests on its path.\n\n\
+             | time | between | request | outcome |\n|--:|---|---|---|\n",
+            code(&failed.request.words)
+        );
+
+        for (request, is_own) in rows(failed) {
+            let bold = if is_own { "**" } else { "" };
+            table += &format!(
+                "| {} | {} | {} | {bold}{}{bold} |\n",
+                moment(request.at_ns),
+                cell(&ends(request)),
+                cell(&request.words),
+                outcome(request)
+            );
+        }
+        table
+    };
+    Vec::from_iter(account.requests.iter().map(table)).join("\n")
+}
+
+/// Returns the requests on the path in their order, each with whether it is the suspect.
+fn rows(failed: &FailedRequest) -> impl Iterator<Item = (&Request, bool)> {
+    let other = |request| (request, false);
+    (failed.earlier.iter().map(other))
+        .chain([(&failed.request, true)])
+        .chain(failed.later.iter().map(other))
+}
+
+fn ends(request: &Request) -> String {
+    let caller = request.caller.as_deref().unwrap_or("a client");
+    format!("{caller} to {}", request.server)
+}
+
+fn outcome(request: &Request) -> String {
+    let answer = match request.status {
+        Some(status) => format!("the server answered {status}"),
+        None => "no answer".into(),
+    };
+
+    match request.means {
+        None => request.status.map_or(answer, |status| status.to_string()),
+        Some(Means::Refuse) => "the caller got a 503, and the server nothing".into(),
+        Some(Means::ErrorAfter) => format!("{answer}, but the caller got a 500"),
+        Some(Means::LoseReply) => format!("{answer}, but the reply was lost"),
+        Some(Means::Late) => {
+            format!("it arrived after the caller had lost its connection; {answer}")
+        }
+        Some(Means::HangUpBefore) => "the caller hung up before it had sent all".into(),
+        Some(Means::HangUpAfter) if request.status.is_some() => {
+            format!("{answer}, but the caller hung up without reading that")
+        }
+        Some(Means::HangUpAfter) => "the caller sent all, and hung up before the reply".into(),
+        Some(Means::KillBefore) => "the caller was killed before the server got it".into(),
+        Some(Means::KillAfter) => {
+            format!("{answer}, but the caller was killed before it read that")
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Finds the failed HTTP requests that may explain an incident, each with the others on its path.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use http_proxy::{AROUND, Exchange, Means};
+
+use crate::network::addresses::{CLIENTS, NodeId};
+use crate::report::Run;
+use crate::store::account::{FailedRequest, Incident, Request};
+use crate::store::observation::Observation;
+
+/// Most failed requests of an account.
+const MOST: usize = 2;
+
+/// Returns the failed requests before an incident was certain, the likeliest suspect first.
+pub(super) fn suspects(run: &Run, incident: &Incident) -> Vec<FailedRequest> {
+    let recorded = run
+        .observations
+        .iter()
+        .filter_map(|observation| match observation {
+            Observation::Request(exchange) => Some(exchange),
+            _ => None,
+        });
+
+    let names = run.names();
+    let name = |node: NodeId| names.of(&node.to_string()).to_owned();
+    rank(
+        recorded,
+        incident.key.as_deref(),
+        incident.certain_ns,
+        &name,
+    )
+}
+
+/// A run has many failed requests. First come those on the incident's key, then writes whose retry was refused, then
+/// other writes. Among equals the last one comes first.
+fn rank<'a>(
+    recorded: impl Iterator<Item = &'a Exchange>,
+    key: Option<&str>,
+    certain_ns: Option<u64>,
+    name: &dyn Fn(NodeId) -> String,
+) -> Vec<FailedRequest> {
+    let mut by_path: BTreeMap<&str, Vec<&Exchange>> = BTreeMap::new();
+    for exchange in recorded.filter(|exchange| exchange.start_ns <= certain_ns.unwrap_or(u64::MAX))
+    {
+        by_path.entry(&exchange.path).or_default().push(exchange);
+    }
+
+    let mut ranked = Vec::new();
+    for (path, exchanges) in &mut by_path {
+        exchanges.sort_by_key(|exchange| seen_ns(exchange));
+        let is_on_key = key.is_some_and(|key| path.rsplit('/').any(|name| name == key));
+
+        for (position, failed) in exchanges.iter().enumerate() {
+            if failed.means.is_none() {
+                continue;
+            }
+            let earlier = &exchanges[position.saturating_sub(AROUND)..position];
+            let later = &exchanges[position + 1..exchanges.len().min(position + 1 + AROUND)];
+
+            let is_write = !["GET ", "HEAD "]
+                .iter()
+                .any(|read| failed.request.starts_with(read));
+            let is_contested = is_write && meets_own_write(failed, later);
+            let rank = (is_on_key, is_contested, is_write, seen_ns(failed));
+            ranked.push((rank, earlier.to_vec(), *failed, later.to_vec()));
+        }
+    }
+
+    // Beside a request on the key, those on other keys would only distract.
+    ranked.sort_by_key(|(rank, ..)| Reverse(*rank));
+    let has_key = ranked
+        .first()
+        .is_some_and(|((is_on_key, ..), ..)| *is_on_key);
+    ranked.retain(|((is_on_key, ..), ..)| *is_on_key == has_key);
+
+    let all = |exchanges: Vec<&Exchange>| {
+        Vec::from_iter(
+            exchanges
+                .into_iter()
+                .map(|exchange| describe(exchange, name)),
+        )
+    };
+    let first = ranked.into_iter().take(MOST);
+    first
+        .map(|(_, earlier, failed, later)| FailedRequest {
+            request: describe(failed, name),
+            earlier: all(earlier),
+            later: all(later),
+        })
+        .collect()
+}
+
+fn seen_ns(exchange: &Exchange) -> u64 {
+    if exchange.means == Some(Means::Late) {
+        exchange.end_ns
+    } else {
+        exchange.start_ns
+    }
+}
+
+/// Returns true if the server accepted a request, and then refused the same one from the same caller.
+fn meets_own_write(failed: &Exchange, later: &[&Exchange]) -> bool {
+    let is_retry =
+        |other: &&&Exchange| (&other.request, other.caller) == (&failed.request, failed.caller);
+    let retry = later.iter().find(is_retry).and_then(|retry| retry.status);
+
+    failed.status.is_none_or(|status| status < 300) && retry.is_some_and(|status| status >= 400)
+}
+
+fn describe(exchange: &Exchange, name: &dyn Fn(NodeId) -> String) -> Request {
+    let caller = Some(NodeId(exchange.caller)).filter(|caller| *caller != CLIENTS);
+
+    Request {
+        words: exchange.request.clone(),
+        caller: caller.map(name),
+        server: name(NodeId(exchange.server)),
+        at_ns: seen_ns(exchange),
+        status: exchange.status,
+        means: exchange.means,
+    }
+}
+
+#[test]
+fn the_key_counts_most_and_then_a_refused_retry() {
+    let put = |start_ns, path: &str, status, means| Exchange {
+        start_ns,
+        end_ns: start_ns,
+        caller: 0,
+        server: 1,
+        path: path.into(),
+        request: format!("PUT {path}"),
+        status: Some(status),
+        means,
+    };
+    let lost = Some(Means::LoseReply);
+    let recorded = [
+        put(1, "/b/k1", 200, lost),
+        put(2, "/b/log", 200, lost),
+        put(3, "/b/log", 412, None),
+        put(4, "/b/k11", 200, lost),
+        put(9, "/b/after", 200, lost),
+    ];
+    let suspects = |key| {
+        let found = rank(recorded.iter(), key, Some(5), &|node| node.to_string());
+        Vec::from_iter(
+            found
+                .iter()
+                .map(|failed| (failed.request.at_ns, failed.later.len())),
+        )
+    };
+
+    assert_eq!(suspects(None), [(2, 1), (4, 0)]);
+    assert_eq!(suspects(Some("k1")), [(1, 0)]);
+}
