@@ -68,6 +68,8 @@ pub(crate) struct Ledger {
 struct State {
     learned: Learned,
     traps: BTreeMap<u64, Arc<Trap>>,
+    /// Owners whose traps let the next request on a path pass.
+    spared: BTreeMap<String, Vec<u64>>,
     traffic: BTreeMap<u16, Traffic>,
     /// Moving average of the time from a request's last byte to its reply.
     reply_times: BTreeMap<Kind, Duration>,
@@ -106,8 +108,12 @@ impl Ledger {
     }
 
     pub(crate) fn remove(&self, owner: u64) {
-        if let Some(trap) = lock(&self.state).traps.remove(&owner) {
+        let mut state = lock(&self.state);
+        if let Some(trap) = state.traps.remove(&owner) {
             trap.release();
+        }
+        if state.traps.is_empty() {
+            state.spared.clear();
         }
     }
 
@@ -140,8 +146,7 @@ impl Ledger {
             caller_port: ends.caller_port,
             server: ends.server,
         };
-        let trap = state.traps.values().find(|trap| trap.takes(&request));
-        let trap = trap.cloned();
+        let trap = state.offer(&request);
 
         // The retry may be over before the request itself.
         if trap.is_some() {
@@ -190,6 +195,25 @@ impl Ledger {
 
     fn now_ns(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX)
+    }
+}
+
+impl State {
+    /// Returns the trap that takes a request.
+    ///
+    /// Traps that wait together leave each other's retries alone. They pile up in a replay whose callers are late, and would
+    /// then fail one request again and again, until its caller backs off for the rest of the run.
+    fn offer(&mut self, request: &Request) -> Option<Arc<Trap>> {
+        let spared = self.spared.remove(&request.path).unwrap_or_default();
+        let mut offered = self
+            .traps
+            .iter()
+            .filter(|(owner, _)| !spared.contains(owner));
+        let (_, trap) = offered.find(|(_, trap)| trap.takes(request))?;
+
+        let waiting = self.traps.keys().copied().collect();
+        self.spared.insert(request.path.clone(), waiting);
+        Some(trap.clone())
     }
 }
 

@@ -129,11 +129,10 @@ impl Trap {
         self.until(|state| state.is_done).await;
     }
 
-    /// Calls `kill`, which returns true if it has killed the caller, and then lets the request go on.
-    pub fn go_on(&self, kill: impl FnOnce() -> bool) {
-        // The caller's end ends its request, whose record must already know why.
+    /// Notes whether the caller is dead, and lets its request go on.
+    pub fn go_on(&self, has_killed: bool) {
         self.state.send_modify(|state| {
-            state.has_killed = kill();
+            state.has_killed = has_killed;
             state.is_released = true;
         });
     }

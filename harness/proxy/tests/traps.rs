@@ -47,6 +47,29 @@ async fn a_refused_request_never_reaches_the_server_and_the_next_one_does() {
 }
 
 #[tokio::test]
+async fn traps_that_wait_together_spare_each_others_retries() {
+    let bench = Bench::new().await;
+    for owner in 0..2 {
+        let action = Action {
+            means: Means::Refuse,
+            progress: 0.0,
+            delay: Duration::ZERO,
+        };
+        bench.proxy.arm(owner, Trap::new(|_| true, action));
+    }
+
+    for is_refused in [true, false, true] {
+        let (mut caller, mut server) = bench.connect().await;
+        caller.send(PUT).await;
+        if is_refused {
+            caller.expect("HTTP/1.1 503").await;
+        } else {
+            server.expect(PUT).await;
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_hidden_reply_ends_before_the_caller_learns_anything() {
     for (means, seen) in [(Means::ErrorAfter, "HTTP/1.1 500"), (Means::LoseReply, "")] {
         let bench = Bench::new().await;
@@ -177,7 +200,7 @@ async fn a_request_is_held_for_the_kill_of_its_caller() {
         assert_eq!(victim.caller_port, caller.0.local_addr().unwrap().port());
         assert!(caller.is_quiet().await);
 
-        trap.go_on(|| is_killed);
+        trap.go_on(is_killed);
         assert_eq!(caller.rest().await, "");
         assert_eq!(server.rest().await, "");
         assert_eq!(outcome(&trap).await.0, Some(expected));

@@ -122,10 +122,23 @@ pub(super) fn answers(plan: &Plan, injections: &[Injection]) -> Vec<Obligation> 
         .iter()
         .filter(|fault| fault.effect.is_some())
         .count();
-    let count = format!(
+    let mut count = format!(
         "{acted} of {} had a measured effect",
         counted(injections.len(), "fault")
     );
+
+    // No further episode helps while the proxy cannot see the requests.
+    let is_on_requests = |tried: &&Injection| {
+        find(&tried.fault).is_some_and(|fault| fault.needs == Capability::Requests)
+    };
+    let mut on_requests = injections.iter().filter(is_on_requests);
+    if let Some(reason) = on_requests.find_map(|tried| tried.failure.as_ref())
+        && acted == 0
+        && plan.takes_any_effect()
+    {
+        count += &format!(" ({reason})");
+    }
+
     let any = match acted {
         0 if injections.is_empty() => Subject::AnyEffect.unmet(Shortfall::Chance, NO_FAULT),
         0 => Subject::AnyEffect.unmet(

@@ -123,6 +123,15 @@ impl Node {
         let words = self.entrypoint.iter().flatten().chain(&self.command);
         let words = Vec::from_iter(words.flat_map(|word| word.split([' ', '=', '"', '\''])));
         let words = Vec::from_iter(words.into_iter().filter(|word| !word.is_empty()));
+        // MinIO's image also has its client, with which another container may create the buckets.
+        if words
+            .iter()
+            .any(|word| word.rsplit('/').next() == Some("mc"))
+            && !words.contains(&"server")
+        {
+            return None;
+        }
+
         let flags = words.windows(2).map(|pair| (pair[0], pair[1]));
         let variables = self.environment.iter();
         let mut settings = flags.chain(variables.map(|(name, value)| (&**name, &**value)));
@@ -147,7 +156,6 @@ pub fn check(service: &Node) -> Result<(), Mistake> {
 /// Marks the ports of known S3 images, unless the file decides itself. Adds a note for each.
 pub fn mark_known_images(config: &mut Config) {
     for service in &mut config.services {
-        // Such an image often has the client, too, with which a job creates the buckets.
         let is_open = service.http.is_none() && !service.once;
         let Some(port) = service.s3_port().filter(|_| is_open) else {
             continue;
@@ -221,6 +229,10 @@ mod tests {
                 Some(9200),
             ),
             ("image: minio/mc", None),
+            (
+                "image: minio/minio, entrypoint: 'sh -c \"mc mb a/b\"'",
+                None,
+            ),
             ("image: my-minio", None),
         ] {
             let text = format!("services: {{store: {{{fields}}}}}");

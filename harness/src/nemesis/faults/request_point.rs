@@ -74,7 +74,8 @@ struct RequestPoint {
     path: Files,
     query: Option<String>,
     headers: Option<String>,
-    progress: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    progress: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     delay_ms: Option<Millis>,
     /// True if nobody asked for a kill. It then spares the callers whose death could spoil the verdict.
@@ -243,6 +244,7 @@ impl Injector for RequestPoint {
         let asked = settings.word("means");
         let means = asked.unwrap_or(drawn);
 
+        let hangs_up = matches!(means, Means::HangUpBefore | Means::HangUpAfter);
         let progress = if settings.get("progress").is_some() {
             settings.share("progress", rng)
         } else if rng.random_bool(AT_LAST_BYTE) {
@@ -255,7 +257,12 @@ impl Injector for RequestPoint {
         let delay = settings.time("delay", rng).map_or(drawn_delay, Millis::of);
 
         let text = |name| Some(settings.text(name).to_owned()).filter(|text| !text.is_empty());
-        let (shape, targets) = victims(view, settings, &[(Shape::All, 1)], rng);
+        let (shape, mut targets) = victims(view, settings, &[(Shape::All, 1)], rng);
+        // A server that nobody calls must not take the time of the others.
+        if settings.get(TARGETS.name).is_none() && view.everyone.len() > targets.len() {
+            targets.clone_from(&view.everyone);
+        }
+
         Planned {
             shape,
             description: format!("a request point waited at {}", list(&targets)),
@@ -269,7 +276,7 @@ impl Injector for RequestPoint {
                 },
                 query: text("query"),
                 headers: text("headers"),
-                progress: (progress * 1e3).round() / 1e3,
+                progress: hangs_up.then_some((progress * 1e3).round() / 1e3),
                 delay_ms: (means == Means::Late).then_some(delay),
                 is_drawn: asked.is_none(),
                 seed: rng.random(),
@@ -284,7 +291,7 @@ impl Injector for RequestPoint {
 
         let mut action = Action {
             means: self.means,
-            progress: self.progress.clamp(0.0, 1.0),
+            progress: self.progress.unwrap_or_default().clamp(0.0, 1.0),
             delay: self.delay_ms.unwrap_or_default().time(),
         };
         // The client would record a certain failure, and the database would be blamed for the proxy's lie.
@@ -310,7 +317,7 @@ impl Injector for RequestPoint {
         };
 
         if let Some(request) = trap.victim().await {
-            trap.go_on(|| self.kill_caller(cluster, fault, &request));
+            trap.go_on(self.kill_caller(cluster, fault, &request));
         }
         trap.done().await;
         Ok(())
@@ -319,7 +326,7 @@ impl Injector for RequestPoint {
     fn as_acted(&self, cluster: &Cluster, fault: &Active) -> Option<Planned<Self>> {
         let sprung = trap_of(cluster, fault)?.disarm()?;
         let kind = sprung.request.kind.clone();
-        let is_unsent = self.means == Means::KillBefore;
+        let unsent = (sprung.means == Means::HangUpBefore).then_some(0.0);
 
         Some(Planned {
             shape: "named",
@@ -331,7 +338,7 @@ impl Injector for RequestPoint {
                 path: kind.path.try_into().ok()?,
                 query: Some(kind.query),
                 headers: Some(kind.headers),
-                progress: if is_unsent { 0.0 } else { self.progress },
+                progress: self.progress.or(unsent),
                 ..self.clone()
             },
         })

@@ -81,6 +81,7 @@ pub(super) fn ranked(run: &Run) -> Vec<Found<'_>> {
     for found in &mut all {
         found.incident.node = found.node.as_deref().map(|node| names.of(node).into());
         found.incident.blame = blame::of(found, &windows);
+        super::requests::blame_suspect(run, &mut found.incident, &windows);
     }
 
     all.sort_by_cached_key(|found| {

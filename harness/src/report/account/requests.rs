@@ -5,9 +5,13 @@ use std::collections::BTreeMap;
 
 use http_proxy::{AROUND, Exchange, Means};
 
+use crate::cluster::deployment::Capability;
+use crate::metrics::fault_windows::Window;
+use crate::nemesis::faults;
 use crate::network::addresses::{CLIENTS, NodeId};
 use crate::report::Run;
-use crate::store::account::{FailedRequest, Incident, Request};
+use crate::report::account::blame;
+use crate::store::account::{Blame, FailedRequest, Incident, Request};
 use crate::store::observation::Observation;
 
 /// Most failed requests of an account.
@@ -31,6 +35,31 @@ pub(super) fn suspects(run: &Run, incident: &Incident) -> Vec<FailedRequest> {
         incident.certain_ns,
         &name,
     )
+}
+
+/// Blames the fault of the likeliest request in place of another one on requests, which only came later.
+pub(super) fn blame_suspect(run: &Run, incident: &mut Incident, windows: &[Window<'_>]) {
+    let is_on_requests = |name: &str| faults::record(name).needs == Capability::Requests;
+    if !incident
+        .fault()
+        .is_some_and(|fault| is_on_requests(&fault.name))
+    {
+        return;
+    }
+    let Some(suspect) = suspects(run, incident).into_iter().next() else {
+        return;
+    };
+
+    let at_ns = suspect.request.at_ns;
+    let mut hits = windows.iter().filter(|window| {
+        is_on_requests(&window.injection.fault) && window.injection.effect.is_some()
+    });
+    if let Some(window) = hits.find(|window| window.meets(at_ns, at_ns)) {
+        incident.blame = Blame::Fault {
+            fault: blame::fault(window),
+            others: 0,
+        };
+    }
 }
 
 /// A run has many failed requests. First come those on the incident's key, then writes whose retry was refused, then
