@@ -39,7 +39,10 @@ def append(number: int) -> None:
 def read() -> list[int]:
     if is_lance:
         return library.dataset(TABLE, storage_options=OPTIONS).to_table()["number"].to_pylist()
-    return library.DeltaTable(TABLE, storage_options=OPTIONS).to_pyarrow_table()["number"].to_pylist()
+
+    # After to_pyarrow_table(), a thread of pyarrow sometimes aborts the process as it exits.
+    query = library.QueryBuilder().register("numbers", library.DeltaTable(TABLE, storage_options=OPTIONS))
+    return pyarrow.table(query.execute("select number from numbers").read_all())["number"].to_pylist()
 
 
 def check() -> None:

@@ -53,7 +53,7 @@ async fn only_the_server_lets_a_caller_continue() {
     server
         .send(&format!("{refusal}Connection: close\r\n\r\n"))
         .await;
-    caller.expect(refusal).await;
+    caller.expect("HTTP/1.1 412").await;
 }
 
 #[tokio::test]

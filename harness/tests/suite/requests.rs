@@ -137,7 +137,7 @@ fn requests_of_clients_fail_and_raise_no_false_alarm() {
     suite.write("db.toml", &system, 0o644);
 
     for links in all_links {
-        let faults = "--nemesis request-point,client-partition --any-effect";
+        let faults = "--nemesis request-point,client-partition --cadence aimed --any-effect";
         let flags =
             format!("--system db.toml --skip-command eventually_b {faults} --links {links}");
         suite.harness(&format!("{flags} --time 5 --interval 0.2 --seed 1"), 0, &[]);

@@ -168,6 +168,12 @@ impl RequestPoint {
             node => node.to_string(),
         };
 
+        // On a node, the victim may be one call of a command.
+        let victim = match NodeId(request.caller) {
+            CLIENTS => "a command".into(),
+            node => format!("the caller on {node}"),
+        };
+
         match means {
             Means::Refuse => format!("{what} from {caller} to {server} was refused with a 503"),
             Means::ErrorAfter => {
@@ -185,9 +191,9 @@ impl RequestPoint {
                 format!("{caller} hung up right after it sent {what} to {server}")
             }
             Means::KillBefore => {
-                format!("{caller} was killed right before {what} reached {server}")
+                format!("{victim} was killed right before {what} reached {server}")
             }
-            Means::KillAfter => format!("{caller} was killed right after {what} reached {server}"),
+            Means::KillAfter => format!("{victim} was killed right after {what} reached {server}"),
         }
     }
 }
