@@ -38,7 +38,7 @@ pub const REQUEST_POINT: Fault = Fault {
         Setting::new("delay", Kind::Time, "").about("how long a late request is held"),
     ],
     // It ends with its request. A command may need this long until it sends any.
-    least_time: Duration::from_secs(3),
+    least_time: Duration::from_secs(8),
     without_effect: Some("no such request came while it waited"),
     ..Fault::of::<RequestPoint>()
 };
@@ -60,6 +60,8 @@ const AT_LAST_BYTE: f64 = 0.2;
 const DELAYS_MS: [f64; 2] = [10.0, 2000.0];
 /// Numbers of requests for which a trap may wait for a rare kind. Short waits leave time for many faults.
 const PATIENCE: [u32; 5] = [10, 10, 30, 100, 300];
+/// Longest time for the same, from the first request that it sees.
+const CHOOSES_WITHIN: Duration = Duration::from_secs(2);
 /// One of so many traps takes reads like writes. The others take one only if no write comes.
 const FOR_READS: u32 = 5;
 /// Time that the heal gives a request in progress, before and after it releases that.
@@ -72,7 +74,8 @@ struct RequestPoint {
     path: Files,
     query: Option<String>,
     headers: Option<String>,
-    progress: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    progress: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     delay_ms: Option<Millis>,
     /// True if nobody asked for a kill. It then spares the callers whose death could spoil the verdict.
@@ -99,21 +102,18 @@ impl RequestPoint {
     }
 
     /// Returns a choice among requests that prefers the kinds which have rarely failed in this way.
-    fn rare_requests(
-        &self,
-        cluster: &Cluster,
-        lasts: Duration,
-    ) -> impl FnMut(&Request) -> bool + use<> {
+    fn rare_requests(&self, cluster: &Cluster) -> impl FnMut(&Request) -> bool + use<> {
         let behaviour = cluster.behaviour().clone();
         let RequestPoint { means, seed, .. } = *self;
         let patience = PATIENCE[(seed / FOR_READS) as usize % PATIENCE.len()];
         let takes_reads = seed.is_multiple_of(FOR_READS) || self.method.is_some();
 
-        let began = Instant::now();
+        let mut began = None;
         let mut counts = BTreeMap::new();
         let mut passed = 0;
         move |request| {
-            let by_time = began.elapsed().div_duration_f64(lasts);
+            let began = began.get_or_insert_with(Instant::now);
+            let by_time = began.elapsed().div_duration_f64(CHOOSES_WITHIN);
             if request.kind.is_safe() && !takes_reads {
                 return by_time >= traps::LAST_CALL;
             }
@@ -168,6 +168,12 @@ impl RequestPoint {
             node => node.to_string(),
         };
 
+        // On a node, the victim may be one call of a command.
+        let victim = match NodeId(request.caller) {
+            CLIENTS => "a command".into(),
+            node => format!("the caller on {node}"),
+        };
+
         match means {
             Means::Refuse => format!("{what} from {caller} to {server} was refused with a 503"),
             Means::ErrorAfter => {
@@ -185,9 +191,9 @@ impl RequestPoint {
                 format!("{caller} hung up right after it sent {what} to {server}")
             }
             Means::KillBefore => {
-                format!("{caller} was killed right before {what} reached {server}")
+                format!("{victim} was killed right before {what} reached {server}")
             }
-            Means::KillAfter => format!("{caller} was killed right after {what} reached {server}"),
+            Means::KillAfter => format!("{victim} was killed right after {what} reached {server}"),
         }
     }
 }
@@ -244,6 +250,7 @@ impl Injector for RequestPoint {
         let asked = settings.word("means");
         let means = asked.unwrap_or(drawn);
 
+        let hangs_up = matches!(means, Means::HangUpBefore | Means::HangUpAfter);
         let progress = if settings.get("progress").is_some() {
             settings.share("progress", rng)
         } else if rng.random_bool(AT_LAST_BYTE) {
@@ -256,7 +263,12 @@ impl Injector for RequestPoint {
         let delay = settings.time("delay", rng).map_or(drawn_delay, Millis::of);
 
         let text = |name| Some(settings.text(name).to_owned()).filter(|text| !text.is_empty());
-        let (shape, targets) = victims(view, settings, &[(Shape::All, 1)], rng);
+        let (shape, mut targets) = victims(view, settings, &[(Shape::All, 1)], rng);
+        // A server that nobody calls must not take the time of the others.
+        if settings.get(TARGETS.name).is_none() && view.everyone.len() > targets.len() {
+            targets.clone_from(&view.everyone);
+        }
+
         Planned {
             shape,
             description: format!("a request point waited at {}", list(&targets)),
@@ -270,7 +282,7 @@ impl Injector for RequestPoint {
                 },
                 query: text("query"),
                 headers: text("headers"),
-                progress: (progress * 1e3).round() / 1e3,
+                progress: hangs_up.then_some((progress * 1e3).round() / 1e3),
                 delay_ms: (means == Means::Late).then_some(delay),
                 is_drawn: asked.is_none(),
                 seed: rng.random(),
@@ -285,7 +297,7 @@ impl Injector for RequestPoint {
 
         let mut action = Action {
             means: self.means,
-            progress: self.progress.clamp(0.0, 1.0),
+            progress: self.progress.unwrap_or_default().clamp(0.0, 1.0),
             delay: self.delay_ms.unwrap_or_default().time(),
         };
         // The client would record a certain failure, and the database would be blamed for the proxy's lie.
@@ -295,7 +307,7 @@ impl Injector for RequestPoint {
 
         let point = self.clone();
         let servers = fault.targets.clone();
-        let mut is_rare = self.rare_requests(cluster, fault.lasts);
+        let mut is_rare = self.rare_requests(cluster);
         let wants = move |request: &Request| {
             servers.contains(&NodeId(request.server))
                 && point.matches(request)
@@ -311,7 +323,7 @@ impl Injector for RequestPoint {
         };
 
         if let Some(request) = trap.victim().await {
-            trap.go_on(|| self.kill_caller(cluster, fault, &request));
+            trap.go_on(self.kill_caller(cluster, fault, &request));
         }
         trap.done().await;
         Ok(())
@@ -320,7 +332,7 @@ impl Injector for RequestPoint {
     fn as_acted(&self, cluster: &Cluster, fault: &Active) -> Option<Planned<Self>> {
         let sprung = trap_of(cluster, fault)?.disarm()?;
         let kind = sprung.request.kind.clone();
-        let is_unsent = self.means == Means::KillBefore;
+        let unsent = (sprung.means == Means::HangUpBefore).then_some(0.0);
 
         Some(Planned {
             shape: "named",
@@ -332,16 +344,16 @@ impl Injector for RequestPoint {
                 path: kind.path.try_into().ok()?,
                 query: Some(kind.query),
                 headers: Some(kind.headers),
-                progress: if is_unsent { 0.0 } else { self.progress },
+                progress: self.progress.or(unsent),
                 ..self.clone()
             },
         })
     }
 
     async fn heal(&self, cluster: &Cluster, fault: &Active, (): ()) -> Healed {
-        let proxy = cluster.http_proxy().map_err(|reason| fault.failed(reason));
-        let (Ok(proxy), Some(trap)) = (proxy, trap_of(cluster, fault)) else {
-            return Ok(None);
+        let (proxy, trap) = match cluster.http_proxy() {
+            Ok(proxy) => (proxy, proxy.trap(fault.id).ok_or("its trap is gone")?),
+            Err(reason) => return was_blind(cluster, fault, &reason),
         };
 
         // No held request may reach its server after the heal.
@@ -356,10 +368,8 @@ impl Injector for RequestPoint {
 
         let Some(sprung) = trap.disarm() else {
             let servers = Vec::from_iter(fault.targets.iter().map(|node| node.0));
-            if let Some(reason) = why_blind(proxy.traffic(&servers), cluster.addresses().way()) {
-                fault.failed(reason.into());
-            }
-            return Ok(None);
+            let reason = why_blind(proxy.traffic(&servers), cluster.addresses().way());
+            return reason.map_or(Ok(None), |reason| was_blind(cluster, fault, reason));
         };
         if !sprung.has_acted {
             fault.failed("its request failed by itself, or got no reply in time".into());
@@ -380,6 +390,13 @@ impl Injector for RequestPoint {
             answer.unwrap_or_default()
         )))
     }
+}
+
+/// Records why a fault could not see any request. The swarm soon stops spending episodes on it.
+fn was_blind(cluster: &Cluster, fault: &Active, reason: &str) -> Healed {
+    fault.failed(reason.into());
+    cluster.behaviour().note(|seen| seen.kinds.blind_waits += 1);
+    Ok(None)
 }
 
 fn trap_of(cluster: &Cluster, fault: &Active) -> Option<std::sync::Arc<Trap>> {
