@@ -49,10 +49,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
     let mut source = OneFinding::new(night, options, |agenda, finding| agenda.experiment(finding));
     source.budget = Some(Budget::soft(args.budget, GRACE));
     source.retention = Some(Retention::new(&out, DISK_LIMIT_MB));
-    stdout::complain(&format!(
-        "the failure: {}",
-        source.finding().title()
-    ));
+    stdout::complain(&format!("the failure: {}", source.finding().title()));
 
     let mut scheduler = Scheduler::new(Limits {
         jobs: short_jobs(),

@@ -111,11 +111,22 @@ impl<'a> Summary<'a> {
 
         // Another server of the node may have lost its own copy of a culprit.
         let is_copy = |lost: &&String| {
-            let any = |relates: fn(&str, &str) -> bool| needs.files.iter().any(|file| relates(file, lost));
+            let any = |relates: fn(&str, &str) -> bool| {
+                needs.files.iter().any(|file| relates(file, lost))
+            };
             any(culprits::is_same_kind) && !any(culprits::covers)
         };
-        let copies = Vec::from_iter(runs().flat_map(|run| &run.damaged_files).filter(is_copy).cloned());
+        let copies = Vec::from_iter(
+            runs()
+                .flat_map(|run| &run.damaged_files)
+                .filter(is_copy)
+                .cloned(),
+        );
         needs.files.extend(copies);
+
+        if needs.files.is_empty() {
+            needs.files = self.own_suspects(finding);
+        }
 
         let offer = Offer {
             failure: &failure,
@@ -127,14 +138,42 @@ impl<'a> Summary<'a> {
         offer.to_string()
     }
 
-    /// Returns the faults that other findings with this symptom need, and that this one has never had.
-    fn faults_of_siblings(&self, finding: &Finding) -> BTreeSet<String> {
+    /// Returns the files that all its runs have damaged, unlike those of the findings whose culprits are known.
+    ///
+    /// Without them, the entry of a finding that still waits for its cause would excuse these others too.
+    fn own_suspects(&self, finding: &Finding) -> BTreeSet<String> {
+        let mut siblings = self.siblings(finding);
+        siblings.retain(|sibling| !sibling.needs().files.is_empty());
+        if siblings.is_empty() || !finding.is_told_by_files() {
+            return BTreeSet::new();
+        }
+
+        let has_damaged = |failure: &RunFailure, file: &String| {
+            failure.circumstances.damaged_files.contains(file)
+        };
+        let others = || siblings.iter().flat_map(|sibling| sibling.failures());
+        let is_own = |file: &&String| {
+            finding.failures().all(|own| has_damaged(own, file))
+                && !others().any(|other| has_damaged(other, file))
+        };
+
+        let suspects = finding.example().circumstances.damaged_files.iter();
+        suspects.filter(is_own).cloned().collect()
+    }
+
+    /// Returns the other findings with the symptom of this one.
+    fn siblings(&self, finding: &Finding) -> Vec<&'a Finding> {
         let all = self.night.findings.iter();
-        let siblings = Vec::from_iter(all.filter(|other| {
+        Vec::from_iter(all.filter(|other| {
             other.id != finding.id
                 && other.system == finding.system
                 && other.shows(&finding.failure)
-        }));
+        }))
+    }
+
+    /// Returns the faults that other findings with this symptom need, and that this one has never had.
+    fn faults_of_siblings(&self, finding: &Finding) -> BTreeSet<String> {
+        let siblings = self.siblings(finding);
 
         let mut faults = BTreeSet::new();
         for sibling in &siblings {

@@ -63,7 +63,8 @@ impl Finding {
     pub fn explains(&self, failure: &RunFailure) -> bool {
         let run = &failure.circumstances;
         let had_fault = !self.example().circumstances.faults.is_empty();
-        let lacks_fault = self.examination.needs(Control::NoFaults) && had_fault && run.faults.is_empty();
+        let lacks_fault =
+            self.examination.needs(Control::NoFaults) && had_fault && run.faults.is_empty();
         let has_onset = self.onset == Onset::Any || self.onset == Onset::of(failure);
 
         self.shows(failure)
@@ -89,7 +90,10 @@ impl Finding {
         }
 
         // A node may crash over what another one has lost. Its circumstances then lack the power loss.
-        if needs.faults.is_disjoint(&self.example().circumstances.faults) {
+        if needs
+            .faults
+            .is_disjoint(&self.example().circumstances.faults)
+        {
             needs.faults.clear();
         }
 

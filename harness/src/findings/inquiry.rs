@@ -309,8 +309,11 @@ impl Inquiry {
     /// Returns an inquiry and a failing plan for each kind of culprit file, once it has proven several. Otherwise it is empty.
     pub(super) fn parts(&self) -> Vec<(Inquiry, Case)> {
         let are_alike = |left: &[String], right: &[String]| {
-            left.iter()
-                .all(|file| right.iter().any(|other| culprits::is_same_kind(file, other)))
+            left.iter().all(|file| {
+                right
+                    .iter()
+                    .any(|other| culprits::is_same_kind(file, other))
+            })
         };
 
         let mut kinds: Vec<Vec<Vec<String>>> = Vec::new();
@@ -388,7 +391,11 @@ impl Inquiry {
 
     /// One missing sync hits the files of all keys, whichever of them this workload happened to lose.
     fn for_any_key(&mut self, file: String) -> String {
-        let Some(wider) = self.key.as_ref().and_then(|key| culprits::for_any_key(&file, key)) else {
+        let Some(wider) = self
+            .key
+            .as_ref()
+            .and_then(|key| culprits::for_any_key(&file, key))
+        else {
             return file;
         };
 

@@ -13,7 +13,8 @@ pub fn for_any_key(file: &str, key: &str) -> Option<String> {
     }
 
     let is_whole = |(at, _): &(usize, &str)| {
-        !file[..*at].ends_with(char::is_alphanumeric) && !file[at + key.len()..].starts_with(char::is_alphanumeric)
+        !file[..*at].ends_with(char::is_alphanumeric)
+            && !file[at + key.len()..].starts_with(char::is_alphanumeric)
     };
     let (at, _) = file.rmatch_indices(&key).find(is_whole)?;
     Some(format!("{}{KEY}{}", &file[..at], &file[at + key.len()..]))
@@ -25,14 +26,17 @@ pub fn covers(culprit: &str, file: &str) -> bool {
         return culprit == file;
     };
 
-    let key = file.strip_prefix(before).and_then(|rest| rest.strip_suffix(after));
+    let key = file
+        .strip_prefix(before)
+        .and_then(|rest| rest.strip_suffix(after));
     key.is_some_and(|key| !key.is_empty() && !key.contains('/'))
 }
 
 /// Returns true if files of this pattern are of the culprit's kind. Each server or shard of a node may have its own `nodes.conf`.
 pub fn is_same_kind(culprit: &str, file: &str) -> bool {
     let name = |pattern: &str| pattern.rsplit('/').next().unwrap_or_default().to_owned();
-    covers(culprit, file) || name(culprit) == name(file) && name(file).starts_with(char::is_alphabetic)
+    covers(culprit, file)
+        || name(culprit) == name(file) && name(file).starts_with(char::is_alphabetic)
 }
 
 /// Returns a culprit as the glob pattern that users read and write.

@@ -56,11 +56,18 @@ cluster.recovers_within = 3
 
         let out = directory.join(format!("next-{number}"));
         fs::create_dir(&out).unwrap();
-        fs::copy(directory.join("first/campaign.jsonl"), out.join("campaign.jsonl")).unwrap();
+        fs::copy(
+            directory.join("first/campaign.jsonl"),
+            out.join("campaign.jsonl"),
+        )
+        .unwrap();
 
         let (_, next) = night(directory, &format!("--budget 90s --out next-{number}"));
         let excused = next.iter().filter(|finding| finding["known"] == true);
-        assert_eq!(Vec::from_iter(excused.map(|finding| &finding["id"])), [&finding["id"]]);
+        assert_eq!(
+            Vec::from_iter(excused.map(|finding| &finding["id"])),
+            [&finding["id"]]
+        );
         assert_eq!(next.len(), 5);
     }
 }

@@ -117,7 +117,11 @@ pub(super) fn of_failure<'f, 'a>(
         failure.evidence().contains(&head)
     };
 
-    let is_at = |line: &LogLine| line.place.iter().all(|function| failure.symptom.key.contains(function));
+    let is_at = |line: &LogLine| {
+        line.place
+            .iter()
+            .all(|function| failure.symptom.key.contains(function))
+    };
 
     // Assertions, commands and crashes may share their name, and differ only in their text or their place.
     let misfit = |found: &&Found<'_>| match (found.violation, &found.incident.line) {

@@ -117,7 +117,10 @@ pub(super) fn mildest_cycle(model: Model) -> Option<AnomalyKind> {
     let forbidding = [
         ("strong-session-serializable", AnomalyKind::G2ItemRealtime),
         ("repeatable-read", AnomalyKind::G2Item),
-        ("strong-session-snapshot-isolation", AnomalyKind::GNonadjacentRealtime),
+        (
+            "strong-session-snapshot-isolation",
+            AnomalyKind::GNonadjacentRealtime,
+        ),
         ("snapshot-isolation", AnomalyKind::GNonadjacent),
         ("consistent-view", AnomalyKind::GSingle),
     ];

@@ -120,7 +120,8 @@ impl Circumstances {
         let inside = damaged_files(run, scope);
         let all = damaged_files(run, &Scope::WHOLE_RUN);
         let is_outside = |file: &mut String| !inside.contains(file) && all.contains(file);
-        self.damaged_elsewhere.extend(self.damaged_files.extract_if(.., is_outside));
+        self.damaged_elsewhere
+            .extend(self.damaged_files.extract_if(.., is_outside));
 
         let earlier = damaged_files(run, &scope.of_all_nodes());
         self.damaged_elsewhere.retain(|file| earlier.contains(file));
@@ -301,7 +302,11 @@ impl Needs {
         let has_nodes = self.nodes.is_none() || self.nodes == circumstances.nodes;
         let has_fault = self.faults.is_empty() || !self.faults.is_disjoint(&circumstances.faults);
 
-        let is_culprit = |lost: &String| self.files.iter().any(|file| culprits::is_same_kind(file, lost));
+        let is_culprit = |lost: &String| {
+            self.files
+                .iter()
+                .any(|file| culprits::is_same_kind(file, lost))
+        };
         let has_loss = self.files.is_empty() || circumstances.damaged_files.iter().any(is_culprit);
 
         has_nodes && has_fault && has_loss

@@ -104,7 +104,8 @@ impl Entry {
                 .as_ref()
                 .is_some_and(|range| !range.contains(&size.to_string()))
         };
-        let is_culprit = |damaged: &&String| self.files.iter().any(|file| names_file(file, damaged));
+        let is_culprit =
+            |damaged: &&String| self.files.iter().any(|file| names_file(file, damaged));
 
         Needs {
             nodes: seen
@@ -115,7 +116,12 @@ impl Entry {
                 .clone()
                 .or(self.faults.clone())
                 .unwrap_or_default(),
-            files: seen.damaged_files.iter().filter(is_culprit).cloned().collect(),
+            files: seen
+                .damaged_files
+                .iter()
+                .filter(is_culprit)
+                .cloned()
+                .collect(),
         }
     }
 
@@ -219,7 +225,9 @@ impl Entry {
         } else if self.needs.as_ref().is_some_and(BTreeSet::is_empty) {
             Some("needs is empty: name the faults that can cause this failure, or drop it")
         } else if (self.needs.as_ref()).is_some_and(|needs| needs.is_subset(&self.unless)) {
-            Some("unless has all the faults of needs, so this entry can never match: drop one of them")
+            Some(
+                "unless has all the faults of needs, so this entry can never match: drop one of them",
+            )
         } else if self
             .files
             .iter()

@@ -15,8 +15,8 @@ mod known;
 mod legacy;
 mod offer;
 mod output;
-mod sequence;
 mod scope;
+mod sequence;
 mod start;
 mod symptom;
 #[cfg(test)]

@@ -9,9 +9,9 @@ use serde_json::Value;
 
 use crate::network::addresses::NodeId;
 use crate::network::layout::{Layout, Service};
-use crate::store::culprits;
 use crate::store::calls::{self, CommandLoad};
 use crate::store::client_load::ClientLoad;
+use crate::store::culprits;
 use crate::store::plan::{FaultSpec, TimeLimits};
 use crate::util::word::word_enum;
 
@@ -107,7 +107,9 @@ impl Spared {
     pub fn has(&self, pattern: &String) -> bool {
         match self {
             Spared::Nothing => false,
-            Spared::Only(patterns) => patterns.iter().any(|spared| culprits::covers(spared, pattern)),
+            Spared::Only(patterns) => patterns
+                .iter()
+                .any(|spared| culprits::covers(spared, pattern)),
             Spared::AllBut(patterns) => !patterns.contains(pattern),
         }
     }

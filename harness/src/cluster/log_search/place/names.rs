@@ -4,7 +4,7 @@
 const ENDING: &str = "abort assert assertion die fail failed failure fassert fatal fatalf fatalln gopanic invariant panic \
     panicf panicln";
 /// Words of functions that test a condition for their caller.
-const DEMANDING: &str = "ensure expect must require unwrap";
+const DEMANDING: &str = "check validate ensure expect must require unwrap";
 /// Words that add no subject to those.
 const FILLING: &str = "and argument check equal equals error false fmt handle handler impl internal log message msg my not null \
     or raise server signal state that throw true verify with";

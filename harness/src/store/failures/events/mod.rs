@@ -117,13 +117,20 @@ fn unnumbered(name: &str) -> &str {
 
 /// Gives a proof that no order of writes is allowed the symptom of the cycle that it stands for.
 fn name_cycles(detections: &mut [Detection], run: Records<'_>) {
-    let model = run.plan.terms().promise.unwrap_or(Model::STRICT_SERIALIZABLE);
+    let model = run
+        .plan
+        .terms()
+        .promise
+        .unwrap_or(Model::STRICT_SERIALIZABLE);
     let Some(cycle) = anomalies::mildest_cycle(model) else {
         return;
     };
 
     let unnamed = Symptom::new(Class::Anomaly, AnomalyKind::NoWriteOrder);
-    for detection in detections.iter_mut().filter(|detection| detection.symptom == unnamed) {
+    for detection in detections
+        .iter_mut()
+        .filter(|detection| detection.symptom == unnamed)
+    {
         detection.report.former_symptom = Some(unnamed.clone());
         detection.symptom = Symptom::new(Class::Anomaly, cycle);
     }
@@ -144,8 +151,12 @@ fn limit_causes(detections: &mut [Detection]) {
         } else if !keys.contains(&detection.symptom.key) {
             // So many keys that differ in one word have one cause, and the entry for it must cover them all.
             let key = &detection.symptom.key;
-            let twin = keys.iter().find(|known| KeyPattern::differ_in_one_word(known, key));
-            detection.symptom.key = twin.cloned().unwrap_or_else(|| with_cause(name, "further causes"));
+            let twin = keys
+                .iter()
+                .find(|known| KeyPattern::differ_in_one_word(known, key));
+            detection.symptom.key = twin
+                .cloned()
+                .unwrap_or_else(|| with_cause(name, "further causes"));
         }
     }
 }

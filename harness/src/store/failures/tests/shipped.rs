@@ -26,6 +26,8 @@ enum Shows {
     Line(&'static str, &'static str, [&'static str; 2]),
     /// A class, a check and a key.
     Symptom(Class, &'static str, &'static str),
+    /// A class, a key, and the explanation of the check.
+    Explained(Class, &'static str, &'static str),
 }
 
 const LOSS: Shows = Shows::Symptom(Class::LostWrite, "kept", LOST_WRITE);
@@ -69,6 +71,11 @@ impl Bug {
             Shows::Symptom(class, check, key) => {
                 let mut failure = RunFailure::example(class, key);
                 failure.reports[0].check = check.into();
+                failure
+            }
+            Shows::Explained(class, key, explanation) => {
+                let mut failure = RunFailure::example(class, key);
+                failure.reports[0].lines = vec![explanation.into()];
                 failure
             }
         };
@@ -116,6 +123,9 @@ impl Bug {
                 ..self
             },
         ];
+        if self.versions == NO_VERSION {
+            bugs.clear();
+        }
         bugs.extend(self.clue.map(|_| self.after("all is well")));
         bugs.extend(self.file.map(|_| self.damaging("other/file")));
 
@@ -131,6 +141,16 @@ impl Bug {
                     });
                 }
             }
+            Shows::Explained(class, key, _) => {
+                bugs.push(Bug {
+                    shows: Shows::Explained(
+                        class,
+                        key,
+                        "Process 2 read 1 from k2, although 3 was acknowledged.",
+                    ),
+                    ..self
+                });
+            }
             Shows::Symptom(Class::LostWrite, ..) => {}
             Shows::Symptom(class, check, _) => {
                 bugs.push(Bug {
@@ -144,6 +164,10 @@ impl Bug {
 }
 
 const EXITED: &str = "exited with 1";
+/// Garage prints no version, and its bug needs no fault.
+const NO_VERSION: [&str; 2] = ["", ""];
+const VANISHED: &str =
+    "Nobody deleted k2, but it had vanished by 7.555 s, with an overwrite that broke off";
 const GALERA: [&str; 2] = ["10.11.19", "11.0.0"];
 const NATS: [&str; 2] = ["2.15.1", "2.16.0"];
 const RABBITMQ: [&str; 2] = ["4.2.5", "4.3.0"];
@@ -184,6 +208,10 @@ const BUGS: &[Bug] = &[
     bug("galera:safe", GALERA, "kill", Shows::Line(
         SEGFAULT, "Reversing history: 547 -> 511, this member has applied 36 more events than the primary component.",
         ["more", "fewer"])),
+
+    bug("garage", NO_VERSION, "latency", Shows::Explained(Class::LostWrite, LOST_WRITE, VANISHED)),
+    bug("garage", NO_VERSION, "latency", Shows::Explained(Class::Anomaly, "stale read", VANISHED)),
+    bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Explained(Class::Anomaly, "stale read", "Process 2 read no value from k2")),
 
     bug("mongodb-sharded", ["8.3.7", "9.0.0"], "clock-skew",
         Shows::Symptom(Class::NoRecovery, "recovery", "no node could read 2 keys any more"))
