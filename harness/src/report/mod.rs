@@ -83,3 +83,10 @@ pub fn draw(run: &Run, folder: &Path) -> Result<(), Error> {
     }
     write(&folder.join(store::REPORT), &page)
 }
+
+/// Returns the account of a stale read, for tests.
+#[cfg(test)]
+pub fn example_account() -> crate::store::account::Account {
+    let run = fixture::invalid();
+    account::of(&run, &account::incidents::all(&run)[0])
+}

@@ -1,7 +1,7 @@
 //! Tests that one bug is one finding, and that two bugs are two.
 
 use super::*;
-use crate::report::fixture;
+use crate::report;
 use crate::store::failures::RunFailure;
 use crate::store::plan::Stimulus;
 
@@ -92,7 +92,7 @@ fn culprits(night: &Night) -> Vec<Vec<String>> {
 
 /// Returns a run with these failures, a second apart.
 fn in_order(failures: &[(Class, &str)]) -> Record {
-    let account = fixture::account();
+    let account = report::example_account();
 
     let at_second = |(second, (class, key)): (u64, &(Class, &str))| {
         let mut account = account.clone();
