@@ -36,9 +36,7 @@ pub(super) fn point_out(verdict: &mut Verdict, input: &Input<'_>) {
         if vanished.is_for_good && violation.kind() == Some(AnomalyKind::StaleRead) {
             violation.anomaly = AnomalyKind::LostWrite.into();
             if position == 0 {
-                let [old, new] = [AnomalyKind::StaleRead, AnomalyKind::LostWrite]
-                    .map(|kind| format!(": {kind}."));
-                verdict.summary = verdict.summary.replacen(&old, &new, 1);
+                verdict.summary += " Its value never comes back, so that is a lost write.";
             }
         }
     }

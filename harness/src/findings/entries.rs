@@ -70,8 +70,10 @@ impl<'a> Summary<'a> {
             let symptoms =
                 BTreeSet::from_iter(findings.iter().map(|(finding, _)| finding.symptom()));
 
-            // Whoever writes a pattern for the key means all of its keys.
-            if findings.len() < 2 || entry.has_key_pattern() && symptoms.len() == findings.len() {
+            // Whoever writes a pattern for the key means all of its keys, and one for the line names the cause of a symptom.
+            let is_meant = entry.has_key_pattern() && symptoms.len() == findings.len()
+                || entry.has_line_pattern() && symptoms.len() == 1;
+            if findings.len() < 2 || is_meant {
                 continue;
             }
 
@@ -95,6 +97,10 @@ impl<'a> Summary<'a> {
         let runs = || finding.failures().map(|other| &other.circumstances);
 
         let mut failure = failure.clone();
+        if failure.symptom_in_driver().as_ref() == Some(finding.symptom()) {
+            failure.symptom = finding.symptom().clone();
+        }
+
         failure.circumstances.faults = faults_of_which_each_run_had_one(finding);
         for run in runs() {
             failure

@@ -372,7 +372,12 @@ impl Finding {
         }
 
         self.last = Sighting::of(&occurrence.failure, record);
-        self.failure = occurrence.failure.clone().abridged();
+
+        // The symptom of a driver covers those of the other commands, so it stays.
+        if occurrence.failure.symptom_in_driver().as_ref() != Some(self.symptom()) {
+            self.failure = occurrence.failure.clone().abridged();
+        }
+
         // Only the records of earlier releases lack this field.
         self.has_former_symptom = record.decided.is_none();
 

@@ -50,6 +50,11 @@ impl Finding {
             return true;
         }
 
+        let in_drivers = [&self.failure, failure].map(RunFailure::symptom_in_driver);
+        if in_drivers[0].as_ref() == Some(other) || in_drivers[1].as_ref() == Some(own) {
+            return true;
+        }
+
         let fits = |pattern: &KeyPattern| pattern.matches(&other.key);
         self.has_class_of(failure) && self.varying.as_ref().is_some_and(fits)
     }

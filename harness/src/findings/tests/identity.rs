@@ -352,3 +352,19 @@ fn an_entry_that_excuses_several_findings_gets_narrower_ones() {
         );
     }
 }
+
+#[test]
+fn a_driver_and_a_last_check_with_one_error_are_one_finding() {
+    let error = "a row is there twice";
+    let in_driver = failed(Class::Command, error);
+    let mut in_check = failed(Class::Command, "finally_scan exited with 1");
+    in_check.failures[0].symptom.key += &format!(": {error}");
+
+    for runs in [[&in_driver, &in_check], [&in_check, &in_driver]] {
+        let night = Night::default().with(runs.map(Record::clone));
+        assert_eq!(night.findings.len(), 1);
+
+        let known = pasted([offered(&night, 0)]);
+        assert!(runs.iter().all(|run| known.excuses(&run.failures)));
+    }
+}

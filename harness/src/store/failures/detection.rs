@@ -381,14 +381,17 @@ pub(super) fn anomaly_symptom(name: &str) -> Symptom {
 pub(super) fn call_key(ending: &str, cause: &str) -> String {
     // One lost table fails every driver, and which of them run is chance.
     let is_drawn = matches!(Prefix::of(ending), Some(Prefix::Parallel | Prefix::Serial));
-    let is_telling =
-        cause.split(' ').count() >= TELLING_WORDS && !output::is_connection_error(cause);
 
-    if is_drawn && is_telling {
+    if is_drawn && is_telling(cause) {
         cause.into()
     } else {
         with_cause(ending, cause)
     }
+}
+
+/// Returns true if the error of a command tells its cause without the name of the command.
+pub(super) fn is_telling(cause: &str) -> bool {
+    cause.split(' ').count() >= TELLING_WORDS && !output::is_connection_error(cause)
 }
 
 pub(super) fn obstacle_key(obstacle: &Obstacle) -> String {

@@ -80,8 +80,11 @@ impl Entry {
                 .is_some_and(|exit| format!("{exit} ").contains(&format!("{words} ")))
         };
 
+        let in_driver = failure.symptom_in_driver();
+
         failure
             .symptoms()
+            .chain(&in_driver)
             .any(|symptom| self.matches_symptom(symptom))
             && self.matches_system(&failure.circumstances)
             && self.matches_faults(&failure.circumstances)
@@ -128,6 +131,11 @@ impl Entry {
     /// Returns true if it describes its keys by a regular expression.
     pub fn has_key_pattern(&self) -> bool {
         self.what_pattern.is_some()
+    }
+
+    /// Returns true if it describes a log line or an explanation.
+    pub fn has_line_pattern(&self) -> bool {
+        self.line.is_some()
     }
 
     fn key(&self) -> Option<&str> {

@@ -225,6 +225,23 @@ impl RunFailure {
         self.reports.first()?.former_symptom.as_ref()
     }
 
+    /// Returns the symptom that a driver with the same error would have. `None` unless its key names another command.
+    ///
+    /// A last check often shares its code with the drivers, and so meets the same bug in the same words.
+    pub fn symptom_in_driver(&self) -> Option<Symptom> {
+        let report = self
+            .reports
+            .first()
+            .filter(|_| self.symptom.class == Class::Command)?;
+        let after = |name: &String| self.symptom.key.strip_prefix(name)?.strip_prefix(": ");
+        let cause = after(&report.what).or_else(|| after(&report.check))?;
+
+        detection::is_telling(cause).then(|| Symptom {
+            key: cause.into(),
+            ..self.symptom.clone()
+        })
+    }
+
     /// Returns its symptom, and the former ones under which an entry may describe it.
     fn symptoms(&self) -> impl Iterator<Item = &Symptom> {
         let reports = self
