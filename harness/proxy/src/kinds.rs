@@ -7,6 +7,8 @@ use std::path::Path;
 use hyper::http::request::Parts;
 use sandbox::disk::pattern;
 
+/// Length of S3's longest key without a value, `intelligent-tiering`. A longer word may be a token.
+const LONGEST_FLAG: usize = 19;
 /// Stands for an empty list of names.
 pub const NONE: &str = "none";
 
@@ -68,7 +70,11 @@ pub(crate) struct Learned(BTreeMap<String, BTreeSet<String>>);
 impl Learned {
     pub(crate) fn kind(&mut self, head: &Parts) -> Kind {
         let pairs = head.uri.query().unwrap_or_default().split('&');
-        let keys = pairs.map(|pair| pair.split('=').next().unwrap_or_default());
+        let keys = pairs.map(|pair| match pair.split_once('=') {
+            Some((key, _)) => key,
+            None if pair.len() <= LONGEST_FLAG => pair,
+            None => "*",
+        });
         // These only sign a URL.
         let keys = keys.filter(|key| !key.is_empty() && !key.starts_with("X-Amz-"));
 

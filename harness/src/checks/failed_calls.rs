@@ -29,8 +29,10 @@ pub(super) fn explain(
     let mut seen: BTreeMap<String, BTreeMap<String, Examples>> = BTreeMap::new();
     let mut last_repeats = BTreeMap::new();
 
-    for (violation, output) in numbers.filter_map(|number| describe(history, number, faults)) {
-        let detection = Detection::call(&violation, &output);
+    for (violation, CallValue { output, place, .. }) in
+        numbers.filter_map(|number| describe(history, number, faults))
+    {
+        let detection = Detection::call(&violation, &output).at(&place);
         let causes = seen.entry(violation.anomaly.clone()).or_default();
         if causes.len() >= MOST_CAUSES {
             continue;
@@ -57,12 +59,16 @@ pub(super) fn explain(
     (violations, detections)
 }
 
-/// Returns a failed call as a violation, and the end of its output.
-fn describe(history: &History, number: usize, faults: &[Injection]) -> Option<(Violation, String)> {
+/// Returns a failed call as a violation, and its value.
+fn describe(
+    history: &History,
+    number: usize,
+    faults: &[Injection],
+) -> Option<(Violation, CallValue)> {
     let columns = history.columns();
     let end = history.operations()[number].complete()?;
-    let CallValue { call, output } =
-        serde_json::from_value(columns.to_value(end)).unwrap_or_default();
+    let value: CallValue = serde_json::from_value(columns.to_value(end)).unwrap_or_default();
+    let CallValue { call, output, .. } = &value;
 
     let name = columns.verb(end);
     let operation = Involved {
@@ -94,5 +100,5 @@ fn describe(history: &History, number: usize, faults: &[Injection]) -> Option<(V
         prefix_end: end as u64,
         operations: vec![operation],
     };
-    Some((violation, output))
+    Some((violation, value))
 }

@@ -45,7 +45,7 @@ impl<'a> Summary<'a> {
         let mut all = finding.occurrences.iter();
         let unexcused = all.find(|occurrence| occurrence.entry(self.known).is_none())?;
 
-        Some(self.entry_for(finding, &unexcused.failure, ""))
+        Some(self.entry_for(finding, &unexcused.failure, None))
     }
 
     /// Returns the entries that have excused several of tonight's findings.
@@ -72,7 +72,7 @@ impl<'a> Summary<'a> {
 
             // Whoever writes a pattern for the key means all of its keys, and one for the line names the cause of a symptom.
             let is_meant = entry.has_key_pattern() && symptoms.len() == findings.len()
-                || entry.has_line_pattern() && symptoms.len() == 1;
+                || entry.line().is_some() && symptoms.len() == 1;
             if findings.len() < 2 || is_meant {
                 continue;
             }
@@ -85,7 +85,7 @@ impl<'a> Summary<'a> {
                     .map(|(finding, _)| finding.id.as_str())
                     .collect(),
                 narrower: narrower
-                    .map(|(finding, failure)| self.entry_for(finding, failure, &entry.reason))
+                    .map(|(finding, failure)| self.entry_for(finding, failure, Some(entry)))
                     .collect(),
             });
         }
@@ -93,7 +93,12 @@ impl<'a> Summary<'a> {
     }
 
     /// Returns an entry that covers this failure of a finding, and the others that it had tonight.
-    fn entry_for(&self, finding: &Finding, failure: &RunFailure, reason: &str) -> String {
+    fn entry_for(
+        &self,
+        finding: &Finding,
+        failure: &RunFailure,
+        replaces: Option<&Entry>,
+    ) -> String {
         let runs = || finding.failures().map(|other| &other.circumstances);
 
         let mut failure = failure.clone();
@@ -139,7 +144,7 @@ impl<'a> Summary<'a> {
             unless: self.faults_of_siblings(finding),
             needs,
             varying: finding.varying.as_ref(),
-            reason,
+            replaces,
         };
         offer.to_string()
     }

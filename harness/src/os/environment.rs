@@ -41,6 +41,15 @@ pub const BACKTRACES: [(&str, &str); 4] = [
     ("UBSAN_OPTIONS", "print_stacktrace=1"),
 ];
 
+/// Gives a program those of the [`BACKTRACES`] that it has no other value for.
+pub fn ask_for_backtraces(command: &mut std::process::Command) {
+    for (name, value) in BACKTRACES {
+        if command.get_envs().all(|(given, _)| given != name) {
+            command.env(name, value);
+        }
+    }
+}
+
 /// The folder inside a run's folder that its programs get as `HOME`.
 pub const HOME: &str = "nodes";
 

@@ -117,6 +117,9 @@ pub struct CallValue {
     /// End of its output.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub output: String,
+    /// Functions in which it has crashed, the innermost first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub place: Vec<String>,
 }
 
 /// Result of a command of `[checks]`.

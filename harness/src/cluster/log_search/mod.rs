@@ -5,6 +5,7 @@
 
 mod choice;
 mod former_place;
+mod of_command;
 mod place;
 mod quote;
 mod signs;
@@ -21,6 +22,7 @@ use crate::cluster::log_search::choice::Candidates;
 use crate::store::cause::{FormerLine, LogLine, Sign, Status};
 use crate::util::pattern::Pattern;
 
+pub use crate::cluster::log_search::of_command::take_place;
 pub use crate::cluster::log_search::signs::Patterns;
 
 /// Number of bytes of a line that count. JSON lines with a stack trace are long.

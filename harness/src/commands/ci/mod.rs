@@ -274,7 +274,20 @@ fn why_unknown(summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> O
             "{system} had only its survey: give it more time or more seeds"
         ))
     } else {
-        (!is_single && summary.proves_too_little())
-            .then(|| "most runs that searched for failures proved nothing".into())
+        let is_most = !is_single && summary.proves_too_little();
+        let most = is_most.then(|| "most runs that searched for failures proved nothing".into());
+
+        // Such a run is counted as failed, so no other line says that it is also unknown.
+        let excused = summary
+            .deciding_run(RunVerdict::Unknown)
+            .filter(|run| run.has_failed());
+        let gap =
+            excused.and_then(|run| run.unmet.iter().find(|unmet| !unmet.follows_from_failure()));
+        most.or_else(|| {
+            Some(format!(
+                "a run with only known failures proves too little: {}",
+                gap?
+            ))
+        })
     }
 }

@@ -22,7 +22,7 @@ use super::volumes::Placed;
 use super::{BINARY, advertised, containers, driver, template};
 use crate::databases::server_user::ServerUser;
 use crate::network::addresses::{CLIENTS, NodeId, RunAddresses};
-use crate::os::environment::BACKTRACES;
+use crate::os::environment::{BACKTRACES, ask_for_backtraces};
 use crate::store;
 use crate::util::debug_log;
 use crate::util::exit::{self, Error};
@@ -391,11 +391,7 @@ impl Commands {
             }
             None => {
                 let mut command = self.plain_command(node, name);
-                for (name, value) in BACKTRACES {
-                    if command.get_envs().all(|(given, _)| given != name) {
-                        command.env(name, value);
-                    }
-                }
+                ask_for_backtraces(&mut command);
                 command
             }
         };

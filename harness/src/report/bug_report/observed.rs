@@ -20,6 +20,9 @@ pub(super) fn what_happened(account: &Account) -> String {
         Some(key) => observed(&format!(
             "these were the last operations on key {key}, and the faults between them"
         )),
+        None if matches!(incident.kind, Kind::OwnTest(_)) => {
+            observed("this call failed, and these faults acted during it")
+        }
         None => observed("these operations contradict each other"),
     };
     let leaders = Some(words::leaders(account).join("; ")).filter(|leaders| !leaders.is_empty());

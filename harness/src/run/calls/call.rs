@@ -13,6 +13,7 @@ use crate::cluster::Cluster;
 use crate::cluster::guests::Guest;
 use crate::cluster::sdk::{InboxId, Sdk, Writer};
 use crate::network::addresses::NodeId;
+use crate::os::environment::ask_for_backtraces;
 
 /// Time in which a node ends if a call has died of its end. The kernel kills the guests of a container first.
 const HOST_FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
@@ -83,6 +84,7 @@ impl Call {
         let sdk = cluster.sdk().ok_or(io::ErrorKind::Unsupported)?.clone();
         let (label, _) = writer.call.unwrap_or_default();
         let output = Output::create(cluster.addresses().folder(), number, label)?;
+        ask_for_backtraces(&mut command);
         let (node, inbox) = (writer.node, sdk.equip(&mut command, writer)?);
         let guest = cluster.processes().host(node, command, &output.path);
         if !matches!(guest, Ok(Some(_))) {

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use sandbox::process::last_lines;
 
+use crate::cluster::log_search;
 use crate::store::calls;
 use crate::util::excerpt::excerpt;
 
@@ -33,6 +34,8 @@ pub(super) struct Output {
     /// Beginning of a line whose end has not come yet.
     line: Vec<u8>,
     end: Vec<u8>,
+    /// Functions in which the call has crashed. [`Output::finish`] finds them.
+    pub(super) place: Vec<String>,
 }
 
 impl Output {
@@ -65,6 +68,7 @@ impl Output {
             room,
             line: Vec::new(),
             end: Vec::new(),
+            place: Vec::new(),
         })
     }
 
@@ -107,6 +111,14 @@ impl Output {
     /// Ends the call's part of the log. `problem` says how it ended, unless it succeeded. Returns its last lines.
     pub(super) fn finish(&mut self, problem: Option<&str>) -> String {
         self.read();
+        if problem.is_some() {
+            let text = String::from_utf8_lossy(&self.end);
+            let mut lines = Vec::from_iter(text.lines().map(String::from));
+
+            self.place = log_search::take_place(&mut lines);
+            self.end = lines.join("\n").into();
+        }
+
         let last = |lines| {
             Vec::from_iter(
                 last_lines(&self.end, lines)

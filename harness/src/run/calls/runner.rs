@@ -566,6 +566,7 @@ impl<'a> Runner<'a> {
             value: CallValue {
                 call: running.number,
                 output,
+                place: running.call.output.place.clone(),
             },
             error: error.map(Into::into),
         });

@@ -94,6 +94,16 @@ impl Detection {
         self
     }
 
+    /// Adds the place of a command's crash to its key. It may be empty.
+    #[must_use]
+    pub fn at(mut self, place: &[String]) -> Detection {
+        if !place.is_empty() {
+            self.report.former_symptom = Some(self.symptom.clone());
+            self.symptom.key += &in_place(place);
+        }
+        self
+    }
+
     /// Returns the name of the check that found it.
     pub fn check(&self) -> &str {
         &self.report.check
@@ -233,7 +243,7 @@ impl Detection {
         });
         let mut symptom = node_symptom(end.as_ref(), message)?;
         if !place.is_empty() {
-            symptom.key += &format!("{IN_PLACE}{}", place.join(", called by "));
+            symptom.key += &in_place(place);
         }
 
         // Entries without a class have the words of the line that earlier releases quoted.
@@ -412,6 +422,10 @@ pub(super) fn with_cause(name: &str, cause: &str) -> String {
     } else {
         format!("{name}: {cause}")
     }
+}
+
+fn in_place(place: &[String]) -> String {
+    format!("{IN_PLACE}{}", place.join(", called by "))
 }
 
 /// Returns true if a line says why a node has ended, or why it does not work.

@@ -133,9 +133,9 @@ impl Entry {
         self.what_pattern.is_some()
     }
 
-    /// Returns true if it describes a log line or an explanation.
-    pub fn has_line_pattern(&self) -> bool {
-        self.line.is_some()
+    /// Returns its pattern for a log line or an explanation.
+    pub fn line(&self) -> Option<&str> {
+        self.line.as_ref().map(Pattern::as_str)
     }
 
     fn key(&self) -> Option<&str> {

@@ -6,7 +6,7 @@ use std::fmt;
 use checker::terminal;
 
 use crate::store::culprits;
-use crate::store::failures::{Class, KeyPattern, Needs, RunFailure};
+use crate::store::failures::{Class, Entry, KeyPattern, Needs, RunFailure};
 
 /// An entry that makes a failure known.
 pub struct Offer<'a> {
@@ -21,8 +21,8 @@ pub struct Offer<'a> {
     pub unless: BTreeSet<String>,
     /// Its keys, if some of their words are data.
     pub varying: Option<&'a KeyPattern>,
-    /// Why it is accepted. The user fills in an empty one.
-    pub reason: &'a str,
+    /// The broader entry that it replaces, and whose line and reason it keeps.
+    pub replaces: Option<&'a Entry>,
 }
 
 /// Returns the entry of a failure with these needs.
@@ -33,7 +33,7 @@ pub fn entry_for(failure: &RunFailure, needs: &Needs) -> String {
         needs: needs.clone(),
         unless: BTreeSet::new(),
         varying: None,
-        reason: "",
+        replaces: None,
     };
     offer.to_string()
 }
@@ -58,8 +58,9 @@ impl fmt::Display for Offer<'_> {
         let mut files = BTreeSet::from_iter(needs.files.iter().map(|file| culprits::glob(file)));
         files.remove("*");
 
+        let line = self.replaces.and_then(Entry::line);
         let says_little = !quotes_cause(failure) || has_only_status(failure);
-        let is_broad = says_little && files.is_empty() && clues.is_none();
+        let is_broad = says_little && files.is_empty() && clues.is_none() && line.is_none();
 
         // A version that changes with each build would make the failure new each night, so the user decides.
         let versions = circumstances
@@ -84,7 +85,11 @@ impl fmt::Display for Offer<'_> {
             ("unless", list(&self.unless)),
             ("files", list(&files)),
             ("clues", clues),
-            ("reason", Some(quoted(self.reason))),
+            ("line", line.map(quoted)),
+            (
+                "reason",
+                Some(quoted(self.replaces.map_or("", |entry| &entry.reason))),
+            ),
         ];
 
         f.write_str("[[known]]")?;

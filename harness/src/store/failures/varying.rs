@@ -47,7 +47,14 @@ impl KeyPattern {
 
         let (names, has_place) = match (failure.symptom.class, failure.witness()) {
             (Class::Assertion, Some(Witness::Assertion(message))) => (vec![message], false),
-            (Class::Command, _) => (vec![report.what.as_str(), report.check.as_str()], false),
+            (Class::Command, _) => {
+                // Only the crash of a command has a place, and its key was another one without that.
+                let has_crashed = report.former_symptom.is_some();
+                (
+                    vec![report.what.as_str(), report.check.as_str()],
+                    has_crashed,
+                )
+            }
             (Class::Crash, _) => (Vec::new(), true),
             (Class::Stuck | Class::NoRecovery, _) if quotes_log => (Vec::new(), true),
             _ => return None,
@@ -130,19 +137,39 @@ impl std::fmt::Display for KeyPattern {
         let messages = self
             .messages
             .iter()
-            .map(|message| message.spelled(str::to_owned, "…"));
+            .map(|message| message.spelled(str::to_owned, ["…"; 2]));
         let text = Vec::from_iter(messages).join(BETWEEN_MESSAGES);
         write!(f, "{}{text}{}", self.head, self.place)
     }
 }
 
 impl Message {
+    /// Splits a text into words. A list in brackets is one word, because its length varies with its items.
     fn exact(text: &str) -> Message {
-        Message(
-            text.split(' ')
-                .map(|word| Word::Fixed(word.into()))
-                .collect(),
-        )
+        let mut words = Vec::new();
+        let mut rest = text;
+
+        while let Some(space) = rest.find(' ') {
+            let opening = rest[..space]
+                .rfind('[')
+                .filter(|at| !rest[*at..space].contains(']'));
+            let closing = opening
+                .and_then(|_| rest[space..].find(']'))
+                .map(|at| space + at);
+            let end = match closing {
+                Some(closing) => rest[closing..].find(' ').map(|at| closing + at),
+                None => Some(space),
+            };
+
+            let Some(end) = end else {
+                break;
+            };
+            words.push(Word::Fixed(rest[..end].into()));
+            rest = &rest[end + 1..];
+        }
+
+        words.push(Word::Fixed(rest.into()));
+        Message(words)
     }
 
     fn covers(&self, other: &Message) -> bool {
@@ -175,13 +202,17 @@ impl Message {
     }
 
     fn expression(&self) -> String {
-        self.spelled(escaped, r"\S+")
+        self.spelled(escaped, [r"[^ 0-9]+", r"[^\]0-9]+"])
     }
 
-    fn spelled(&self, fixed: fn(&str) -> String, data: &str) -> String {
-        let words = self.0.iter().map(|word| match word {
+    /// Joins the words. Data becomes `word`, or `items` inside a list.
+    fn spelled(&self, fixed: fn(&str) -> String, [word, items]: [&str; 2]) -> String {
+        let words = self.0.iter().map(|own| match own {
             Word::Fixed(text) => fixed(text),
-            Word::Data { before, after } => format!("{}{data}{}", fixed(before), fixed(after)),
+            Word::Data { before, after } => {
+                let data = if is_list(before, after) { items } else { word };
+                format!("{}{data}{}", fixed(before), fixed(after))
+            }
         });
         Vec::from_iter(words).join(" ")
     }
@@ -194,7 +225,11 @@ impl Word {
                 let data = text
                     .strip_prefix(before)
                     .and_then(|rest| rest.strip_suffix(after));
-                data.is_some_and(|data| !data.is_empty())
+                let end = if is_list(before, after) { ']' } else { ' ' };
+
+                // Only an error code keeps its digits in a key.
+                let is_foreign = |letter: char| letter == end || letter.is_ascii_digit();
+                data.is_some_and(|data| !data.is_empty() && !data.contains(is_foreign))
             }
             _ => self == other,
         }
@@ -219,6 +254,9 @@ impl Word {
             is_shorter(part, own, other) && other.starts_with(part)
         });
 
+        // The items of two lists may begin alike by chance.
+        let before = before.find('[').map_or(before, |at| &before[..=at]);
+
         let own = &own[before.len()..];
         let other = &other[before.len()..];
         let ends = own.match_indices(is_sign).map(|(at, _)| &own[at..]);
@@ -226,11 +264,17 @@ impl Word {
             is_shorter(part, own, other) && other.ends_with(part)
         });
 
+        let after = after.find(']').map_or(after, |at| &after[at..]);
+
         Some(Word::Data {
             before: before.into(),
             after: after.into(),
         })
     }
+}
+
+fn is_list(before: &str, after: &str) -> bool {
+    before.contains('[') && after.contains(']')
 }
 
 /// Returns the first of the parts, which get shorter, that two words share.
@@ -245,12 +289,19 @@ fn is_shorter(part: &str, own: &str, other: &str) -> bool {
     part.len() < own.len().min(other.len())
 }
 
-/// Returns true for an error code, which alone keeps its digits in a key, and for a line of a source file.
+/// Returns true for a line of a source file, and for the code or the name of an error, such as `ENOSPC` or `LockHeld`.
 fn names_cause(word: &str) -> bool {
     let is_line_of_file = word
         .split_once(":N")
         .is_some_and(|(file, _)| file.contains('.'));
-    word.is_empty() || is_line_of_file || word.contains(|letter: char| letter.is_ascii_digit())
+    // A key has `N` for a number.
+    let is_name = word.starts_with(|letter: char| letter.is_ascii_uppercase())
+        && word[1..].starts_with(char::is_alphabetic);
+
+    word.is_empty()
+        || is_line_of_file
+        || is_name
+        || word.contains(|letter: char| letter.is_ascii_digit())
 }
 
 /// Escapes only what it must, so that a user can read the expression.
@@ -298,6 +349,12 @@ mod tests {
                 "no row b, in scan",
                 "no row …, in scan",
             ),
+            (
+                "rows are gone: ['a', 'b'] today",
+                "rows are gone: ['c'] today",
+                "rows are gone: […] today",
+            ),
+            ("it gave the error LockHeld", "it gave the error EIO", ""),
             ("fatal: torn", "fatal: full", ""),
             (
                 "the page is torn, in scan",

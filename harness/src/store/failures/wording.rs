@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
-use regex::{Captures, Regex};
+use regex::{Captures, NoExpand, Regex};
 
 use crate::util::secrets;
 
@@ -93,6 +93,7 @@ pub(super) fn key_of_cause(message: &str, has_trace: bool) -> String {
             r#"thread '[ -&(-~]*' (?:\(\d+\) )?|Exception in thread (?:"[ !#-~]*" |[ !#-9;-~]+: )"#,
         )
     });
+    static CONDITION: LazyLock<Regex> = LazyLock::new(|| ascii("Assertion `[ -~]{1,160}' failed"));
     static BRACKETS: LazyLock<Regex> = LazyLock::new(|| ascii(r"^\[[ -~]*?\] +(?:- )?"));
     // Erlang describes the process before the exception, and its callers after it.
     static EXCEPTION: LazyLock<Regex> = LazyLock::new(|| ascii("exception (?:error|exit|throw): "));
@@ -111,7 +112,13 @@ pub(super) fn key_of_cause(message: &str, has_trace: bool) -> String {
             .find(message)
             .map_or(message.len(), |found| found.start())];
     }
-    key(message)
+
+    // The condition of an assertion is source text, and so has no data, whatever its digits.
+    let key = key(message);
+    match CONDITION.find(&without_secrets(message)) {
+        Some(condition) => CONDITION.replace(&key, NoExpand(condition.as_str())).into(),
+        None => key,
+    }
 }
 
 /// Returns a message up to the place at which its quote was cut.

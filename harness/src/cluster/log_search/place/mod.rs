@@ -133,8 +133,13 @@ fn choose(mut frames: Vec<Frame>) -> Vec<String> {
     let Some(first) = frames.first() else {
         return Vec::new();
     };
-    let is_telling =
-        |frame: &&Frame| frame.origin == Origin::Own && !names::is_helper(&frame.function);
+
+    // A program that is installed as a package has only its entry point outside of packages.
+    let is_own = |frame: &Frame| frame.origin == Origin::Own && !names::is_entry(&frame.function);
+    let is_installed = !frames.iter().any(is_own);
+    let is_telling = |frame: &&Frame| {
+        (frame.origin == Origin::Own || is_installed) && !names::is_helper(&frame.function)
+    };
     let caller = frames
         .iter()
         .find(is_telling)

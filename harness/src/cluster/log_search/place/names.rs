@@ -30,7 +30,13 @@ pub(super) fn is_helper(function: &str) -> bool {
 
 /// Returns true for the function with which a program or a thread begins.
 pub(super) fn is_entry(function: &str) -> bool {
-    matches!(&*words(function), [word] if is_among(word, "main module run"))
+    // The method `run` of a type says which of the program's tasks it is.
+    let is_method = function
+        .split(['.', ':'])
+        .filter(|part| !part.is_empty())
+        .count()
+        > 2;
+    matches!(&*words(function), [word] if is_among(word, "main module") || word == "run" && !is_method)
 }
 
 pub(super) fn is_among(word: &str, list: &str) -> bool {
