@@ -15,7 +15,7 @@ use crate::store::campaign::{self, Shard};
 use crate::store::failures::KeyPattern;
 use crate::store::journal::Recorded;
 use crate::store::record::Record;
-use crate::store::{self, cannot_write};
+use crate::store::{self, cannot_write, culprits};
 use crate::util::exit::{Error, RunVerdict};
 use crate::util::files;
 
@@ -202,6 +202,9 @@ fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
     });
     let audit = Some(finding.audits.rate).filter(|rate| rate.tries > 0);
 
+    let mut needs = finding.needs();
+    needs.files = needs.files.iter().map(|file| culprits::glob(file)).collect();
+
     json!({
         "id": finding.id,
         "former_ids": finding.former_ids,
@@ -216,7 +219,7 @@ fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
         "key_pattern": finding.varying.as_ref().map(KeyPattern::expression),
         "later_symptoms": Vec::from_iter(later),
         "audit": audit,
-        "needs": finding.needs(),
+        "needs": needs,
         "controls": Vec::from_iter(controls),
         "cause": report::cause::json(finding),
         "smallest": smallest,

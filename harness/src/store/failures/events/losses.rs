@@ -12,6 +12,10 @@ struct Losses {
     /// Keys of the lost writes, by the event that acknowledged them.
     writes: BTreeMap<u64, Option<String>>,
     restarts_ns: Vec<u64>,
+    /// Power losses that took something from a node that serves clients, each with its time.
+    power_losses: Vec<(u64, String)>,
+    /// Smallest majority of those nodes.
+    majority: usize,
 }
 
 /// Gives the symptom of a lost write to each anomaly that one explains.
@@ -19,20 +23,24 @@ pub(super) fn join(detections: &mut [Detection], run: Records<'_>) {
     let mut losses = Losses {
         writes: BTreeMap::new(),
         restarts_ns: restarts_of_all_ns(run),
+        power_losses: power_losses(run),
+        majority: usize::from(run.plan.layout().serving()) / 2 + 1,
     };
     let mut most_direct = Loss::Impossible;
     let mut only_across_restarts = true;
+    let mut only_across_losses = true;
     for detection in detections.iter() {
         if let Source::History { loss, lost, .. } = &detection.source {
             losses.writes.extend(lost.iter().cloned());
             most_direct = most_direct.min(*loss);
             only_across_restarts &= losses.has_restart_within(detection);
+            only_across_losses &= losses.may_have_come_within(detection);
         }
     }
 
     // Many workloads overwrite a lost write before a check can name it. But if the database contradicts only what it
-    // had said before all its nodes were down, then it has forgotten that.
-    let has_forgotten = most_direct == Loss::Possible && only_across_restarts;
+    // had said before all its nodes were down, or before a majority lost data, then it has forgotten that.
+    let has_forgotten = most_direct == Loss::Possible && only_across_losses;
     if !most_direct.is_certain() && !has_forgotten {
         return;
     }
@@ -49,7 +57,7 @@ pub(super) fn join(detections: &mut [Detection], run: Records<'_>) {
         };
 
         let has_lost_write = events.iter().any(|event| losses.writes.contains_key(event));
-        let spans_restart = losses.has_restart_within(detection);
+        let spans_restart = losses.may_have_come_within(detection);
         let is_explained = match loss {
             Loss::Missing | Loss::Undone => true,
             Loss::Possible => {
@@ -63,6 +71,11 @@ pub(super) fn join(detections: &mut [Detection], run: Records<'_>) {
         };
 
         if is_explained {
+            // Earlier releases knew only the restart of all nodes, and users have entries for what they said.
+            if has_forgotten && !only_across_restarts {
+                detection.report.former_symptom = Some(detection.symptom.clone());
+            }
+
             detection.symptom = Symptom::only(Class::LostWrite);
             detection.report.follows = *loss > most_direct;
         }
@@ -70,6 +83,23 @@ pub(super) fn join(detections: &mut [Detection], run: Records<'_>) {
 }
 
 impl Losses {
+    /// Returns true if the cluster can have forgotten a write between the operations of an anomaly.
+    fn may_have_come_within(&self, anomaly: &Detection) -> bool {
+        let is_within = |at_ns| {
+            anomaly
+                .time_ns
+                .as_ref()
+                .is_some_and(|time| time.contains(at_ns))
+        };
+        let losses = self
+            .power_losses
+            .iter()
+            .filter(|(at_ns, _)| is_within(at_ns));
+        let nodes = BTreeSet::from_iter(losses.map(|(_, node)| node));
+
+        nodes.len() >= self.majority || self.has_restart_within(anomaly)
+    }
+
     fn has_restart_within(&self, anomaly: &Detection) -> bool {
         anomaly.time_ns.as_ref().is_some_and(|time| {
             self.restarts_ns
@@ -114,14 +144,31 @@ impl Losses {
     }
 }
 
+fn serving_nodes(run: Records<'_>) -> BTreeSet<String> {
+    let layout = run.plan.layout();
+    let serving = layout.all().take(layout.serving().into());
+
+    serving.map(|(node, _)| node.to_string()).collect()
+}
+
+fn power_losses(run: Records<'_>) -> Vec<(u64, String)> {
+    let serving = serving_nodes(run);
+
+    let of_observation = |observation: &Observation| match observation {
+        Observation::PowerLoss {
+            time_ns,
+            node,
+            lost,
+            ..
+        } if !lost.is_empty() && serving.contains(node) => Some((*time_ns, node.clone())),
+        _ => None,
+    };
+    run.observations.iter().filter_map(of_observation).collect()
+}
+
 /// Returns the times at which a node started after all nodes that serve clients had been down.
 fn restarts_of_all_ns(run: Records<'_>) -> Vec<u64> {
-    let layout = run.plan.layout();
-    let serving: BTreeSet<String> = layout
-        .all()
-        .take(layout.serving().into())
-        .map(|(node, _)| node.to_string())
-        .collect();
+    let serving = serving_nodes(run);
 
     let mut down = BTreeSet::new();
     let mut restarts_ns = Vec::new();

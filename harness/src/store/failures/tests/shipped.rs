@@ -211,6 +211,7 @@ const BUGS: &[Bug] = &[
 
     bug("garage", NO_VERSION, "latency", Shows::Explained(Class::LostWrite, LOST_WRITE, VANISHED)),
     bug("garage", NO_VERSION, "latency", Shows::Explained(Class::Anomaly, "stale read", VANISHED)),
+    bug("minio", ["2025.1.20", "2026.1.1"], "partition", Shows::Explained(Class::LostWrite, LOST_WRITE, "The key is absent.")),
     bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Explained(Class::Anomaly, "stale read", "Process 2 read no value from k2")),
 
     bug("mongodb-sharded", ["8.3.7", "9.0.0"], "clock-skew",
