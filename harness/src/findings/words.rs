@@ -62,7 +62,7 @@ pub(super) fn without(needs: &Needs) -> String {
                 files_in_words(&Vec::from_iter(need.files))
             )
         } else if !need.faults.is_empty() {
-            format!("without {}", Vec::from_iter(need.faults).join(" or "))
+            format!("without {}", Vec::from_iter(need.faults).join(", "))
         } else {
             "with three nodes".into()
         }
@@ -193,7 +193,7 @@ impl Finding {
         let has_begun = self.examination.reproduced().tries > 0;
         let is_open = has_begun && !self.examination.experiments().is_empty();
 
-        is_open.then(|| "Its examination is not finished. The next night goes on with it.".into())
+        is_open.then(|| "Its examination is not finished. The next night goes on with it, unless it is known by then.".into())
     }
 
     /// Says which words of its key are data. `None` unless repeats have shown that.
@@ -208,7 +208,10 @@ impl Finding {
         let condition = without(&self.audits.lacked);
 
         Some(if rate.failed == 0 {
-            format!("Audit: its runs were repeated {condition}, and failed in {rate}.")
+            format!(
+                "Audit: no other bug showed behind it in {} {condition}.",
+                counted(rate.tries, "run")
+            )
         } else {
             format!(
                 "Audit: one of its runs was repeated {condition}, and still failed. That is another bug, with a finding of its own."

@@ -104,7 +104,7 @@ pub(super) fn markdown(finding: &Finding, [shown, observed]: [&str; 2]) -> Strin
             .calls
             .iter()
             .map(|row| format!("| {} |\n", row.join(" | ")));
-        let head = "| before the crash | call | made by |\n|--:|---|---|\n";
+        let head = "| before the kill | call | made by |\n|--:|---|---|\n";
         paragraphs.push(head.to_owned() + &String::from_iter(rows));
     }
     paragraphs.extend(paragraph(shown, &said.proof));
@@ -122,7 +122,7 @@ pub fn html(finding: &Finding) -> String {
 
     let mut out = paragraph(&said.shown) + &paragraph(&said.observed);
     if !said.calls.is_empty() {
-        let mut table = Table::new("The last calls", &["#Before the crash", "Call", "Made by"]);
+        let mut table = Table::new("The last calls", &["#Before the kill", "Call", "Made by"]);
         for row in &said.calls {
             table.row(row.iter().map(Html::raw).collect());
         }
@@ -185,17 +185,18 @@ impl Statements {
         let inspection = &inspected.inspection;
 
         if let Some(crash) = &inspection.crash {
-            self.observed = markup.observations(crash);
+            let run = if inspected.has_failed {
+                "A further run has traced the calls."
+            } else {
+                "A further run has traced the calls, but did not fail."
+            };
+            self.observed = [vec![run.into()], markup.observations(crash)].concat();
             self.calls = crash.calls.iter().map(|call| markup.row(call)).collect();
 
             if inspection.crashes > 1 {
                 let crashes = inspection.crashes;
                 self.observed
                     .push(format!("That is one of {crashes} such crashes in the run."));
-            }
-            if !inspected.has_failed {
-                self.observed
-                    .push("That run did not fail, and no failed run was traced.".into());
             }
             if let Some(problem) = inspection.no_stacks
                 && crash.calls.iter().all(|call| call.stack.is_empty())
@@ -216,7 +217,7 @@ impl Statements {
 impl Markup {
     fn experiments(self, cause: &RootCause<'_>) -> Vec<String> {
         let Some(spared) = cause.spared else {
-            return vec!["No lost write is needed: a killed process is enough.".into()];
+            return vec!["No unsynced write needs to be lost: a killed process is enough.".into()];
         };
 
         let files = self.names(&[&cause.sets.concat(), cause.others].concat());
@@ -251,12 +252,12 @@ impl Markup {
 
         let mut sentences = Vec::from_iter(match crash.around_crash_point() {
             (Some(last), Some(next)) => Some(format!(
-                "{node} crashed between {} and {}.",
+                "{node} was killed between {} and {}.",
                 call(last),
                 call(next)
             )),
-            (Some(last), None) => Some(format!("{node} crashed right after {}.", call(last))),
-            (None, Some(next)) => Some(format!("{node} crashed right before {}.", call(next))),
+            (Some(last), None) => Some(format!("{node} was killed right after {}.", call(last))),
+            (None, Some(next)) => Some(format!("{node} was killed right before {}.", call(next))),
             (None, None) => None,
         });
 
@@ -300,7 +301,7 @@ impl Markup {
             |call: &LoggedCall| call.call == DiskCall::Sync && call.outcome != Outcome::Done;
         if calls
             .iter()
-            .rfind(|call| call.path == file)
+            .rfind(|call| call.path == file && call.call == DiskCall::Sync)
             .is_some_and(is_open)
         {
             return Some(format!("The last sync of {name} had not made it durable."));
@@ -353,7 +354,7 @@ impl Markup {
             (None, _) => {}
         }
         if call.times > 1 {
-            notes.push(format!("{} times", count(call.times.into())));
+            notes.push(format!("in {} calls", count(call.times.into())));
         }
         if call.outcome == Outcome::Unfinished {
             notes.push("without effect".into());
@@ -548,6 +549,10 @@ mod tests {
             ),
             (
                 "write m, sync m?",
+                "The last sync of `m` had not made it durable.",
+            ),
+            (
+                "write m, sync m?, write m",
                 "The last sync of `m` had not made it durable.",
             ),
             ("write m, sync *", ""),

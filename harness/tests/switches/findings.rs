@@ -16,7 +16,7 @@ workloads = ['register']
 faults = ['swarm']
 examine = true";
 
-/// Does a night, and returns what it printed and the findings that it has seen.
+/// Does a night, and returns what it printed and its findings.
 fn night(directory: &Path, flags: &str) -> (String, Vec<Value>) {
     let (_, said) = run_in(directory, &format!("campaign night.toml {flags}"));
     println!("{said}");
@@ -25,9 +25,7 @@ fn night(directory: &Path, flags: &str) -> (String, Vec<Value>) {
     let list = fs::read(directory.join(out).join("findings.json")).unwrap();
     let mut list: Value = serde_json::from_slice(&list).unwrap();
 
-    let mut findings = std::mem::take(list["findings"].as_array_mut().unwrap());
-    findings.retain(|finding| finding["runs"] != 0);
-    (said, findings)
+    (said, std::mem::take(list["findings"].as_array_mut().unwrap()))
 }
 
 #[test]

@@ -160,8 +160,11 @@ fn conclude(
     let why_over = stopped.or(campaign.why_over());
     let summary = Summary::of(&campaign.night, &ci.known);
 
-    let minutes = worked(&campaign.night).as_secs().div_ceil(60);
-    let mut state = format!("{} in {minutes} min", summary.extent());
+    let took = match worked(&campaign.night).as_secs() {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds => format!("{} min", (seconds + 30) / 60),
+    };
+    let mut state = format!("{} in {took}", summary.extent());
     state.extend(why_over.map(|why| format!("; {why}")));
 
     print_results(&state, &summary);

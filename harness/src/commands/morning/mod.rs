@@ -203,7 +203,11 @@ fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
     let audit = Some(finding.audits.rate).filter(|rate| rate.tries > 0);
 
     let mut needs = finding.needs();
-    needs.files = needs.files.iter().map(|file| culprits::glob(file)).collect();
+    needs.files = needs
+        .files
+        .iter()
+        .map(|file| culprits::glob(file))
+        .collect();
 
     json!({
         "id": finding.id,

@@ -53,8 +53,8 @@ impl Commands {
                 .start_commands(node)
                 .into_iter()
                 .map(relative)
-                .chain(after_start)
                 .collect(),
+            after_start: after_start.collect(),
             environment: described.environment.iter().map(variable).collect(),
             client: client.collect(),
             files: (described.files.iter())

@@ -1,11 +1,14 @@
 //! Chooses the fault that is closest to an incident. That is a hint, and no proof.
 
+use std::collections::BTreeMap;
+
 use crate::metrics::fault_windows::Window;
-use crate::nemesis::faults::took_power;
+use crate::nemesis::faults::{self, took_power};
 use crate::report::account::incidents::Found;
 use crate::report::{Run, units};
 use crate::store::account::{Blame, Fault, Kind};
 use crate::store::injection::LEFT_OUT;
+use crate::store::observation::Observation;
 
 /// Time that a slow database may need after a restart until it reads a damaged file.
 const STARTS_WITHIN_NS: u64 = 30_000_000_000;
@@ -20,6 +23,23 @@ const LONGEST_EFFECT: usize = 300;
 pub(super) fn windows(run: &Run) -> Vec<Window<'_>> {
     let mut windows = Window::all(&run.injections, u64::MAX);
     windows.retain(|window| window.injection.shape != LEFT_OUT);
+
+    // A power loss may wait for its moment, and its words are about that moment.
+    let mut losses_ns = BTreeMap::new();
+    for observation in &run.observations {
+        if let Observation::PowerLoss { fault, time_ns, .. } = observation {
+            losses_ns.entry(*fault).or_insert(*time_ns);
+        }
+    }
+    for window in &mut windows {
+        let is_plain = faults::find(&window.injection.fault)
+            .is_some_and(|row| row.is_survivable && row.scenarios.is_empty());
+        if let Some(loss_ns) = losses_ns.get(&window.injection.id).filter(|_| is_plain) {
+            window.from_ns = (*loss_ns).min(window.to_ns).max(window.from_ns);
+        }
+    }
+
+    windows.sort_by_key(|window| window.from_ns);
     windows
 }
 

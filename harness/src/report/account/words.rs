@@ -226,7 +226,9 @@ pub fn steps(account: &Account) -> Vec<Row> {
     for change in &account.processes {
         // The row of its power loss says more.
         let is_loss = |loss: &PowerLoss| {
-            loss.node == change.node && loss.at_ns.abs_diff(change.at_ns) < SAME_EVENT_NS
+            let ends = (account.processes.iter()).filter(|end| !end.is_up && end.node == loss.node);
+            let nearest = ends.min_by_key(|end| end.at_ns.abs_diff(loss.at_ns));
+            nearest == Some(change) && loss.at_ns.abs_diff(change.at_ns) < SAME_EVENT_NS
         };
         if !change.is_up && account.losses.iter().any(is_loss) {
             continue;
@@ -246,6 +248,7 @@ pub fn steps(account: &Account) -> Vec<Row> {
         let (node, words) = match (&incident.kind, &incident.wrong) {
             (Kind::NoRecovery, _) => (None, "the cluster had still not recovered".into()),
             (Kind::Other, _) => (None, headline(incident)),
+            (Kind::OwnTest(_), _) => (incident.node.as_deref(), name(incident)),
             (_, Some(wrong)) => (
                 wrong.node.as_deref(),
                 format!("{}: {}", name(incident), wrong.words),

@@ -8,6 +8,7 @@ mod tests;
 use checker::terminal;
 
 use crate::findings::{Claim, Finding};
+use crate::nemesis::faults;
 use crate::report::account::words;
 use crate::report::cause;
 use crate::store::account::Account;
@@ -31,8 +32,22 @@ pub fn bug_report(finding: &Finding) -> String {
     let failure = finding.example();
     let account = failure.account.as_deref();
 
+    let has_placeholder = (failure
+        .symptom
+        .key
+        .split(|letter: char| !letter.is_alphanumeric()))
+    .any(|word| word == "N");
+    let legend = if has_placeholder {
+        "In the title, N stands for a number or a name that differs between runs.\n"
+    } else {
+        ""
+    };
+
     let sections = [
-        ("What happened", what_happened(failure)),
+        (
+            "What happened",
+            paragraphs([what_happened(failure), legend.into()]),
+        ),
         ("Cause", cause(finding)),
         ("Steps", setup::steps(finding)),
         ("Log lines", account.map(observed::log).unwrap_or_default()),
@@ -128,10 +143,25 @@ fn cause(finding: &Finding) -> String {
     let account = account.filter(|_| finding.cause().is_none());
 
     paragraphs([
+        unsurvivable(finding.example()),
         cause::markdown(finding, [SHOWN, OBSERVED]),
         controls(finding.examination.claims()),
         account.map(observed::suspects).unwrap_or_default(),
     ])
+}
+
+/// Warns that a fault of the run is one that no database is expected to survive. Empty if there is none.
+fn unsurvivable(failure: &RunFailure) -> String {
+    let mut rows = (failure.circumstances.faults.iter()).filter_map(|name| faults::find(name));
+    let Some(fault) = rows.find(|fault| !fault.is_survivable) else {
+        return String::new();
+    };
+
+    format!(
+        "**This need not be a bug of the database.** The test asked for the fault {}, which a database cannot always survive: {}.\n",
+        code(fault.name),
+        cell(fault.about)
+    )
 }
 
 fn controls(claims: &[Claim]) -> String {
@@ -165,7 +195,7 @@ fn repetition(finding: &Finding) -> String {
 
     let unfinished = finding
         .unfinished()
-        .map(|_| "The experiments are not finished, so fewer steps may do.\n".to_owned());
+        .map(|_| "The search for a shorter test is not finished.\n".to_owned());
     let absence = finding
         .absence()
         .map(|absence| format!("In the latest test it did not fail. {}\n", cell(&absence)));
@@ -188,7 +218,7 @@ fn repetition(finding: &Finding) -> String {
         absence.unwrap_or_default(),
         "With Ordeal, in the directory of this report:\n".into(),
         block("sh", "ordeal --replay . --out ../repeats"),
-        "Add `--system FILE` if the system file has another path. Add `--binary PATH` to test another build. \
+        "`system.toml` tells Ordeal how to start the database. Add `--system FILE` if that file has another path on your machine. Add `--binary PATH` to test another build. \
          If the run was kept, `report.html` shows it, and `nodes/` has its logs.\n"
             .into(),
     ])

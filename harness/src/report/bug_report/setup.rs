@@ -15,7 +15,7 @@ use crate::util::word::Word as _;
 const MOST_FAULTS: usize = 20;
 
 const POWER_LOSS: &str = "A power loss kills the node with SIGKILL, and takes some or all of what it had not synced to its disk. \
-What it had synced always stays.\n";
+What a sync has really saved always stays.\n";
 
 /// Returns the steps of the finding's example.
 pub(super) fn steps(finding: &Finding) -> String {
@@ -193,6 +193,10 @@ fn node(setup: &NodeSetup) -> String {
             &setup.preparation,
         ),
         part(format!("{name} started{image} with"), &setup.commands),
+        part(
+            "After each start, this ran beside it".into(),
+            &setup.after_start,
+        ),
         part("Its environment had".into(), &setup.environment),
     ];
     let files = (setup.files.iter()).map(|(path, text)| {

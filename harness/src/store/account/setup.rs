@@ -77,8 +77,11 @@ pub struct NodeSetup {
     pub image: Option<String>,
     /// Commands that run once before its first start.
     pub preparation: Vec<String>,
-    /// The command of each of its programs, and then those that follow each start.
+    /// The command of each of its programs.
     pub commands: Vec<String>,
+    /// Commands that follow each start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub after_start: Vec<String>,
     /// Its environment variables, each as `NAME=VALUE`, or as `NAME` alone.
     pub environment: Vec<String>,
     /// Settings of its clients, each as `NAME=VALUE`.
@@ -111,6 +114,7 @@ impl NodeSetup {
         // The first fields matter most, so they get their room first.
         NodeSetup {
             commands: share_all(&self.commands),
+            after_start: share_all(&self.after_start),
             client: share_all(&self.client),
             environment: share_all(&self.environment),
             preparation: share_all(&self.preparation),
