@@ -25,7 +25,10 @@ fn night(directory: &Path, flags: &str) -> (String, Vec<Value>) {
     let list = fs::read(directory.join(out).join("findings.json")).unwrap();
     let mut list: Value = serde_json::from_slice(&list).unwrap();
 
-    (said, std::mem::take(list["findings"].as_array_mut().unwrap()))
+    (
+        said,
+        std::mem::take(list["findings"].as_array_mut().unwrap()),
+    )
 }
 
 #[test]

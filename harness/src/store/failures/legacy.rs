@@ -307,12 +307,12 @@ pub(super) fn has_name(
 pub(super) enum StoredFailure {
     Current {
         symptom: Symptom,
-        circumstances: Circumstances,
+        circumstances: Box<Circumstances>,
         reports: Vec<Report>,
         #[serde(default)]
         account: Option<Box<Account>>,
     },
-    Signature(Signature),
+    Signature(Box<Signature>),
 }
 
 /// What one check said in an earlier release.
@@ -337,7 +337,7 @@ impl From<StoredFailure> for RunFailure {
                 account,
             } => RunFailure {
                 symptom,
-                circumstances,
+                circumstances: *circumstances,
                 reports,
                 account,
             },
