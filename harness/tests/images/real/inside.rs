@@ -74,7 +74,7 @@ fn a_program_sees_what_it_sees_in_docker() {
         return;
     }
     let script = "echo $PPID $(id -u) $(id -g) $(id -G | xargs -n1 | sort -u) $(umask) $(hostname) $PWD; cat /etc/hostname
-        env | grep -v -e ^ANTITHESIS -e ^ORDEAL_INBOX | sort >/dev/stdout; grep -E '^(Cap(Eff|Bnd)|SigBlk)' /proc/self/status; ls /dev | grep -v core
+        env | grep -v -e ^ANTITHESIS -e ^ORDEAL_INBOX -e BACKTRACE= -e ^PYTHONFAULTHANDLER -e ^UBSAN_OPTIONS | sort >/dev/stdout; grep -E '^(Cap(Eff|Bnd)|SigBlk)' /proc/self/status; ls /dev | grep -v core
         stat -c '%n %a %u' / /tmp /dev/shm /var/lib/postgresql .; cat /sys/class/net/lo/type
         for d in /tmp /dev/shm /usr /var/lib/postgresql; do touch $d/x 2>&1; done
         grep -E ' /(sys|proc/sys|scratch) ' /proc/mounts | cut -d, -f1 | sort";
