@@ -26,7 +26,7 @@ const TLS_HANDSHAKE: u8 = 22;
 /// Number of first bytes in which a method must end.
 const LONGEST_METHOD: usize = 24;
 
-/// Who talks to whom on a connection.
+/// The caller and the server of a connection.
 pub(crate) struct Ends {
     pub(crate) caller: u16,
     pub(crate) caller_port: u16,

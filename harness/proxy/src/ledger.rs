@@ -1,4 +1,4 @@
-//! What all connections share: the kinds, the traps, and the last requests.
+//! The state that all connections share: the kinds, the traps, and the last requests.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -39,11 +39,11 @@ pub struct Exchange {
     pub request: String,
     /// Status of the server's own reply, if one came.
     pub status: Option<u16>,
-    /// What a trap did to it.
+    /// The means by which a trap failed it.
     pub means: Option<Means>,
 }
 
-/// What callers have sent.
+/// Counts of the traffic from callers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// Number of requests of HTTP/1.

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use crate::kinds::Kind;
 
 word_enum! {
-    /// What happens to the request.
+    /// The way in which a request fails.
     pub enum Means {
         /// The caller gets a 503, and the server never sees the request.
         Refuse = "refuse",
@@ -48,10 +48,10 @@ impl Means {
     }
 }
 
-/// What a trap does, and when.
+/// The means of a trap, and its moment.
 #[derive(Clone, Copy, Debug)]
 pub struct Action {
-    /// What it does.
+    /// Its means.
     pub means: Means,
     /// Moment of a hang-up, from 0 to 1: the share of the body that is sent, or of the server's usual time for a reply.
     pub progress: f64,
@@ -79,7 +79,7 @@ pub struct Request {
 pub struct Sprung {
     /// The request.
     pub request: Request,
-    /// What happens to it. That is another means than the planned one if that one is impossible.
+    /// The means that acts. It differs from the planned one if that is impossible.
     pub means: Means,
     /// Status of the server's own reply, if one came.
     pub status: Option<u16>,

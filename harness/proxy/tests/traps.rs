@@ -1,4 +1,4 @@
-//! What caller and server see of each means.
+//! Tests of each means, as the caller and the server see it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
