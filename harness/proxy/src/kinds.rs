@@ -14,7 +14,7 @@ pub const NONE: &str = "none";
 
 /// Most patterns of names below one parent. Further ones are data, such as keys that users chose.
 const MOST_CHILDREN: usize = 24;
-/// Most parents whose children are told apart.
+/// Most directories for which the proxy learns the names inside.
 const MOST_PARENTS: usize = 2000;
 /// Most names of a path that count.
 const DEEPEST: usize = 16;

@@ -19,7 +19,7 @@ const MOST_NEAR_MISSES: usize = 5;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Onset {
-    /// That does not tell it from other findings.
+    /// Its failures may come with or without faults.
     #[default]
     Any,
     /// They do. That changes if its smallest run has none.
@@ -108,7 +108,7 @@ impl Finding {
         needs
     }
 
-    /// Returns true if only its culprit files can tell it from other bugs. A crash has its message and its place.
+    /// Returns true if only its culprit files identify its bug. A crash has its message and its place.
     pub(super) fn is_told_by_files(&self) -> bool {
         matches!(self.symptom().class, Class::LostWrite | Class::Anomaly)
     }

@@ -161,7 +161,8 @@ pub fn mark_known_images(config: &mut Config) {
             continue;
         };
 
-        let (name, field) = (&service.name, service.field("http"));
+        let name = &service.name;
+        let field = service.field("http");
         let is_exempt = !service.faults || service.exempt_from.contains(&FaultClass::Network);
         config.compose.notes.push(if is_exempt {
             format!("{name} runs an S3 server, but is exempt from faults: {field} = {port} lets request-point fail its requests all the same")

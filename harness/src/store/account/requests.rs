@@ -27,6 +27,6 @@ pub struct Request {
     pub at_ns: u64,
     /// Status of the server's own reply, if one came.
     pub status: Option<u16>,
-    /// What a fault did to it.
+    /// The effect of a fault on it.
     pub means: Option<Means>,
 }

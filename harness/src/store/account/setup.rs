@@ -33,7 +33,7 @@ pub struct Setup {
     /// The kinds of operations that the clients sent. A database may lack some of those of the workload.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub verbs: Vec<String>,
-    /// What the database promises for the reads of a key.
+    /// The promise of the database for the reads of a key.
     #[serde(skip_serializing_if = "Reads::is_linearizable")]
     pub reads: Reads,
     /// When the clients began, in nanoseconds since the run began.
