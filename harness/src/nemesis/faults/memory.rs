@@ -38,6 +38,9 @@ const CLIENTS: usize = 24;
 const BYTES: usize = 512 << 10;
 /// Longest wait for a tracer. A failpoint may have the turn on that node.
 const TRACED_WITHIN: Duration = Duration::from_millis(500);
+/// Longest further wait for the end of a node that has run out of memory. It may first print its stack, which is slow on a busy
+/// machine.
+const ENDS_WITHIN: Duration = Duration::from_secs(3);
 const LOOK: Duration = Duration::from_millis(3);
 
 #[derive(Serialize, Deserialize)]
@@ -155,6 +158,9 @@ impl Injector for Memory {
         lock(&self.refusals.tracers).clear();
 
         tokio::time::sleep(process_faults::LAST_WORDS).await;
+        if full > 0 || self.refusals.first.get().is_some() {
+            wait_for_ends(cluster, fault).await;
+        }
         let ended = process_faults::heal(cluster, fault, &tallies).await?;
 
         let reached = (full > 0).then(|| format!("{} reached the limit", counted(full, "node")));
@@ -166,6 +172,16 @@ impl Injector for Memory {
                 (None, ended) => ended.filter(|_| !was_watched),
             },
         )
+    }
+}
+
+/// Waits for the targets to end, so that a slow end still counts as the fault's effect and not as a crash.
+async fn wait_for_ends(cluster: &Cluster, fault: &Active) {
+    let began = Instant::now();
+    let is_to_end = |node: &NodeId| cluster.processes().is_to_end(fault.id, *node);
+
+    while fault.targets.iter().any(is_to_end) && began.elapsed() < ENDS_WITHIN {
+        tokio::time::sleep(10 * LOOK).await;
     }
 }
 
