@@ -114,11 +114,6 @@ impl Disks {
         self.of.get(&node).map(Disk::syncs)
     }
 
-    /// Keeps the syncs of all nodes away from the disk below.
-    pub fn sync_alone(&self) {
-        self.of.values().for_each(Disk::sync_alone);
-    }
-
     /// Lets all disks sort the steps of their nodes into kinds.
     pub fn learn_steps(&self) {
         self.of.values().for_each(Disk::learn_steps);

@@ -19,7 +19,9 @@ use rand::rngs::StdRng;
 
 use super::attributes::hand_over;
 use super::authors::Author;
+use super::cache::Cache;
 use super::call_log::{self, CallLog, Outcome, Tracer};
+use super::holes;
 use super::lost::Lost;
 use super::model::{DiskModel, Loss};
 use super::names::Names;
@@ -33,7 +35,7 @@ use super::tree::{Id, Name, Tree};
 use super::unsynced::{Unsynced, WHOLE};
 use crate::util::sync::lock;
 
-/// Time of a sync that does not reach the disk below. A fast drive needs as long, and writes can overlap with it.
+/// Time of a sync. A fast drive needs as long, and writes can overlap with it.
 const SYNC: Duration = Duration::from_micros(300);
 
 /// Entry of a folder: the number of the file, its type and its name.
@@ -71,6 +73,12 @@ impl Open {
         lock(&self.to_sync).remove(&thread).unwrap_or(WHOLE)
     }
 
+    /// Returns the result of a large read if it lies within a hole.
+    pub(super) fn read_hole(&self, offset: u64, length: usize) -> Option<&'static [u8]> {
+        let _unchanging = lock(&self.unsynced);
+        holes::read(&self.file, offset, length)
+    }
+
     /// Records that a sync of these bytes has failed.
     pub(super) fn fail(&self, bytes: Range<u64>) {
         lock(&self.unsynced).fail(bytes);
@@ -95,13 +103,12 @@ pub(super) struct Files {
     /// Path to it that does not lead through the mount.
     pub(super) root: PathBuf,
     names: Mutex<Names>,
+    pub(super) cache: Cache,
     pub(super) copies: Copies,
     open: Mutex<HashMap<u64, Arc<Open>>>,
     next: AtomicU64,
     /// Faults of this disk.
     pub(super) rules: Rules,
-    /// True if syncs do not reach the disk below.
-    pub(super) syncs_alone: AtomicBool,
     /// Kinds of steps so far. `None` while nobody needs them.
     pub(super) learned: Mutex<Option<Learned>>,
     /// Traps by their owners, each with the number that it has for this disk.
@@ -130,13 +137,13 @@ impl Files {
         let tree = Tree::new(root.clone(), beside(folder, ".removed"));
         Ok(Files {
             names: Mutex::new(Names::new(tree, model)),
+            cache: Cache::default(),
             copies: Copies::beside(folder),
             folder: opened,
             root,
             open: Mutex::default(),
             next: AtomicU64::new(1),
             rules: Rules::default(),
-            syncs_alone: AtomicBool::new(false),
             learned: Mutex::default(),
             traps: Mutex::default(),
             calls: Mutex::default(),
@@ -150,17 +157,18 @@ impl Files {
     }
 
     /// Syncs an open directory, or bytes of an open file.
+    ///
+    /// The sync does not reach the disk below. This disk knows by itself what is durable, and nodes that share the one
+    /// below would wait for each other's syncs.
     pub(super) fn sync(&self, opened: &Open, bytes: Range<u64>, only_data: bool) -> io::Result<()> {
-        match opened.file.metadata()?.is_dir() {
-            true => self.names().sync_folder(opened.id),
-            false => self.names().sync_file(opened.id, bytes, only_data)?,
+        let mut names = self.names();
+        if names.tree.is_folder(opened.id) {
+            names.sync_folder(opened.id);
+        } else {
+            names.sync_file(opened.id, bytes, only_data)?;
         }
-        if !self.faults_of(opened.author).syncs_alone.load(Relaxed) {
-            return match only_data {
-                true => opened.file.sync_data(),
-                false => opened.file.sync_all(),
-            };
-        }
+        drop(names);
+
         std::thread::sleep(SYNC);
         Ok(())
     }
@@ -494,7 +502,11 @@ impl Files {
     pub(super) fn edit<T>(&self, change: impl FnOnce(&Path) -> T) -> T {
         let mut names = self.names();
         names.settle();
-        change(&self.root)
+        let result = change(&self.root);
+        drop(names);
+
+        self.cache.wait_until_expired();
+        result
     }
 
     /// Forgets all files, and then changes them with a function that gets their folder. The node must have ended.
@@ -515,4 +527,5 @@ impl Files {
 fn open_below(path: &Path) -> io::Result<File> {
     let both = OpenOptions::new().read(true).write(true).open(path);
     both.or_else(|_| File::open(path))
+        .inspect(holes::keep_out_of_cache)
 }

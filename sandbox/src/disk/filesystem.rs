@@ -19,9 +19,9 @@ use rustix::fs::SeekFrom;
 
 use super::attributes::{self, Attributes};
 use super::authors::Author;
+use super::cache::NOT_KEPT;
 use super::caller::Caller;
 use super::files::{Files, Open, Subject};
-use super::overlay::{UPPER, VOLUMES};
 use super::rules::{Call, Fate};
 use super::steps::DiskCall;
 use super::trap::Passage;
@@ -29,11 +29,6 @@ use super::tree::{Id, Name};
 use super::unsynced;
 use crate::util::sync::lock;
 
-/// Time for which the kernel may keep names and attributes. A power loss changes them behind its back.
-const KEPT: Duration = Duration::ZERO;
-/// The same within the layer and the volumes of a container, whose long paths would cost two calls for each part. After a
-/// power loss their topmost directory has a new number, so the kernel drops all below it.
-const KEPT_IN_LAYER: Duration = Duration::from_secs(1);
 /// Largest write that the kernel passes on at once, in bytes.
 const LARGEST_WRITE: u32 = 1 << 20;
 /// Asynchronous reads and writes that can be under way at once.
@@ -63,12 +58,13 @@ macro_rules! step {
 pub(super) struct Kernel(pub(super) Arc<Files>, pub(super) FopenFlags);
 
 impl Kernel {
-    /// Returns how long the kernel may keep the attributes of a directory, and the names in it.
-    fn kept(&self, directory: INodeNo) -> Duration {
-        match self.0.names().tree.names_above(directory.0).last() {
-            _ if self.0.is_shared() => KEPT,
-            Some(top) if top.name == UPPER || top.name == VOLUMES => KEPT_IN_LAYER,
-            _ => KEPT,
+    /// Returns how long the kernel may keep the attributes of a file, and the names in it if it is a directory.
+    fn kept(&self, id: INodeNo) -> Duration {
+        // The power loss of one container gives no file of a shared disk a new number.
+        if self.0.is_shared() {
+            NOT_KEPT
+        } else {
+            self.0.cache.grant(id.0)
         }
     }
 
@@ -175,7 +171,13 @@ impl Kernel {
         let opened = self.0.open(made.ino.0, flags, request.pid());
         let forget = |_: &io::Error| self.0.names().tree.forget(made.ino.0, 1);
         let handle = FileHandle(or_reply!(opened.inspect_err(forget), reply));
-        reply.created(&KEPT, &made, Generation(0), handle, self.open_flags(flags));
+        reply.created(
+            &NOT_KEPT,
+            &made,
+            Generation(0),
+            handle,
+            self.open_flags(flags),
+        );
     }
 
     /// Answers with an extended attribute or the list of their names, or with the length of that if `size` is 0.
@@ -215,7 +217,7 @@ fn empty(done: io::Result<()>, reply: ReplyEmpty) {
 
 fn entry(found: io::Result<FileAttr>, reply: ReplyEntry) {
     let found = or_reply!(found, reply);
-    reply.entry(&KEPT, &found, Generation(0));
+    reply.entry(&NOT_KEPT, &found, Generation(0));
 }
 
 impl Filesystem for Kernel {
@@ -241,7 +243,12 @@ impl Filesystem for Kernel {
             .0
             .entry(None, |names| names.tree.find(&named(parent, name)));
         let found = or_reply!(found, reply);
-        reply.entry_with_ttls(&KEPT, &self.kept(parent), &found, Generation(0));
+        reply.entry_with_ttls(
+            &self.kept(found.ino),
+            &self.kept(parent),
+            &found,
+            Generation(0),
+        );
     }
 
     fn forget(&self, _: &Request, id: INodeNo, lookups: u64) {
@@ -250,10 +257,7 @@ impl Filesystem for Kernel {
 
     fn getattr(&self, _: &Request, id: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         let found = or_reply!(self.0.names().tree.attributes(id.0), reply);
-        match found.kind {
-            fuser::FileType::Directory => reply.attr(&self.kept(id), &found),
-            _ => reply.attr(&KEPT, &found),
-        }
+        reply.attr(&self.kept(id), &found);
     }
 
     fn statx(
@@ -268,7 +272,7 @@ impl Filesystem for Kernel {
         let found = or_reply!(self.0.names().tree.attributes(id.0), reply);
         let btime = Some(found.crtime).filter(|created| *created != UNIX_EPOCH);
         reply.statx(
-            &KEPT,
+            &self.kept(id),
             &StatxAttr {
                 btime,
                 ..found.into()
@@ -562,6 +566,9 @@ impl Filesystem for Kernel {
         let fate = self.fate(opened.author, Call::Read, id.0);
         after(fate, move || {
             or_reply!(fate.result(), reply);
+            if let Some(zeros) = opened.read_hole(offset, length as usize) {
+                return reply.data(zeros);
+            }
             let data = or_reply!(unsynced::read(&opened.file, offset, length as usize), reply);
             reply.data(&data);
         });

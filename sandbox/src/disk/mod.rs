@@ -8,10 +8,12 @@
 
 mod attributes;
 mod authors;
+mod cache;
 mod call_log;
 mod caller;
 mod files;
 mod filesystem;
+mod holes;
 mod journal;
 mod lost;
 mod model;
@@ -289,12 +291,6 @@ impl Disk {
     /// Returns how many calls the rule of `owner` has affected so far.
     pub fn affected(&self, owner: u64) -> u64 {
         self.files.rules.affected(owner)
-    }
-
-    /// Keeps syncs away from the disk below. This disk knows by itself what is durable, and runs that share the one below
-    /// would wait for each other's syncs.
-    pub fn sync_alone(&self) {
-        self.files.syncs_alone.store(true, Relaxed);
     }
 
     /// Sorts the program's steps into kinds from now on. Traps need that.

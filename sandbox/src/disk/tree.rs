@@ -21,7 +21,7 @@ use super::unsynced::Unsynced;
 pub(super) type Id = u64;
 
 /// Number of the data folder itself.
-const ROOT: Id = 1;
+pub(super) const ROOT: Id = 1;
 
 /// Entry of a folder.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -3,7 +3,7 @@
 //! The model is the kernel's page cache. The kernel writes changed pages back in any order, so after a
 //! power loss each page has one of its contents since the last sync (Pillai et al., OSDI 2014).
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -14,6 +14,7 @@ use nix::fcntl::{FallocateFlags, fallocate};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
+use super::holes;
 use super::lost::Change;
 use super::model::{DiskModel, Loss, WRITTEN_BACK};
 
@@ -239,7 +240,7 @@ impl Unsynced {
         self.age(now);
         self.flush = None;
         self.modified = Some(now);
-        let pages = pages_of(bytes);
+        let pages = pages_of(bytes.clone());
         if pages.end - pages.start > MOST_PAGES as u64 {
             // The old content would not fit into memory, so the call is durable at once.
             *self = Unsynced::default();
@@ -252,7 +253,21 @@ impl Unsynced {
             self.write_back(self.order.len());
         }
         self.begin(file)?;
-        pages
+
+        // A log that reserves its space frees thousands of pages at once. Nearly all are holes, which have nothing to lose.
+        let parts = if frees {
+            holes::data_within(file, bytes)
+        } else {
+            vec![bytes]
+        };
+        let mut changed = BTreeSet::from_iter(parts.into_iter().flat_map(pages_of));
+
+        // A hole whose sync has failed still has its old content on the disk.
+        if frees {
+            changed.extend(self.failed.keys().filter(|page| pages.contains(page)));
+        }
+
+        changed
             .into_iter()
             .try_for_each(|page| self.keep(file, page, frees, now))
     }
@@ -602,6 +617,26 @@ mod tests {
     }
 
     #[test]
+    fn a_hole_that_is_punched_again_after_a_failed_sync_becomes_durable() {
+        let mut changed = Changed::new(&[1; 8192]);
+        let punch = |changed: &mut Changed| {
+            let flags = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
+            changed
+                .unsynced
+                .allocate(&changed.file, flags, 0..PAGE, changed.now)
+                .unwrap();
+        };
+
+        punch(&mut changed);
+        changed.unsynced.fail(WHOLE);
+        punch(&mut changed);
+        changed.unsynced.sync(WHOLE);
+
+        let left = changed.lose(DiskModel::Journaled, Loss::All, 1);
+        assert_eq!((left[0], left[4096]), (0, 1));
+    }
+
+    #[test]
     fn old_changes_are_durable_without_a_sync() {
         for seed in 0..300 {
             let mut rng = StdRng::seed_from_u64(seed);
@@ -639,6 +674,36 @@ mod tests {
         changed.file.set_len(1 << 36).unwrap();
         (changed.unsynced.resize(&changed.file, 1, changed.now)).unwrap();
         assert_eq!(changed.lose(DiskModel::Journaled, Loss::All, 1), [1]);
+    }
+
+    #[test]
+    fn a_lost_cut_brings_back_the_data_between_holes() {
+        for seed in 0..100 {
+            let mut rng = StdRng::seed_from_u64(seed);
+            let mut changed = Changed::new(&[]);
+            fallocate(&changed.file, FallocateFlags::empty(), 0, 1 << 20).unwrap();
+            changed.file.set_len(2 << 20).unwrap();
+            for _ in 0..5 {
+                let data = vec![7; rng.random_range(1..9000)];
+                changed
+                    .file
+                    .write_all_at(&data, rng.random_range(0..2 << 20))
+                    .unwrap();
+            }
+
+            let length = rng.random_range(0..1 << 20);
+            let before = changed.content();
+            // The kernel takes reserved pages for data while it has them in its cache.
+            changed.file.sync_all().unwrap();
+            rustix::fs::fadvise(&changed.file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+            changed
+                .unsynced
+                .resize(&changed.file, length, changed.now)
+                .unwrap();
+
+            let after = changed.lose(DiskModel::Posix, Loss::All, seed);
+            assert!(after == before, "seed {seed}");
+        }
     }
 
     #[test]

@@ -17,7 +17,9 @@ pub(super) fn is_possible(pid: u32) -> bool {
         Err(error) => table == "tcp" || error.kind() != ErrorKind::NotFound,
     };
 
-    ["tcp6", "tcp"].into_iter().any(has_one)
+    // To list even an empty table, the kernel walks the hash table of all namespaces.
+    let counts = fs::read_to_string(format!("/proc/{pid}/net/sockstat6")).unwrap_or_default();
+    has_one("tcp") || !counts.contains("TCP6: inuse 0\n") && has_one("tcp6")
 }
 
 fn has_backed_off(row: &str) -> bool {

@@ -120,7 +120,6 @@ fn shell(directory: &Path, script: &str) {
 fn impossible(model: DiskModel, calls: &[Call], real: &State) -> Option<State> {
     let (directory, disk) = mounted_as(model).unwrap();
     let (root, mut missing) = (directory.path().join("n1"), real.clone());
-    disk.sync_alone();
     for seed in 0..MOST_TRIES {
         drop(play(&root, calls, || disk.settle()));
         disk.lose_power(if seed == 0 { Loss::All } else { Loss::Some }, seed)

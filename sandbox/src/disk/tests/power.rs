@@ -138,3 +138,33 @@ fn a_lost_rename_does_not_expose_the_file_that_it_had_replaced_on_ext4() {
         [DiskModel::Journaled, DiskModel::Posix]
     );
 }
+
+#[test]
+fn no_cached_name_or_length_outlives_a_power_loss_or_an_edit() {
+    let Some((folder, disk)) = mounted() else {
+        return;
+    };
+    let wal = folder.path().join("n1/db/wal");
+    let lengths =
+        || ["cut", "removed"].map(|name| fs::metadata(wal.join(name)).ok().map(|file| file.len()));
+    let write_both = || {
+        write(&wal.join("cut"), "long");
+        write(&wal.join("removed"), "x");
+        assert_eq!(lengths(), [Some(4), Some(1)]);
+    };
+
+    fs::create_dir_all(&wal).unwrap();
+    write(&wal.join("cut"), "");
+    disk.settle();
+
+    write_both();
+    disk.lose_power(Loss::All, 1).unwrap();
+    assert_eq!(lengths(), [Some(0), None]);
+
+    write_both();
+    disk.edit(|root| {
+        fs::write(root.join("db/wal/cut"), "ab").unwrap();
+        fs::remove_file(root.join("db/wal/removed")).unwrap();
+    });
+    assert_eq!(lengths(), [Some(2), None]);
+}
