@@ -26,7 +26,7 @@ pub(crate) fn translate(
     history: &History,
     mut translate_one: impl FnMut(&Operation) -> Option<Translated>,
 ) -> Result<History, String> {
-    let mut events: Vec<Event> = history.events().map(note).collect();
+    let mut events = Vec::from_iter((0..history.columns().len()).map(|at| note_at(history, at)));
     for operation in history.operations() {
         let Some(translated) = translate_one(operation) else {
             continue;
@@ -67,10 +67,14 @@ pub(crate) fn only(
         }
     }
 
-    let events = history
-        .events()
-        .zip(stays)
-        .map(|(event, stays)| if stays { event } else { note(event) });
+    let event = |(at, stays)| {
+        if stays {
+            history.columns().event(at)
+        } else {
+            note_at(history, at)
+        }
+    };
+    let events = stays.into_iter().enumerate().map(event);
     History::new(events).map_err(|error| error.to_string())
 }
 
@@ -97,6 +101,28 @@ pub(crate) fn note(event: Event) -> Event {
             value: Value::Null,
             ..bare(event)
         },
+    }
+}
+
+/// Does the same for the event at a position, without a copy of its value. That may be a long list.
+fn note_at(history: &History, at: usize) -> Event {
+    let columns = history.columns();
+    if columns.process(at) == Process::Nemesis {
+        return columns.event(at);
+    }
+
+    Event {
+        time: columns.time(at),
+        error: columns.error(at).cloned(),
+        node: columns.node(at).cloned(),
+        is_final: columns.is_final(at),
+        ..Event::new(
+            at as u64,
+            Process::Nemesis,
+            Kind::Info,
+            "other",
+            Value::Null,
+        )
     }
 }
 
