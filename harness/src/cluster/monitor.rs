@@ -8,6 +8,7 @@ use crate::cluster::Cluster;
 use crate::network::addresses::NodeId;
 use crate::store::observation::Observation;
 use crate::store::plan::TimeLimits;
+use crate::util::clock::tick;
 use crate::util::whole_lines::WholeLines;
 
 /// Interval at which the harness asks each node for its status.
@@ -53,7 +54,7 @@ pub async fn read(cluster: Arc<Cluster>, node: NodeId) {
                 cluster.observe(&observation);
             }
         }
-        tokio::time::sleep(READ_EVERY).await;
+        tick(READ_EVERY).await;
     }
 }
 

@@ -9,7 +9,7 @@ use crate::network::addresses::NodeId;
 use crate::store::cores::Period;
 use crate::store::injection::Injection;
 use crate::store::observation::Observation;
-use crate::util::clock::nanos;
+use crate::util::clock::{nanos, tick};
 use crate::util::sync::lock;
 
 /// Time between two looks at the cluster.
@@ -17,8 +17,8 @@ const LOOK: Duration = Duration::from_millis(25);
 /// Time between two looks at its members.
 const LOOK_AT_MEMBERS: Duration = Duration::from_millis(500);
 
-/// Time between two looks at its TCP connections.
-const LOOK_AT_TCP: Duration = Duration::from_millis(500);
+/// Time between two looks at its TCP connections. Each takes milliseconds.
+const LOOK_AT_TCP: Duration = Duration::from_secs(1);
 
 /// Measures the time from the clean loss of a leader to the next one.
 #[derive(Default)]
@@ -78,7 +78,7 @@ impl Nemesis {
             }
             failovers.follow(connected, cluster.size(), cluster.members().primaries());
 
-            tokio::time::sleep(LOOK).await;
+            tick(LOOK).await;
         }
     }
 

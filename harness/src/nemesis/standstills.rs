@@ -15,7 +15,7 @@ use crate::network::addresses::NodeId;
 use crate::store::cores::Terms;
 use crate::store::observation::Observation;
 use crate::store::plan::Plan;
-use crate::util::clock::nanos;
+use crate::util::clock::{nanos, tick};
 
 /// Time between two looks at the cluster.
 const LOOK: Duration = Duration::from_millis(100);
@@ -69,7 +69,7 @@ impl Watch<'_> {
         let mut writes_before = 0;
 
         loop {
-            tokio::time::sleep(LOOK).await;
+            tick(LOOK).await;
             if self.standstill(0.25).is_none() {
                 writes_before = self.cluster.serving().writes_asked();
                 continue;

@@ -10,3 +10,4 @@ pub mod program_files;
 pub mod scheduling_gaps;
 pub mod sparse_files;
 pub mod temporary;
+pub mod writes;

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use sandbox::descriptors;
 
-/// Time between two wake-ups of the thread.
-const PERIOD: Duration = Duration::from_millis(5);
+/// Time between two wake-ups of the thread. A stall may be this much longer than its report says.
+const PERIOD: Duration = Duration::from_millis(20);
 /// Delay of a wake-up above which the harness reports it.
 pub const WORTH_REPORTING: Duration = Duration::from_millis(50);
 
@@ -89,7 +89,7 @@ pub struct Watch {
 
 impl Watch {
     /// Starts the thread. It calls `tell` for each stall longer than `threshold`, such as
-    /// [`WORTH_REPORTING`], and for missing file descriptors. It wakes up 200 times a second.
+    /// [`WORTH_REPORTING`], and for missing file descriptors. It wakes up 50 times a second.
     ///
     /// # Errors
     /// The thread cannot be started.
@@ -157,13 +157,13 @@ mod tests {
     fn only_a_late_wake_up_is_a_stall() {
         let begin = Instant::now();
         let after = |millis| begin + Duration::from_millis(millis);
-        assert_eq!(stall(begin, after(5), WORTH_REPORTING), None);
-        assert_eq!(stall(begin, after(55), WORTH_REPORTING), None);
+        assert_eq!(stall(begin, after(20), WORTH_REPORTING), None);
+        assert_eq!(stall(begin, after(70), WORTH_REPORTING), None);
         assert_eq!(stall(after(1), begin, WORTH_REPORTING), None);
-        let stall = stall(begin, after(155), WORTH_REPORTING).unwrap();
+        let stall = stall(begin, after(170), WORTH_REPORTING).unwrap();
         assert_eq!(
             (stall.ended, stall.duration),
-            (after(155), Duration::from_millis(150))
+            (after(170), Duration::from_millis(150))
         );
     }
 

@@ -11,9 +11,10 @@ use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
+use crate::util::clock::tick;
 
 /// Time between two looks for a failure.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const LOOK_EVERY: Duration = Duration::from_millis(25);
 /// Shortest pause between two checks of the whole run so far.
 const JUDGE_EVERY: Duration = Duration::from_millis(250);
 /// Pause after such a check, as a multiple of the time that it took.
@@ -42,7 +43,7 @@ pub(super) async fn at_new_failure(
             stop.sender.send_replace(true);
             return;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tick(LOOK_EVERY).await;
     }
 }
 

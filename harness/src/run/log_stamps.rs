@@ -7,24 +7,29 @@ use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::os::writes::Writes;
 use crate::store::logs::{Log, Source, Stamp};
 use crate::store::plan::Plan;
 use crate::util::clock::nanos;
 use crate::util::exit::{self, Error};
 
-/// Interval at which the stamper looks at the logs. A line's time is late by at most this much, on
+/// Shortest interval at which the stamper looks at the logs. A line's time is late by at most this much, on
 /// a machine that runs the harness.
 const EVERY: Duration = Duration::from_millis(5);
 /// The same at the cadence of the swarm, where many runs share the machine.
 const IN_EPISODE: Duration = Duration::from_millis(25);
+/// Longest interval. The kernel announces no write through a memory map.
+const UNANNOUNCED: Duration = Duration::from_millis(500);
 
 /// Thread that stamps the logs of a run. When it is dropped, it stamps the last lines and ends.
 pub struct Stamper {
     stop: mpsc::Sender<()>,
+    writes: Arc<Writes>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -41,19 +46,28 @@ impl Stamper {
         };
 
         let mut logs = Logs::new(folder, began);
+        let directory = Log::directory(folder);
+        // After an error the stamper polls, and the start of the first node reports the problem.
+        let _ = std::fs::create_dir_all(&directory);
+        let writes = Arc::new(Writes::in_directory(&directory));
         let (stop, stopped) = mpsc::channel();
+
+        let awaited = writes.clone();
         let watch = move || {
             while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+                awaited.wait(UNANNOUNCED);
                 logs.stamp();
             }
             logs.stamp();
         };
+
         let thread = thread::Builder::new().name("log stamps".into());
         let thread = thread.spawn(watch).map_err(|error| {
             Error::new(exit::INTERNAL, format!("cannot start a thread: {error}"))
         })?;
         Ok(Stamper {
             stop,
+            writes,
             thread: Some(thread),
         })
     }
@@ -62,6 +76,7 @@ impl Stamper {
 impl Drop for Stamper {
     fn drop(&mut self) {
         let _ = self.stop.send(());
+        self.writes.give_up();
         let _ = self.thread.take().map(JoinHandle::join);
     }
 }
@@ -157,7 +172,6 @@ mod tests {
             &crate::report::fixture::valid().plan,
         )
         .unwrap();
-        fs::create_dir(folder.path().join("nodes")).unwrap();
         let log = folder.path().join("nodes/clients.log");
         fs::write(&log, b"\xff end").unwrap();
         drop(stamper);

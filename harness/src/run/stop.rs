@@ -16,6 +16,7 @@ use crate::run::interpreter::Totals;
 use crate::run::progress::Progress;
 use crate::run::sought::Sought;
 use crate::store::failures::Known;
+use crate::util::clock::tick;
 use crate::util::exit::RunVerdict;
 use crate::util::program;
 use crate::util::signals::Interrupts;
@@ -87,7 +88,7 @@ pub fn nothing_judged() -> serde_json::Value {
 /// Stops the run if the history cannot be written, because the rest could not be judged.
 pub async fn when_unwritable(stop: Arc<watch::Sender<bool>>, totals: Arc<Totals>) {
     while !totals.write_failed.load(Relaxed) {
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        tick(Duration::from_millis(50)).await;
     }
     let _ = stop.send(true);
 }

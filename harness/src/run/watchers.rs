@@ -14,7 +14,7 @@ use crate::os::scheduling_gaps::{self, Trouble};
 use crate::store::observation::Observation;
 use crate::store::plan::TimeLimits;
 use crate::store::{self, Lines};
-use crate::util::clock::nanos;
+use crate::util::clock::{nanos, tick};
 use crate::util::exit::{self, Error};
 
 /// Tasks that watch a run. They end when this is dropped.
@@ -75,7 +75,7 @@ async fn write_messages(cluster: Arc<Cluster>, lines: Arc<Lines>) {
         for batch in cluster.links().messages(&mut known) {
             lines.append(&batch);
         }
-        tokio::time::sleep(LISTEN_EVERY).await;
+        tick(LISTEN_EVERY).await;
     }
 }
 
@@ -100,7 +100,7 @@ async fn watch_own_disks(cluster: Arc<Cluster>) {
     };
 
     loop {
-        tokio::time::sleep(EVERY).await;
+        tick(EVERY).await;
         let time_ns = cluster.now_ns();
         let duration_ns = time_ns - std::mem::replace(&mut last_ns, time_ns);
 

@@ -88,9 +88,14 @@ pub struct Log {
 }
 
 impl Log {
+    /// Returns the directory of the logs of the run in `folder`.
+    pub fn directory(folder: &Path) -> PathBuf {
+        folder.join(FOLDER)
+    }
+
     /// Finds the logs of the run in `folder`, those of the nodes first. A folder that cannot be read has none.
     pub fn all(folder: &Path) -> Vec<Log> {
-        let entries = fs::read_dir(folder.join(FOLDER)).into_iter().flatten();
+        let entries = fs::read_dir(Log::directory(folder)).into_iter().flatten();
         let mut logs: Vec<Log> = (entries.flatten())
             .filter_map(|entry| {
                 // Look at the name first: the other entries include disks that a fault can stall.

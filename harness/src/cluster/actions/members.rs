@@ -15,6 +15,7 @@ use crate::cluster::actions::{
 use crate::cluster::deployment::{Change, Members};
 use crate::cluster::{Cluster, MemberControl, SUPERVISOR};
 use crate::network::addresses::NodeId;
+use crate::util::clock::tick;
 use crate::util::sync::lock;
 
 /// Time between two looks at the nodes.
@@ -281,7 +282,7 @@ pub async fn tend(cluster: Arc<Cluster>) {
         nodes.values().any(|one| one.is_awaited || one.may_end())
     };
     loop {
-        tokio::time::sleep(LOOK).await;
+        tick(LOOK).await;
         let asked = cluster
             .members()
             .leader()

@@ -184,6 +184,11 @@ impl Inbox {
         })
     }
 
+    /// Returns true if a program waits to open the local output. Inotify shows that only afterwards.
+    pub(super) fn is_opened(&self) -> bool {
+        self.is_leased && lease::is_wanted(&self.local.file)
+    }
+
     fn replace_local(&mut self) -> io::Result<()> {
         let aside = self.directory.join("next");
         let next = Tail::create(&aside, &self.local.origin)?;
@@ -205,7 +210,7 @@ impl Inbox {
         self.of_library.read(tally, time_ns);
         if !self.is_leased {
             self.local.read(tally, time_ns);
-        } else if lease::is_wanted(&self.local.file) {
+        } else if self.is_opened() {
             // After an error the writer waits for the next look.
             let _ = self.replace_local();
         }

@@ -22,6 +22,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::network::addresses::NodeId;
+use crate::os::writes::Writes;
 use crate::store::assertions::{Assertion, Origin};
 use crate::store::{self, Lines, calls};
 use crate::util::clock::nanos;
@@ -85,6 +86,8 @@ pub struct Sdk {
     /// Reason why programs of the machine find no library. They then use their local output.
     pub without_library: Option<String>,
     state: Mutex<State>,
+    /// Changes in all directories to which programs may write.
+    writes: Writes,
 }
 
 struct State {
@@ -135,7 +138,11 @@ impl Sdk {
             of_scripts: BTreeMap::new(),
         };
         let without_library = shown.err().map(|error| error.to_string());
+        let writes = Writes::in_directory(&directory.join("calms"));
+        writes.add(&directory.join("inboxes/0"));
+
         Ok(Arc::new(Sdk {
+            writes,
             directory,
             seed,
             without_library,
@@ -148,12 +155,21 @@ impl Sdk {
         lock(&self.state).began = began;
         let (sdk, mut calm_until) = (Arc::downgrade(self), began);
         std::thread::spawn(move || {
+            // Most databases use no SDK, and each look takes several system calls for each node.
+            while sdk.upgrade().is_some_and(|sdk| sdk.stays_unused()) {}
+
             while let Some(sdk) = sdk.upgrade() {
                 calm.serve(&sdk.directory.join("calms"), &mut calm_until);
                 sdk.look();
                 std::thread::sleep(LOOK_EVERY);
             }
         });
+    }
+
+    /// Waits until the next look would be due. Returns false as soon as a program writes or opens one of its files.
+    fn stays_unused(&self) -> bool {
+        let has_changed = self.writes.wait(LOOK_EVERY);
+        !has_changed && !lock(&self.state).inboxes.values().any(Inbox::is_opened)
     }
 
     fn look(&self) {
@@ -190,6 +206,7 @@ impl Sdk {
                 call: node.is_none().then(|| "a command".into()),
             };
             entry.insert(ScriptOutput::create(&self.directory.join(&host), &origin)?);
+            self.writes.add(&self.directory.join(&host));
         }
         let (id, seed) = match writer.call {
             Some((_, seed)) => {
@@ -208,6 +225,7 @@ impl Sdk {
                 call: writer.call.map(|(label, _)| label.into()),
             };
             entry.insert(Inbox::create(self.directory.join(&inbox), &origin, seed)?);
+            self.writes.add(&self.directory.join(&inbox));
         }
         let seen = match writer.has_image || self.without_library.is_none() {
             true => Path::new(MOUNTED),

@@ -24,11 +24,8 @@ use history::HistoryCheck;
 
 /// Shortest pause between two checks.
 const EVERY: Duration = Duration::from_millis(250);
-/// Pause after a check, as a multiple of the time that the check took. A run that stops at the
-/// first violation is checked without this pause.
-const REST: u32 = 9;
-/// The same for such a run at the cadence of the swarm. An episode ends soon anyway, and the others need the CPU time.
-const REST_IN_EPISODE: u32 = 99;
+/// Pause after a check, as a multiple of the time that the check took. The database needs the CPU time more.
+const REST: u32 = 99;
 
 /// Violations that are certain so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -102,13 +99,9 @@ pub(super) fn listen(
             }
             drop(stop);
 
-            let rest = if !stops {
-                REST
-            } else if plan.is_aimed() && evidence.is_none() {
-                REST_IN_EPISODE
-            } else {
-                0
-            };
+            // A run that stops at its first violation is in a hurry, unless it is an episode, which ends soon anyway.
+            let is_urgent = stops && (!plan.is_aimed() || evidence.is_some());
+            let rest = if is_urgent { 0 } else { REST };
             std::thread::sleep(EVERY.max(began.elapsed() * rest));
         }
     });
