@@ -26,6 +26,8 @@ pub struct Serving {
     is_repair_due: AtomicBool,
     steps: AtomicU64,
     succeeded: AtomicU64,
+    /// Time from which new operations meet no fault. `None` during a fault, and outside the main phase.
+    undisturbed_from: Mutex<Option<Instant>>,
 }
 
 impl Serving {
@@ -37,6 +39,16 @@ impl Serving {
     /// Returns the number of operations that have succeeded.
     pub fn succeeded(&self) -> u64 {
         self.succeeded.load(Relaxed)
+    }
+
+    /// Sets the time from which new operations meet no fault. `None` if they do from now on.
+    pub fn set_undisturbed_from(&self, time: Option<Instant>) {
+        *lock(&self.undisturbed_from) = time;
+    }
+
+    /// Returns true if an operation that began at `asked` has met no fault so far.
+    pub fn is_undisturbed(&self, asked: Instant) -> bool {
+        lock(&self.undisturbed_from).is_some_and(|from| asked >= from)
     }
 
     /// Notes that a node has acknowledged a write that began at `asked`.

@@ -172,6 +172,7 @@ impl Nemesis {
         let mut tasks = Vec::new();
         let seed = |number: usize| plan.stimulus.seed.wrapping_add(0x6e65_6d00 + number as u64);
         let began = Instant::now();
+        self.cluster.serving().set_undisturbed_from(Some(began));
         for (number, entry) in plan.stimulus.schedule.iter().cloned().enumerate() {
             let rng = StdRng::seed_from_u64(seed(number));
             let scheduled = self.clone().follow(entry, rng, began, until, stop.clone());
@@ -221,6 +222,17 @@ impl Nemesis {
         self.end_with(&last, &mut rng, until, &mut stop.clone())
             .await;
         stopping.abort();
+    }
+
+    /// Lets operations count as undisturbed again once the cluster has had the time to recover from its last fault.
+    fn note_disturbance(&self) {
+        let behaviour = self.cluster.behaviour();
+        let failover = behaviour.failover_time().unwrap_or(self.limits.failover());
+        let recovery = behaviour.restart_time() + failover + self.limits.operation();
+
+        let active = lock(&self.active);
+        let from = active.is_empty().then(|| Instant::now() + recovery);
+        self.cluster.serving().set_undisturbed_from(from);
     }
 
     /// Waits until a scheduled fault is due, then injects it.
@@ -403,6 +415,7 @@ impl Nemesis {
         // The fault must be on record before it acts.
         self.write("inject", &injection);
         lock(&self.active).push(injection.clone());
+        self.note_disturbance();
         // Not only the targets: a node may end because it has lost the others, or because their clocks are wrong.
         let may_end = (cluster.addresses().layout()).nodes_where(|service| {
             let allowed = self.promises.of(service).may_end_under;
@@ -453,6 +466,7 @@ impl Nemesis {
         self.budget.release(injection.id);
         self.cluster.cores().healed(injection.id);
         lock(&self.active).retain(|other| other.id != injection.id);
+        self.note_disturbance();
         self.write("heal", &injection);
         let had_effect = injection.effect.is_some();
         let mut names = vec![injection.fault.clone()];

@@ -39,6 +39,7 @@ use sandbox::isolation;
 use sandbox::links::LinkBackend;
 use sandbox::process::Process;
 use sandbox::seccomp;
+use tokio::runtime::Runtime;
 
 use crate::cluster::Cluster;
 use crate::cluster::deployment::Capability;
@@ -170,6 +171,15 @@ pub fn check_installed(options: &RunOptions) -> Result<Arc<dyn databases::Databa
     Ok(database)
 }
 
+fn start_runtime(name: &str, threads: usize) -> Result<Runtime, Error> {
+    tokio::runtime::Builder::new_multi_thread()
+        .thread_name(name)
+        .worker_threads(threads)
+        .enable_all()
+        .build()
+        .map_err(|error| Error::new(exit::INTERNAL, format!("cannot start: {error}")))
+}
+
 /// Starts the cluster, executes all phases and judges the run. All of this happens inside the
 /// sandbox, if there is one.
 fn run_in_sandbox(
@@ -185,11 +195,10 @@ fn run_in_sandbox(
         let text = "packet links need the sandbox: drop --links packets or --sandbox off, or run `ordeal doctor`";
         return Err(Error::new(exit::UNAVAILABLE, text));
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .map_err(|error| Error::new(exit::INTERNAL, format!("cannot start: {error}")))?;
+    let runtime = start_runtime("faults", 2)?;
+    // With a second thread, each operation would wake both. Only a load without a limit needs that one.
+    let for_clients = start_runtime("clients", if plan.stimulus.rate > 0.0 { 1 } else { 2 })?;
+
     if let Some(listener) = live {
         let again = listener
             .try_clone()
@@ -222,9 +231,6 @@ fn run_in_sandbox(
             false => Disks::default(),
         };
         disks.milder = plan.stimulus.milder.clone();
-        if options.earlier.is_some() {
-            disks.sync_alone();
-        }
         if support::needs_disks(plan, database)
             && let Some(problem) = seccomp::problem()
         {
@@ -288,14 +294,14 @@ fn run_in_sandbox(
         let stamper = log_stamps::Stamper::start(folder, cluster.began(), plan)?;
         let phases = Phases::new(plan, folder, &cluster, progress, &stop, upgrade, known_deadline)?;
         let build = BuildWatch::start(options, &binaries.system, &**cluster.deployment(), folder);
-        let ending = panics::forbid(phases.run()).await;
+        let ending = panics::forbid(phases.run(for_clients.handle())).await;
         cluster.processes().end_for_good();
         drop(stamper);
         let recorded = build.finish(folder);
         let (mut ending, error) = ending?;
         recorded?;
         observations.check()?;
-        if options.earlier.is_some() || support::sets_traps(plan) || support::needs(plan, Capability::Tracing) {
+        if options.earlier.is_some() || plan.stimulus.load.measures_peak || support::sets_traps(plan) || support::needs(plan, Capability::Tracing) {
             let path = folder.join(seen::FILE);
             store::write_json(&path, &cluster.seen()).map_err(|error| store::cannot_write(&path, &error))?;
         }
@@ -331,6 +337,7 @@ fn run_in_sandbox(
         }
         error.map_or(Ok(()), Err)
     });
+    for_clients.shutdown_background();
     drop(layers);
     drop(temporary);
     if isolation::ids::is_borrowed_root() {

@@ -1,10 +1,12 @@
 //! Phases of a run, from the start of the first process to the end of the last.
 
 use std::path::Path;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use sandbox::links::LinkBackend;
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 use workloads::final_reads::FinalReads;
@@ -51,6 +53,9 @@ const TAIL: Duration = Duration::from_secs(1);
 const LONGEST_TAIL: Duration = Duration::from_secs(10);
 /// Pause without faults and new operations, in which open operations can end.
 const QUIET: Duration = Duration::from_millis(300);
+
+/// Time for which `--measure-peak` lifts the rate limit.
+const PEAK: Duration = Duration::from_secs(1);
 
 /// Time that the recovery still gets after an interrupt.
 const AFTER_INTERRUPT: Duration = Duration::from_secs(20);
@@ -149,9 +154,11 @@ impl<'a> Phases<'a> {
     /// Executes all phases. Returns the facts about the run's end. Also returns a failure if the
     /// history could not be written completely; the recorded part can still be judged.
     ///
+    /// The clients and their interpreter run on `for_clients`, where no fault can keep them from their work.
+    ///
     /// # Errors
     /// The cluster did not start, or a file of the run could not be written.
-    pub async fn run(&self) -> Result<(RunEnd, Option<Error>), Error> {
+    pub async fn run(&self, for_clients: &Handle) -> Result<(RunEnd, Option<Error>), Error> {
         if self.stop.by_user() {
             let text = "interrupted before any node was started";
             self.progress.verdict(&nothing_judged());
@@ -162,7 +169,7 @@ impl<'a> Phases<'a> {
         // Dropping this set aborts its task, so that no node is restarted after the run.
         let mut supervisor = JoinSet::new();
         self.start_cluster(&mut supervisor).await?;
-        let clients = self.start_clients().await?;
+        let clients = self.start_clients(for_clients).await?;
         let ledger = Ledger::allowing(&self.plan.promised().allowances());
         let ledger = Arc::new(Mutex::new(ledger));
         let (nemesis, operator, is_certain) =
@@ -269,7 +276,7 @@ impl<'a> Phases<'a> {
         Ok(())
     }
 
-    async fn start_clients(&self) -> Result<Clients, Error> {
+    async fn start_clients(&self, runtime: &Handle) -> Result<Clients, Error> {
         let (notes, notes_in) = mpsc::unbounded_channel();
         let (phases, phases_in) = mpsc::unbounded_channel();
         let (done, done_in) = mpsc::unbounded_channel();
@@ -281,7 +288,10 @@ impl<'a> Phases<'a> {
             .map(|number| worker::pinning(number, self.load.nodes))
             .collect();
         let mut clients: Vec<_> = (pinnings.iter())
-            .map(|pinning| worker::client(*pinning, &**deployment, timeout))
+            .map(|pinning| {
+                let _within = runtime.enter();
+                worker::client(*pinning, &**deployment, timeout)
+            })
             .collect();
         // All clients prepare themselves already. This only waits for the last one.
         for client in &mut clients {
@@ -291,7 +301,7 @@ impl<'a> Phases<'a> {
         for (number, (pinning, client)) in pinnings.into_iter().zip(clients).enumerate() {
             let (jobs, jobs_in) = mpsc::unbounded_channel();
             workers.push((jobs, pinning.first()));
-            tokio::spawn(worker::run(
+            runtime.spawn(worker::run(
                 number,
                 pinning,
                 (client, readers.clone()),
@@ -321,7 +331,7 @@ impl<'a> Phases<'a> {
             load: OnceLock::new(),
             phases,
             notes,
-            interpreter: tokio::spawn(interpreter.run(done_in, notes_in, calls_in, phases_in)),
+            interpreter: runtime.spawn(interpreter.run(done_in, notes_in, calls_in, phases_in)),
             totals,
             calls: Calls::begin(self.plan, self.cluster, (self.progress, self.stop), calls).await,
         })
@@ -445,6 +455,7 @@ impl<'a> Phases<'a> {
             let _ = tokio::time::timeout(LAST_WORDS, work).await;
             return Ok((nemesis.clone(), operator, true));
         }
+        cluster.serving().set_undisturbed_from(None);
         cluster.heal_all();
         if support::changes_members(plan) {
             // Make every node a voter again, because other faults may have prevented that. Ignore
@@ -537,6 +548,10 @@ impl<'a> Phases<'a> {
                 Writes::Fail(problem) => return Err(problem),
             };
 
+            if self.plan.stimulus.load.measures_peak {
+                has_worked |= self.measure_peak(clients).await;
+            }
+
             // The final reads and the last commands count on nodes that have caught up.
             if clients.calls.last_round().await || has_worked {
                 self.ask_afresh().await;
@@ -583,6 +598,38 @@ impl<'a> Phases<'a> {
             Ok(journal) => ending.journal = journal,
             Err(why) => ending.journal_unread = Some(why),
         }
+    }
+
+    /// Lets the clients work as fast as they can, and records their rate. Returns false if there are none.
+    async fn measure_peak(&self, clients: &Clients) -> bool {
+        let Some(load) = clients.load.get().filter(|_| !*self.stop.sender.borrow()) else {
+            return false;
+        };
+        let served = || clients.totals.ok.load(Relaxed) + clients.totals.mismatches.load(Relaxed);
+
+        // Operations that are still open at the end must not count towards the rate, nor stretch its time.
+        let before = served();
+        let end = Instant::now() + PEAK;
+        let count = async {
+            tokio::time::sleep_until(end.into()).await;
+            served() - before
+        };
+        let work = clients.work(
+            Box::new(Shared(load.clone())),
+            Some(end),
+            (0.0, false),
+            false,
+        );
+        let (count, ()) = tokio::join!(count, work);
+
+        let rate = count as f64 / PEAK.as_secs_f64();
+        self.progress.say(&format!(
+            "without a rate limit, the database served {rate:.0} operations a second"
+        ));
+        self.cluster
+            .behaviour()
+            .note(|seen| seen.peak_rate = Some(rate));
+        true
     }
 
     /// Returns true if an experiment has its answer after the recovery. Final reads would mostly wait for dead nodes.

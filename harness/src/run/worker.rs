@@ -20,6 +20,9 @@ use crate::run::readers::{Purpose, Readers};
 /// Factor for the timeout of a final read. No fault needs a quick answer then, and a database may be busy catching up.
 const FINAL_PATIENCE: u32 = 5;
 
+/// Share of its time limit after which a failed operation counts as timed out. Clients give up a little early.
+const TIMED_OUT: f64 = 0.8;
+
 /// Operation for a worker.
 pub struct Job {
     /// The operation.
@@ -151,6 +154,14 @@ pub async fn run(
         let is_served = ending.kind == Kind::Ok || ending.error.as_deref() == Some(MISMATCH);
         let is_write = job.op.may_change() && job.op.f() != KEEP_ALIVE;
         (cluster.serving()).ended(is_write, node.filter(|_| is_served && !is_watch), asked);
+
+        if !job.is_final && cluster.serving().is_undisturbed(asked) {
+            let has_timed_out = !is_served && asked.elapsed() >= timeout.mul_f64(TIMED_OUT);
+            cluster.behaviour().note(|seen| {
+                seen.undisturbed.served += u64::from(is_served);
+                seen.undisturbed.timed_out += u64::from(has_timed_out);
+            });
+        }
 
         match purpose.zip(borrowed) {
             Some((purpose, client)) if is_shared => readers.put_back(purpose, client),

@@ -68,6 +68,14 @@ impl Draws {
         self.options.swarm.as_ref().filter(|swarm| swarm.measures())
     }
 
+    /// Returns the highest rate of the next episodes, if timeouts have lowered it.
+    pub fn rate_limit(&self) -> Option<f64> {
+        let swarm = self
+            .fitted_swarm()
+            .filter(|swarm| !swarm.given.contains("rate"))?;
+        swarm.profile.capacity.limit()
+    }
+
     /// Returns true if the next run must measure the database, alone.
     pub fn needs_survey(&self) -> bool {
         self.fitted_swarm().is_some_and(Swarm::needs_survey)
@@ -157,6 +165,11 @@ impl Draws {
             is_alone: self.needs_survey(),
             options: options.seeded(seed),
         }
+    }
+
+    /// Notes that the run which [`Draws::job`] has just returned begins.
+    pub fn job_begins(&mut self) {
+        self.options.swarm.iter_mut().for_each(Swarm::note_planned);
     }
 
     /// Learns from a drawn run. Returns `None` if it only showed that the database does not start as a single node.

@@ -143,12 +143,14 @@ impl<O: Observer> Source for Episodes<O> {
         let mut job = self
             .draws
             .job(format!("episode {}", self.begun), 0, seed, longest);
+        self.draws.job_begins();
         self.observer.begins(&mut job);
         Some(job)
     }
 
     fn ended(&mut self, job: &Job, record: Record, outcome: &Outcome) -> Result<Option<()>, Error> {
         self.running -= 1;
+        let rate_limit = self.draws.rate_limit().unwrap_or(f64::INFINITY);
         let Some(record) = self.draws.learn(job, record, outcome) else {
             self.observer.note(&format!(
                 "{}: a single node did not start, so no more are drawn (cluster.min_nodes says that beforehand)",
@@ -164,6 +166,13 @@ impl<O: Observer> Source for Episodes<O> {
         let worked = Duration::from_secs_f64(record.worked_s);
         self.observer.ended(job, record, outcome)?;
         self.draws.avoids = self.observer.to_avoid(&job.options.plan.target.system);
+
+        if let Some(lower) = self.draws.rate_limit().filter(|limit| *limit < rate_limit) {
+            self.observer.note(&format!(
+                "{}: most operations timed out without a fault, so the next episodes get at most {lower:.0} a second",
+                job.name
+            ));
+        }
 
         if job.purpose == Purpose::Survey
             && let Some(swarm) = self

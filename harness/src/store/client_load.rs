@@ -25,6 +25,8 @@ pub struct ClientLoad {
     pub open_watches: bool,
     /// True if clients also write keys that nothing overwrites.
     pub lasting_writes: bool,
+    /// True if clients also work without a rate limit for a moment, after the recovery.
+    pub measures_peak: bool,
 }
 
 impl ClientLoad {
@@ -36,6 +38,7 @@ impl ClientLoad {
             reads,
             value_size,
             lasting_writes,
+            measures_peak,
             // These are the shape.
             txn_length: _,
             writes_per_key: _,
@@ -51,6 +54,7 @@ impl ClientLoad {
             reads.map(|reads| format!(" --reads {reads}")),
             (value_size > 0).then(|| format!(" --value-size {value_size}")),
             lasting_writes.then(|| " --lasting-writes".into()),
+            measures_peak.then(|| " --measure-peak".into()),
         ];
         String::from_iter(flags.into_iter().flatten()) + &self.shape_flags()
     }

@@ -81,6 +81,21 @@ pub struct Seen {
     pub restarts_s: Vec<f64>,
     /// Times from the loss of a leader to the next one, or to an acknowledged write.
     pub failovers_s: Vec<f64>,
+    /// Operations a second that the database served without a rate limit, if the run measured that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peak_rate: Option<f64>,
+    /// Operations that met no fault.
+    pub undisturbed: Undisturbed,
+}
+
+/// Counts of the operations that began some time after the last heal, and ended before the next fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Undisturbed {
+    /// Those that the database served.
+    pub served: u64,
+    /// Those that ran into their time limit.
+    pub timed_out: u64,
 }
 
 /// What an episode gets from the earlier ones.

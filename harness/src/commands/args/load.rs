@@ -66,6 +66,9 @@ pub struct LoadArgs {
     /// Add a light load of writes that nothing overwrites, and read them from every node at the end.
     #[arg(long, hide_short_help = true)]
     pub lasting_writes: bool,
+    /// After the recovery, let the clients work for one second without a rate limit, and print their rate.
+    #[arg(long, hide_short_help = true)]
+    pub measure_peak: bool,
 }
 
 fn skew(text: &str) -> Result<f64, String> {
@@ -109,6 +112,7 @@ pub fn of(args: &LoadArgs, rate: f64, system: &dyn Database) -> Result<ClientLoa
         txn_pause_ms: args.txn_pause.map(|time| time.as_micros() as f64 / 1e3),
         open_watches: args.open_watches,
         lasting_writes: args.lasting_writes,
+        measures_peak: args.measure_peak,
     })
 }
 

@@ -107,8 +107,11 @@ pub fn of(
     let view = View::of(can, largest);
     let faults = faults.filter(|name| FaultSpec::plain(name).can_aim(&view));
     let workloads = system.capabilities().workloads();
+    let faults = Vec::from_iter(faults.map(String::from));
+    let actions = support::actions(system).into_iter().map(String::from);
     Ok(Some(Swarm {
-        faults: faults.map(String::from).collect(),
+        untried_actions: actions.filter(|name| faults.contains(name)).collect(),
+        faults,
         workloads: match given.has("workload") {
             true => vec![args.workload.clone()],
             false => workloads.map(|workload| workload.name().into()).collect(),

@@ -317,6 +317,9 @@ impl Source for Campaign<'_> {
         if job.is_alone && !slot.running.is_empty() {
             return None;
         }
+        if job.purpose == Purpose::Search {
+            self.combinations[job.position].draws.job_begins();
+        }
         self.names.insert(job.name.clone());
         Some(job)
     }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
-use workloads::mix;
 
 use super::theme::{MOST_PROGRAMS, THEMES, Turn, usual};
 use super::{Swarm, interval, varied, weight};
@@ -51,9 +50,6 @@ const FOR_REQUESTS: [bool; 3] = [true, false, false];
 
 /// Number of faults without any request after which requests get no more turns.
 const BLIND_WAITS: u32 = 8;
-
-/// Fewest clients of a load that is cut down for its cost. A mix keeps twice as many.
-const FEWEST_CLIENTS: usize = 8;
 
 /// Faults per second, over all kinds.
 const PACES: [f64; 8] = [0.33, 1.0, 2.0, 2.0, 3.0, 4.0, 6.0, 10.0];
@@ -134,6 +130,7 @@ impl Swarm {
         ));
         (plan.stimulus.time, plan.stimulus.interval) =
             (SURVEY + plan.limits().failover(), SURVEY / 5);
+        plan.stimulus.load.measures_peak = plan.has_clients() && !self.given.contains("rate");
         Load {
             clients: (8 * usize::from(plan.layout().serving())).clamp(8, MOST_PROGRAMS),
             rate: 120.0,
@@ -144,7 +141,12 @@ impl Swarm {
 
     /// Draws an episode into the plan. Returns a load for it.
     pub(super) fn draw(&self, turn: Turn, plan: &mut Plan, rng: &mut StdRng) -> Load {
-        let recipe = self.possible(turn, plan, rng);
+        let actions = self.next_actions();
+        let recipe = if actions.is_empty() {
+            self.possible(turn, plan, rng)
+        } else {
+            usual(Theme::All)
+        };
         let theme = recipe.theme;
         let longest = plan.stimulus.time;
         varied::draw(&self.varied, plan, rng);
@@ -184,6 +186,7 @@ impl Swarm {
             }
             Some(spec) => self.draw_scenarios(spec, failover, plan, rng),
             None if theme == Theme::Load => {}
+            None if !actions.is_empty() => self.draw_actions(actions, failover, plan),
             None if is_scheduled && self.draw_schedule(turn, failover, plan, rng).is_some() => {}
             None => self.draw_paced_faults(theme, failover, plan, rng),
         }
@@ -192,22 +195,7 @@ impl Swarm {
         }
 
         let load = (recipe.load)(plan.layout().serving().into(), &plan.stimulus.workload, rng);
-        let share = self.profile.share_of_load(plan.stimulus.time);
-        match theme {
-            Theme::Load => load,
-            _ => Load {
-                rate: (load.rate * share).round(),
-                clients: ((load.clients as f64 * share.sqrt()) as usize).max(load.clients.min(
-                    FEWEST_CLIENTS
-                        * if plan.stimulus.workload == mix::NAME {
-                            2
-                        } else {
-                            1
-                        },
-                )),
-                ..load
-            },
-        }
+        self.fit_load(load, theme, plan, rng)
     }
 
     /// Returns the fault `healthy-core`, with the times of this database.
@@ -442,6 +430,22 @@ impl Swarm {
                 }
             }
         }
+    }
+
+    /// Lets operator actions take turns, without any other fault that could keep them from working.
+    fn draw_actions(&self, actions: &[String], failover: Duration, plan: &mut Plan) {
+        // An action may need a second node.
+        let largest = self
+            .sizes
+            .iter()
+            .copied()
+            .max()
+            .filter(|_| plan.stimulus.nodes == 1);
+        plan.stimulus.resize(largest.unwrap_or(plan.stimulus.nodes));
+
+        plan.stimulus
+            .set_specs(actions.iter().map(|name| FaultSpec::plain(name)).collect());
+        plan.stimulus.interval = whole_millis((2 * failover).min(plan.stimulus.time / 5));
     }
 
     fn draw_paced_faults(

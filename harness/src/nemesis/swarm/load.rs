@@ -1,13 +1,54 @@
 //! The load of an episode: its clients, and the shape of their transactions.
 
+use std::time::Duration;
+
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use workloads::mix;
 
 use super::Swarm;
-use crate::cluster::recipe::{Load, one};
+use crate::cluster::recipe::{Load, Theme, one};
 use crate::store::plan::Plan;
 
+/// Fewest clients of a load that is cut down for its cost. A mix keeps twice as many.
+const FEWEST_CLIENTS: usize = 8;
+
+/// Longest episode with faults whose load may go near the database's peak, and the share of those that do.
+const SHORT: Duration = Duration::from_secs(15);
+const NEAR_PEAK: f64 = 0.1;
+
 impl Swarm {
+    /// Fits the load of a recipe to what the database serves, and to what that costs.
+    pub(super) fn fit_load(&self, load: Load, theme: Theme, plan: &Plan, rng: &mut StdRng) -> Load {
+        if !self.measures() {
+            return load;
+        }
+        let capacity = &self.profile.capacity;
+        let share = self.profile.share_of_load(plan.stimulus.time);
+
+        // Such a load takes the CPU time of several episodes, so only short ones get it.
+        let is_short = plan.stimulus.time <= SHORT;
+        if theme == Theme::Load
+            || is_short && capacity.peak().is_some() && rng.random_bool(NEAR_PEAK)
+        {
+            return Load {
+                rate: capacity.near_peak(load.rate),
+                is_open: false,
+                ..load
+            };
+        }
+
+        let is_mix = plan.stimulus.workload == mix::NAME;
+        let fewest = load
+            .clients
+            .min(FEWEST_CLIENTS * if is_mix { 2 } else { 1 });
+        Load {
+            rate: capacity.well_below(load.rate * share),
+            clients: ((load.clients as f64 * share.sqrt()) as usize).max(fewest),
+            ..load
+        }
+    }
+
     /// Puts a load into the plan, apart from what the user gave.
     pub(super) fn put_load(&self, load: &Load, plan: &mut Plan) {
         let is_drawn = |flag: &str| !self.given.contains(flag);

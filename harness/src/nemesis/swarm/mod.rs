@@ -5,6 +5,7 @@
 //! Testing", ISSTA 2012).
 
 mod calls;
+mod capacity;
 mod episode;
 mod load;
 mod profile;
@@ -68,6 +69,8 @@ pub struct Swarm {
     pub sizes: Vec<u16>,
     /// Services and actions of the database.
     pub view: View,
+    /// Operator actions that no episode was planned for yet.
+    pub untried_actions: Vec<String>,
     /// Names of the programs of a node, if it has several.
     pub programs: Vec<String>,
     /// Insides of the database, if the harness knows them. They add themes, and draw the flags of the nodes.

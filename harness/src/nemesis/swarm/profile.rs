@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::capacity::Capacity;
 use crate::os::memory;
 use crate::store::plan::Plan;
 use crate::store::seen::Seen;
@@ -60,6 +61,8 @@ pub struct Profile {
     usual_cores: f64,
     /// Sums over all episodes, and the most memory of one.
     usage: Usage,
+    /// The load that it serves.
+    pub capacity: Capacity,
 }
 
 fn cores() -> usize {
@@ -79,6 +82,7 @@ impl Profile {
 
     /// Adds the measurements of an episode.
     pub(super) fn add(&mut self, plan: &Plan, seen: &Seen, usage: Usage) {
+        self.capacity.add(plan.stimulus.rate, seen);
         self.starts_s.push(seen.start_s);
         self.restarts_s
             .extend(median(seen.restarts_s.iter().copied()));
@@ -221,8 +225,12 @@ impl Profile {
         let failover = (self.failover_s).map_or("no failover".into(), |time| {
             format!("a failover in {time:.2} s")
         });
+        let peak = self.capacity.peak().map_or_else(String::new, |peak| {
+            format!("{peak:.0} operations a second, ")
+        });
+
         format!(
-            "a start in {:.1} s, a restart in {:.1} s, {failover}, {:.2} cores and {} MiB",
+            "a start in {:.1} s, a restart in {:.1} s, {failover}, {peak}{:.2} cores and {} MiB",
             self.start().as_secs_f64(),
             self.restart().as_secs_f64(),
             self.cores_used(),

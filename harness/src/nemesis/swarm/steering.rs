@@ -16,6 +16,9 @@ use crate::store::tried::{self, Tried};
 /// Number of draws in which an episode looks for an untried combination. With many more, the weights would count for nothing.
 const DRAWS: usize = 4;
 
+/// Most operator actions that one episode tries for the first time.
+const ACTIONS_AT_ONCE: usize = 4;
+
 /// Share of the episodes that avoid no bug. Other bugs may have the same needs.
 const UNRESTRICTED: f64 = 0.25;
 
@@ -41,6 +44,20 @@ impl Swarm {
             self.combinations.extend(untried.iter().cloned());
         }
         Tried::new(untried, seen)
+    }
+
+    /// Returns the operator actions that the next episode must try. Their author wrote them to be tested, and as
+    /// a few among dozens of faults, a short night would often draw none.
+    pub(super) fn next_actions(&self) -> &[String] {
+        let is_due = self.measures() && !self.needs_survey();
+        let count = if is_due { ACTIONS_AT_ONCE } else { 0 };
+
+        &self.untried_actions[..count.min(self.untried_actions.len())]
+    }
+
+    /// Notes that the next episode was planned, so that the one after it tries other actions.
+    pub fn note_planned(&mut self) {
+        self.untried_actions.drain(..self.next_actions().len());
     }
 
     fn untried(&self, plan: &Plan) -> BTreeSet<String> {
@@ -85,6 +102,8 @@ impl Swarm {
                 || needs(Harm::Kill) && fault.ends_nodes)
         };
         let is_avoided = retain_some(&mut self.faults, is_harmless);
+        self.untried_actions
+            .retain(|name| self.faults.contains(name));
 
         // Kills and scenarios find many bugs without a power loss.
         if is_avoided && needs_power_loss && may_keep_power {

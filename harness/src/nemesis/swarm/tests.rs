@@ -21,6 +21,7 @@ fn swarm() -> Swarm {
             .collect(),
         sizes: STORE.sizes(),
         view: View::default(),
+        untried_actions: Vec::new(),
         programs: Vec::new(),
         white_box: Some(STORE),
         varied: Varied::default(),
@@ -644,4 +645,36 @@ fn a_night_that_continues_the_last_one_tries_more_new_combinations() {
     let new_after =
         |earlier: &Tried| (&night(500..650, earlier).combinations - &first.combinations).len();
     assert!(new_after(&first) > new_after(&Tried::default()));
+}
+
+#[test]
+fn the_first_episodes_after_the_survey_try_each_action() {
+    let actions = Vec::from_iter((1..=6).map(|number| format!("action-{number}")));
+    let mut swarm = surveyed(0.3);
+    swarm.untried_actions.clone_from(&actions);
+
+    let mut tried = Vec::new();
+    for seed in 0..3 {
+        let faults = swarm.plan(seed, &fixture::valid().plan).stimulus.nemesis;
+        tried.extend(faults.into_iter().filter(|name| actions.contains(name)));
+        swarm.note_planned();
+    }
+    assert_eq!(tried, actions);
+}
+
+#[test]
+fn most_episodes_stay_well_below_the_peak_rate_and_some_go_near_it() {
+    let mut swarm = surveyed(0.3);
+    let base = fixture::valid().plan;
+    let seen = Seen {
+        peak_rate: Some(600.0),
+        ..Seen::default()
+    };
+    swarm.learn(&base, Some(seen), Usage::default());
+
+    let rates = Vec::from_iter((0..320).map(|seed| swarm.plan(seed, &base).stimulus.rate));
+    let near = rates.iter().filter(|rate| **rate > 200.0).count();
+
+    assert!(rates.iter().all(|rate| (10.0..600.0).contains(rate)));
+    assert!((10..64).contains(&near), "{near}");
 }

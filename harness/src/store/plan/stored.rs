@@ -133,6 +133,8 @@ struct StoredLoad {
     open_watches: bool,
     #[serde(skip_serializing_if = "is_default")]
     lasting_writes: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    measures_peak: bool,
 }
 
 /// The values among the other fields that the user did not choose.
@@ -245,6 +247,7 @@ impl From<Plan> for StoredPlan {
             txn_pause_ms,
             open_watches,
             lasting_writes,
+            measures_peak,
         } = load;
         let Origin {
             version,
@@ -317,6 +320,7 @@ impl From<Plan> for StoredPlan {
                 txn_pause_ms,
                 open_watches,
                 lasting_writes,
+                measures_peak,
             },
             commands: acting_commands,
             checks,
@@ -400,6 +404,7 @@ impl From<StoredPlan> for Plan {
                     txn_pause_ms: load.txn_pause_ms,
                     open_watches: load.open_watches,
                     lasting_writes: load.lasting_writes,
+                    measures_peak: load.measures_peak,
                 },
                 commands,
                 nemesis: stored.nemesis,
