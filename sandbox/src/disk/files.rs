@@ -505,12 +505,14 @@ impl Files {
         let result = change(&self.root);
         drop(names);
 
-        self.cache.wait_until_expired();
+        self.cache.wait_for_all();
         result
     }
 
     /// Forgets all files, and then changes them with a function that gets their folder. The node must have ended.
     pub(super) fn start_over<T>(&self, change: impl FnOnce(&Path) -> T) -> T {
+        self.cache.wait_for_top();
+
         let mut names = self.names();
         names.clear();
         change(&self.root)
@@ -519,7 +521,12 @@ impl Files {
     /// Takes what is not synced. The node must have ended.
     pub(super) fn lose_power(&self, loss: Loss, seed: u64) -> io::Result<Lost> {
         self.close_all(None);
-        (self.names()).lose_power(loss, &mut StdRng::seed_from_u64(seed))
+        let lost = self
+            .names()
+            .lose_power(loss, &mut StdRng::seed_from_u64(seed));
+
+        self.cache.wait_for_top();
+        lost
     }
 }
 

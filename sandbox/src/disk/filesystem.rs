@@ -490,6 +490,7 @@ impl Filesystem for Kernel {
             Subject::Renamed(&from, &to),
             reply
         );
+        self.0.cache.renamed(parent.0, new_parent.0);
         let done = if flags == RenameFlags::RENAME_EXCHANGE {
             self.0.names_as(author).exchange(from, to)
         } else if flags.contains(RenameFlags::RENAME_WHITEOUT) {
