@@ -175,7 +175,11 @@ fn a_thread_that_cannot_stop_delays_no_other() {
     let Some(puppet) = Puppet::start("", "vfork") else {
         return;
     };
-    let processes = Stacks::default().of_tree(&puppet.tree, LIMIT);
+    let take = || Stacks::default().of_tree(&puppet.tree, LIMIT);
+
+    // On a busy machine, the new thread may not have reached its function yet. The first try waits long enough for that.
+    take();
+    let processes = take();
 
     assert_eq!(processes[0].threads[0].stack, Err(Missing::NotStopped));
     assert_has(processes[0].threads[1].stack.as_ref().unwrap(), "worker");
