@@ -92,9 +92,9 @@ pub struct Seen {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Undisturbed {
-    /// Those that the database served.
+    /// Operations that the database served.
     pub served: u64,
-    /// Those that ran into their time limit.
+    /// Operations that ran into their time limit.
     pub timed_out: u64,
 }
 
