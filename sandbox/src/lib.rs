@@ -63,6 +63,7 @@ pub mod failpoint;
 pub mod isolation;
 pub mod links;
 pub mod process;
+mod processor;
 pub mod seccomp;
 pub mod shim;
 pub mod stacks;

@@ -6,15 +6,15 @@
 //!
 //! The kernel's timers know only the true time. So the clock also intercepts waits until a point in time, and
 //! converts their deadlines.
-// Only x86-64 has the code that reads most of this.
-#![cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
 
+mod calls;
 mod deadline;
+mod inject;
 mod page;
-#[cfg(all(test, target_arch = "x86_64"))]
+#[cfg(test)]
 mod tests;
-#[cfg(target_arch = "x86_64")]
-mod x86_64;
+mod vdso;
+mod waits;
 
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -62,12 +62,6 @@ impl Clock {
     pub fn problem() -> Option<String> {
         static PROBLEM: OnceLock<Option<String>> = OnceLock::new();
         let try_out = || {
-            if !cfg!(target_arch = "x86_64") {
-                let here = std::env::consts::ARCH;
-                return Err(format!(
-                    "private clocks exist only for x86-64, and this machine is {here}"
-                ));
-            }
             let clock = Arc::new(Clock::new().map_err(|error| error.to_string())?);
             seccomp::try_out(vec![clock.clone()])
                 .and_then(|()| clock.missed().map_or(Ok(()), |missed| Err(missed.into())))
@@ -131,16 +125,5 @@ impl Clock {
     /// Returns a clause that names the first program that kept the true time, and the reason.
     pub fn missed(&self) -> Option<&str> {
         self.missed.get().map(String::as_str)
-    }
-}
-
-#[cfg(not(target_arch = "x86_64"))]
-impl seccomp::Interceptor for Clock {
-    fn patterns(&self) -> Vec<seccomp::Pattern> {
-        Vec::new()
-    }
-
-    fn answer(self: Arc<Self>, _call: seccomp::Call) -> Option<seccomp::Job> {
-        None
     }
 }

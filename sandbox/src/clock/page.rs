@@ -8,15 +8,16 @@ use std::num::NonZeroUsize;
 use std::os::fd::{AsFd as _, BorrowedFd};
 use std::ptr::NonNull;
 use std::sync::atomic::Ordering::{Relaxed, Release, SeqCst};
-use std::sync::atomic::{AtomicI64, AtomicU64, fence};
+use std::sync::atomic::fence;
 
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 use nix::time::{ClockId, clock_gettime};
 
 use super::deadline::Drift;
+use crate::processor::layout::{SLOTS, Slot};
 
-/// Size of a page of memory.
+/// Bytes of the file. A kernel with larger pages rounds its mappings up.
 pub(super) const SIZE: usize = 4096;
 /// Name of the page among the mappings of a process.
 pub(super) const NAME: &str = "ordeal-clock";
@@ -31,7 +32,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const COUNT: usize = 4;
+    pub(super) const COUNT: usize = SLOTS;
     pub(super) const MONOTONIC: [Kind; 3] = [Kind::Monotonic, Kind::Raw, Kind::Boot];
 
     /// Returns the kind of a clock. `None` for clocks of CPU time, which stay true.
@@ -58,23 +59,6 @@ impl Kind {
         };
         clock_gettime(id).map_or(0, |now| now.tv_sec() * 1_000_000_000 + now.tv_nsec())
     }
-}
-
-/// The [`Drift`] of one kind of clock, and what the node has seen of it.
-#[repr(C, align(64))]
-#[derive(Debug)]
-pub(super) struct Slot {
-    /// Odd while the harness changes the drift; 0 if it never has.
-    pub sequence: AtomicU64,
-    pub since_ns: AtomicI64,
-    pub offset_ns: AtomicI64,
-    pub rate: AtomicI64,
-    /// 1 while a fault acts. A healed monotonic clock keeps its lead, but is not wrong.
-    pub is_faulty: AtomicU64,
-    /// Readings under a fault. Threads that race may count two as one.
-    pub readings: AtomicU64,
-    /// Time that the rate had added at the last of these readings.
-    pub gain_seen_ns: AtomicI64,
 }
 
 /// The shared memory, as the harness sees it.

@@ -7,14 +7,13 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use object::{Object as _, ObjectSection as _, ReadCache};
 
-use super::runtimes;
+use super::{address, runtimes};
+use crate::processor::code::{ALIGNMENT, BREAKPOINT};
 use crate::symbols::{self, Elf, go};
 use crate::util::sync::lock;
 
 /// Number of bytes by which a function is recognised in memory. Shorter functions get no breakpoint.
 pub(super) const HEAD: usize = 12;
-/// The instruction `int3`.
-pub(super) const BREAKPOINT: u8 = 0xcc;
 /// Number of functions that must bear the program's name, so that all others count as those of libraries.
 const LEAST_OWN: usize = 200;
 
@@ -88,7 +87,7 @@ fn read(file: File, file_name: &str) -> Option<Vec<Function>> {
     let function = |((at, name), end): ((&u64, &Option<&str>), &u64)| {
         let within = at
             .checked_sub(text_at)
-            .filter(|_| end - at >= HEAD as u64)?;
+            .filter(|_| end - at >= HEAD as u64 && at.is_multiple_of(ALIGNMENT as u64))?;
         let head = *code.get(within as usize..)?.first_chunk::<HEAD>()?;
         let symbol = match name.map(|name| symbols::demangle_rust(name).ok_or(name)) {
             Some(Ok(demangled)) => {
@@ -96,9 +95,9 @@ fn read(file: File, file_name: &str) -> Option<Vec<Function>> {
                 demangled
             }
             Some(Err(name)) => name.into(),
-            None => format!("{file_name}+{at:#x}"),
+            None => address::name(file_name, *at),
         };
-        (head[0] != BREAKPOINT && !is_left_out(&symbol)).then(|| Function {
+        (!head.starts_with(BREAKPOINT) && !is_left_out(&symbol)).then(|| Function {
             offset: text_offset + within,
             head,
             is_own: true,

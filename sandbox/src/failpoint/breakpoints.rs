@@ -1,7 +1,7 @@
 //! Sets and removes breakpoints in the memory of processes.
 //!
 //! A fork copies breakpoints at any moment, so no list could say which process has which. The memory itself does: a
-//! breakpoint is an `int3` at the address of a known function, followed by the rest of that function's first bytes.
+//! breakpoint is the trap instruction at the address of a known function, followed by the rest of that function's first bytes.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -10,8 +10,9 @@ use std::sync::Arc;
 
 use nix::unistd::Pid;
 
-use super::binary::{self, BREAKPOINT, Function, HEAD};
+use super::binary::{self, Function, HEAD};
 use super::{Scope, runtimes};
+use crate::processor::code::BREAKPOINT;
 use crate::symbols::{Mapping, file_name};
 use crate::trace::{self, Memory};
 
@@ -136,7 +137,7 @@ impl Breakpoints {
             .for_each(|code| code.patch(memory, &code.chosen, false));
     }
 
-    /// Returns the function at an address, and its name. `None` means that an `int3` there is the program's own.
+    /// Returns the function at an address, and its name. `None` means that a trap there is the program's own.
     pub(super) fn find(&self, memory: &Memory, address: u64) -> Option<(Place, &str)> {
         let head = memory.read(address, HEAD).ok()?;
         self.code.iter().enumerate().find_map(|(id, code)| {
@@ -145,13 +146,14 @@ impl Breakpoints {
                 .binary_search_by_key(&address, |(at, _)| *at)
                 .ok()?;
             let function = &code.functions[code.chosen[at].1];
-            (head[1..] == function.head[1..]).then(|| (Place(CodeId(id), at), function.name()))
+            let is_same = head[BREAKPOINT.len()..] == function.head[BREAKPOINT.len()..];
+            is_same.then(|| (Place(CodeId(id), at), function.name()))
         })
     }
 }
 
 impl Code {
-    /// Threads may run meanwhile, because only single bytes change. An error means that the code is not mapped.
+    /// Threads may run meanwhile, because only single instructions change. An error means that the code is not mapped.
     fn patch(&self, memory: &Memory, chosen: &[(u64, usize)], is_set: bool) {
         for piece in chosen.chunk_by(|a, b| a.0 / PIECE == b.0 / PIECE) {
             let (first, last) = (piece[0].0, piece[piece.len() - 1].0);
@@ -160,15 +162,18 @@ impl Code {
             };
             let mut changed: Option<Range<usize>> = None;
             for (address, index) in piece {
-                let (at, head) = ((address - first) as usize, &self.functions[*index].head);
+                let at = (address - first) as usize;
+                let (own, rest) = self.functions[*index].head.split_at(BREAKPOINT.len());
                 let (old, new) = if is_set {
-                    (head[0], BREAKPOINT)
+                    (own, BREAKPOINT)
                 } else {
-                    (BREAKPOINT, head[0])
+                    (BREAKPOINT, own)
                 };
-                if bytes[at] == old && bytes[at + 1..at + HEAD] == head[1..] {
-                    bytes[at] = new;
-                    changed.get_or_insert(at..at).end = at + 1;
+
+                let (now, following) = bytes[at..at + HEAD].split_at_mut(BREAKPOINT.len());
+                if now == old && following == rest {
+                    now.copy_from_slice(new);
+                    changed.get_or_insert(at..at).end = at + BREAKPOINT.len();
                 }
             }
             if let Some(changed) = changed {

@@ -1,9 +1,9 @@
 //! Names of system calls, which stand in for the functions of Java, Erlang and Python.
 
-use nix::sys::ptrace;
 use nix::unistd::Pid;
 
-use crate::trace::tracee::Registers;
+use crate::processor::Registers;
+use crate::processor::code::OLD_FILE_CALLS;
 
 /// Calls whose first argument is a descriptor.
 const ON_FILES: [(libc::c_long, &str); 16] = [
@@ -24,11 +24,9 @@ const ON_FILES: [(libc::c_long, &str); 16] = [
     (libc::SYS_accept, "accept"),
     (libc::SYS_accept4, "accept"),
 ];
-const OTHERS: [(libc::c_long, &str); 6] = [
-    (libc::SYS_rename, "rename"),
+const OTHERS: [(libc::c_long, &str); 4] = [
     (libc::SYS_renameat, "rename"),
     (libc::SYS_renameat2, "rename"),
-    (libc::SYS_unlink, "unlink"),
     (libc::SYS_unlinkat, "unlink"),
     (libc::SYS_kill, "kill"),
 ];
@@ -38,16 +36,19 @@ const CODE: [&str; 7] = [".jar", ".class", ".beam", ".py", ".pyc", ".so", "/modu
 /// Names the call at which a thread stands: `fdatasync of log in SyncThread`, or `the end of rename in main`. `None` if
 /// the call is no step of the database.
 pub(super) fn name(thread: Pid) -> Option<String> {
-    let registers = ptrace::getregs(thread).ok()?;
+    let registers = Registers::of(thread).ok()?;
+    let number = registers.call()?.number;
     let find = |all: &[(libc::c_long, &'static str)]| {
-        all.iter()
-            .find(|one| one.0 as u64 == registers.orig_rax)
-            .map(|one| one.1)
+        let found = all.iter().find(|one| one.0 == number);
+        found.map(|one| one.1)
     };
-    let call = find(&OTHERS).map(String::from).or_else(|| {
+    let is_step = |name: &&str| OTHERS.iter().any(|other| other.1 == *name);
+
+    let other = find(&OTHERS).or(find(OLD_FILE_CALLS).filter(is_step));
+    let call = other.map(String::from).or_else(|| {
         let call = find(&ON_FILES)?;
-        let path =
-            std::fs::read_link(format!("/proc/{thread}/fd/{}", registers.rdi as i32)).ok()?;
+        let descriptor = registers.argument(0) as i32;
+        let path = std::fs::read_link(format!("/proc/{thread}/fd/{descriptor}")).ok()?;
         let path = path.to_string_lossy();
         let is_runtime = CODE.iter().any(|end| path.ends_with(end))
             || [
@@ -67,9 +68,9 @@ pub(super) fn name(thread: Pid) -> Option<String> {
             )
         })
     })?;
-    let side = match registers.rax as i64 {
-        _ if is_unfinished(&registers) => "",
-        0.. => "the end of ",
+    let side = match registers.result() {
+        None => "",
+        Some(0..) => "the end of ",
         _ => return None,
     };
     Some(format!(
@@ -78,28 +79,28 @@ pub(super) fn name(thread: Pid) -> Option<String> {
     ))
 }
 
-/// Returns true if a thread stands in a call that has no result yet. The kernel puts this error there beforehand.
-pub(super) fn is_unfinished(call: &Registers) -> bool {
-    call.orig_rax as i64 >= 0 && call.rax as i64 == -i64::from(libc::ENOSYS)
-}
-
 pub(super) fn has_mapped_code(call: &Registers) -> bool {
-    call.orig_rax == libc::SYS_mmap as u64
-        && call.rdx as i32 & libc::PROT_EXEC != 0
-        && call.rax as i64 > 0
+    call.call()
+        .is_some_and(|site| site.number == libc::SYS_mmap)
+        && call.argument(2) as i32 & libc::PROT_EXEC != 0
+        && call.result().is_some_and(|address| address > 0)
 }
 
 /// Names the call at which a thread stands, if it has asked for memory in vain.
 pub(super) fn refused_memory(thread: Pid) -> Option<String> {
-    let call = ptrace::getregs(thread).ok()?;
-    let has_failed = call.rax as i64 == -i64::from(libc::ENOMEM);
-    let name = match call.orig_rax as libc::c_long {
+    let call = Registers::of(thread).ok()?;
+    let result = call.result()?;
+    let has_failed = result == -i64::from(libc::ENOMEM);
+
+    let name = match call.call()?.number {
         libc::SYS_mmap if has_failed => "mmap",
         libc::SYS_mprotect if has_failed => "mprotect",
         // Without this flag it also fails if a neighbour is in the way.
-        libc::SYS_mremap if has_failed && call.r10 as i32 & libc::MREMAP_MAYMOVE != 0 => "mremap",
+        libc::SYS_mremap if has_failed && call.argument(3) as i32 & libc::MREMAP_MAYMOVE != 0 => {
+            "mremap"
+        }
         // It reports a failure by returning the old end of the heap.
-        libc::SYS_brk if call.rax < call.rdi => "brk",
+        libc::SYS_brk if (result as u64) < call.argument(0) => "brk",
         _ => return None,
     };
     Some(format!("{name} in {}", crate::trace::name_of(thread)))

@@ -5,20 +5,16 @@
 //! virtual machine say nothing about its program, so system calls stand in for them.
 //!
 //! Nothing is traced before [`Failpoints::arm`], or after the failpoint's end.
-#![cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
 
+pub mod address;
 mod binary;
 mod breakpoints;
-#[cfg(target_arch = "x86_64")]
 mod calls;
-#[cfg(target_arch = "x86_64")]
 mod process;
 mod runtimes;
-#[cfg(target_arch = "x86_64")]
 mod signals;
-#[cfg(all(test, target_arch = "x86_64"))]
+#[cfg(test)]
 mod tests;
-#[cfg(target_arch = "x86_64")]
 mod tracer;
 
 use std::io;
@@ -88,13 +84,11 @@ impl Failpoints {
     /// Returns the reason why this machine allows no failpoints. `None` if it does.
     pub fn problem() -> Option<String> {
         static PROBLEM: OnceLock<Option<String>> = OnceLock::new();
-        let find = || match std::env::consts::ARCH {
-            "x86_64" => try_out().err().map(|error| {
-                format!("failpoints need ptrace, which is forbidden here ({error}); {REMEDY}")
-            }),
-            other => Some(format!(
-                "failpoints exist only for x86-64, and this machine is {other}"
-            )),
+        let find = || {
+            let error = try_out().err()?;
+            Some(format!(
+                "failpoints need ptrace, which is forbidden here ({error}); {REMEDY}"
+            ))
         };
         PROBLEM.get_or_init(find).clone()
     }
@@ -108,10 +102,7 @@ impl Failpoints {
         let (orders, ordered) = mpsc::channel();
         let progress = Arc::new(Progress::default());
         let (host, shared) = (self.clone(), progress.clone());
-        #[cfg(target_arch = "x86_64")]
         let trace = move || tracer::run(&host, scope, holds, &ordered, &shared);
-        #[cfg(not(target_arch = "x86_64"))]
-        let trace = move || drop((host, scope, holds, ordered, shared));
         let tracer = thread::Builder::new()
             .name("failpoint".into())
             .spawn(trace)?;

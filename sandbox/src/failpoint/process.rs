@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
-use nix::sys::ptrace;
 use nix::unistd::Pid;
 
 use super::breakpoints::CodeId;
 use super::calls;
 use super::signals::OnTrap;
+use crate::processor::Registers;
 use crate::trace::{self, Memory};
 
 /// Time after which a new process is searched for new libraries. It doubles each time.
@@ -79,7 +79,7 @@ impl Process {
 
     /// Looks at the system call at which a thread stands. Returns true if that has mapped new code.
     pub(super) fn observe(&mut self, thread: Pid) -> bool {
-        let Ok(call) = ptrace::getregs(thread) else {
+        let Ok(call) = Registers::of(thread) else {
             return false;
         };
         if let Some((_, left)) = &mut self.watched {
@@ -96,7 +96,7 @@ impl Process {
 }
 
 fn age_s(process: Pid) -> Option<f64> {
-    // This is `starttime` of proc_pid_stat(5). On x86-64 a second has 100 ticks.
+    // This is `starttime` of proc_pid_stat(5). On both processors a second has 100 ticks.
     let stat = trace::proc_file(process, "stat");
     let ticks: f64 = stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()?;
 

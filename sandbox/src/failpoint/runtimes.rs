@@ -7,7 +7,7 @@ const RUST: &str =
     "core alloc std hashbrown tokio mio futures_util parking_lot parking_lot_core __rustc";
 /// Beginnings of symbols of C's and C++'s libraries, jemalloc and mimalloc, which programs often link statically.
 const PREFIXES: &str = "_ZSt _ZNS _ZNKS _ZN9__gnu _ZN10__cxx _ZNK10__cxx _Zn _Zd _GLOBAL_ _Unwind __cxa __libc __GI_ __mem __str \
-    __pthread __restore __rust __asan __tsan _IO_ _dl_ _start _cgo x_cgo crosscall pthread_ memcpy memmove memset je_ _rjem \
+    __aarch64_ __pthread __restore __rust __asan __tsan _IO_ _dl_ _start _cgo x_cgo crosscall pthread_ memcpy memmove memset je_ _rjem \
     tcache_ arena_ mi_heap mi_page mi_segment";
 const ALLOCATORS: &str = "malloc calloc realloc palloc";
 /// Shared libraries. A cryptographic one may also check its own code.

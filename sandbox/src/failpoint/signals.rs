@@ -10,13 +10,14 @@ use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 
 use crate::process::state::has_signal;
-use crate::trace::tracee::{Registers, Tracee};
+use crate::processor::code::{PAST_BREAKPOINT, SYSTEM_CALL};
+use crate::processor::layout::RED_ZONE;
+use crate::processor::{CallSite, Registers};
+use crate::trace::tracee::Tracee;
 use crate::trace::{self, Memory};
 
-/// The instruction `syscall`.
-const SYSCALL: [u8; 2] = [0x0f, 0x05];
 /// Distance below the stack pointer at which an action fits, beyond the red zone.
-const SCRATCH: u64 = 128 + 32;
+const SCRATCH: u64 = RED_ZONE + 32;
 
 /// The kernel's `struct sigaction`: handler, flags, restorer and mask.
 type Action = [u64; 4];
@@ -29,7 +30,7 @@ pub(super) enum OnTrap {
     Unread,
     Own {
         action: Action,
-        /// Address of an instruction `syscall`, with which the action can be set again.
+        /// Address of an instruction for system calls, with which the action can be set again.
         instruction: u64,
     },
 }
@@ -51,22 +52,21 @@ impl OnTrap {
     /// Reads the action through an interrupted thread, if that stands in a system call. Elsewhere it could be in a
     /// restartable sequence, which a detour would break.
     pub(super) fn read(&mut self, thread: Pid, memory: &Memory) -> io::Result<()> {
-        let registers = ptrace::getregs(thread)?;
-        let instruction = registers.rip.wrapping_sub(SYSCALL.len() as u64);
-        if registers.orig_rax as i64 >= 0 {
+        if let Some(CallSite { instruction, .. }) = Registers::of(thread)?.call() {
             *self = OnTrap::of(sigaction(thread, memory, instruction, None)?, instruction);
         }
         Ok(())
     }
 
     /// Takes the action from a system call that is about to set it.
-    pub(super) fn observe(&mut self, call: &Registers, memory: &Memory) {
-        if call.orig_rax == libc::SYS_rt_sigaction as u64
-            && call.rdi as i32 == libc::SIGTRAP
-            && super::calls::is_unfinished(call)
-            && let Ok(action) = memory.words(call.rsi)
+    pub(super) fn observe(&mut self, registers: &Registers, memory: &Memory) {
+        if let Some(call) = registers.call()
+            && call.number == libc::SYS_rt_sigaction
+            && registers.is_unfinished()
+            && registers.argument(0) as i32 == libc::SIGTRAP
+            && let Ok(action) = memory.words(registers.argument(1))
         {
-            *self = OnTrap::of(action, call.rip - SYSCALL.len() as u64);
+            *self = OnTrap::of(action, call.instruction);
         }
     }
 
@@ -118,14 +118,14 @@ fn sigaction(
     instruction: u64,
     new: Option<Action>,
 ) -> io::Result<Action> {
-    let registers = ptrace::getregs(thread)?;
-    if super::calls::is_unfinished(&registers)
-        || memory.read(instruction, SYSCALL.len())? != SYSCALL
-    {
+    let registers = Registers::of(thread)?;
+    // Only at the thread's own instruction does a detour notice an interrupted sleep.
+    let instruction = registers.call().map_or(instruction, |own| own.instruction);
+    if registers.is_unfinished() || memory.read(instruction, SYSTEM_CALL.len())? != SYSTEM_CALL {
         return Err(io::ErrorKind::Unsupported.into());
     }
 
-    let scratch = registers.rsp.wrapping_sub(SCRATCH);
+    let scratch = registers.stack_pointer().wrapping_sub(SCRATCH);
     let saved: Action = memory.words(scratch)?;
     memory.write_words(scratch, &new.unwrap_or(saved))?;
 
@@ -137,8 +137,11 @@ fn sigaction(
         0,
         0,
     ];
-    let old = Tracee::detour(thread, instruction, libc::SYS_rt_sigaction, arguments)
-        .and_then(|_| memory.words(scratch));
+    let call = CallSite {
+        number: libc::SYS_rt_sigaction,
+        instruction,
+    };
+    let old = Tracee::detour(thread, call, arguments).and_then(|_| memory.words(scratch));
     memory.write_words(scratch, &saved)?;
     old
 }
@@ -191,12 +194,12 @@ pub(super) fn is_crash_of_init(thread: Pid, signal: i32) -> bool {
 
 /// Lets a thread repeat the instruction of its crash without a tracer.
 pub(super) fn crash_again(thread: Pid, signal: i32) {
-    // Only `int3` is reported after it has run.
+    // Only a breakpoint may be reported after it has run.
     if signal == libc::SIGTRAP
-        && let Ok(mut registers) = ptrace::getregs(thread)
+        && let Ok(mut registers) = Registers::of(thread)
     {
-        registers.rip -= 1;
-        let _ = ptrace::setregs(thread, registers);
+        registers.set_counter(registers.counter() - PAST_BREAKPOINT);
+        let _ = registers.write();
     }
     let _ = ptrace::detach(thread, None);
 }

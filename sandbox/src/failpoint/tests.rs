@@ -12,6 +12,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::process::{Surroundings, descendants};
+use crate::processor::code::BREAKPOINT_MNEMONIC;
 use crate::util::{left_out, sync::lock};
 
 const MOMENT: Duration = Duration::from_millis(1);
@@ -194,7 +195,8 @@ fn one_thread_waits_while_the_others_run_on() {
     host.stops("in_new_thread", ["threads", "first"]);
     host.stops("in_forked_child", ["threads", "first"]);
     // Distributions strip this program.
-    host.stops("date+0x", ["threads", "first"]);
+    let in_date = address::name("date", 0).leak().trim_end_matches('0');
+    host.stops(in_date, ["threads", "first"]);
 }
 
 #[test]
@@ -325,6 +327,36 @@ fn a_program_keeps_its_action_and_mask_for_sigtrap() {
     }
 }
 
+/// The tracer reads the action for SIGTRAP through the thread that sleeps.
+#[test]
+fn a_sleep_goes_on_through_failpoints_and_never_begins_again() {
+    let host = compiled(
+        "",
+        r#"void on_trap(int signal) {}
+        int main(void) {
+            signal(SIGTRAP, on_trap);
+            while (access("go", F_OK) != 0) count("first");
+            count("second");
+            if (sleep(3) != 0) abort();
+            for (;; raise(SIGTRAP)) count("third");
+        }"#,
+    );
+    fs::write(host.directory.path().join("go"), "").unwrap();
+    host.until(|| host.counted("second") > 0);
+
+    host.until(|| {
+        let failpoint = host
+            .failpoints
+            .arm(Scope::Program, Arc::new(|_| false))
+            .unwrap();
+        failpoint.follow(&host.tree);
+        host.until(|| failpoint.is_set().unwrap());
+        sleep(100 * MOMENT);
+        host.until(|| failpoint.end());
+        host.counted("third") > 5
+    });
+}
+
 #[test]
 fn process_1_can_crash_while_a_thread_is_held() {
     let probe = Command::new("unshare").args(["-Urpf", "true"]).output();
@@ -332,7 +364,8 @@ fn process_1_can_crash_while_a_thread_is_held() {
         return left_out("unshare cannot create namespaces");
     }
 
-    for crash in ["*(volatile int *)0 = 1", "abort()", r#"__asm__("int3")"#] {
+    let trap = format!(r#"__asm__("{BREAKPOINT_MNEMONIC}")"#);
+    for crash in ["*(volatile int *)0 = 1", "abort()", &trap] {
         let source = r#"
             void flush_page(void) { count("first"); }
             void *worker(void *none) { for (;;) flush_page(); }

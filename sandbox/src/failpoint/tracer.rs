@@ -22,6 +22,8 @@ use super::signals::{self, OnTrap};
 use super::{ByName, Failpoints, Order, Progress, REMEDY, Scope, calls};
 use crate::process::descendants;
 use crate::process::state::{has_signal, threads};
+use crate::processor::Registers;
+use crate::processor::code::{BREAKPOINT_CODE, PAST_BREAKPOINT};
 use crate::trace::{self, Resume, Stop, Turn, has_ended};
 use crate::util::sync::lock;
 
@@ -424,16 +426,16 @@ impl Tracer<'_> {
     fn step_back(&self, thread: Pid) -> Option<(Place, String)> {
         ptrace::getsiginfo(thread)
             .ok()
-            .filter(|signal| signal.si_code == libc::SI_KERNEL)?;
+            .filter(|signal| signal.si_code == BREAKPOINT_CODE)?;
         let Process {
             memory, on_trap, ..
         } = self.processes.get(self.threads.get(&thread)?)?;
 
-        let mut registers = ptrace::getregs(thread).ok()?;
-        registers.rip -= 1;
-        let (place, name) = self.breakpoints.find(memory, registers.rip)?;
+        let mut registers = Registers::of(thread).ok()?;
+        registers.set_counter(registers.counter() - PAST_BREAKPOINT);
+        let (place, name) = self.breakpoints.find(memory, registers.counter())?;
         self.breakpoints.switch(memory, place, false);
-        ptrace::setregs(thread, registers).ok()?;
+        registers.write().ok()?;
 
         signals::block_trap_again(thread);
         // Ignoring the signal again would discard the pending breakpoints of other threads, so that waits for the end.
@@ -514,7 +516,7 @@ impl Tracer<'_> {
         }
 
         // The action can be set again only outside a system call.
-        let is_in_call = || ptrace::getregs(thread).is_ok_and(|call| calls::is_unfinished(&call));
+        let is_in_call = || Registers::of(thread).is_ok_and(|call| call.is_unfinished());
         let is_too_early = self
             .process(thread)
             .is_some_and(|process| process.on_trap.ignores())

@@ -5,16 +5,14 @@ use std::mem::offset_of;
 use libc::{BPF_ABS, BPF_ALU, BPF_AND, BPF_JEQ, BPF_JMP, BPF_LD, BPF_RET, BPF_W};
 use libc::{seccomp_data, sock_filter};
 
+use crate::processor::code::MACHINE;
+
 /// Upper half of an argument with which the harness lets a call pass that it has already seen. The kernel ignores
 /// this half if the argument is an `int` or unused.
 pub const MARK: u64 = 0x6f72_646c << 32;
 
 /// `AUDIT_ARCH_*` of linux/audit.h: 64 bits, little-endian, and the ELF number of the processor.
-const ARCHITECTURE: u32 = 0xc000_0000
-    | match cfg!(target_arch = "x86_64") {
-        true => libc::EM_X86_64 as u32,
-        false => libc::EM_AARCH64 as u32,
-    };
+const ARCHITECTURE: u32 = 0xc000_0000 | MACHINE as u32;
 
 /// System calls with one number that meet all conditions.
 #[derive(Clone, Debug)]

@@ -7,7 +7,8 @@ use object::{Object as _, ObjectSegment as _, ReadRef};
 
 use super::Frame;
 use super::cfi::{Caller, Cfi};
-use super::processor::{Registers, STACK_POINTER};
+use super::registers::Registers;
+use crate::processor::frames::{self, LINK, PROGRAM_COUNTER, STACK_POINTER};
 use crate::symbols::{self, Elf, go};
 use crate::trace::Memory;
 
@@ -119,12 +120,23 @@ fn caller_in_go(place: &go::Place<'_>, registers: &Registers, memory: &Memory) -
         return None;
     }
 
-    let at = registers
-        .get(STACK_POINTER)?
-        .checked_add(place.frame_size?)?;
-    let [return_address] = memory.words(at).ok()?;
-    let caller = Registers::after_return(at, return_address);
-    if GO_INJECTED.contains(&in_runtime) {
+    let is_injected = GO_INJECTED.contains(&in_runtime);
+    let way = frames::go_return(
+        registers.get(STACK_POINTER)?,
+        place.frame_size?,
+        is_injected,
+    )?;
+    let load = |at: u64| memory.words(at).ok().map(|[word]| word);
+    let return_address = match way.saved_at {
+        Some(at) => load(at)?,
+        None => registers.get(LINK?)?,
+    };
+
+    let mut caller = Registers::UNKNOWN;
+    caller.set(PROGRAM_COUNTER, Some(return_address));
+    caller.set(STACK_POINTER, Some(way.stack_pointer));
+    caller.set_link(way.link_at.and_then(load));
+    if is_injected {
         Some(Caller::Signal(caller))
     } else {
         Some(Caller::Function(caller))

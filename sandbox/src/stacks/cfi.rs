@@ -7,7 +7,8 @@ use gimli::{
 };
 use object::{Object as _, ObjectSection as _, ReadRef};
 
-use super::processor::{PRESERVED, PROGRAM_COUNTER, REGISTERS, Registers, STACK_POINTER};
+use super::registers::Registers;
+use crate::processor::frames::{self, PROGRAM_COUNTER, REGISTERS, STACK_POINTER};
 use crate::symbols::Elf;
 use crate::trace::Memory;
 
@@ -56,12 +57,14 @@ impl Cfi {
         registers: &Registers,
         memory: &Memory,
     ) -> Option<Caller> {
-        let section = EhFrame::new(&self.entries, LittleEndian);
+        let mut section = EhFrame::new(&self.entries, LittleEndian);
+        section.set_vendor(frames::VENDOR);
         let entry = self.entry(&section, address)?;
         let mut context = UnwindContext::new();
         let row =
             (entry.unwind_info_for_address(&section, &self.bases, &mut context, address)).ok()?;
-        if row.register(PROGRAM_COUNTER) == Some(RegisterRule::Undefined) {
+        let returns_by = entry.cie().return_address_register();
+        if row.register(returns_by) == Some(RegisterRule::Undefined) {
             return Some(Caller::Nothing);
         }
 
@@ -102,7 +105,7 @@ impl Cfi {
             None if register == STACK_POINTER => Some(cfa),
             None => registers
                 .get(register)
-                .filter(|_| PRESERVED.contains(&register)),
+                .filter(|_| frames::is_preserved(register)),
             Some(RegisterRule::SameValue) => registers.get(register),
             Some(RegisterRule::Offset(offset)) => load(cfa.checked_add_signed(offset)?),
             Some(RegisterRule::ValOffset(offset)) => cfa.checked_add_signed(offset),
@@ -112,10 +115,17 @@ impl Cfi {
             Some(_) => None,
         };
 
-        let mut caller = Registers::default();
-        for register in (0..REGISTERS).map(Register) {
+        let mut caller = Registers::UNKNOWN;
+        for register in (0..REGISTERS as u16).map(Register) {
             caller.set(register, restore(register));
         }
+
+        // Until a function saves its return address, that is still in its register. The caller's own one is lost.
+        let is_linked = row.register(returns_by).is_none() && returns_by != PROGRAM_COUNTER;
+        let linked = registers.get(returns_by).filter(|_| is_linked);
+        caller.set(PROGRAM_COUNTER, linked.or_else(|| restore(returns_by)));
+        caller.set_link(None);
+
         if entry.is_signal_trampoline() {
             Some(Caller::Signal(caller))
         } else {

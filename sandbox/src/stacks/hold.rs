@@ -6,7 +6,7 @@ use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
 
 use super::Missing;
-use super::processor::{self, Registers};
+use super::registers::Registers;
 use crate::trace::{self, Resume};
 
 const LOOK_EVERY: Duration = Duration::from_micros(200);
@@ -21,10 +21,6 @@ pub(super) struct Hold {
 impl Hold {
     /// Asks a thread to stop before it runs any more of its own code.
     pub(super) fn interrupt(thread: Pid) -> Result<Hold, Missing> {
-        if !processor::IS_SUPPORTED {
-            return Err(Missing::Unsupported);
-        }
-
         let is_borrowed = ptrace::seize(thread, Options::empty()).is_err();
         // Only its tracer can interrupt a thread.
         match ptrace::interrupt(thread) {
@@ -45,7 +41,7 @@ impl Hold {
     }
 
     pub(super) fn registers(&self) -> Result<Registers, Missing> {
-        processor::registers(self.thread)
+        Registers::of(self.thread)
     }
 }
 

@@ -8,9 +8,9 @@ mod binary;
 mod cfi;
 mod hold;
 mod printing;
-mod processor;
+mod registers;
 mod space;
-#[cfg(all(test, target_arch = "x86_64"))]
+#[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
@@ -27,6 +27,7 @@ use crate::trace::{self, Turns};
 use crate::util::sync::lock;
 use hold::Hold;
 pub use printing::{ask_to_print, ends_by_printing};
+use registers::Registers;
 use space::Space;
 
 /// Most frames of one stack.
@@ -85,7 +86,7 @@ pub enum Missing {
     NoFileCall,
     /// The time or [`MOST_THREADS`] was used up.
     OverLimit,
-    /// The processor is no x86-64.
+    /// An earlier release took no stacks on aarch64. Only its stored runs have this.
     Unsupported,
 }
 
@@ -98,7 +99,7 @@ impl fmt::Display for Missing {
             Missing::UnknownCode => "the thread runs code that is in no file",
             Missing::NoFileCall => "the thread did not wait for this call",
             Missing::OverLimit => "the limit of time or threads was reached",
-            Missing::Unsupported => "stacks exist only for x86-64",
+            Missing::Unsupported => "that release took stacks only on x86-64",
         })
     }
 }
@@ -233,14 +234,13 @@ impl Stacks {
 }
 
 /// Returns the stack of a thread that the caller traces and has stopped.
-#[cfg(target_arch = "x86_64")]
 pub(crate) fn of_stopped(thread: Pid) -> Process {
     let id = trace::relative(thread, "Tgid:").unwrap_or(thread);
     let mut process = describe(id, &[thread]);
 
     process.threads[0].sleeps_in = None;
     process.threads[0].stack =
-        processor::registers(thread).and_then(|registers| Space::of(thread)?.unwind(registers));
+        Registers::of(thread).and_then(|registers| Space::of(thread)?.unwind(registers));
     process
 }
 

@@ -10,8 +10,10 @@ use object::ReadCache;
 
 use super::binary::Binary;
 use super::cfi::Caller;
-use super::processor::{self, LONGEST_CALL, PROGRAM_COUNTER, Registers};
+use super::registers::Registers;
 use super::{MOST_FRAMES, Missing, Stack};
+use crate::processor::code::{LONGEST_CALL, ends_with_call};
+use crate::processor::frames::{self, PROGRAM_COUNTER, STACK_POINTER};
 use crate::symbols::{Mapping, file_name};
 use crate::trace::{self, Memory};
 use crate::util::sync::lock;
@@ -23,6 +25,8 @@ pub(super) struct Space {
     thread: Pid,
     memory: Memory,
     maps: String,
+    /// Bits of a return address that are no part of the address.
+    signature_bits: u64,
     /// Files that frames were in, by the address of their code.
     binaries: BTreeMap<u64, Option<Arc<Binary>>>,
 }
@@ -33,6 +37,7 @@ impl Space {
             thread,
             memory: Memory::of(thread.as_raw()).map_err(|_| Missing::Refused)?,
             maps: trace::proc_file(thread, "maps"),
+            signature_bits: frames::signature_bits(thread),
             binaries: BTreeMap::new(),
         })
     }
@@ -48,9 +53,13 @@ impl Space {
         let mut has_called = false;
         while stack.frames.len() < MOST_FRAMES
             && let Some(counter) = registers.get(PROGRAM_COUNTER)
+            && let counter = counter & !self.signature_bits
             && let Some((binary, address)) = self.find(counter.wrapping_sub(has_called.into()))
         {
-            let caller = binary.caller(address, &registers, &self.memory);
+            let caller = (self
+                .saved_by_signal(counter, &registers)
+                .map(Caller::Signal))
+            .or_else(|| binary.caller(address, &registers, &self.memory));
 
             // Assembly code can have wrong tables. Only a thread's start and a signal return without a call.
             let needs_call = has_called && matches!(caller, Some(Caller::Function(_)) | None);
@@ -73,9 +82,17 @@ impl Space {
         Ok(stack)
     }
 
+    /// Returns the registers of the code that a signal has interrupted, if its handler returns to this address.
+    fn saved_by_signal(&self, address: u64, registers: &Registers) -> Option<Registers> {
+        let [code] = self.memory.words(address).ok()?;
+        let distance = frames::saved_by_signal(code)?;
+        let at = registers.get(STACK_POINTER)?.checked_add(distance)?;
+        self.memory.words(at).ok().map(Registers::new)
+    }
+
     fn follows_call(&self, address: u64) -> bool {
         let before = address.wrapping_sub(LONGEST_CALL as u64);
-        (self.memory.read(before, LONGEST_CALL)).is_ok_and(|code| processor::ends_with_call(&code))
+        (self.memory.read(before, LONGEST_CALL)).is_ok_and(|code| ends_with_call(&code))
     }
 
     /// Returns the file that has the code at an address, and the address in that file's tables.

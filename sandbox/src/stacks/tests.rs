@@ -99,6 +99,9 @@ fn every_kind_of_build_gives_the_whole_stack() {
         "-fomit-frame-pointer",
         "-fno-omit-frame-pointer -no-pie",
         "-static",
+        // This signs the return addresses.
+        #[cfg(target_arch = "aarch64")]
+        "-mbranch-protection=standard",
     ] {
         let Some(puppet) = Puppet::start(flags, "wait") else {
             return;
@@ -130,7 +133,8 @@ fn a_stripped_function_does_not_get_the_name_of_its_neighbour() {
 
 #[test]
 fn a_stack_ends_where_the_tables_end() {
-    let Some(puppet) = Puppet::start("-fno-asynchronous-unwind-tables", "wait") else {
+    let Some(puppet) = Puppet::start("-fno-asynchronous-unwind-tables -fno-unwind-tables", "wait")
+    else {
         return;
     };
     let stack = puppet.main_stack(&Stacks::default());

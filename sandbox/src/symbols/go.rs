@@ -5,13 +5,12 @@ use std::ffi::CStr;
 use object::{Object as _, ObjectSection as _, ReadRef};
 
 use super::Elf;
+use crate::processor::code::{ALIGNMENT, GO_PADDING, precedes_go_function};
 
 /// Sections that may have the table. An external linker merges it into the last one.
 const SECTIONS: [&str; 3] = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro"];
-/// Bytes of the header that follow the version, on x86-64.
-const MAGIC: [u8; 7] = [0xff, 0xff, 0xff, 0, 0, 1, 8];
-/// Go's linker fills the gaps between functions with this byte.
-const PADDING: u8 = 0xcc;
+/// Bytes of the header that follow the version. The last two are the unit of addresses and the size of a pointer.
+const MAGIC: [u8; 7] = [0xff, 0xff, 0xff, 0, 0, ALIGNMENT as u8, 8];
 /// Most bytes of C's start-up code that are searched for the beginning of Go's code.
 const BEFORE_GO: u64 = 1 << 20;
 
@@ -51,7 +50,7 @@ pub(crate) struct Table {
 /// What the table says about one address.
 pub(crate) struct Place<'a> {
     pub(crate) function: &'a str,
-    /// Distance from the stack pointer to the return address. `None` if the table cannot tell.
+    /// Bytes by which the function has moved the stack pointer. `None` if the table cannot tell.
     pub(crate) frame_size: Option<u64>,
     /// File and line. `None` in inlined code, whose line belongs to another function.
     pub(crate) source: Option<(&'a str, u64)>,
@@ -119,10 +118,11 @@ impl Table {
     /// Returns true if most functions begin after a gap in the code at `text_at`.
     fn fits(&self, base: u64, text_at: u64, text: &[u8]) -> bool {
         let follows_gap = |offset: u64| {
-            let bytes = (base + offset)
-                .checked_sub(text_at + 1)
-                .and_then(|at| text.get(at as usize..));
-            matches!(bytes, Some([PADDING, first, ..]) if *first != PADDING)
+            let at = (base + offset).checked_sub(text_at + ALIGNMENT as u64);
+            let code = at.and_then(|at| text.get(at as usize..)?.split_at_checked(ALIGNMENT));
+            code.is_some_and(|(before, function)| {
+                precedes_go_function(before) && !function.starts_with(GO_PADDING)
+            })
         };
 
         let sample = (self.functions.iter()).step_by(self.functions.len() / 200 + 1);
@@ -208,7 +208,7 @@ impl Table {
             // Only the first change can be 0. A later one ends the list.
             let change = next().filter(|change| *change != 0 || reached == 0)? as i64;
             value = value.checked_add((change >> 1) ^ -(change & 1))?;
-            reached += next()?;
+            reached += next()? * ALIGNMENT as u64;
         }
         Some(value)
     }
@@ -264,7 +264,9 @@ fn a_table_counts_only_where_it_fits_the_code() {
     let mut text = [0x90; 128];
     assert!(Table::parse(&table, 4096, &text).is_none());
 
-    (text[31], text[79]) = (PADDING, PADDING);
+    for function in [32, 80] {
+        text[function - ALIGNMENT..function].copy_from_slice(GO_PADDING);
+    }
     let parsed = Table::parse(&table, 4096, &text).unwrap();
     assert_eq!(
         Vec::from_iter(parsed.functions()),

@@ -1,5 +1,4 @@
 //! What failpoints and stacks both read: the code that a process has mapped, and the names of its functions.
-#![cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
 
 pub(crate) mod go;
 

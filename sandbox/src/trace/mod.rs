@@ -4,10 +4,8 @@
 //! Meanwhile the failpoint's tracer does the clock's jobs: see [`Turns`].
 // nix cannot pass on real-time signals.
 #![allow(unsafe_code)]
-#![cfg_attr(not(target_arch = "x86_64"), allow(dead_code, unused_imports))]
 
 mod memory;
-#[cfg(target_arch = "x86_64")]
 pub(crate) mod tracee;
 mod turns;
 

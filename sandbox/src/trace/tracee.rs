@@ -6,17 +6,13 @@
 use std::io;
 use std::mem::ManuallyDrop;
 
-pub(crate) use libc::user_regs_struct as Registers;
 use nix::errno::Errno;
 use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
 
+use crate::processor::{CallSite, ERESTARTNOINTR, ERESTARTSYS, Registers};
 use crate::seccomp::Call;
 use crate::trace::{self, Resume, Stop};
-
-/// Results with which the kernel makes a thread repeat its call; see linux/errno.h. Programs never see them.
-const ERESTARTSYS: i32 = 512;
-const ERESTARTNOINTR: i32 = 513;
 
 /// A traced thread. Dropping it lets the thread run on.
 pub(crate) struct Tracee {
@@ -28,10 +24,8 @@ pub(crate) struct Tracee {
     is_borrowed: bool,
     /// The stop at an `exec`, of which that failpoint must learn.
     executed: Option<Stop>,
-}
-
-fn will_repeat(registers: &Registers) -> bool {
-    [ERESTARTSYS, ERESTARTNOINTR].contains(&(registers.rax as i32).wrapping_neg())
+    /// True if the kernel has tried to continue an interrupted sleep in place of a [`Tracee::call`].
+    was_asleep: bool,
 }
 
 impl Tracee {
@@ -42,7 +36,8 @@ impl Tracee {
     /// The thread cannot be traced. The kernel then carries the call out.
     pub(crate) fn catch(call: Call) -> io::Result<Option<(Tracee, Registers)>> {
         let thread = Pid::from_raw(call.thread);
-        let place = (call.number as u64, call.returns_to);
+        let site = CallSite::before(call.returns_to, call.number);
+        let arguments = call.arguments;
         let is_borrowed = match ptrace::seize(thread, Options::PTRACE_O_TRACESYSGOOD) {
             // The kernel refuses a thread that has just been killed, too.
             Err(_) if !call.still_waits() => return Ok(None),
@@ -56,6 +51,7 @@ impl Tracee {
             stop: Stop::Interrupted,
             is_borrowed,
             executed: None,
+            was_asleep: false,
         };
         if !is_borrowed {
             ptrace::interrupt(thread)?;
@@ -67,7 +63,8 @@ impl Tracee {
             trace::resume(thread, Stop::Call, Resume::Freely)?;
         }
         let registers = tracee.registers()?;
-        let is_there = (registers.orig_rax, registers.rip) == place && will_repeat(&registers);
+        let is_there =
+            registers.will_make(site) && (0..6).all(|at| registers.argument(at) == arguments[at]);
         Ok(
             (matches!(tracee.stop, Stop::Interrupted | Stop::Paused) && is_there)
                 .then_some((tracee, registers)),
@@ -76,13 +73,8 @@ impl Tracee {
 
     /// Makes one [`Tracee::call`] with a thread that the caller traces and has stopped, but not inside a system call. The
     /// thread then stands as before. A signal that it was about to get is dropped.
-    pub(crate) fn detour(
-        thread: Pid,
-        instruction: u64,
-        number: libc::c_long,
-        arguments: [u64; 6],
-    ) -> io::Result<u64> {
-        let registers = ptrace::getregs(thread)?;
+    pub(crate) fn detour(thread: Pid, call: CallSite, arguments: [u64; 6]) -> io::Result<u64> {
+        let mut registers = Registers::of(thread)?.for_later();
         let mask = trace::signal_mask(thread)?;
         trace::set_signal_mask(thread, u64::MAX)?;
 
@@ -93,14 +85,19 @@ impl Tracee {
             stop: Stop::Interrupted,
             is_borrowed: true,
             executed: None,
+            was_asleep: false,
         });
-        let result = tracee.call(instruction, number, arguments);
+        let result = tracee.call(call, arguments);
         if tracee.stop == Stop::Ended || tracee.executed.is_some() {
             drop(ManuallyDrop::into_inner(tracee));
             return Err(Errno::ESRCH.into());
         }
 
-        tracee.set_registers(registers)?;
+        if tracee.was_asleep {
+            let number = libc::SYS_restart_syscall;
+            registers.go_to(CallSite { number, ..call });
+        }
+        registers.write()?;
         trace::set_signal_mask(thread, mask)?;
         // Only after such a stop does the kernel repeat an interrupted call, or show a pause that the thread has passed.
         ptrace::interrupt(thread)?;
@@ -113,16 +110,12 @@ impl Tracee {
     }
 
     pub(crate) fn registers(&self) -> io::Result<Registers> {
-        Ok(ptrace::getregs(self.thread)?)
+        Registers::of(self.thread)
     }
 
-    pub(crate) fn set_registers(&self, registers: Registers) -> io::Result<()> {
-        Ok(ptrace::setregs(self.thread, registers)?)
-    }
-
-    /// Lets a caught thread repeat its call with these registers, and stops it at the call's end. Returns its
-    /// registers there, or `None` if a signal came before the call.
-    pub(crate) fn repeat(&mut self, with: Registers) -> io::Result<Option<Registers>> {
+    /// Lets a caught thread repeat its call with another value for an argument that is not the first, and stops it at
+    /// the call's end. Returns its registers there, or `None` if a signal came before the call.
+    pub(crate) fn repeat(&mut self, argument: usize, value: u64) -> io::Result<Option<Registers>> {
         self.process = trace::relative(self.thread, "Tgid:");
         loop {
             match self.resume()? {
@@ -131,45 +124,54 @@ impl Tracee {
                 _ => {}
             }
         }
-        self.set_registers(with)?;
+
+        let mut registers = self.registers()?;
+        registers.set_argument(argument, value);
+        registers.write()?;
         self.run_to_call()?;
         self.registers().map(Some)
     }
 
-    /// Makes the thread call the kernel with the instruction `syscall` at this address. It must stand at the end of
-    /// a call and have no signal handlers, as after an `exec`. The caller restores its registers.
-    pub(crate) fn call(
-        &mut self,
-        instruction: u64,
-        number: libc::c_long,
-        [rdi, rsi, rdx, r10, r8, r9]: [u64; 6],
-    ) -> io::Result<u64> {
-        let call = Registers {
-            rip: instruction,
-            rax: number as u64,
-            // Otherwise the kernel could restart a call that it thinks it has interrupted.
-            orig_rax: u64::MAX,
-            rdi,
-            rsi,
-            rdx,
-            r10,
-            r8,
-            r9,
-            ..self.registers()?
-        };
+    /// Makes the thread call the kernel. It must stand at the end of a call and have no signal handlers, as after an
+    /// `exec`. The caller restores its registers.
+    pub(crate) fn call(&mut self, call: CallSite, arguments: [u64; 6]) -> io::Result<u64> {
+        let mut registers = self.registers()?;
+        registers.go_to(call);
+        for (index, value) in arguments.into_iter().enumerate() {
+            registers.set_argument(index, value);
+        }
+
         loop {
-            self.set_registers(call)?;
+            registers.write()?;
             self.run_to_call()?;
+            self.insist_on(call)?;
             self.run_to_call()?;
-            let after = self.registers()?;
-            match after.rax as i64 {
-                error @ -4095..0 if !will_repeat(&after) => {
-                    return Err(io::Error::from_raw_os_error(-error as i32));
-                }
-                -4095..0 => {}
-                _ => return Ok(after.rax),
+
+            let result = self
+                .registers()?
+                .result()
+                .unwrap_or(-i64::from(libc::ENOSYS));
+            if !(-4095..0).contains(&result) {
+                return Ok(result as u64);
+            }
+            let error = -result as i32;
+            if ![ERESTARTSYS, ERESTARTNOINTR].contains(&error) {
+                return Err(io::Error::from_raw_os_error(error));
             }
         }
+    }
+
+    /// On aarch64, a thread that goes on at the instruction of an interrupted sleep gets `restart_syscall`, whatever its
+    /// tracer has asked for.
+    fn insist_on(&mut self, call: CallSite) -> io::Result<()> {
+        let mut registers = self.registers()?;
+        if registers.call() == Some(call) {
+            return Ok(());
+        }
+
+        self.was_asleep = true;
+        registers.set_call(call.number);
+        registers.write()
     }
 
     fn run_to_call(&mut self) -> io::Result<()> {

@@ -5,12 +5,14 @@
 
 use std::io;
 
-use super::stub;
-use crate::clock::Clock;
-use crate::clock::page::{self, Kind};
+use super::Clock;
+use super::page::{self, Kind};
+use crate::processor::code::LARGEST_PAGE;
+use crate::processor::layout::{self, Frame, RED_ZONE};
+use crate::processor::{CallSite, stub};
 use crate::seccomp::{Call, Condition, MARK, Pattern};
 use crate::trace::Memory;
-use crate::trace::tracee::{Registers, Tracee};
+use crate::trace::tracee::Tracee;
 use crate::util::sync::lock;
 
 const SECOND: i64 = 1_000_000_000;
@@ -93,7 +95,7 @@ pub(super) fn convert(clock: &Clock, call: Call) -> io::Result<()> {
         memory => memory?,
     };
     let stub_at = find_stub(clock, &memory)?;
-    let [origin_ns] = memory.words(stub_at + (stub::ORIGINS + 8 * kind as usize) as u64)?;
+    let [origin_ns] = memory.words(stub_at + (layout::ORIGINS + 8 * kind as usize) as u64)?;
     let number = call.number;
     // A timer's interval comes before its deadline. Only a call that waits has a result for a timeout.
     let (mut time, at, timeout) = match number {
@@ -113,43 +115,74 @@ pub(super) fn convert(clock: &Clock, call: Call) -> io::Result<()> {
     let until_ns = wait.until_ns.saturating_add(origin_ns as i64).max(1);
     (time[at], time[at + 1]) = ((until_ns / SECOND) as u64, (until_ns % SECOND) as u64);
 
-    let Some((mut tracee, before)) = Tracee::catch(call)? else {
-        return Ok(());
-    };
-    let frame = stub::Frame {
-        rsi: before.rsi,
-        rdx: before.rdx,
-        r10: before.r10,
+    let frame = Frame {
+        arguments: std::array::from_fn(|index| call.arguments[index]),
         repeats_after: timeout.filter(|_| !wait.is_final),
         number,
-        returns_to: before.rip,
+        returns_to: call.returns_to,
         time,
     };
-    let rsp = before.rsp.wrapping_sub(stub::RED_ZONE + stub::Frame::SIZE);
-    let mut marked = Registers {
-        rsi: before.rsi & u64::from(u32::MAX) | MARK,
-        ..before
+    send_to_stub(call, &memory, stub_at, &frame)
+}
+
+/// Cancels a call, and makes its thread wait in the stub instead.
+fn send_to_stub(call: Call, memory: &Memory, stub_at: u64, frame: &Frame) -> io::Result<()> {
+    let Some((mut tracee, mut registers)) = Tracee::catch(call)? else {
+        return Ok(());
     };
-    if memory.write_words(rsp, &frame.words()).is_err() {
+    let second = frame.arguments[1];
+    let marked = second & u64::from(u32::MAX) | MARK;
+
+    let frame_at = registers
+        .stack_pointer()
+        .wrapping_sub(RED_ZONE + Frame::SIZE);
+    if memory.write_words(frame_at, &frame.words()).is_err() {
         // The stack is full. The call must still pass, or the thread would repeat it for ever.
-        let rsi = before.rsi;
-        let after = tracee.repeat(marked)?;
-        return after.map_or(Ok(()), |after| {
-            tracee.set_registers(Registers { rsi, ..after })
-        });
+        let Some(mut after) = tracee.repeat(1, marked)? else {
+            return Ok(());
+        };
+        after.set_argument(1, second);
+        return after.write();
     }
-    match number {
-        libc::SYS_futex => marked.r10 = rsp + stub::Frame::TIME,
-        _ => marked.rdx = rsp + stub::Frame::TIME,
+
+    let deadline = if frame.number == libc::SYS_futex {
+        3
+    } else {
+        2
+    };
+    registers.set_argument(1, marked);
+    registers.set_argument(deadline, frame_at + Frame::TIME);
+    registers.set_stack_pointer(frame_at);
+    registers.go_to(CallSite {
+        number: frame.number,
+        instruction: stub_at + stub::entries().wait as u64,
+    });
+    registers.write()
+}
+
+/// Returns true if the stub has waited, and cannot return to the program by itself.
+pub(super) fn ends_frame(call: &Call) -> bool {
+    call.number == libc::SYS_timerfd_settime && call.arguments[0] as i64 == layout::END_FRAME
+}
+
+/// Sends a thread from the stub back to its program, with the registers that the stub has left in the frame.
+pub(super) fn end_frame(call: Call) -> io::Result<()> {
+    let frame_at = call.arguments[2];
+    let words = Memory::of(call.thread)?.words::<7>(frame_at)?;
+    let [arguments @ .., _, number, instruction] = words;
+
+    let Some((_tracee, mut registers)) = Tracee::catch(call)? else {
+        return Ok(());
+    };
+    for (index, value) in arguments.into_iter().enumerate() {
+        registers.set_argument(index, value);
     }
-    tracee.set_registers(Registers {
-        rip: stub_at + stub::wait() as u64,
-        rsp,
-        rax: number as u64,
-        // Otherwise the kernel would go back by one instruction, to repeat the cancelled call.
-        orig_rax: u64::MAX,
-        ..marked
-    })
+    registers.set_stack_pointer(frame_at + Frame::SIZE + RED_ZONE);
+    registers.go_to(CallSite {
+        number: number as libc::c_long,
+        instruction,
+    });
+    registers.write()
 }
 
 /// Returns a time in nanoseconds. `None` if it is invalid, means "never", or is 0, which disarms a timer.
@@ -169,7 +202,7 @@ fn find_stub(clock: &Clock, memory: &Memory) -> io::Result<u64> {
         Some(at) => at,
         None => {
             let page = memory.mapping(&format!("/memfd:{}", page::NAME))?;
-            let at = Some(page.start - page::SIZE as u64).filter(is_there);
+            let at = Some(page.start - LARGEST_PAGE as u64).filter(is_there);
             at.ok_or(io::ErrorKind::NotFound)?
         }
     };

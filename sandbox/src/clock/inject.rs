@@ -6,21 +6,20 @@
 
 use std::io;
 
-use super::{name, stub, vdso};
-use crate::clock::Clock;
-use crate::clock::page::{self, Kind};
+use super::calls::name;
+use super::page::{self, Kind};
+use super::{Clock, vdso};
+use crate::processor::code::{ALIGNMENT, LARGEST_PAGE, SYSTEM_CALL};
+use crate::processor::layout::{self, Jump};
+use crate::processor::{CallSite, Registers, stub};
 use crate::seccomp::{Call, Condition, MARK, Pattern};
 use crate::trace::Memory;
-use crate::trace::tracee::{Registers, Tracee};
+use crate::trace::tracee::Tracee;
 
 const EXECS: [libc::c_long; 2] = [libc::SYS_execve, libc::SYS_execveat];
 /// Neither kind of `exec` has a sixth argument. With this one the call asks the harness for the clock's page, which
 /// a process of another user could not open.
 const OPEN_PAGE: u64 = u64::from_le_bytes(*b"getclock");
-/// Machine code of the instruction `syscall`.
-const SYSCALL: [u8; 2] = [0x0f, 0x05];
-/// Code segment of 64-bit programs.
-const LONG_MODE: u64 = 0x33;
 
 pub(super) fn patterns() -> Vec<Pattern> {
     let pattern = |number| Pattern {
@@ -52,7 +51,7 @@ pub(super) fn follow(clock: &Clock, call: Call) {
         Ok(None) => {}
         Ok(Some((mut tracee, registers))) => {
             let installed = install(&mut tracee, &registers, number);
-            if let Err(error) = tracee.set_registers(registers).and(installed) {
+            if let Err(error) = registers.write().and(installed) {
                 miss(&name(tracee.id()), error);
             }
         }
@@ -70,40 +69,54 @@ fn execute(call: Call) -> io::Result<Option<(Tracee, Registers)>> {
     let Some((mut tracee, before)) = Tracee::catch(call)? else {
         return Ok(None);
     };
-    match tracee.repeat(Registers { r9: MARK, ..before })? {
-        Some(after) if after.rax == 0 => return Ok(Some((tracee, after))),
-        Some(after) => tracee.set_registers(Registers {
-            r9: before.r9,
-            ..after
-        })?,
-        None => {}
+    let Some(mut after) = tracee.repeat(5, MARK)? else {
+        return Ok(None);
+    };
+    if after.result() == Some(0) {
+        return Ok(Some((tracee, after)));
     }
-    Ok(None)
+
+    after.set_argument(5, before.argument(5));
+    after.write().map(|()| None)
 }
 
 fn install(tracee: &mut Tracee, registers: &Registers, exec: libc::c_long) -> io::Result<()> {
-    if registers.cs != LONG_MODE {
+    if !registers.is_64_bit() {
         return Err(io::Error::other("it is a 32-bit program"));
     }
     let memory = Memory::of(tracee.id())?;
-    let on_stack = address_on_stack(&memory, registers.rsp)?;
+    let on_stack = address_on_stack(&memory, registers.stack_pointer())?;
     let original = memory.mapping(" [vdso]")?;
     let image = memory.read(original.start, (original.end - original.start) as usize)?;
     let code = copy(&image, original.start, origins(tracee.id()))?;
-    let instruction = image.windows(2).position(|code| code == SYSCALL);
-    let instruction = instruction.ok_or_else(|| io::Error::other("the vDSO makes no call"))?;
-    let mut call =
-        |number, arguments| tracee.call(original.start + instruction as u64, number, arguments);
 
-    let (length, size) = (code.len() as u64, page::SIZE as u64);
+    let mut positions = (0..image.len()).step_by(ALIGNMENT);
+    let position = positions.find(|at| image[*at..].starts_with(SYSTEM_CALL));
+    let position = position.ok_or_else(|| io::Error::other("the vDSO makes no call"))?;
+    let instruction = original.start + position as u64;
+    let mut call = |number, arguments| {
+        tracee.call(
+            CallSite {
+                number,
+                instruction,
+            },
+            arguments,
+        )
+    };
+
+    // The vDSO fills whole pages, so the clock's page begins at a page of any size.
+    let length = (image.len() + LARGEST_PAGE) as u64;
+    let size = page::SIZE as u64;
     let writable = (libc::PROT_READ | libc::PROT_WRITE) as u64;
     let executable = (libc::PROT_READ | libc::PROT_EXEC) as u64;
     let private = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
     let shared = (libc::MAP_SHARED | libc::MAP_FIXED) as u64;
+
     let all = [0, length + size, writable, private, u64::MAX, 0];
     let base = call(libc::SYS_mmap, all)?;
     memory.write(base, &code)?;
     call(libc::SYS_mprotect, [base, length, executable, 0, 0, 0])?;
+
     let file = call(exec, [0, 0, 0, 0, 0, OPEN_PAGE])?;
     let page = [base + length, size, writable, shared, file, 0];
     let mapped = call(libc::SYS_mmap, page);
@@ -146,35 +159,57 @@ fn origins(process: i32) -> [i64; Kind::COUNT] {
     std::array::from_fn(|kind| its[kind] - own[kind])
 }
 
-/// Returns the vDSO with the stub's page behind it. Its functions jump to the stub or, through a table in that
-/// page, to the kernel's own ones.
+/// Returns the word at [`layout::SLOT_NUMBERS`].
+fn slot_numbers() -> u64 {
+    let slot = |id| Kind::of(id).map_or(layout::NO_SLOT, |kind| kind as u64);
+    (0..16).map(|id| slot(id) << (4 * id)).sum()
+}
+
+/// Returns the position of the function of the stub that replaces one of the vDSO. `None` if that one stays as it is.
+fn replacement(name: &str) -> Option<usize> {
+    match name {
+        "clock_gettime" => Some(stub::entries().clock_gettime),
+        "gettimeofday" => Some(stub::entries().gettimeofday),
+        "time" => stub::entries().time,
+        _ => None,
+    }
+}
+
+/// Returns the vDSO with the stub behind it. Its functions jump to the stub or, through the stub's table, to the
+/// kernel's own ones.
 fn copy(image: &[u8], original: u64, origins: [i64; Kind::COUNT]) -> io::Result<Vec<u8>> {
     let stub_at = image.len();
     let mut copy = [image, stub::code()].concat();
-    copy.resize(stub_at + page::SIZE, 0);
+    copy.resize(stub_at + layout::STUB_SIZE, 0);
     let mut put = |at: usize, bytes: &[u8]| copy[at..at + bytes.len()].copy_from_slice(bytes);
+
     let origins = origins.map(i64::to_le_bytes);
-    put(stub_at + stub::ORIGINS, origins.as_flattened());
+    put(stub_at + layout::ORIGINS, origins.as_flattened());
+    put(
+        stub_at + layout::SLOT_NUMBERS,
+        &slot_numbers().to_le_bytes(),
+    );
+
     let functions = vdso::functions(image)?;
     let ends = functions.keys().skip(1).chain([&stub_at]);
     for (index, ((&at, names), &end)) in functions.iter().zip(ends).enumerate() {
         let address = (original + at as u64).to_le_bytes();
-        if names.iter().any(|name| name == "__vdso_clock_gettime") {
-            put(stub_at + stub::TRUE_CLOCK, &address);
+        if names.iter().any(|name| name == "clock_gettime") {
+            put(stub_at + layout::TRUE_CLOCK, &address);
         }
-        let entry = stub_at + stub::TABLE + 8 * index;
-        let (opcode, target): (&[u8], _) = match names.iter().find_map(|n| stub::replacement(n)) {
-            Some(function) => (&[0xe9], stub_at + function),
-            None => (&[0xff, 0x25], entry),
+
+        let entry = stub_at + layout::TABLE + 8 * index;
+        let jump = match names.iter().find_map(|name| replacement(name)) {
+            Some(function) => Jump::To(stub_at + function),
+            None => Jump::Through(entry),
         };
-        // The distance of a jump counts from the end of its instruction.
-        let behind = at + opcode.len() + 4;
-        if behind > end.min(stub_at) || entry >= stub_at + page::SIZE {
+        let jump = stub::jump(at, jump);
+        if at + jump.len() > end.min(stub_at) || entry >= stub_at + layout::STUB_SIZE {
             return Err(io::Error::other("the vDSO has no room for a jump"));
         }
+
         put(entry, &address);
-        put(at, opcode);
-        put(behind - 4, &((target - behind) as u32).to_le_bytes());
+        put(at, &jump);
     }
     Ok(copy)
 }

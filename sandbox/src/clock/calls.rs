@@ -1,14 +1,9 @@
-//! The part of a private clock that knows the processor's registers and instructions.
-
-mod inject;
-mod stub;
-mod vdso;
-mod waits;
+//! Answers the system calls that a private clock intercepts.
 
 use std::io;
 use std::sync::Arc;
 
-use super::Clock;
+use super::{Clock, inject, waits};
 use crate::seccomp::{Call, Interceptor, Job, Pattern};
 
 impl Interceptor for Clock {
@@ -17,12 +12,13 @@ impl Interceptor for Clock {
     }
 
     fn answer(self: Arc<Self>, call: Call) -> Option<Job> {
-        let work = match inject::is_exec(&call) {
+        let work: fn(&Clock, Call) = match inject::is_exec(&call) {
             // The tracer of this call waits for the answer.
             true if inject::opens_page(&call) => {
                 return Some(Box::new(move || call.reply_with_file(self.page.file())));
             }
             true => inject::follow,
+            false if waits::ends_frame(&call) => |_: &Clock, call| drop(waits::end_frame(call)),
             false if waits::may_be_wrong(&self, &call) => convert,
             false => return None,
         };
@@ -45,6 +41,6 @@ fn convert(clock: &Clock, call: Call) {
     }
 }
 
-fn name(thread: i32) -> String {
+pub(super) fn name(thread: i32) -> String {
     crate::trace::name_of(nix::unistd::Pid::from_raw(thread))
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::io;
 
-/// Reads the functions that the vDSO offers: their positions in `image`, each with its names.
+/// Reads the functions that the vDSO offers: their positions in `image`, each with its names, such as `clock_gettime`.
 ///
-/// The format is that of the System V ABI for x86-64. Its table of names follows the table of symbols.
+/// The format is that of the System V ABI for 64 bits. Its table of names follows the table of symbols.
 ///
 /// # Errors
 /// The image is not as expected.
@@ -61,8 +61,12 @@ fn parse(image: &[u8]) -> Option<BTreeMap<usize, Vec<String>>> {
         let name = image.get(names + number(image, symbol, 4)? as usize..)?;
         let name = name.split(|byte| *byte == 0).next()?;
         let position = number(image, symbol + 8, 8)?.wrapping_add(bias) as usize;
-        let name = String::from_utf8_lossy(name).into_owned();
-        found.entry(position).or_default().push(name);
+        // Each processor has its own prefix; see vdso(7).
+        let name = String::from_utf8_lossy(name);
+        let name = name
+            .trim_start_matches("__vdso_")
+            .trim_start_matches("__kernel_");
+        found.entry(position).or_default().push(name.into());
     }
     (!found.is_empty()).then_some(found)
 }

@@ -1,65 +1,15 @@
 //! Functions that replace `clock_gettime`, `gettimeofday` and `time` in the copy of the vDSO, and one that waits.
 //!
 //! They are written in assembly, because they run in another program at another address. They may use only their
-//! own page, whose second half holds the data of one process, and the [`page`] behind it.
+//! own bytes, and the slots in the page behind them.
 // Assembly has no safe wrapper.
 #![allow(unsafe_code)]
 
 use std::arch::global_asm;
 use std::mem::offset_of;
 
-use crate::clock::page::{self, Kind, Slot};
-
-/// Position of the address of the kernel's `clock_gettime`.
-pub(super) const TRUE_CLOCK: usize = page::SIZE / 2;
-/// Position of a number for each kind of clock: by how much the process's time namespace is ahead of the harness's.
-pub(super) const ORIGINS: usize = TRUE_CLOCK + 8;
-/// Position of the addresses of all the kernel's functions.
-pub(super) const TABLE: usize = ORIGINS + 8 * Kind::COUNT;
-
-/// Bytes below the stack pointer that a function may use; see the System V ABI. A [`Frame`] lies below them.
-pub(super) const RED_ZONE: u64 = 128;
-
-/// Four bits for each of the first 16 clocks: its [`Kind`], or 15.
-const KINDS: u64 = {
-    let (mut kinds, mut id) = (0, 0);
-    while id < 16 {
-        kinds |= match Kind::of(id) {
-            Some(kind) => kind as u64,
-            None => 15,
-        } << (4 * id);
-        id += 1;
-    }
-    kinds
-};
-
-/// The top of the stack when a thread enters [`wait`].
-pub(super) struct Frame {
-    /// Registers as the program had them.
-    pub rsi: u64,
-    pub rdx: u64,
-    pub r10: u64,
-    /// Error number, or 0 for success, after which the thread repeats the program's own call.
-    pub repeats_after: Option<i32>,
-    pub number: libc::c_long,
-    /// Address behind the program's instruction `syscall`.
-    pub returns_to: u64,
-    /// The `timespec` or `itimerspec` for the kernel.
-    pub time: [u64; 4],
-}
-
-impl Frame {
-    pub(super) const TIME: u64 = 6 * 8;
-    pub(super) const SIZE: u64 = Frame::TIME + 4 * 8;
-
-    pub(super) fn words(&self) -> Vec<u64> {
-        // No call returns the negative of this.
-        let repeats_after = self.repeats_after.unwrap_or(i32::MAX) as u64;
-        let registers = [self.rsi, self.rdx, self.r10];
-        let call = [repeats_after, self.number as u64, self.returns_to];
-        [&registers[..], &call, &self.time].concat()
-    }
-}
+use super::code::LARGEST_PAGE;
+use crate::processor::layout::{self, Entries, Frame, Jump, Slot};
 
 global_asm!(
     r#"
@@ -77,10 +27,10 @@ ordeal_clock_gettime:
   cmp edi, 15
   ja 9f
   lea ecx, [4 * rdi]
-  movabs rax, {kinds}
+  mov rax, qword ptr [rip + ordeal_clock_start + {slot_numbers}]
   shr rax, cl
   and eax, 15
-  cmp eax, 15
+  cmp eax, {no_slot}
   je 9f
   push rbx
   push r12
@@ -208,6 +158,7 @@ ordeal_clock_time:
 .balign 16
 ordeal_clock_wait:
   syscall
+  pop rdi
   pop rsi
   pop rdx
   pop r10
@@ -227,10 +178,11 @@ ordeal_clock_wait:
 ordeal_clock_end:
 .text
 "#,
-    kinds = const KINDS,
-    true_clock = const TRUE_CLOCK,
-    origins = const ORIGINS,
-    page = const page::SIZE,
+    slot_numbers = const layout::SLOT_NUMBERS,
+    no_slot = const layout::NO_SLOT,
+    true_clock = const layout::TRUE_CLOCK,
+    origins = const layout::ORIGINS,
+    page = const LARGEST_PAGE,
     slot = const size_of::<Slot>(),
     sequence = const offset_of!(Slot, sequence),
     since = const offset_of!(Slot, since_ns),
@@ -241,7 +193,7 @@ ordeal_clock_end:
     gain_seen = const offset_of!(Slot, gain_seen_ns),
     coarse = const libc::CLOCK_MONOTONIC_COARSE,
     fine = const libc::CLOCK_MONOTONIC,
-    rest = const Frame::SIZE - Frame::TIME + RED_ZONE,
+    rest = const Frame::SIZE - Frame::TIME + 8 + layout::RED_ZONE,
 );
 
 unsafe extern "C" {
@@ -253,26 +205,31 @@ unsafe extern "C" {
     static ordeal_clock_end: u8;
 }
 
-/// Returns the code of all functions. It is shorter than half a page.
-pub(super) fn code() -> &'static [u8] {
+/// Returns the code of all functions.
+pub(crate) fn code() -> &'static [u8] {
     let (start, end) = (&raw const ordeal_clock_start, &raw const ordeal_clock_end);
     // SAFETY: both symbols belong to the same section, and its bytes never change.
     unsafe { std::slice::from_raw_parts(start, end.addr() - start.addr()) }
 }
 
-/// Returns the position in [`code`] of the function that replaces the one with this name. `None` if that one
-/// stays as it is.
-pub(super) fn replacement(name: &str) -> Option<usize> {
-    let function = match name.trim_start_matches("__vdso_") {
-        "clock_gettime" => &raw const ordeal_clock_gettime,
-        "gettimeofday" => &raw const ordeal_clock_gettimeofday,
-        "time" => &raw const ordeal_clock_time,
-        _ => return None,
-    };
-    Some(function.addr() - (&raw const ordeal_clock_start).addr())
+pub(crate) fn entries() -> Entries {
+    let position = |function: *const u8| function.addr() - code().as_ptr().addr();
+    Entries {
+        clock_gettime: position(&raw const ordeal_clock_gettime),
+        gettimeofday: position(&raw const ordeal_clock_gettimeofday),
+        time: Some(position(&raw const ordeal_clock_time)),
+        wait: position(&raw const ordeal_clock_wait),
+    }
 }
 
-/// Returns the position in [`code`] of the instructions that make a system call as a [`Frame`] describes it.
-pub(super) fn wait() -> usize {
-    (&raw const ordeal_clock_wait).addr() - (&raw const ordeal_clock_start).addr()
+/// Returns the instruction for a jump from an earlier position.
+pub(crate) fn jump(from: usize, jump: Jump) -> Vec<u8> {
+    let (opcode, target): (&[u8], _) = match jump {
+        Jump::To(target) => (&[0xe9], target),
+        Jump::Through(target) => (&[0xff, 0x25], target),
+    };
+
+    // The distance counts from the end of the instruction.
+    let distance = target.wrapping_sub(from + opcode.len() + 4) as u32;
+    [opcode, &distance.to_le_bytes()].concat()
 }

@@ -1,0 +1,52 @@
+//! Instructions and system calls of aarch64.
+
+/// The processor's number in ELF files and in seccomp's data.
+pub(crate) const MACHINE: u16 = libc::EM_AARCH64;
+/// Each instruction begins at a multiple of this.
+pub(crate) const ALIGNMENT: usize = 4;
+/// Bytes of the largest page that a kernel may use for ordinary memory. Others use 4 or 16 KiB.
+pub(crate) const LARGEST_PAGE: usize = 64 << 10;
+
+/// The instruction `svc #0`.
+pub(crate) const SYSTEM_CALL: &[u8] = &0xd400_0001_u32.to_le_bytes();
+
+/// The instruction `brk #0`.
+pub(crate) const BREAKPOINT: &[u8] = &0xd420_0000_u32.to_le_bytes();
+/// The same, as an assembler takes it.
+#[cfg(test)]
+pub(crate) const BREAKPOINT_MNEMONIC: &str = "brk #0";
+/// `si_code` of the signal of a breakpoint.
+pub(crate) const BREAKPOINT_CODE: i32 = libc::TRAP_BRKPT;
+/// Bytes by which a thread has passed a breakpoint when it gets that signal.
+pub(crate) const PAST_BREAKPOINT: u64 = 0;
+
+/// Calls on paths that newer processors, such as this one, have only in their forms with `at`.
+pub(crate) const OLD_FILE_CALLS: &[(libc::c_long, &str)] = &[];
+
+/// Bytes of the longest instruction that calls.
+pub(crate) const LONGEST_CALL: usize = 4;
+
+/// Returns true if some code ends with a call, as the code before each true return address does.
+pub(crate) fn ends_with_call(code: &[u8]) -> bool {
+    last_instruction(code).is_some_and(|instruction| {
+        let is_bl = instruction & 0xfc00_0000 == 0x9400_0000;
+        // This includes the forms that check a signature, such as `blraa`.
+        let is_blr = instruction & 0xfeff_f000 == 0xd63f_0000;
+        is_bl || is_blr
+    })
+}
+
+/// The bytes with which Go's linker fills the gaps between functions.
+pub(crate) const GO_PADDING: &[u8] = &[0; 4];
+
+/// Returns true if this instruction is likely the last one before a function of Go. Every fourth function leaves no gap.
+pub(crate) fn precedes_go_function(instruction: &[u8]) -> bool {
+    const RET: u32 = 0xd65f_03c0;
+    let is_branch = |last: u32| last == RET || last & 0xfc00_0000 == 0x1400_0000;
+
+    instruction == GO_PADDING || last_instruction(instruction).is_some_and(is_branch)
+}
+
+fn last_instruction(code: &[u8]) -> Option<u32> {
+    code.last_chunk().copied().map(u32::from_le_bytes)
+}
