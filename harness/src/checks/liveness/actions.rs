@@ -38,12 +38,19 @@ pub(super) fn failures(evidence: &Evidence<'_>) -> Vec<Found> {
     }
 
     let mut found = Vec::new();
-    for tries in by_name.values() {
+    for tries in by_name.values().filter(|tries| shows_effects(tries)) {
         let streaks = tries.split(|tried| tried.problem.is_none());
         let long = streaks.filter(|streak| streak.len() >= FEWEST);
         found.extend(long.map(|streak| describe(evidence, streak, tries)));
     }
     found
+}
+
+/// Returns false if the probe of an action may be wrong, because it has never shown an effect. A handover needs no probe.
+fn shows_effects(tries: &[Try<'_>]) -> bool {
+    tries
+        .iter()
+        .any(|tried| tried.run.successor.is_some() || tried.problem.is_none())
 }
 
 /// Returns `None` if the action had no fair chance, or if its failure says nothing about the database.

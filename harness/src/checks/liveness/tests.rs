@@ -455,7 +455,7 @@ fn a_node_must_catch_up_but_may_be_slow() {
 
 #[test]
 fn an_action_must_not_fail_again_and_again() {
-    let with_tries = |have_worked: &[bool]| {
+    let tries_of = |successor: Option<&str>, have_worked: &[bool]| {
         let mut story = Story::calm();
         story
             .others
@@ -466,7 +466,7 @@ fn an_action_must_not_fail_again_and_again() {
                     duration_ns: 10 * TENTH,
                     name: "switchover".into(),
                     node: "n1".into(),
-                    successor: Some("n2".into()),
+                    successor: successor.map(String::from),
                     outcome: if *has_worked {
                         ActionOutcome::Worked
                     } else {
@@ -477,6 +477,12 @@ fn an_action_must_not_fail_again_and_again() {
         story
     };
 
+    // A probe that never changes may be a mistake in the system file.
+    tries_of(None, &[false; 4]).expect("");
+    tries_of(None, &[true, false, false, false]).expect("XX: the action switchover did not do");
+
+    let with_tries = |have_worked| tries_of(Some("n2"), have_worked);
+    with_tries(&[false; 3]).expect("XX: the action switchover did not do");
     with_tries(&[false, false, true, false, false]).expect("");
     with_tries(&[true, false, false, false]).expect(
         "XX: the action switchover did not do what it says 3 times in a row from 9.0 s to 20.0 s, and worked in 1 of 4 tries",
