@@ -22,6 +22,7 @@ const LAYERS: &[Layers] = &[
         order: &[
             "util",
             "descriptors",
+            "processor",
             "isolation",
             "shim",
             "links",

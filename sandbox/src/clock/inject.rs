@@ -6,9 +6,10 @@
 
 use std::io;
 
+use super::Clock;
 use super::calls::name;
 use super::page::{self, Kind};
-use super::{Clock, vdso};
+use super::vdso::Vdso;
 use crate::processor::code::{ALIGNMENT, LARGEST_PAGE, SYSTEM_CALL};
 use crate::processor::layout::{self, Jump};
 use crate::processor::{CallSite, Registers, stub};
@@ -190,7 +191,12 @@ fn copy(image: &[u8], original: u64, origins: [i64; Kind::COUNT]) -> io::Result<
         &slot_numbers().to_le_bytes(),
     );
 
-    let functions = vdso::functions(image)?;
+    let vdso = Vdso::of(image)?;
+    for (at, bytes) in vdso.one_bucket()? {
+        put(at, &bytes);
+    }
+
+    let functions = vdso.functions()?;
     let ends = functions.keys().skip(1).chain([&stub_at]);
     for (index, ((&at, names), &end)) in functions.iter().zip(ends).enumerate() {
         let address = (original + at as u64).to_le_bytes();

@@ -168,12 +168,13 @@ pub(super) fn ends_frame(call: &Call) -> bool {
 /// Sends a thread from the stub back to its program, with the registers that the stub has left in the frame.
 pub(super) fn end_frame(call: Call) -> io::Result<()> {
     let frame_at = call.arguments[2];
-    let words = Memory::of(call.thread)?.words::<7>(frame_at)?;
-    let [arguments @ .., _, number, instruction] = words;
-
+    let memory = Memory::of(call.thread)?;
     let Some((_tracee, mut registers)) = Tracee::catch(call)? else {
         return Ok(());
     };
+
+    // Until it was caught, a signal could take the thread to a later wait with a frame at the same address.
+    let [arguments @ .., _, number, instruction] = memory.words::<7>(frame_at)?;
     for (index, value) in arguments.into_iter().enumerate() {
         registers.set_argument(index, value);
     }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use object::{Object as _, ObjectSection as _, ReadCache};
 
 use super::{address, runtimes};
-use crate::processor::code::{ALIGNMENT, BREAKPOINT};
+use crate::processor::code::{ALIGNMENT, begins_with_breakpoint};
 use crate::symbols::{self, Elf, go};
 use crate::util::sync::lock;
 
@@ -97,7 +97,7 @@ fn read(file: File, file_name: &str) -> Option<Vec<Function>> {
             Some(Err(name)) => name.into(),
             None => address::name(file_name, *at),
         };
-        (!head.starts_with(BREAKPOINT) && !is_left_out(&symbol)).then(|| Function {
+        (!begins_with_breakpoint(&head) && !is_left_out(&symbol)).then(|| Function {
             offset: text_offset + within,
             head,
             is_own: true,

@@ -357,6 +357,35 @@ fn a_sleep_goes_on_through_failpoints_and_never_begins_again() {
     });
 }
 
+/// The tracer restores the action for SIGTRAP with the instruction at which the program sleeps. That is in guarded code.
+#[cfg(target_arch = "aarch64")]
+#[test]
+fn a_breakpoint_behind_an_indirect_call_harms_no_guarded_code() {
+    let host = compiled(
+        "",
+        r#"#include <string.h>
+        #include <sys/auxv.h>
+        #include <sys/mman.h>
+        void on_trap(int signal) {}
+        void flush_page(void) { count("first"); }
+        int main(void) {
+            /* bti c; mov x8, #101 (nanosleep); svc #0; ret */
+            unsigned code[] = { 0xd503245f, 0xd2800ca8, 0xd4000001, 0xd65f03c0 };
+            void *page = memcpy(mmap(0, 16, PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0), code, 16);
+            mprotect(page, 16, PROT_READ | PROT_EXEC | (getauxval(AT_HWCAP2) & HWCAP2_BTI ? PROT_BTI : 0));
+            sigset_t mask; sigfillset(&mask); signal(SIGTRAP, on_trap); sigprocmask(SIG_BLOCK, &mask, 0);
+            void (*volatile flush)(void) = flush_page, (*volatile doze)(long *, long *) = page;
+            for (;; flush()) doze((long[]){ 0, 200000000 }, 0);
+        }"#,
+    );
+
+    for _ in 0..3 {
+        let (failpoint, _) = host.hold("flush_page");
+        host.until(|| failpoint.end());
+        host.counts_on("first");
+    }
+}
+
 #[test]
 fn process_1_can_crash_while_a_thread_is_held() {
     let probe = Command::new("unshare").args(["-Urpf", "true"]).output();

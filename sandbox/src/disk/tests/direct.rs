@@ -18,6 +18,15 @@ fn open(path: &Path, flags: i32) -> File {
         .unwrap()
 }
 
+/// Before Linux 6.6, a disk cannot bypass `fuse_cache_write_iter`, whose sync looks like the program's own.
+fn syncs_after_direct_write() -> bool {
+    let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
+    let numbers = release
+        .split(['.', '-'])
+        .map_while(|part| part.parse::<u32>().ok());
+    numbers.take(2).lt([6, 6])
+}
+
 #[test]
 fn a_synchronous_write_makes_only_its_own_pages_durable() {
     let Some((directory, disk)) = mounted() else {
@@ -35,7 +44,14 @@ fn a_synchronous_write_makes_only_its_own_pages_durable() {
             }
             drop(header);
             disk.lose_power(Loss::All, 1).unwrap();
-            assert_eq!(&fs::read(&path).unwrap()[4095..4097], expected, "{flags:o}");
+
+            let exact = if flags & libc::O_DIRECT != 0 && syncs_after_direct_write() {
+                1
+            } else {
+                2
+            };
+            let left = fs::read(&path).unwrap();
+            assert_eq!(left[4095..][..exact], expected[..exact], "{flags:o}");
         }
     }
 }

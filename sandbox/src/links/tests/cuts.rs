@@ -89,14 +89,20 @@ async fn new_connections_into_a_cut_are_accepted_and_swallowed() {
 #[tokio::test]
 async fn a_death_behind_a_cut_is_not_heard_of_before_the_heal() {
     let bench = Bench::new().await;
-    let Ends { client, mut server } = bench.connect().await;
+    let Ends {
+        mut client,
+        mut server,
+    } = bench.connect().await;
     let mut marker = bench.connect().await;
     bench.links.set(1, 2, Rule::Drop);
+    // The fork of another test may keep the socket open for a moment.
+    client.shutdown().await.unwrap();
     drop(client);
-    // Once the proxy has dropped the marker, it has also dropped the earlier end of the other
-    // connection.
-    marker.say(b"marker").await;
-    bench.until(|c| c.dropped.bytes == 6).await;
+    // The proxy may learn of that end together with the first marker, but has dropped it before the second one.
+    for bytes in [6, 12] {
+        marker.say(b"marker").await;
+        bench.until(|c| c.dropped.bytes == bytes).await;
+    }
     tokio::task::yield_now().await;
     assert!(is_silent(&server));
     bench.links.set(1, 2, Rule::Pass);

@@ -20,6 +20,12 @@ pub(crate) const BREAKPOINT_CODE: i32 = libc::TRAP_BRKPT;
 /// Bytes by which a thread has passed a breakpoint when it gets that signal.
 pub(crate) const PAST_BREAKPOINT: u64 = 0;
 
+/// Returns true if some code begins with a breakpoint of its own. Compilers use `brk` with other numbers to crash.
+pub(crate) fn begins_with_breakpoint(code: &[u8]) -> bool {
+    let first = code.first_chunk().copied().map(u32::from_le_bytes);
+    first.is_some_and(|instruction| instruction & 0xffe0_001f == 0xd420_0000)
+}
+
 /// Calls on paths that newer processors, such as this one, have only in their forms with `at`.
 pub(crate) const OLD_FILE_CALLS: &[(libc::c_long, &str)] = &[];
 

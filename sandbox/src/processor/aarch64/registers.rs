@@ -31,7 +31,11 @@ const ERESTART_RESTARTBLOCK: i32 = 516;
 const NUMBER: usize = 8;
 const STACK_POINTER: usize = 31;
 const COUNTER: usize = 32;
+const FLAGS: usize = 33;
 const WORDS: usize = 34;
+
+/// Flags that say that the last instruction was an indirect branch. In guarded code, the next one must then be `bti`.
+const BRANCH_TYPE: u64 = 0b11 << 10;
 
 const NO_CALL: i32 = -1;
 
@@ -44,7 +48,7 @@ pub(crate) struct Registers {
     length: usize,
     /// The call that the kernel is working on.
     in_call: i32,
-    /// True at a stop at the end of that call.
+    /// True at a stop at the end of a call.
     has_result: bool,
 }
 
@@ -94,7 +98,7 @@ impl Registers {
             raw,
             length,
             in_call,
-            has_result: in_call != NO_CALL && is_at_end_of_call(thread)?,
+            has_result: is_at_end_of_call(thread)?,
         })
     }
 
@@ -134,6 +138,10 @@ impl Registers {
     pub(crate) fn call(&self) -> Option<CallSite> {
         if self.in_call != NO_CALL {
             return Some(CallSite::before(self.counter(), self.in_call.into()));
+        }
+        // This is the end of `rt_sigreturn`, and the registers are those from before the signal.
+        if self.has_result {
+            return None;
         }
 
         let next = self.next_call();
@@ -197,6 +205,7 @@ impl Registers {
     pub(crate) fn go_to(&mut self, call: CallSite) {
         self.raw[COUNTER] = call.instruction;
         self.raw[NUMBER] = call.number as u64;
+        self.raw[FLAGS] &= !BRANCH_TYPE;
         // Otherwise the kernel could take the first argument for a result that asks it to repeat a call.
         self.in_call = NO_CALL;
         self.has_result = false;
@@ -205,7 +214,7 @@ impl Registers {
     /// Returns registers with which the thread goes on as it would now, after it has made another call. The kernel could
     /// then no longer repeat an interrupted call, because it has lost the first argument.
     pub(crate) fn for_later(mut self) -> Registers {
-        let error = self.result().filter(|_| self.has_result);
+        let error = self.result().filter(|_| self.in_call != NO_CALL);
         let number = match error.and_then(|error| i32::try_from(error.wrapping_neg()).ok()) {
             Some(ERESTARTSYS | ERESTARTNOINTR | ERESTARTNOHAND) => self.in_call.into(),
             Some(ERESTART_RESTARTBLOCK) => libc::SYS_restart_syscall,

@@ -20,6 +20,11 @@ pub(crate) const BREAKPOINT_CODE: i32 = libc::SI_KERNEL;
 /// Bytes by which a thread has passed a breakpoint when it gets that signal.
 pub(crate) const PAST_BREAKPOINT: u64 = 1;
 
+/// Returns true if some code begins with a breakpoint of its own.
+pub(crate) fn begins_with_breakpoint(code: &[u8]) -> bool {
+    code.starts_with(BREAKPOINT)
+}
+
 /// Calls on paths that newer processors have only in their forms with `at`.
 pub(crate) const OLD_FILE_CALLS: &[(libc::c_long, &str)] = &[
     (libc::SYS_open, "open"),
