@@ -1,5 +1,4 @@
 //! Tests of clock faults on a database that a system file starts through scripts.
-#![cfg(target_arch = "x86_64")]
 
 use std::fs;
 use std::path::Path;

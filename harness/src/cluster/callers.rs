@@ -27,7 +27,7 @@ pub(super) fn take(stacks: &Stacks, thread: u32, obstacle: &Arc<OnceLock<Missing
             let frames = stack.frames.iter().take(MOST_FRAMES);
             slot.get_or_init(|| frames.map(stack_frame).collect());
         }
-        Err(missing @ (Missing::Refused | Missing::Unsupported)) => {
+        Err(missing @ Missing::Refused) => {
             obstacle.get_or_init(|| missing);
         }
         Err(_) => {}

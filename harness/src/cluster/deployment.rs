@@ -396,9 +396,9 @@ impl fmt::Display for Capability {
             Capability::Membership => "changes of voters",
             Capability::Preload => "library in node",
             Capability::Checksums => "files of node",
-            Capability::Clocks => "x86-64, seccomp, ptrace",
+            Capability::Clocks => "seccomp, ptrace",
             Capability::Files => "library in node, or /dev/fuse",
-            Capability::Tracing => "x86-64, ptrace",
+            Capability::Tracing => "ptrace",
             Capability::Requests => "an HTTP port",
             Capability::Disk => "/dev/fuse",
         })

@@ -6,6 +6,7 @@ pub mod free_space;
 pub mod host_info;
 pub mod memory;
 pub mod orphans;
+pub mod processor;
 pub mod program_files;
 pub mod scheduling_gaps;
 pub mod sparse_files;

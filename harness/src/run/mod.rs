@@ -51,6 +51,7 @@ use crate::network::addresses::{NodeId, RunAddresses};
 use crate::os::free_space;
 use crate::os::host_info;
 use crate::os::orphans;
+use crate::os::processor;
 use crate::os::sparse_files;
 use crate::os::temporary::TemporaryDirectories;
 use crate::run::build_watch::BuildWatch;
@@ -167,6 +168,12 @@ pub fn check_installed(options: &RunOptions) -> Result<Arc<dyn databases::Databa
     if let Some(problem) = database.missing().filter(|_| options.binary.is_none()) {
         return Err(Error::new(exit::MISSING, problem));
     }
+
+    let program = options.binary.clone().or(database.executable().path);
+    for program in program.iter().chain(&plan.target.upgrade_to) {
+        processor::check_program(program)?;
+    }
+
     images::fetch(options, &*database)?;
     Ok(database)
 }

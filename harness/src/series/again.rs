@@ -30,6 +30,8 @@ pub enum Misfit {
     Program(String),
     /// A fault cannot act, for this reason.
     Fault(String),
+    /// A failpoint has an address of another processor. The text says what to do.
+    Processor(String),
 }
 
 /// Prints a clause that can follow "because".
@@ -43,7 +45,7 @@ impl fmt::Display for Misfit {
             Misfit::Setting(name) => write!(f, "the system has no setting {name}"),
             Misfit::Template(name) => write!(f, "the system has no template {name}"),
             Misfit::Program(name) => write!(f, "the nodes have no program {name}"),
-            Misfit::Fault(reason) => f.write_str(reason),
+            Misfit::Fault(reason) | Misfit::Processor(reason) => f.write_str(reason),
         }
     }
 }
@@ -167,6 +169,10 @@ fn check_faults(plan: &Plan, system: &dyn Database, sandbox: Wanted) -> Result<(
                 unsupported.what, unsupported.reason
             )));
         }
+    }
+
+    if let Some(problem) = faults::foreign_address(&plan.stimulus) {
+        return Err(Misfit::Processor(problem));
     }
 
     let known = &system.capabilities().programs;

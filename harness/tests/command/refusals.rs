@@ -266,6 +266,39 @@ fn a_missing_or_unexecutable_binary_is_code_66() {
 }
 
 #[test]
+fn a_program_or_an_address_of_another_processor_is_code_69() {
+    // The numbers are those of ELF.
+    let (machine, address) = match std::env::consts::ARCH {
+        "x86_64" => (183_u16, "db@aarch64"),
+        _ => (62, "db"),
+    };
+
+    let failpoint = format!(r"failpoint:function=^{address}\+0x1a2b$");
+    refused(
+        &["--nemesis", &failpoint],
+        69,
+        &["+0x1a2b is an address in a program for"],
+    );
+
+    // No emulator accepts so short a header.
+    let folder = tempfile::tempdir().expect("a folder");
+    let program = folder.path().join("db");
+    fs::write(
+        &program,
+        [&b"\x7fELF"[..], &[0; 14], &machine.to_le_bytes()].concat(),
+    )
+    .expect("writable");
+    let runs = std::os::unix::fs::PermissionsExt::from_mode(0o755);
+    fs::set_permissions(&program, runs).expect("our own file");
+    let program = program.to_str().expect("a readable path");
+    refused(
+        &["--binary", program],
+        69,
+        &["is a program for", "use a build for"],
+    );
+}
+
+#[test]
 fn results_that_cannot_be_written_are_code_73() {
     refused(&["--out", "/proc/results"], 73, &["/proc/results", "--out"]);
 }

@@ -273,6 +273,7 @@ fn programs_of_a_run_begin_with_its_environment() {
         "databases/file/images.rs",
         "databases/file/mod.rs",
         "databases/server_user.rs",
+        "os/processor.rs",
         "recall/published.rs",
         "scheduler/process.rs",
     ];

@@ -311,19 +311,13 @@ impl Diagnosis<'_> {
 
 /// Stands for a process whose crash nothing could trace.
 fn untraced(node: NodeId) -> Process {
-    let missing = if cfg!(target_arch = "x86_64") {
-        Missing::Refused
-    } else {
-        Missing::Unsupported
-    };
-
     Process {
         id: 0,
         title: node.to_string(),
         threads: vec![Thread {
             name: String::new(),
             sleeps_in: None,
-            stack: Err(missing),
+            stack: Err(Missing::Refused),
         }],
     }
 }

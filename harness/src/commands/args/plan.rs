@@ -45,6 +45,10 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
     for name in &stimulus.nemesis {
         check_fault(name, args, system, links, sandbox)?;
     }
+    if let Some(problem) = faults::foreign_address(&stimulus) {
+        let text = format!("the failpoint cannot act here, because {problem}");
+        return Err(Error::new(exit::UNAVAILABLE, text));
+    }
     check_settings(&stimulus, args, system, &view)?;
 
     Ok(Plan {

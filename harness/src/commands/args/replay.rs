@@ -71,14 +71,16 @@ pub(super) fn plan(
 }
 
 fn refusal(directory: &Path, misfit: Misfit) -> Error {
-    if let Misfit::System(error) = misfit {
-        return error;
-    }
-
-    let text = format!(
-        "the plan of {} no longer fits, because {misfit}: use the system file that it was made with",
-        directory.display()
-    );
+    let directory = directory.display();
+    let text = match misfit {
+        Misfit::System(error) => return error,
+        Misfit::Processor(problem) => {
+            format!("the failpoint of {directory} cannot act here, because {problem}")
+        }
+        _ => format!(
+            "the plan of {directory} no longer fits, because {misfit}: use the system file that it was made with"
+        ),
+    };
     Error::new(exit::UNAVAILABLE, text)
 }
 

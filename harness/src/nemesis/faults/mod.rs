@@ -69,7 +69,7 @@ pub use crate::store::plan::FaultSpec;
 pub use clock_skew::CLOCK_SKEW;
 pub use crash_point::CRASH_POINT;
 pub use disk_full::DISK_FULL;
-pub use failpoint::FAILPOINT;
+pub use failpoint::{FAILPOINT, foreign_address};
 pub use handover::HANDOVER;
 pub use healthy_core::HEALTHY_CORE;
 pub use injector::Active;

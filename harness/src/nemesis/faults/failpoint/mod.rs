@@ -13,6 +13,7 @@ use super::kill::POWER_LOSS;
 use super::prelude::*;
 use super::{KILL, PARTITION, PAUSE};
 use crate::cluster::actions;
+use crate::store::plan::Stimulus;
 use crate::util::closest::no_such;
 use crate::util::pattern::Pattern;
 use play::Play;
@@ -30,7 +31,7 @@ pub const FAILPOINT: Fault = Fault {
     needs: Capability::Tracing,
     settings: &[
         TARGETS,
-        Setting::new("function", Kind::Pattern, "").about("a part of the function's name"),
+        FUNCTION,
         Setting::new("then", Kind::Words(Then::WORDS), "").about("what follows the hold"),
         Setting::new("hold", Kind::Time, "").about("how long the thread waits"),
         Setting::new("phase", Kind::Words(Phase::WORDS), "").about("what the fault provokes first"),
@@ -42,6 +43,9 @@ pub const FAILPOINT: Fault = Fault {
     admits,
     ..Fault::of::<Failpoint>()
 };
+
+const FUNCTION: Setting =
+    Setting::new("function", Kind::Pattern, "").about("a part of the function's name");
 
 /// Longest drawn hold before a crash, in milliseconds. With more time, background work makes up for the held thread.
 const BEFORE_CRASH_MS: f64 = 150.0;
@@ -156,6 +160,22 @@ fn admits(settings: &Settings, view: &View) -> Result<(), String> {
     })
 }
 
+/// Returns a sentence if a failpoint waits at an address in a program for another processor.
+pub fn foreign_address(stimulus: &Stimulus) -> Option<String> {
+    let scheduled = stimulus.schedule.iter();
+    let specs = stimulus
+        .specs
+        .iter()
+        .chain(scheduled.clone().map(|fault| &fault.spec));
+    let asked = specs.filter_map(|spec| spec.text(FUNCTION.name));
+    let recorded =
+        scheduled.filter_map(|fault| fault.drawn.as_ref()?.parameters[FUNCTION.name].as_str());
+
+    asked
+        .chain(recorded)
+        .find_map(sandbox::failpoint::address::problem)
+}
+
 impl Point {
     fn draw(view: &View, settings: &Settings, rng: &mut StdRng) -> Point {
         let is_promised = |name: &str| !view.promises.void_under.iter().any(|void| void == name);
@@ -172,7 +192,7 @@ impl Point {
             (Then::Partition, weight(2, &PARTITION, view.nodes.len() > 1)),
         ];
         let then = settings.word("then").unwrap_or(weighted(&thens, rng));
-        let (function, mut actions) = (settings.pattern("function"), plain_actions(view));
+        let (function, mut actions) = (settings.pattern(FUNCTION.name), plain_actions(view));
         actions.retain(|name| is_promised(name));
         let phases = [
             (Phase::Load, 8),
