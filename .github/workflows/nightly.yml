@@ -1,5 +1,5 @@
 # What takes too long for CI: a campaign of all faults on three machines, a campaign on each shipped system, the
-# measurements of recall, the long checks, a build for aarch64, and an installation as a user does it.
+# measurements of recall, the long checks, the quick tests on Arm, and an installation as a user does it.
 name: Nightly
 
 on:
@@ -158,7 +158,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [rustdoc, full-size, checkers, disks, faults, verdicts, planted-bugs, scenarios, liveness, recall, drivers, registry, shipped, browser, tour, archive, other-tests]
+        part: [rustdoc, full-size, checkers, disks, faults, verdicts, planted-bugs, scenarios, liveness, recall, drivers, registry, shipped, browser, tour, archive, aarch64, other-tests]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
@@ -174,15 +174,17 @@ jobs:
       - run: .ci/prepare-container
       - run: .ci/nightly ${{ matrix.part }}
 
-  aarch64:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
+  # The part `aarch64` above only emulates this processor.
+  arm:
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 60
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init --volume /tmp
     steps:
       - uses: actions/checkout@v7
-      - uses: mamba-org/setup-micromamba@v3
-        with:
-          init-shell: none
-      - run: scripts/check-aarch64
+      - run: .ci/prepare-container
+      - run: .ci/run tests
 
   install:
     runs-on: ubuntu-24.04

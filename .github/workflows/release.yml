@@ -1,4 +1,4 @@
-# Publishes the archive for machines without Rust, once it has run in a clean container.
+# Publishes an archive for each processor, for machines without Rust, once it has run in a clean container.
 name: Release
 
 on:
@@ -10,7 +10,12 @@ permissions:
 
 jobs:
   archive:
-    runs-on: ubuntu-24.04
+    strategy:
+      matrix:
+        include:
+          - { processor: x86_64, runner: ubuntu-24.04 }
+          - { processor: aarch64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     # The programs need a C library at least as new as that of their build, and Debian's is older than the runner's.
     container:
@@ -22,7 +27,7 @@ jobs:
       - run: .ci/nightly archive
       - uses: actions/upload-artifact@v7
         with:
-          name: archive
+          name: archive-${{ matrix.processor }}
           path: target/release-archive
           if-no-files-found: error
 
@@ -36,7 +41,8 @@ jobs:
     steps:
       - uses: actions/download-artifact@v8
         with:
-          name: archive
+          pattern: archive-*
+          merge-multiple: true
       - run: sha256sum --check ./*.sha256
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes ./*.tar.gz ./*.sha256
         env:
