@@ -47,7 +47,7 @@ pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<RunVer
             finding.id
         ),
         None => format!(
-            "{} has no rate, so valid repeats cannot show that it is gone: `ordeal shrink` measures one",
+            "{} has never failed in a repeat, so valid repeats cannot show that it is gone: `ordeal shrink` measures how often it fails",
             finding.id
         ),
     });

@@ -198,7 +198,8 @@ impl Finding {
 
     /// Says which words of its key are data. `None` unless repeats have shown that.
     pub fn variation(&self) -> Option<String> {
-        let sentence = "Its repeats differ in the words that … stands for, so these are data.";
+        let sentence =
+            "The words at … differ from repeat to repeat, so they make no other finding.";
         self.varying.as_ref().map(|_| sentence.into())
     }
 

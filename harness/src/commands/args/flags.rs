@@ -106,7 +106,7 @@ pub struct RunArgs {
     /// 8s for node].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(1.0, 86_400.0), hide_short_help = true, help_heading = FAULTS)]
     pub episode: Option<Duration>,
-    /// Number of episodes of --nemesis swarm at the same time [default: as many as the machine carries].
+    /// Number of episodes of --nemesis swarm at the same time [default: as many as CPU and memory allow].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u16>(1, 64), hide_short_help = true, help_heading = FAULTS)]
     pub jobs: Option<u16>,
     /// Inject the faults listed in this TOML file at their times instead of random ones, or those of a schedule that
@@ -264,7 +264,7 @@ pub struct CampaignArgs {
     /// Time limit of the whole command, such as 90m or 2h [default: as in the file; if it has none, there is no limit].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(BUDGET[0], BUDGET[1]))]
     pub budget: Option<Duration>,
-    /// Number of runs at the same time [default: as many as the machine carries].
+    /// Number of runs at the same time [default: as many as CPU and memory allow].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u16>(1, 64))]
     pub jobs: Option<u16>,
     /// Do only a part of the runs, such as 2/3 for the second of three machines (`ordeal merge` joins them).
@@ -401,7 +401,7 @@ pub struct RecallArgs {
     /// Number of tries for each bug.
     #[arg(long, default_value = "5", value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 1000))]
     pub tries: u32,
-    /// Number of episodes of a try at the same time [default: as many as the machine carries].
+    /// Number of episodes of a try at the same time [default: as many as CPU and memory allow].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u16>(1, 64))]
     pub jobs: Option<u16>,
     /// Directory for the table and the runs that found something.

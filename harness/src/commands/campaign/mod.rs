@@ -176,7 +176,7 @@ fn conclude(
             .filter_map(|combination| combination.draws.options.swarm.as_ref()),
     );
     if stopped.is_some() {
-        stdout::complain("the same command does the rest");
+        stdout::complain("run the same command again to resume");
     }
 
     let verdict = publish(
@@ -356,7 +356,7 @@ fn announce(campaign: &Campaign<'_>, planned: Option<usize>) {
         .filter(|(_, tried)| !tried.is_empty())
     {
         stdout::complain(&format!(
-            "{system}: the journal has tried {} with a fault, {} and {}; the untried come first",
+            "{system}: earlier runs have tried {} of a fault with another fault or a setting, {} and {}; the untried come first",
             counted(tried.combinations.len(), "pair"),
             counted(tried.functions.len(), "function"),
             counted(tried.disk_steps.len(), "disk step")

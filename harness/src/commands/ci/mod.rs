@@ -13,7 +13,7 @@ use crate::run::options::RunOptions;
 use crate::series::record;
 use crate::store::assertions::Reach;
 use crate::store::failures::Known;
-use crate::store::record::Record;
+use crate::store::record::{Record, Standing};
 use crate::store::{cannot_write, load, write_whole};
 use crate::util::exit::{Error, RunVerdict};
 use crate::util::stdout::complain;
@@ -261,17 +261,17 @@ impl<'a> Ci<'a> {
     }
 }
 
-/// Says why no tolerance lets a job pass. `None` if `--unknown-is ok` would.
+/// Says why a job is unknown. `None` if its only run has said that.
 fn why_unknown(summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> Option<String> {
     if let Some(gap) = summary.missing_check() {
         Some(gap.to_string())
     } else if let Some(undecided) = &summary.undecided {
         Some(undecided.to_string())
     } else if !ending.is_complete || summary.runs.is_empty() {
-        Some("runs with a verdict are missing".into())
+        Some("it stopped early, or no run finished".into())
     } else if let Some(system) = summary.only_surveyed() {
         Some(format!(
-            "{system} had only its survey: give it more time or more seeds"
+            "{system} was only measured, not tested: give it more time or more seeds"
         ))
     } else {
         let is_most = !is_single && summary.proves_too_little();
@@ -283,11 +283,22 @@ fn why_unknown(summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> O
             .filter(|run| run.has_failed());
         let gap =
             excused.and_then(|run| run.unmet.iter().find(|unmet| !unmet.follows_from_failure()));
-        most.or_else(|| {
-            Some(format!(
-                "a run with only known failures proves too little: {}",
-                gap?
-            ))
-        })
+        let known =
+            gap.map(|gap| format!("a run with only known failures proves too little: {gap}"));
+
+        most.or(known)
+            .or_else(|| unproven(summary).filter(|_| !is_single))
     }
+}
+
+fn unproven(summary: &Summary<'_>) -> Option<String> {
+    let is_unproven = |run: &&&Record| run.standing(summary.known) == Standing::Unproven;
+    let count = summary.runs.iter().filter(is_unproven).count();
+
+    (count > 0).then(|| {
+        format!(
+            "{count} of {} runs proved nothing, and --unknown-is ok would accept that",
+            summary.runs.len()
+        )
+    })
 }

@@ -194,7 +194,7 @@ impl Table<'_> {
             write(self.args, &trials)?;
             journal.delete()?;
         } else {
-            stdout::complain("the same command does the rest");
+            stdout::complain("run the same command again to resume");
         }
         Ok(RunVerdict::worst(
             trials.iter().filter_map(|trial| trial.verdict),
