@@ -89,23 +89,9 @@ pub(crate) fn undecided(checker: &str, reason: &str) -> Verdict {
     }
 }
 
-/// Returns an event in the place of one that does not concern the object.
-pub(crate) fn note(event: Event) -> Event {
-    match event.process {
-        Process::Nemesis => event,
-        Process::Client(_) => Event {
-            process: Process::Nemesis,
-            kind: Kind::Info,
-            f: "other".into(),
-            key: None,
-            value: Value::Null,
-            ..bare(event)
-        },
-    }
-}
-
-/// Does the same for the event at a position, without a copy of its value. That may be a long list.
-fn note_at(history: &History, at: usize) -> Event {
+/// Returns an event in the place of the one at a position, which does not concern the object. It copies no value, because
+/// that may be a long list.
+pub(crate) fn note_at(history: &History, at: usize) -> Event {
     let columns = history.columns();
     if columns.process(at) == Process::Nemesis {
         return columns.event(at);

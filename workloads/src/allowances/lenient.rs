@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::excuses::{Excuse, Excuses};
 use super::{Allowances, When};
-use crate::translate::{note, undecided};
+use crate::translate::{note_at, undecided};
 use crate::{Terms, Workload};
 
 /// An excused operation gets a client of its own, because its own client goes on meanwhile. The numbers of these
@@ -110,7 +110,7 @@ fn rest(excuses: &Excuses<'_>) -> Option<(History, Vec<usize>)> {
     for (operation, excuse) in history.operations().iter().zip(&excuses.each) {
         if *excuse == Excuse::Regular {
             for event in operation.complete().into_iter().chain([operation.invoke()]) {
-                events[event] = note(events[event].clone());
+                events[event] = note_at(history, event);
             }
             continue;
         }

@@ -14,7 +14,7 @@ use crate::store::plan::Plan;
 const FEWEST_CLIENTS: usize = 8;
 
 /// Longest episode with faults whose load may go near the database's peak, and the share of those that do.
-const SHORT: Duration = Duration::from_secs(15);
+const LONGEST_NEAR_PEAK: Duration = Duration::from_secs(15);
 const NEAR_PEAK: f64 = 0.1;
 
 impl Swarm {
@@ -27,7 +27,7 @@ impl Swarm {
         let share = self.profile.share_of_load(plan.stimulus.time);
 
         // Such a load takes the CPU time of several episodes, so only short ones get it.
-        let is_short = plan.stimulus.time <= SHORT;
+        let is_short = plan.stimulus.time <= LONGEST_NEAR_PEAK;
         if theme == Theme::Load
             || is_short && capacity.peak().is_some() && rng.random_bool(NEAR_PEAK)
         {
