@@ -44,6 +44,24 @@ impl VersionCommand {
         command.args(self.arguments.iter().map(fill));
         command
     }
+
+    /// Returns the line of its output that has the version. A log line may come first, as with etcd 3.4 on Arm.
+    pub fn line_in(output: &str) -> Option<&str> {
+        let mut lines = output.lines();
+        let first = lines.clone().next();
+        lines
+            .find(|line| !begins_with_time(line))
+            .or(first)
+            .map(str::trim)
+    }
+}
+
+/// Recognises `2026-12-31 02:59`, also with other signs between the numbers.
+fn begins_with_time(line: &str) -> bool {
+    const FORM: &[u8] = b"0000-00-00 00:00";
+    let fits = |(byte, form): (u8, &u8)| byte.is_ascii_digit() == form.is_ascii_digit();
+
+    line.len() >= FORM.len() && line.bytes().zip(FORM).all(fits)
 }
 
 #[cfg(test)]
@@ -54,6 +72,19 @@ mod tests {
         let command = version.of_binary(Path::new("/my db/a.jar"), Command::new);
         let words = [command.get_program()].into_iter();
         words.chain(command.get_args()).map(Into::into).collect()
+    }
+
+    #[test]
+    fn a_log_line_before_the_version_is_skipped() {
+        let warning = "2026-12-31 02:59:06.942028 W | unsupported platform";
+        let both = format!("{warning}\ndb 3.4.23\nbuilt with go1.19");
+
+        assert_eq!(VersionCommand::line_in(&both), Some("db 3.4.23"));
+        assert_eq!(VersionCommand::line_in(warning), Some(warning));
+        assert_eq!(
+            VersionCommand::line_in("2026.12.31\nother"),
+            Some("2026.12.31")
+        );
     }
 
     #[test]

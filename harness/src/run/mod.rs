@@ -263,7 +263,7 @@ fn run_in_sandbox(
         let version = |binary: &Path| {
             let command = version_command.as_ref().filter(|_| !images::is_one(binary))?;
             let command = command.of_binary(binary, |program| programs.command(program));
-            first_line(command, &folder.join("version"))
+            printed_version(command, &folder.join("version"))
         };
         let upgrade = (plan.target.upgrade_to.as_ref()).map(|new| upgrade::of(&binaries.system, new, version));
         let is_search = options.earlier.is_some() && !earlier.is_repeat;
@@ -392,19 +392,19 @@ fn verify(cluster: &Cluster, binary: &Path, ending: &mut RunEnd) {
     }
 }
 
-/// Returns the first line that a command prints into `file`, which is then deleted. `None` if the
+/// Returns the version that a command prints into `file`, which is then deleted. `None` if the
 /// command fails, prints nothing or takes too long.
 ///
 /// It is a file and not a pipe, because a process that the command leaves behind could hold a pipe
 /// open forever.
-fn first_line(command: Command, file: &Path) -> Option<String> {
+fn printed_version(command: Command, file: &Path) -> Option<String> {
     let process = Process::spawn(command, file).ok()?;
     let exit = process.wait(VERSION_WITHIN);
     drop(process);
     let text = std::fs::read(file).unwrap_or_default();
     let _ = std::fs::remove_file(file);
     let text = String::from_utf8_lossy(&text);
-    let line = text.lines().next()?.trim();
+    let line = databases::VersionCommand::line_in(&text)?;
     let succeeded = exit.ok()??.status.success();
     (succeeded && !line.is_empty()).then(|| line.chars().take(100).collect())
 }
