@@ -39,10 +39,10 @@ pub(super) fn name(thread: Pid) -> Option<String> {
     let registers = Registers::of(thread).ok()?;
     let number = registers.call()?.number;
     let find = |all: &[(libc::c_long, &'static str)]| {
-        let found = all.iter().find(|one| one.0 == number);
-        found.map(|one| one.1)
+        let found = all.iter().find(|(known, _)| *known == number);
+        found.map(|(_, name)| *name)
     };
-    let is_step = |name: &&str| OTHERS.iter().any(|other| other.1 == *name);
+    let is_step = |name: &&str| OTHERS.iter().any(|(_, step)| step == name);
 
     let other = find(&OTHERS).or(find(OLD_FILE_CALLS).filter(is_step));
     let call = other.map(String::from).or_else(|| {

@@ -50,7 +50,7 @@ pub(crate) struct Table {
 /// What the table says about one address.
 pub(crate) struct Place<'a> {
     pub(crate) function: &'a str,
-    /// Bytes by which the function has moved the stack pointer. `None` if the table cannot tell.
+    /// Bytes by which the function has moved the stack pointer. `None` if the table has no reliable size.
     pub(crate) frame_size: Option<u64>,
     /// File and line. `None` in inlined code, whose line belongs to another function.
     pub(crate) source: Option<(&'a str, u64)>,

@@ -192,7 +192,8 @@ impl Point {
             (Then::Partition, weight(2, &PARTITION, view.nodes.len() > 1)),
         ];
         let then = settings.word("then").unwrap_or(weighted(&thens, rng));
-        let (function, mut actions) = (settings.pattern(FUNCTION.name), plain_actions(view));
+        let function = settings.pattern(FUNCTION.name);
+        let mut actions = plain_actions(view);
         actions.retain(|name| is_promised(name));
         let phases = [
             (Phase::Load, 8),
