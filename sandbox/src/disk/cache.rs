@@ -1,7 +1,8 @@
 //! Lets the kernel keep names and attributes for a moment. Without that, each part of each path costs two calls.
 //!
 //! Two things change files behind the kernel's back. A power loss gives all files new numbers: the kernel sees that at the
-//! top directory, whose names it may not keep, and drops all below it. An edit waits until the kernel has dropped everything.
+//! top directory, and drops all below it. So a power loss waits until the kernel has no name of the top directory, and an
+//! edit waits until it has dropped everything.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -11,47 +12,86 @@ use crate::util::sync::lock;
 
 pub(super) const NOT_KEPT: Duration = Duration::ZERO;
 const KEPT: Duration = Duration::from_millis(200);
+/// The same for the top directory. It is short, because a restart after a power loss waits for it.
+const TOP_KEPT: Duration = Duration::from_millis(20);
+/// Calls within [`KEPT`] from which the top directory is kept at all. A program with few files then restarts at once.
+const BUSY_TOP: u32 = 50;
 /// Time that the kernel may add. It counts in ticks of up to 10 ms, from the arrival of the reply.
 const SLACK: Duration = Duration::from_millis(50);
 
-/// Times at which the kernel last got something to keep.
+/// Times until which the kernel may keep what it has got.
 #[derive(Debug, Default)]
 pub(super) struct Cache {
-    granted: Mutex<Option<Instant>>,
-    /// A name takes its permission along when it moves to the top directory.
-    moved_to_top: Mutex<Option<Instant>>,
+    all: Expiry,
+    top: Expiry,
+    top_calls: Mutex<Option<Calls>>,
+}
+
+#[derive(Debug)]
+struct Calls {
+    since: Instant,
+    count: u32,
+}
+
+#[derive(Debug, Default)]
+struct Expiry(Mutex<Option<Instant>>);
+
+impl Expiry {
+    fn extend(&self, kept: Duration) {
+        let mut until = lock(&self.0);
+        *until = (*until).max(Some(Instant::now() + kept + SLACK));
+    }
+
+    fn wait(&self) {
+        let left = lock(&self.0).map(|until| until.saturating_duration_since(Instant::now()));
+        std::thread::sleep(left.unwrap_or_default());
+    }
 }
 
 impl Cache {
     /// Returns how long the kernel may keep the attributes of a file, and the names in it if it is a directory.
     pub(super) fn grant(&self, id: Id) -> Duration {
-        if id == ROOT {
+        if id != ROOT {
+            self.all.extend(KEPT);
+            return KEPT;
+        }
+        if self.count_top_call() <= BUSY_TOP {
             return NOT_KEPT;
         }
 
-        *lock(&self.granted) = Some(Instant::now());
-        KEPT
+        self.all.extend(TOP_KEPT);
+        self.top.extend(TOP_KEPT);
+        TOP_KEPT
+    }
+
+    /// Returns the number of recent calls for the top directory, with this one.
+    fn count_top_call(&self) -> u32 {
+        let mut calls = lock(&self.top_calls);
+        calls.take_if(|calls| calls.since.elapsed() > KEPT);
+
+        let recent = calls.get_or_insert_with(|| Calls {
+            since: Instant::now(),
+            count: 0,
+        });
+        recent.count += 1;
+        recent.count
     }
 
     /// Notes a rename between two directories. It may be an exchange, which moves a name in each direction.
     pub(super) fn renamed(&self, from: Id, to: Id) {
+        // A name takes its permission along when it moves to the top directory.
         if from != to && [from, to].contains(&ROOT) {
-            *lock(&self.moved_to_top) = Some(Instant::now());
+            self.top.extend(KEPT);
         }
     }
 
     /// Blocks until all that the kernel has kept so far has expired.
     pub(super) fn wait_for_all(&self) {
-        wait_until_expired(&self.granted);
+        self.all.wait();
     }
 
-    /// Blocks until the kernel has no name of the top directory.
+    /// Blocks until the kernel has no earlier name of the top directory.
     pub(super) fn wait_for_top(&self) {
-        wait_until_expired(&self.moved_to_top);
+        self.top.wait();
     }
-}
-
-fn wait_until_expired(granted: &Mutex<Option<Instant>>) {
-    let left = lock(granted).map(|at| (KEPT + SLACK).saturating_sub(at.elapsed()));
-    std::thread::sleep(left.unwrap_or_default());
 }

@@ -511,11 +511,13 @@ impl Files {
 
     /// Forgets all files, and then changes them with a function that gets their folder. The node must have ended.
     pub(super) fn start_over<T>(&self, change: impl FnOnce(&Path) -> T) -> T {
-        self.cache.wait_for_top();
-
         let mut names = self.names();
         names.clear();
-        change(&self.root)
+        let result = change(&self.root);
+        drop(names);
+
+        self.cache.wait_for_top();
+        result
     }
 
     /// Takes what is not synced. The node must have ended.

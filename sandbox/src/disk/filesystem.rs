@@ -239,16 +239,14 @@ impl Filesystem for Kernel {
     }
 
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        // The grant comes first, so that a power loss right after the search waits for it.
+        let name_kept = self.kept(parent);
+
         let found = self
             .0
             .entry(None, |names| names.tree.find(&named(parent, name)));
         let found = or_reply!(found, reply);
-        reply.entry_with_ttls(
-            &self.kept(found.ino),
-            &self.kept(parent),
-            &found,
-            Generation(0),
-        );
+        reply.entry_with_ttls(&self.kept(found.ino), &name_kept, &found, Generation(0));
     }
 
     fn forget(&self, _: &Request, id: INodeNo, lookups: u64) {

@@ -140,6 +140,28 @@ fn a_lost_rename_does_not_expose_the_file_that_it_had_replaced_on_ext4() {
 }
 
 #[test]
+fn no_name_of_a_busy_top_directory_outlives_a_power_loss_or_a_new_start() {
+    let Some((folder, disk)) = mounted() else {
+        return;
+    };
+    let file = folder.path().join("n1/unsynced");
+    let write_and_look = || {
+        write(&file, "x");
+        assert!((0..500).all(|_| file.exists()));
+    };
+
+    for seed in 0..5 {
+        write_and_look();
+        disk.lose_power(Loss::All, seed).unwrap();
+        assert!(!file.exists());
+
+        write_and_look();
+        disk.start_over(|root| fs::remove_file(root.join("unsynced")).unwrap());
+        assert!(!file.exists());
+    }
+}
+
+#[test]
 fn no_cached_name_or_length_outlives_a_power_loss_or_an_edit() {
     let Some((folder, disk)) = mounted() else {
         return;
