@@ -26,6 +26,7 @@ pub mod isolation;
 mod messages;
 mod node;
 mod postgres;
+mod prepared;
 mod server_user;
 mod version;
 

@@ -1,6 +1,6 @@
 //! Data directories that the setup commands of an earlier episode have made. A copy is ready much sooner than a new one.
 //!
-//! An episode uses a copy only if all these conditions hold:
+//! With a system file, an episode uses a copy only if all these conditions hold:
 //!
 //! - The run uses `--links packets`, which gives every episode the same addresses.
 //! - The node, setup commands, environment and `files` are the same as in the earlier episode.

@@ -160,8 +160,7 @@ impl RunAddresses {
     /// Adds the folder in which the episodes of a swarm share the results of slow setups.
     #[must_use]
     pub fn with_prepared(mut self, folder: Option<PathBuf>) -> RunAddresses {
-        // Only with packets do the nodes have the same addresses in each run.
-        self.prepared = folder.filter(|_| self.way == LinkBackend::Packets);
+        self.prepared = folder;
         self
     }
 

@@ -11,15 +11,16 @@ use std::time::Instant;
 use images::{Image, Name};
 use sandbox::container::Entry;
 use sandbox::isolation;
+use sandbox::links::LinkBackend;
 use sandbox::process::last_lines;
 use tracing::debug;
 
 use super::config::{Config, Node};
 use super::install::Search;
-use super::prepared::Prepared;
 use super::programs::Program;
 use super::volumes::Placed;
 use super::{BINARY, advertised, containers, driver, template};
+use crate::databases::prepared::Prepared;
 use crate::databases::server_user::ServerUser;
 use crate::network::addresses::{CLIENTS, NodeId, RunAddresses};
 use crate::os::environment::{BACKTRACES, ask_for_backtraces};
@@ -545,6 +546,11 @@ impl Commands {
             // Its setup may depend on other nodes, or change them.
             return None;
         }
+        if self.addresses.way() != LinkBackend::Packets {
+            // Only with packets do the nodes have the same addresses in each run.
+            return None;
+        }
+
         let texts = (described.setup.iter().flatten()).chain(described.environment.values());
         let filled: Vec<String> = texts.map(|text| self.fill(text, node)).collect();
         let inputs = format!("{node} {filled:?} {:?}", written.values());

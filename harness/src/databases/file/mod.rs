@@ -27,7 +27,6 @@ mod node_setup;
 mod operator;
 mod places;
 mod ports;
-mod prepared;
 mod program;
 mod programs;
 mod reader;

@@ -1,6 +1,7 @@
 //! Installation of PostgreSQL: where its programs are, how the nodes' folders are created, and how
 //! a server starts.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -8,14 +9,18 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
+use std::time::Instant;
 
 use sandbox::links::LinkBackend;
+use tracing::debug;
 
+use crate::databases::prepared::Prepared;
 use crate::databases::server_user::ServerUser;
 use crate::network::addresses::{NodeId, RunAddresses};
+use crate::store;
 use crate::store::replication::Replication;
 use crate::util::exit::{self, Error};
-use crate::util::servers;
+use crate::util::{files, servers};
 
 /// Name of PostgreSQL for the script that installs it, of its server and of its user.
 const NAME: &str = "postgres";
@@ -114,13 +119,52 @@ impl Install {
     /// # Errors
     /// A folder cannot be created or copied. The text has the last line that the program printed.
     pub(super) fn make_nodes(&self) -> Result<(), Error> {
+        let fail = |problem: String| Error::new(exit::MISSING, problem);
         let mut nodes = self.addresses.nodes();
         let Some(first) = nodes.next() else {
             return Ok(());
         };
+
         let data = self.addresses.node_folder(first);
-        let fail = |problem: String| Error::new(exit::MISSING, problem);
-        self.empty(&data).map_err(fail)?;
+        self.set_up(first).map_err(fail)?;
+
+        for node in nodes {
+            let copy = self.addresses.node_folder(node);
+            self.empty(&copy).map_err(fail)?;
+            files::copy_all(&data, &copy).map_err(|error| store::cannot_write(&copy, &error))?;
+            self.follow(node, first).map_err(fail)?;
+        }
+        Ok(())
+    }
+
+    /// Gives a node a new database. The episodes of a swarm copy that of the first, which is much cheaper than `initdb`.
+    fn set_up(&self, node: NodeId) -> Result<(), String> {
+        let data = self.addresses.node_folder(node);
+        self.empty(&data)?;
+
+        let Some(store) = self.addresses.prepared() else {
+            return self.initdb(node);
+        };
+        let named = self.server_path(node).display().to_string();
+        let prepared = Prepared::new(store, &data, named, &self.bin.display().to_string());
+
+        let is_restored = prepared
+            .restore()
+            .map_err(|error| format!("cannot make {}: {error}", data.display()))?;
+        if is_restored {
+            return Ok(());
+        }
+
+        let began = Instant::now();
+        self.initdb(node)?;
+        if let Err(error) = prepared.keep(began.elapsed(), &BTreeMap::new()) {
+            debug!("the result of initdb cannot be kept, so later episodes repeat it: {error}");
+        }
+        Ok(())
+    }
+
+    /// Creates a database with its tables in the empty folder of a node.
+    fn initdb(&self, node: NodeId) -> Result<(), String> {
         let mut initdb = self.program("initdb");
         initdb
             .args([
@@ -133,21 +177,13 @@ impl Install {
                 "--wal-segsize=1",
                 "-D",
             ])
-            .arg(self.server_path(first));
-        ended_well(&mut initdb).map_err(fail)?;
-        self.make_tables(&self.server_path(first)).map_err(fail)?;
+            .arg(self.server_path(node));
+        ended_well(&mut initdb)?;
+        self.make_tables(&self.server_path(node))?;
+
         // `samenet` means the server's own networks: the loopback network, or that of packet links.
         let trust = "host all all samenet trust\nhost replication all samenet trust\n";
-        append(&data.join("pg_hba.conf"), trust).map_err(fail)?;
-        for node in nodes {
-            let copy = self.addresses.node_folder(node);
-            self.empty(&copy).map_err(fail)?;
-            let mut cp = self.addresses.command("cp");
-            cp.arg("-a").arg(data.join(".")).arg(&copy);
-            ended_well(&mut cp).map_err(fail)?;
-            self.follow(node, first).map_err(fail)?;
-        }
-        Ok(())
+        append(&self.addresses.node_folder(node).join("pg_hba.conf"), trust)
     }
 
     /// Creates the tables in PostgreSQL's single-user mode, before any server runs.
