@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use sandbox::links::LinkBackend;
+use sandbox::process::own_cpu_time;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
@@ -609,6 +610,7 @@ impl<'a> Phases<'a> {
 
         // Operations that are still open at the end must not count towards the rate, nor stretch its time.
         let before = served();
+        let cpu_before = own_cpu_time();
         let end = Instant::now() + PEAK;
         let count = async {
             tokio::time::sleep_until(end.into()).await;
@@ -622,13 +624,15 @@ impl<'a> Phases<'a> {
         );
         let (count, ()) = tokio::join!(count, work);
 
+        let cpu_time = own_cpu_time().saturating_sub(cpu_before);
         let rate = count as f64 / PEAK.as_secs_f64();
         self.progress.say(&format!(
             "without a rate limit, the database served {rate:.0} operations a second"
         ));
-        self.cluster
-            .behaviour()
-            .note(|seen| seen.peak_rate = Some(rate));
+        self.cluster.behaviour().note(|seen| {
+            seen.peak_rate = Some(rate);
+            seen.peak_cpu_s = Some(cpu_time.as_secs_f64());
+        });
         true
     }
 

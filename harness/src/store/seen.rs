@@ -84,6 +84,9 @@ pub struct Seen {
     /// Operations a second that the database served without a rate limit, if the run measured that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peak_rate: Option<f64>,
+    /// CPU seconds that this measurement took.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peak_cpu_s: Option<f64>,
     /// Operations that met no fault.
     pub undisturbed: Undisturbed,
 }

@@ -41,6 +41,11 @@ pub use crate::process::tree::ProcessTree;
 /// uninterruptible wait, such as for a disk that hangs, or on a starved machine.
 const KILLED_WITHIN: Duration = Duration::from_secs(30);
 
+/// Returns the CPU time that this process and all its descendants have used.
+pub fn own_cpu_time() -> Duration {
+    descendants::cpu_time_with(std::process::id())
+}
+
 /// A process that the harness started. Any thread can call its methods, also after the process has
 /// ended. Dropping it kills the process.
 #[derive(Debug)]

@@ -106,7 +106,10 @@ impl Profile {
             } else {
                 usage.time.min(calm)
             };
-            self.usage.cpu_time += usage.cpu_time;
+
+            // The survey's second without a rate limit would make all episodes seem costly, so too few would begin.
+            let of_peak = Duration::try_from_secs_f64(seen.peak_cpu_s.unwrap_or(0.0));
+            self.usage.cpu_time += usage.cpu_time.saturating_sub(of_peak.unwrap_or_default());
         }
         self.usage.memory = self.usage.memory.max(usage.memory);
         self.extras_s
@@ -281,6 +284,23 @@ mod tests {
             profile.length(Duration::from_secs(20)),
             Duration::from_secs(120)
         );
+    }
+
+    #[test]
+    fn the_measurement_of_the_peak_rate_takes_no_room_from_episodes() {
+        let mut profile = Profile::default();
+        let usage = Usage {
+            time: Duration::from_secs(10),
+            cpu_time: Duration::from_secs(6),
+            memory: 1,
+        };
+        let with_peak = Seen {
+            peak_cpu_s: Some(2.0),
+            ..seen(1.0, 1.0)
+        };
+
+        profile.add(&fixture::valid().plan, &with_peak, usage);
+        assert_eq!(profile.carried_by(2, 64 << 30), 4);
     }
 
     #[test]
