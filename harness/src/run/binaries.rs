@@ -96,11 +96,9 @@ impl Workshop {
             // Cargo joins the features of all named packages. With the harness among them they are the
             // same as when cargo built the harness, so that almost everything is built already.
             Build::Usual => {
-                // After `cargo test`, cargo would build the program again with other features of its dependencies.
-                let source = self.workspace.join(package).join("src");
                 for name in [package, &format!("ordeal-{package}")] {
                     let built = target.join(folder).join(name);
-                    if build::is_newer(&built, &source) {
+                    if build::is_fresh(&built) {
                         return Ok(built);
                     }
                 }

@@ -1,6 +1,7 @@
 //! Where the other programs and files of Ordeal are: with an installed harness, or in the sources, where
 //! cargo builds them.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
@@ -134,15 +135,35 @@ pub fn sources() -> &'static Path {
     above.nth(2).expect("the package is in a workspace")
 }
 
-/// Returns true if a program was built after the last change of a file, or of all files below a directory.
-/// Tests do not count.
-pub fn is_newer(program: &Path, source: &Path) -> bool {
+/// Returns true if cargo has nothing to do for a program that it has built. In any doubt, ask cargo.
+///
+/// Cargo lists the sources of each program for this question, in a dep-info file. To call it each time would compile
+/// everything again whenever a variable such as `CARGO_INCREMENTAL` differs from that of the last build.
+pub fn is_fresh(program: &Path) -> bool {
     let changed = |path: &Path| path.metadata().and_then(|file| file.modified()).ok();
-    match source.read_dir() {
-        _ if source.file_stem().is_some_and(|name| name == "tests") => true,
-        Ok(below) => below.flatten().all(|one| is_newer(program, &one.path())),
-        Err(_) => program.is_file() && changed(source) <= changed(program),
-    }
+    let Some(built) = changed(program) else {
+        return false;
+    };
+
+    let rule = fs::read_to_string(program.with_extension("d")).unwrap_or_default();
+    let sources = prerequisites(&rule);
+    let is_older = |source: &PathBuf| changed(source).is_some_and(|time| time <= built);
+
+    // The list lacks the files that choose the dependencies.
+    let directories = BTreeSet::from_iter(sources.iter().flat_map(|source| source.ancestors()));
+    let mut manifests = directories
+        .into_iter()
+        .flat_map(|directory| ["Cargo.toml", "Cargo.lock"].map(|name| directory.join(name)))
+        .filter(|manifest| manifest.is_file());
+
+    !sources.is_empty() && sources.iter().all(is_older) && manifests.all(|file| is_older(&file))
+}
+
+/// Reads the paths after the target of a Makefile rule. A space in a path follows a backslash.
+fn prerequisites(rule: &str) -> Vec<PathBuf> {
+    let protected = rule.trim_end().replace("\\ ", "\0");
+    let paths = protected.split(' ').skip(1);
+    paths.map(|path| path.replace('\0', " ").into()).collect()
 }
 
 /// Creates a cargo command that reads no input.
@@ -160,4 +181,42 @@ pub fn cargo() -> Command {
         }
     }
     command
+}
+
+#[test]
+fn a_program_is_stale_after_a_change_of_any_listed_source_or_of_a_manifest_above_it() {
+    use std::time::{Duration, SystemTime};
+
+    let root = tempfile::tempdir().unwrap();
+    let touch = |name: &str, age_s: u64| {
+        let path = root.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        let time = SystemTime::now() - Duration::from_secs(age_s);
+        fs::File::create(&path).unwrap().set_modified(time).unwrap();
+        path
+    };
+    let inputs = [
+        "my lib/src/lib.rs",
+        "my lib/Cargo.toml",
+        "app/main.rs",
+        "Cargo.lock",
+    ];
+    inputs.iter().for_each(|name| drop(touch(name, 20)));
+    let program = touch("target/app", 10);
+    assert!(!is_fresh(&program), "cargo has not listed its sources");
+
+    let top = root.path().display();
+    let rule = format!("{top}/target/app: {top}/app/main.rs {top}/my\\ lib/src/lib.rs\n");
+    fs::write(program.with_extension("d"), rule).unwrap();
+    touch("other/lib.rs", 0);
+    assert!(is_fresh(&program));
+
+    for name in inputs {
+        touch(name, 0);
+        assert!(!is_fresh(&program), "{name}");
+        touch(name, 20);
+    }
+
+    fs::remove_file(root.path().join("app/main.rs")).unwrap();
+    assert!(!is_fresh(&program));
 }

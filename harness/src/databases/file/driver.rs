@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::util::build::{cargo, install_command, is_newer, programs, sources};
+use crate::util::build::{cargo, install_command, is_fresh, programs, sources};
 use crate::util::exit::{self, Error};
 use crate::util::stdout;
 
@@ -39,13 +39,14 @@ pub fn client() -> Result<PathBuf, Error> {
     let built = std::env::current_exe()
         .unwrap_or_default()
         .with_file_name(CLIENT);
-    let package = &sources().join("harness");
-    // Cargo could tell, too. But after a build of the whole workspace it would build the harness again first.
-    if is_newer(&built, &package.join("clients/src"))
-        && is_newer(&built, &sources().join("protocol/src"))
-    {
+    if is_fresh(&built) {
         return Ok(built);
     }
+    if !built.is_file() {
+        stdout::complain(&format!("building {CLIENT} (some seconds)"));
+    }
+
+    let package = &sources().join("harness");
     let folder = built.parent().unwrap_or(package);
     let profile = folder.file_name().filter(|name| *name != "debug");
     let mut build = cargo();
@@ -55,7 +56,6 @@ pub fn client() -> Result<PathBuf, Error> {
         .arg("--target-dir")
         .arg(folder.parent().unwrap_or(package))
         .current_dir(package);
-    stdout::complain(&format!("building {CLIENT} (some seconds)"));
     run(build, &OF_HARNESS.join(" and ")).map(|()| built)
 }
 
@@ -86,15 +86,7 @@ fn of_drivers(driver: &str) -> Result<PathBuf, Error> {
         false => ("release", "target/release"),
     };
     let built = workspace.join(folder).join(&name);
-    // Cargo could tell, too. But it would build a client again that was built together with the others.
-    let sources = [
-        "src",
-        "Cargo.toml",
-        "Cargo.lock",
-        "../protocol/src",
-        "../harness/src/databases/postgres/sqlstate.rs",
-    ];
-    if (sources.iter()).all(|source| is_newer(&built, &workspace.join(source))) {
+    if is_fresh(&built) {
         return Ok(built);
     }
     if !built.is_file() {
