@@ -26,7 +26,7 @@ test_images() {
   as_root scripts/test-images
 }
 
-# Every part uses this one build. `cargo run` or `-p` would choose other features of the dependencies, and compile again.
+# Every part uses this one build.
 build() { cargo test --workspace --locked --no-run --quiet; }
 ordeal() { target/debug/harness "$@" </dev/null; }
 
