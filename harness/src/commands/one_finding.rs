@@ -98,7 +98,7 @@ impl Source for OneFinding {
         let answer = match self.finding().answer(&record) {
             Answer::Failed(..) => "it failed".into(),
             Answer::Passed => "it did not fail".into(),
-            Answer::Inconclusive(doubt) => format!("no verdict on it: {doubt}"),
+            Answer::Inconclusive(doubt) => format!("inconclusive: {doubt}"),
         };
         Progress::new(self.options.shown.style).say(&format!("{}: {answer}", job.name));
 

@@ -182,9 +182,8 @@ fn conclude(
     };
     let verdict = ci.publish(&summary, &ending)?;
 
-    let first = summary
-        .deciding_run(verdict)
-        .map(|record| CiRun::of(record, &options.out, &ci.known));
+    let deciding = summary.deciding_run(verdict);
+    let first = deciding.map(|record| CiRun::of(record, &options.out, &ci.known));
     morning.link_latest(&summary, verdict)?;
 
     let figures = night
@@ -222,11 +221,12 @@ fn conclude(
     print_line!("{state}");
     print_gaps(&summary, &options.swarm);
 
-    if let Some(run) = first {
+    if let Some((record, run)) = deciding.zip(first) {
         print_line!(
-            "first {}: {}: {}",
+            "first {}: {}, seed {}: {}",
             verdict.word(),
-            run.title(),
+            summary.combination(record),
+            record.seed,
             run.sentence
         );
         if let Some(report) = &run.report {

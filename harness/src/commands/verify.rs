@@ -104,7 +104,7 @@ fn print(
     let report = failed.map(|run| run.join(store::REPORT));
     let counts = finding.tonight;
     let mut text = format!(
-        "{answer}: {}. Repeats: {} failed, {} valid, {} without a verdict on it.",
+        "{answer}: {}. Repeats: {} failed, {} valid, {} inconclusive.",
         finding.title(),
         counts.seen,
         counts.passed,

@@ -158,7 +158,7 @@ impl Claim {
     /// Returns the claim with its counts: `Much rarer without a fault (0 of 4, against 5 of 5).`
     pub fn sentence(&self) -> String {
         if self.rate.tries == 0 {
-            return format!("No run {} had a verdict on it.", self.control.condition());
+            return format!("Every run {} was inconclusive.", self.control.condition());
         }
 
         if self.shows_need() && !self.is_conclusive() {

@@ -54,7 +54,7 @@ pub struct Counts {
     pub seen: u32,
     /// Number of valid repeats.
     pub passed: u32,
-    /// Number of repeats without a verdict on it.
+    /// Number of inconclusive repeats.
     pub inconclusive: u32,
 }
 
@@ -145,7 +145,7 @@ pub struct Finding {
     /// Number of earlier nights that saw it.
     #[serde(default)]
     pub nights_seen: u32,
-    /// The reason why the latest of tonight's repeats without a verdict on it had none.
+    /// The reason why the latest of tonight's inconclusive repeats proved nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<Doubt>,
     /// Number of runs of its system since the last night that saw it.

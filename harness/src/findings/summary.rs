@@ -8,7 +8,7 @@ use crate::findings::night::Night;
 use crate::findings::obligations::Undecided;
 use crate::store::failures::{Entry, Known};
 use crate::store::obligations::{NotTested, Unmet};
-use crate::store::record::{Purpose, Record, Standing};
+use crate::store::record::{DRAWN_WORKLOAD, Purpose, Record, Standing};
 use crate::util::counts::counted;
 use crate::util::exit::{self, RunVerdict};
 
@@ -200,6 +200,19 @@ impl<'a> Summary<'a> {
         NotTested::lines(BTreeSet::from_iter(gaps))
     }
 
+    /// Says how many runs proved nothing. `None` if there is no such run.
+    pub fn unproven(&self) -> Option<String> {
+        let standings = self.runs.iter().map(|run| run.standing(self.known));
+        let count = standings.filter(|one| *one == Standing::Unproven).count();
+
+        (count > 0).then(|| {
+            format!(
+                "{count} of {} runs proved nothing, and --unknown-is ok would accept that",
+                self.runs.len()
+            )
+        })
+    }
+
     /// Returns the first run that gives the job this verdict. `None` for a job that passes.
     pub fn deciding_run(&self, verdict: RunVerdict) -> Option<&'a Record> {
         let deciding = self.runs.iter().filter(|run| {
@@ -221,10 +234,20 @@ impl<'a> Summary<'a> {
         if is_taken { system } else { name }
     }
 
-    /// Returns [`Record::combination`] with such a name.
+    /// Describes what a run tested: `etcd with register under kill`, or `etcd under the swarm`.
     pub fn combination(&self, run: &Record) -> String {
         let name = self.name_of(&run.system);
-        format!("{name} {} {}", run.workload, run.faults)
+        let workload = match run.workload.as_str() {
+            DRAWN_WORKLOAD => String::new(),
+            workload => format!(" with {workload}"),
+        };
+        let faults = match run.faults.as_str() {
+            "none" => "and no faults".into(),
+            "swarm" => "under the swarm".into(),
+            faults => format!("under {faults}"),
+        };
+
+        format!("{name}{workload} {faults}")
     }
 
     /// Returns `known`, or else the finding's state.

@@ -145,10 +145,7 @@ impl Finding {
         if self.tonight.inconclusive > 0 {
             let repeats = counted(self.tonight.inconclusive, "repeat");
             let reason = self.doubt.as_ref().map(|doubt| format!(": {doubt}"));
-            sentence += &format!(
-                " {repeats} had no verdict on it{}.",
-                reason.unwrap_or_default()
-            );
+            sentence += &format!(" {repeats} proved nothing{}.", reason.unwrap_or_default());
         }
         Some(sentence)
     }

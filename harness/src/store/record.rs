@@ -18,6 +18,9 @@ use crate::store::tried::Tried;
 use crate::store::verdict::Figures;
 use crate::util::exit::RunVerdict;
 
+/// Workload of a campaign's combination if the swarm draws one for each run.
+pub const DRAWN_WORKLOAD: &str = "any";
+
 /// Result of one run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(remote = "Self")]
@@ -258,7 +261,7 @@ impl Record {
         }
     }
 
-    /// Returns what the run tested, without its seed: `node register kill,pause`.
+    /// Returns what the run tested, without its seed: `node register kill,pause`. CI knows its tests by this name.
     pub fn combination(&self) -> String {
         format!("{} {} {}", self.system, self.workload, self.faults)
     }

@@ -146,11 +146,20 @@ pub enum UserCommand {
 /// Exit code 64 if a flag is unknown or invalid.
 pub fn read(arguments: impl Iterator<Item = OsString>) -> Result<(UserCommand, Given), Error> {
     let mut command = with_overview();
+    let arguments = Vec::from_iter(arguments);
+    let subcommand = arguments
+        .get(1)
+        .and_then(|first| command.find_subcommand(first))
+        .map_or("run", clap::Command::get_name)
+        .to_owned();
+
     let read = command.try_get_matches_from_mut(arguments);
     let read = read.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
     let (cli, matches) = match read {
         Ok(read) => read,
-        Err(error) if error.use_stderr() => return Err(usage(refusal::sentence(&error))),
+        Err(error) if error.use_stderr() => {
+            return Err(usage(refusal::sentence(&error, &subcommand)));
+        }
         Err(version) if version.kind() == ErrorKind::DisplayVersion => {
             print_line!("ordeal {}", build::version());
             std::process::exit(0);

@@ -7,8 +7,8 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::util::closest;
 
-/// Returns a sentence that names the mistake and what to do about it.
-pub fn sentence(error: &clap::Error) -> String {
+/// Returns a sentence that names the mistake and what to do about it. `command` is the subcommand that was given.
+pub fn sentence(error: &clap::Error, command: &str) -> String {
     let context = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => vec![text.clone()],
         Some(ContextValue::Strings(texts)) => texts.clone(),
@@ -40,7 +40,7 @@ pub fn sentence(error: &clap::Error) -> String {
         }
         (ErrorKind::UnknownArgument, _) if flag.starts_with('-') => {
             let meant = meant(ContextKind::SuggestedArg);
-            format!("there is no flag {flag}: {meant}`ordeal run --help` lists all flags")
+            format!("there is no flag {flag}: {meant}`ordeal {command} --help` lists all flags")
         }
         (ErrorKind::UnknownArgument, _) => {
             format!("'{flag}' is no flag and no command: see `ordeal --help`")
@@ -65,12 +65,15 @@ pub fn sentence(error: &clap::Error) -> String {
         }
         (ErrorKind::MissingRequiredArgument, _) => {
             let missing = context(ContextKind::InvalidArg).join(" and ");
-            format!("{missing} is missing: see `ordeal help COMMAND`")
+            format!("{missing} is missing: see `ordeal {command} --help`")
         }
         (ErrorKind::TooFewValues, _) => {
-            format!("{flag} needs more values: `ordeal help COMMAND` says which")
+            format!("{flag} needs more values: `ordeal {command} --help` says which")
         }
-        _ => in_their_words(error),
+        _ => format!(
+            "{}; `ordeal {command} --help` lists all flags",
+            in_their_words(error)
+        ),
     }
 }
 
@@ -88,6 +91,5 @@ fn in_their_words(error: &clap::Error) -> String {
     let head = text.lines().map(str::trim);
     let head: Vec<&str> = head.take_while(|line| !line.is_empty()).collect();
     let head = head.join(" ");
-    let head = head.trim_start_matches("error: ");
-    format!("{head}; `ordeal run --help` lists all flags")
+    head.trim_start_matches("error: ").into()
 }

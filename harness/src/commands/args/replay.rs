@@ -77,6 +77,9 @@ fn refusal(directory: &Path, misfit: Misfit) -> Error {
         Misfit::Processor(problem) => {
             format!("the failpoint of {directory} cannot act here, because {problem}")
         }
+        Misfit::Fault(reason) => format!(
+            "the plan of {directory} no longer fits, because {reason}: use the system file that it was made with, and see what `ordeal doctor` says about this machine"
+        ),
         _ => format!(
             "the plan of {directory} no longer fits, because {misfit}: use the system file that it was made with"
         ),

@@ -206,7 +206,8 @@ pub fn print_results(state: &str, summary: &Summary<'_>) {
         .iter()
         .filter(|run| run.has_failed() && run.failures.is_empty())
     {
-        print_line!("{}, seed {}: {}", run.combination(), run.seed, run.result());
+        let combination = summary.combination(run);
+        print_line!("{combination}, seed {}: {}", run.seed, run.result());
         print_line!("  repeat: {}", run.command);
     }
 }
@@ -222,6 +223,8 @@ pub fn publish(
     is_complete: bool,
     ci: &Ci<'_>,
 ) -> Result<RunVerdict, Error> {
+    morning.is_strict = !ci.accepts_unknown();
+
     // CI gets the findings even if the disk has no room for the page.
     let page = morning.write(summary, state);
     let ending = Ending {

@@ -17,6 +17,7 @@ use crate::store::calls;
 use crate::store::keep::Keep;
 use crate::store::plan::FaultSpec;
 use crate::store::plan::{Origin, Plan};
+use crate::store::record::DRAWN_WORKLOAD;
 use crate::util::exit::{self, Error};
 use std::sync::Arc;
 
@@ -35,7 +36,7 @@ pub struct Combination {
 }
 
 impl Combination {
-    /// Returns the same name as `Record::combination`.
+    /// Returns the same name as `Record::combination`. Seeds and journals depend on it.
     pub fn name(&self) -> String {
         format!("{} {} {}", self.system, self.workload, self.faults)
     }
@@ -49,9 +50,6 @@ pub struct Combinations {
     /// Those that cannot run here, each with the reason.
     pub left_out: Vec<(String, String)>,
 }
-
-/// Stands for the workloads that the swarm draws.
-const DRAWN: &str = "any";
 
 /// Combines every database with every workload and every fault. `jobs` is the number of runs at the
 /// same time.
@@ -71,7 +69,7 @@ pub fn combine(
         let options = |workload: &str, faults: &str, links: Option<&str>| {
             let mut flags = file.flags.clone();
             flags.push(format!("--system={system}"));
-            if workload != DRAWN {
+            if workload != DRAWN_WORKLOAD {
                 flags.push(format!("--workload={workload}"));
             }
             flags.push(format!("--nemesis={faults}"));
@@ -88,7 +86,7 @@ pub fn combine(
             let spoken = database.capabilities().workloads();
             let mut spoken: Vec<&str> = spoken.map(|workload| workload.name()).collect();
 
-            let first = spoken.first().copied().unwrap_or(DRAWN);
+            let first = spoken.first().copied().unwrap_or(DRAWN_WORKLOAD);
             let plan = options(first, "none", None)?.plan;
             spoken.extend(plan.stimulus.commands.map(|_| calls::WORKLOAD));
             Ok((spoken, plan.target.links.name()))
@@ -104,7 +102,7 @@ pub fn combine(
         let links = Some(links).filter(|_| !has_links);
         let is_swarm = |faults: &&String| *faults == swarm::NAME && file.draws_workloads;
         let (drawn, named): (Vec<&String>, Vec<&String>) = file.faults.iter().partition(is_swarm);
-        let any = DRAWN.to_owned();
+        let any = DRAWN_WORKLOAD.to_owned();
         // The default workload needs keys, which a queue or a lock service does not have.
         let lacks_default = file.draws_workloads && !spoken.contains(&file.workloads[0].as_str());
         let own: Vec<String> = spoken.iter().map(ToString::to_string).collect();
@@ -114,7 +112,7 @@ pub fn combine(
             if all_faults.is_empty() {
                 continue;
             }
-            if workload != DRAWN && !spoken.contains(&workload.as_str()) {
+            if workload != DRAWN_WORKLOAD && !spoken.contains(&workload.as_str()) {
                 let name = format!("{system} {workload}");
                 let reason = "the clients of this system do not speak all its operations";
                 found.left_out.push((name, reason.into()));

@@ -254,6 +254,17 @@ impl Campaign<'_> {
         series::job_of(follow_up, name, position, &draws.options).ok()
     }
 
+    /// Says what a run was for. A run of the swarm has the workload and the faults that were drawn.
+    fn title(&self, job: &Job, record: &Record) -> String {
+        let summary = Summary::of(&self.night, self.known);
+
+        match job.purpose {
+            Purpose::Survey => format!("survey of {}", summary.name_of(&record.system)),
+            Purpose::Search => summary.combination(record),
+            _ => job.name.clone(),
+        }
+    }
+
     /// Returns the title, with a number if a run has it already.
     fn free_name(&self, title: &str) -> Option<String> {
         let numbered = (2..).map(|number| format!("{title} ({number})"));
@@ -337,6 +348,8 @@ impl Source for Campaign<'_> {
             retention.add(run)?;
         }
 
+        let title = self.title(job, &record);
+
         if matches!(job.purpose, Purpose::Search | Purpose::Survey) {
             let combination = &mut self.combinations[job.position];
             let Some(learned) = combination.draws.learn(job, record, outcome) else {
@@ -360,9 +373,8 @@ impl Source for Campaign<'_> {
         self.avoid_costly_findings();
 
         stdout::complain(&format!(
-            "{}. {}: {}",
+            "{}. {title}: {}",
             self.night.records.len(),
-            job.name,
             record.result()
         ));
         Ok(Some(record))

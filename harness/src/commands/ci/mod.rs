@@ -13,7 +13,7 @@ use crate::run::options::RunOptions;
 use crate::series::record;
 use crate::store::assertions::Reach;
 use crate::store::failures::Known;
-use crate::store::record::{Record, Standing};
+use crate::store::record::Record;
 use crate::store::{cannot_write, load, write_whole};
 use crate::util::exit::{Error, RunVerdict};
 use crate::util::stdout::complain;
@@ -68,6 +68,11 @@ impl<'a> Ci<'a> {
             record::without_secrets(stored)
         });
         self.publish_records(&options.out, records.collect())
+    }
+
+    /// Returns true if the user has given `--unknown-is ok`.
+    pub fn accepts_unknown(&self) -> bool {
+        self.args.unknown_is == UnknownIs::Ok
     }
 
     /// Publishes the runs of one plan, which are in `out`.
@@ -150,7 +155,7 @@ impl<'a> Ci<'a> {
         if !ending.is_complete {
             return RunVerdict::worst([strict, RunVerdict::Unknown]);
         }
-        if self.args.unknown_is != UnknownIs::Ok {
+        if !self.accepts_unknown() {
             return strict;
         }
 
@@ -287,18 +292,6 @@ fn why_unknown(summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> O
             gap.map(|gap| format!("a run with only known failures proves too little: {gap}"));
 
         most.or(known)
-            .or_else(|| unproven(summary).filter(|_| !is_single))
+            .or_else(|| summary.unproven().filter(|_| !is_single))
     }
-}
-
-fn unproven(summary: &Summary<'_>) -> Option<String> {
-    let is_unproven = |run: &&&Record| run.standing(summary.known) == Standing::Unproven;
-    let count = summary.runs.iter().filter(is_unproven).count();
-
-    (count > 0).then(|| {
-        format!(
-            "{count} of {} runs proved nothing, and --unknown-is ok would accept that",
-            summary.runs.len()
-        )
-    })
 }

@@ -35,6 +35,8 @@ pub struct Morning {
     pub shard: Option<Shard>,
     /// Combinations that cannot run, each with the reason.
     pub left_out: Vec<(String, String)>,
+    /// True if one run that proves nothing makes the job unknown.
+    pub is_strict: bool,
     earlier: Vec<Vec<Record>>,
     faults: Vec<String>,
     workloads: Vec<String>,
@@ -116,6 +118,7 @@ impl Morning {
             workloads: &self.workloads,
             earlier: &self.earlier,
             left_out: &self.left_out,
+            is_strict: self.is_strict,
         };
         let path = self.out.join(campaign::INDEX);
         write(&path, &report::campaign(&page))?;

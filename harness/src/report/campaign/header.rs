@@ -58,6 +58,10 @@ impl<'a> Header<'a> {
             return header(tone, verdict.word(), excerpt(&reason, 2 * LONGEST_TITLE));
         }
 
+        if let Some(unproven) = summary.unproven().filter(|_| page.is_strict) {
+            return header("unknown", "unknown", format!("nothing new, but {unproven}"));
+        }
+
         let open = summary.findings.iter().filter(|finding| {
             finding.state() == State::Open && finding.entry(summary.known).is_none()
         });

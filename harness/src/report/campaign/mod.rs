@@ -36,6 +36,8 @@ pub struct CampaignPage<'a> {
     pub state: &'a str,
     /// Its runs and findings.
     pub summary: &'a Summary<'a>,
+    /// True if one run that proves nothing makes its job unknown.
+    pub is_strict: bool,
     /// Its directory.
     pub out: &'a Path,
     /// Faults that its runs could have had. `merge` does not know them.

@@ -8,7 +8,12 @@ use crate::store::verdict::{FaultFigures, Figures};
 use crate::util::exit::RunVerdict;
 
 fn draw(night: &Night, earlier: &[Vec<Record>]) -> String {
+    draw_for_job(night, earlier, false)
+}
+
+fn draw_for_job(night: &Night, earlier: &[Vec<Record>], is_strict: bool) -> String {
     campaign(&CampaignPage {
+        is_strict,
         name: "nightly",
         shard: None,
         state: "It has ended.",
@@ -100,6 +105,21 @@ fn the_grid_counts_only_faults_with_an_effect_in_runs_with_a_verdict() {
             "no such operation",
         ],
     );
+}
+
+#[test]
+fn the_page_is_not_green_if_one_unknown_run_fails_the_job() {
+    let unknown = Record {
+        reported: RunVerdict::Unknown,
+        ..valid()
+    };
+    let night = Night::default().with([valid(), valid(), unknown]);
+
+    assert_has(
+        &draw_for_job(&night, &[], true),
+        &["nothing new, but 1 of 3 runs proved nothing"],
+    );
+    assert_has(&draw_for_job(&night, &[], false), &["nothing found"]);
 }
 
 #[test]
