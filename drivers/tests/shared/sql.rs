@@ -21,8 +21,17 @@ pub fn system(file: &str) -> (Value, String) {
         .chain(file.get("node"));
     let in_file = nodes.find_map(|node| node.get("files")?.get("schema.sql")?.as_str());
     let in_setup = || {
-        let last = file["cluster"]["setup"].as_array()?.last()?.as_array()?;
-        last.last()?.as_str()?.strip_prefix("--execute=")
+        let commands = file["cluster"]["setup"].as_array()?;
+        commands
+            .iter()
+            .filter_map(|command| {
+                command
+                    .as_array()?
+                    .last()?
+                    .as_str()?
+                    .strip_prefix("--execute=")
+            })
+            .find(|statement| statement.starts_with("CREATE"))
     };
     let schema = in_file.or_else(in_setup);
     (settings, schema.expect("a schema").to_owned())
