@@ -189,7 +189,7 @@ impl Rejoin {
     }
 
     /// Returns true if the node can open a session with the primary over its link.
-    async fn way_is_open(&self, node: NodeId, primary: NodeId) -> bool {
+    pub(super) async fn way_is_open(&self, node: NodeId, primary: NodeId) -> bool {
         let way = self.install.way(node, primary);
         let dialling = self.cluster.dial_as(node, way, ANSWER_WITHIN);
         Session::over(dialling, ANSWER_WITHIN).await.is_ok()

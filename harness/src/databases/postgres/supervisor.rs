@@ -6,6 +6,8 @@
 //! - The primary does not reply.
 //! - The primary replies and had standbys before. Some standbys reply, but none of them streams any
 //!   more.
+//! - Too few standbys stream to acknowledge a write, and enough others are cut off from the primary
+//!   to serve by themselves. That takes at least five nodes.
 //!
 //! The supervisor then takes these steps:
 //!
@@ -14,8 +16,9 @@
 //!    needs none, one reply is enough.
 //! 2. It kills the old primary, so that clients never use two primaries (fencing).
 //! 3. It asks the standbys again, until they have read all log that they had received by then.
-//! 4. It chooses the standby with the most log. From then on it chooses no other, whatever happens
-//!    to this one.
+//! 4. It chooses the standby with the most log. If too few others reach that one, it prefers another
+//!    that must have every acknowledged write. From then on it chooses no other, whatever happens to
+//!    this one.
 //! 5. It promotes the chosen standby.
 //!
 //! Then [`rejoin`](crate::databases::postgres::rejoin) connects the other nodes to the new primary,
@@ -30,6 +33,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use tokio::task::JoinSet;
 
 use crate::cluster::{Cluster, SUPERVISOR};
@@ -144,7 +148,9 @@ impl Supervisor {
         let primary = self.shared.primary();
         let leads = states.iter().find(|(node, _)| *node == primary);
         self.timeline = leads.map_or(self.timeline, |(_, state)| state.timeline);
-        if !lost(primary, states, self.begun) {
+
+        let is_lost = lost(primary, states, self.begun);
+        if !is_lost && !self.is_in_minority(primary, states).await {
             self.begun |= states.iter().any(|(_, state)| state.streams);
             self.lost_since = None;
             return;
@@ -161,7 +167,10 @@ impl Supervisor {
         while fenced.elapsed() < SETTLED_WITHIN {
             let mut states = self.look().await;
             states.retain(|(_, state)| state.settled);
-            self.chosen = self.best(primary, &states);
+
+            // The standby with the most log may be in the same minority as the primary.
+            let best = self.best(primary, &states).filter(|_| is_lost);
+            self.chosen = self.best_in_majority(primary, &states).await.or(best);
             if let Some(chosen) = self.chosen {
                 return self.promote(chosen, &states).await;
             }
@@ -172,19 +181,65 @@ impl Supervisor {
         let _ = self.cluster.processes().revive(SUPERVISOR, primary);
     }
 
-    /// Returns the standby with the most log. `None` if too few standbys reply to be sure that one
-    /// of them has every acknowledged write.
-    ///
-    /// `None` also if even that standby has an older timeline than the primary. It is then better
-    /// to wait for the primary.
+    /// Returns true if a partition leaves the primary too few standbys, and the other side could serve.
+    async fn is_in_minority(&self, primary: NodeId, states: &States) -> bool {
+        let acknowledging = self.install.acknowledging();
+        let standbys = states.iter().filter(|(_, state)| state.standby);
+        let (streaming, idle): (States, States) = standbys.partition(|(_, state)| state.streams);
+        if streaming.len() >= acknowledging || idle.len() <= acknowledging {
+            return false;
+        }
+
+        let cut_off = idle.len() - self.count_reaching(primary, &idle).await;
+        cut_off > acknowledging && self.best_in_majority(primary, &idle).await.is_some()
+    }
+
+    /// Returns the best of the [candidates](Supervisor::candidates) that enough standbys reach to acknowledge its writes.
+    async fn best_in_majority(&self, primary: NodeId, states: &States) -> Option<NodeId> {
+        // If a write needs at most one standby, only the most log is good enough.
+        let acknowledging = self.install.acknowledging();
+        if acknowledging < 2 {
+            return None;
+        }
+
+        for candidate in self.candidates(primary, states) {
+            if self.count_reaching(candidate, states).await >= acknowledging {
+                return Some(candidate);
+            }
+        }
+        None
+    }
+
+    /// Returns the number of other nodes whose link to a node works.
+    async fn count_reaching(&self, node: NodeId, states: &States) -> usize {
+        let others = states.iter().filter(|(other, _)| *other != node);
+        let tries = others.map(|(other, _)| self.rejoin.way_is_open(*other, node));
+        join_all(tries)
+            .await
+            .into_iter()
+            .filter(|open| *open)
+            .count()
+    }
+
+    /// Returns the standby with the most log, if it is a [candidate](Supervisor::candidates).
     fn best(&self, primary: NodeId, states: &States) -> Option<NodeId> {
+        self.candidates(primary, states).first().copied()
+    }
+
+    /// Returns the standbys that surely have every acknowledged write, the one with the most log first.
+    ///
+    /// It leaves out those with an older timeline than the primary. It is better to wait for the primary.
+    fn candidates(&self, primary: NodeId, states: &States) -> Vec<NodeId> {
         let enough = match self.install.acknowledging() {
             0 => 1,
             acknowledging => self.cluster.size() - acknowledging,
         };
-        best(primary, states, self.rejoin.strangers(), enough)
+
+        candidates(primary, states, self.rejoin.strangers(), enough)
+            .into_iter()
             .filter(|(_, state)| state.timeline >= self.timeline)
             .map(|(node, _)| node)
+            .collect()
     }
 
     /// Promotes the chosen standby. The supervisor repeats this until the node reports that it is
@@ -223,20 +278,27 @@ fn lost(primary: NodeId, states: &States, begun: bool) -> bool {
     !answers || (begun && alone)
 }
 
-/// Returns the standby with the most log, if at least `enough` standbys reply. Ignores `strangers`,
-/// whose data is to be copied anew.
-fn best(
+/// Returns the standbys that have the most log among some `enough` standbys, the best first. Ignores
+/// `strangers`, whose data is to be copied anew.
+fn candidates(
     primary: NodeId,
     states: &States,
     strangers: &BTreeSet<NodeId>,
     enough: usize,
-) -> Option<(NodeId, State)> {
-    let standbys = states
-        .iter()
-        .filter(|(node, state)| *node != primary && state.standby && !strangers.contains(node));
-    let standbys: Vec<_> = standbys.collect();
-    let best = standbys.iter().max_by_key(|(_, state)| state.reach());
-    best.filter(|_| standbys.len() >= enough).map(|best| **best)
+) -> States {
+    let mut standbys = states.clone();
+    standbys.retain(|(node, state)| *node != primary && state.standby && !strangers.contains(node));
+    standbys.sort_by_key(|(_, state)| state.reach());
+
+    let Some(least) = standbys
+        .get(enough.saturating_sub(1))
+        .map(|(_, state)| state.reach())
+    else {
+        return Vec::new();
+    };
+    standbys.retain(|(_, state)| state.reach() >= least);
+    standbys.reverse();
+    standbys
 }
 
 #[cfg(test)]
@@ -277,6 +339,27 @@ mod tests {
     }
 
     #[test]
+    fn every_candidate_has_each_write_that_two_of_four_standbys_have() {
+        for digits in 0..81 {
+            let logs = [1, 3, 9, 27].map(|place| digits / place % 3);
+            let states = (2..)
+                .zip(logs)
+                .map(|(node, log)| standby(node, false, (1, log)));
+            let all = candidates(NodeId(1), &states.collect(), &BTreeSet::new(), 3);
+
+            let is_acknowledged =
+                |write: &u64| logs.iter().filter(|log| *log >= write).count() >= 2;
+            let newest = (0..3).rev().find(is_acknowledged).unwrap();
+            let safe = logs.iter().filter(|log| **log >= newest);
+            assert!(
+                all.iter().all(|(_, state)| state.received >= newest),
+                "{logs:?}"
+            );
+            assert_eq!(all.len(), safe.count(), "{logs:?}");
+        }
+    }
+
+    #[test]
     fn the_newest_timeline_counts_before_the_longest_log_and_too_few_decide_nothing() {
         let states = vec![
             standby(2, false, (1, 900)),
@@ -285,8 +368,8 @@ mod tests {
         ];
         let best = |strangers: &[u16], enough| {
             let strangers = strangers.iter().copied().map(NodeId).collect();
-            let best = best(NodeId(1), &states, &strangers, enough);
-            best.map(|(node, _)| node.0)
+            let all = candidates(NodeId(1), &states, &strangers, enough);
+            all.first().map(|(node, _)| node.0)
         };
         assert_eq!(best(&[], 3), Some(3));
         assert_eq!(best(&[], 4), None);
