@@ -449,7 +449,7 @@ impl Files {
             .map_or(folder, |name| name.folder);
         let dots = [(folder, "."), (above, "..")];
         let mut entries: Vec<Entry> = dots
-            .map(|(id, name)| (id, FileType::Directory, name.into()))
+            .map(|(id, name)| (tree.inode(id), FileType::Directory, name.into()))
             .into();
         for entry in fs::read_dir(tree.path(folder)?)? {
             let entry = entry?;

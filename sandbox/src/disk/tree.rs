@@ -9,6 +9,7 @@ use std::fs::{self, DirBuilder, Metadata};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use fuser::{FileAttr, INodeNo};
@@ -22,6 +23,12 @@ pub(super) type Id = u64;
 
 /// Number of the data folder itself.
 pub(super) const ROOT: Id = 1;
+
+/// Distance between the first inode numbers of two disks.
+///
+/// Nodes share their System V IPC, and PostgreSQL takes its key from the inode of its data directory. With equal keys, a
+/// server that starts looks into the memory of another node, whose own start then fails (`PGSharedMemoryCreate`).
+const DISK_SPACING: u64 = 1 << 20;
 
 /// Entry of a folder.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -59,6 +66,8 @@ pub(super) struct Tree {
     pub(super) shown_as: PathBuf,
     nodes: HashMap<Id, Node>,
     by_inode: HashMap<u64, Id>,
+    /// Inode number that programs see for the data folder. The kernel knows it as [`ROOT`].
+    root_inode: u64,
     next: Id,
 }
 
@@ -69,6 +78,9 @@ fn missing() -> io::Error {
 impl Tree {
     /// Creates a tree that has only the data folder.
     pub(super) fn new(root: PathBuf, kept: PathBuf) -> Tree {
+        static DISKS: AtomicU64 = AtomicU64::new(1);
+        let root_inode = DISKS.fetch_add(1, Relaxed) * DISK_SPACING;
+
         let folder = Node {
             is_folder: true,
             ..Node::default()
@@ -79,8 +91,14 @@ impl Tree {
             shown_as: PathBuf::new(),
             nodes: HashMap::from([(ROOT, folder)]),
             by_inode: HashMap::new(),
-            next: ROOT + 1,
+            root_inode,
+            next: root_inode + 1,
         }
+    }
+
+    /// Returns the inode number that programs see for a file.
+    pub(super) fn inode(&self, id: Id) -> u64 {
+        if id == ROOT { self.root_inode } else { id }
     }
 
     fn node(&self, id: Id) -> io::Result<&Node> {
@@ -190,7 +208,7 @@ impl Tree {
     fn as_seen(&self, id: Id, below: &Metadata) -> io::Result<FileAttr> {
         let node = self.node(id)?;
         let mut attributes = FileAttr::try_from(below)?;
-        attributes.ino = INodeNo(id);
+        attributes.ino = INodeNo(self.inode(id));
         if node.is_kept {
             attributes.nlink = if node.is_folder {
                 0

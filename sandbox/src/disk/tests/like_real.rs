@@ -208,3 +208,21 @@ fn xfs() {
         &[DiskModel::Posix],
     );
 }
+
+#[test]
+fn two_disks_have_no_inode_number_in_common() {
+    use std::os::unix::fs::MetadataExt as _;
+
+    let Some((folder, _first)) = mounted() else {
+        return;
+    };
+    fs::create_dir(folder.path().join("n2")).unwrap();
+    let _second = Disk::mount(&folder.path().join("n2"), DiskModel::default()).unwrap();
+
+    let inodes = ["n1", "n1/db", "n2", "n2/db"].map(|name| {
+        let path = folder.path().join(name);
+        fs::create_dir_all(&path).unwrap();
+        fs::metadata(path).unwrap().ino()
+    });
+    assert_eq!(std::collections::BTreeSet::from(inodes).len(), 4);
+}
