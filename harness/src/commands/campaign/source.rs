@@ -257,10 +257,17 @@ impl Campaign<'_> {
     /// Says what a run was for. A run of the swarm has the workload and the faults that were drawn.
     fn title(&self, job: &Job, record: &Record) -> String {
         let summary = Summary::of(&self.night, self.known);
+        let combination = &self.combinations[job.position];
+        let is_drawn = combination.draws.options.swarm.is_some();
 
         match job.purpose {
             Purpose::Survey => format!("survey of {}", summary.name_of(&record.system)),
-            Purpose::Search => summary.combination(record),
+            Purpose::Search if is_drawn => summary.combination(record),
+            // The run's own record has only the names of its faults, without their settings.
+            Purpose::Search => summary.combination(&Record {
+                faults: combination.faults.clone(),
+                ..record.clone()
+            }),
             _ => job.name.clone(),
         }
     }
