@@ -38,6 +38,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
     let mut original = load::plan(&args.run)?;
     series::guess_drawn(&mut original);
     let night = night_of(&args.run, &original, &known)?;
+    announce(&night, &known);
 
     let usual_out = || Path::new("results/shrink").join(summary::name_of(&args.run));
     let out = args.out.clone().unwrap_or_else(usual_out);
@@ -49,7 +50,6 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
     let mut source = OneFinding::new(night, options, |agenda, finding| agenda.experiment(finding));
     source.budget = Some(Budget::soft(args.budget, GRACE));
     source.retention = Some(Retention::new(&out, DISK_LIMIT_MB));
-    stdout::complain(&format!("the failure: {}", source.finding().title()));
 
     let mut scheduler = Scheduler::new(Limits {
         jobs: short_jobs(),
@@ -143,19 +143,20 @@ fn night_of(run: &Path, plan: &Plan, known: &Known) -> Result<Night, Error> {
         .into_iter()
         .cloned()
         .collect();
+    Ok(night)
+}
 
-    for other in night
-        .findings
-        .iter()
-        .skip(1)
-        .filter(|other| other.entry(known).is_none())
-    {
+/// Says which failure of the run is shrunk, and which are not.
+fn announce(night: &Night, known: &Known) {
+    stdout::complain(&format!("the failure: {}", night.findings[0].title()));
+
+    let others = night.findings.iter().skip(1);
+    for other in others.filter(|other| other.entry(known).is_none()) {
         let title = other.title();
         stdout::complain(&format!(
             "not shrunk, unless --known lists the graver failures: {title}"
         ));
     }
-    Ok(night)
 }
 
 fn print(finding: &Finding, plan: &Plan, out: &Path) {

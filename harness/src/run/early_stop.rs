@@ -27,7 +27,7 @@ pub(super) async fn at_new_failure(
     online: Option<Arc<OnlineFindings>>,
     (progress, stop): (&Progress, &Stop),
 ) {
-    if !plan.stimulus.stop_on_violation {
+    if !stop.at_any_failure(plan) {
         return pending().await;
     }
 

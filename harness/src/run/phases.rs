@@ -354,7 +354,7 @@ impl<'a> Phases<'a> {
         let is_checked = plan.promise().keeps()
             && plan.has_clients()
             && !plan.promised().allow_anomalies()
-            && (plan.stimulus.stop_on_violation
+            && (self.stop.at_any_failure(plan)
                 || progress.is_watched()
                 || (self.stop.sought.as_ref()).is_some_and(Sought::needs_online_check));
         let found = is_checked

@@ -16,7 +16,7 @@ pub struct Sought {
     pub symptom: Symptom,
     /// Its keys, if some of their words are data.
     pub varying: Option<KeyPattern>,
-    /// True if nothing else matters once it is certain. A repeat goes on, because its job needs a whole verdict.
+    /// True if nothing else matters once it is certain. Most repeats go on, because their job needs a whole verdict.
     pub ends_run: bool,
 }
 

@@ -16,6 +16,7 @@ use crate::run::interpreter::Totals;
 use crate::run::progress::Progress;
 use crate::run::sought::Sought;
 use crate::store::failures::Known;
+use crate::store::plan::Plan;
 use crate::util::clock::tick;
 use crate::util::exit::RunVerdict;
 use crate::util::program;
@@ -41,6 +42,11 @@ impl Stop {
             sought: sought.filter(|sought| sought.ends_run),
             ..Stop::default()
         }
+    }
+
+    /// Returns whether each new failure ends the run. One that looks for a symptom goes on until that shows.
+    pub fn at_any_failure(&self, plan: &Plan) -> bool {
+        plan.stimulus.stop_on_violation && self.sought.is_none()
     }
 
     /// Returns whether the user interrupted the run. If a violation stopped it, this is false.

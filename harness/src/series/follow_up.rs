@@ -46,10 +46,13 @@ pub fn job_of(
     today: &RunOptions,
 ) -> Result<Job, Misfit> {
     let mut options = options_for(&follow_up.stimulus, today)?;
+
+    // The original may have gone on past failures that were known then. They must not end its repeat now.
+    let stops_early = options.plan.stimulus.stop_on_violation && options.known.entries.is_empty();
     options.sought = follow_up.symptom.map(|symptom| Sought {
         symptom,
         varying: follow_up.varying,
-        ends_run: follow_up.purpose.is_experiment(),
+        ends_run: follow_up.purpose.is_experiment() || stops_early,
     });
 
     Ok(Job {

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use super::table::KNOWN;
 use super::{CLIENT, directory_with, run_in, system_file};
 use crate::left_out::left_out;
 
@@ -21,7 +22,11 @@ fn failed_run(switch: &str) -> Option<tempfile::TempDir> {
         "{}\ncluster.max_nodes = 1\ncluster.recovers_within = 3\n{CLIENT}",
         system_file(switch)
     );
-    let directory = directory_with(&[("db.toml", &system), ("faults.toml", SCHEDULE)]);
+    let directory = directory_with(&[
+        ("db.toml", &system),
+        ("faults.toml", SCHEDULE),
+        ("known.toml", KNOWN),
+    ]);
 
     let (_, machine) = run_in(directory.path(), "doctor");
     if !machine.contains("  ok links of packets") || fs::File::open("/dev/fuse").is_err() {
@@ -29,8 +34,7 @@ fn failed_run(switch: &str) -> Option<tempfile::TempDir> {
         return None;
     }
 
-    let flags =
-        "--system db.toml --schedule faults.toml --time 3 --rate 200 --seed 1 --stop-on-violation";
+    let flags = "--system db.toml --schedule faults.toml --time 3 --rate 200 --seed 1 --stop-on-violation --known known.toml";
     let (code, said) = run_in(directory.path(), flags);
     assert!([1, 4].contains(&code), "{said}");
     Some(directory)
@@ -77,6 +81,21 @@ fn an_inspection_has_the_calls_their_code_and_a_directory_that_does_not_start() 
         .unwrap();
     assert_eq!(output.stderr, b"fatal: the settings are empty\n");
     assert_eq!(proof["script_fails"], true);
+}
+
+#[test]
+fn an_experiment_goes_on_past_a_failure_that_it_does_not_look_for() {
+    let Some(directory) = failed_run("no-sync,cosmetic") else {
+        return;
+    };
+
+    // Without the known file, the cosmetic assertion is the first new failure of each run.
+    let (_, said) = run_in(directory.path(), "shrink results/latest --budget 10s");
+    assert!(said.starts_with("smallest: "), "{said}");
+    assert!(
+        said.contains("the failure: an acknowledged write is lost"),
+        "{said}"
+    );
 }
 
 #[test]

@@ -25,7 +25,7 @@ const COMMANDS: &str = "node.ready = ['built/root/bin/ready']
 commands.directory = 'built/root/opt/antithesis/test/v1'
 commands.environment.STORE = '{client}'";
 
-const KNOWN: &str = r#"format = 1
+pub(super) const KNOWN: &str = r#"format = 1
 [[known]]
 check = "assertions"
 what = 'assertion "the banner is centred" failed'

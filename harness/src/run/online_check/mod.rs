@@ -69,7 +69,8 @@ pub(super) fn listen(
     stop: &Stop,
     progress: Arc<Progress>,
 ) -> Arc<OnlineFindings> {
-    let known = if plan.stimulus.stop_on_violation {
+    let stops = stop.at_any_failure(plan);
+    let known = if stops {
         stop.known.clone()
     } else {
         Arc::default()
@@ -79,7 +80,6 @@ pub(super) fn listen(
     let (folder, plan, findings) = (folder.to_owned(), plan.clone(), found.clone());
     // Use a separate thread, because a check occupies a processor for a while.
     std::thread::spawn(move || {
-        let stops = plan.stimulus.stop_on_violation;
         let mut history = HistoryCheck::new(&folder, &plan).skipping(known.clone());
         let mut evidence = (plan.stimulus.stop_on_evidence
             && whitebox::is_expected(&plan)
