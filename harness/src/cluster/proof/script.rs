@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::store::inspection::DATA;
-use crate::util::program::quoted;
+use crate::util::program;
 
 /// A node's start as it was in the run.
 pub(super) struct Start<'a> {
@@ -104,6 +104,16 @@ impl Start<'_> {
     }
 }
 
+/// Quotes a word for any `sh`. Debian's does not know the `$'…'` that keeps a printed command on one line.
+fn quoted(word: &OsStr) -> String {
+    let for_terminal = program::quoted(word);
+    if !for_terminal.starts_with('$') {
+        return for_terminal;
+    }
+
+    format!("'{}'", word.to_string_lossy().replace('\'', r"'\''"))
+}
+
 /// Makes a text match only itself in an expression of `sed` whose parts end with `|`.
 fn literal(text: &str) -> String {
     String::from_iter(text.chars().map(|letter| match letter {
@@ -128,7 +138,7 @@ mod tests {
         fs::write(&settings, format!("{old}/db.conf 10.0.0.1:80 10.0.0.12")).unwrap();
 
         let mut command = Command::new("sh");
-        let check = r#"read -r file rest <"$1"; echo "$rest $2 $OWN"; rm "$file""#;
+        let check = "# The node's own script.\nread -r file rest <\"$1\"\necho \"$rest $2 $OWN\"; rm \"$file\"";
         command.args(["-c", check, "", &format!("{old}/db.conf")]);
         command.arg("10.0.0.1,10.0.0.12").env("OWN", "$(x)");
         let start = Start {
