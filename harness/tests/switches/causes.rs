@@ -99,6 +99,21 @@ fn an_experiment_goes_on_past_a_failure_that_it_does_not_look_for() {
 }
 
 #[test]
+fn a_run_is_shrunk_on_the_binary_that_it_had() {
+    let usual = system_file("crashes").replace("['built/root/bin/store']", "['{binary}']");
+    let system = format!("{usual}\nnode.binary = 'false'\ncluster.max_nodes = 1\n{CLIENT}");
+    let directory = directory_with(&[("db.toml", &system)]);
+
+    let flags = "--system db.toml --binary built/root/bin/store --nemesis none --stop-on-violation";
+    let (code, said) = run_in(directory.path(), flags);
+    assert_eq!(code, 4, "{said}");
+
+    let (_, said) = run_in(directory.path(), "shrink results/latest --budget 10s");
+    assert!(said.starts_with("smallest: "), "{said}");
+    assert!(said.contains("a node crashes") && !said.contains("usual program"));
+}
+
+#[test]
 #[ignore = "needs minutes"]
 fn a_loss_that_needs_two_files_names_both() {
     let Some(directory) = failed_run("two-copies") else {

@@ -420,7 +420,7 @@ pub struct ShrinkArgs {
     /// Time for the search, such as 10m or 2h.
     #[arg(long, default_value = "30m", value_name = "TIME", allow_negative_numbers = true, value_parser = time(BUDGET[0], BUDGET[1]))]
     pub budget: Duration,
-    /// The system's binary, if the run was started with one.
+    /// Another build of the database [default: the one that the run had].
     #[arg(long, value_name = "FILE")]
     pub binary: Option<PathBuf>,
     /// Known failures. Of several failures in the run, the gravest other one is shrunk.
@@ -435,15 +435,19 @@ pub struct ShrinkArgs {
 }
 
 impl ShrinkArgs {
-    /// Returns the flags that repeat the run, with results in `out`.
-    pub fn flags(&self, out: &Path) -> Vec<OsString> {
+    /// Returns the flags that repeat the run, with results in `out`. The run had the binary `tested`.
+    pub fn flags(&self, out: &Path, tested: Option<&Path>) -> Vec<OsString> {
         let mut flags: Vec<OsString> = Vec::new();
         let mut add = |name: &str, value: &OsStr| flags.extend([name.into(), value.to_owned()]);
         add("--replay", self.run.as_os_str());
         add("--out", out.as_os_str());
-        if let Some(binary) = &self.binary {
+
+        // Another build may lack the bug, and the whole budget would then show nothing.
+        let tested = tested.filter(|binary| binary.exists());
+        if let Some(binary) = self.binary.as_deref().or(tested) {
             add("--binary", binary.as_os_str());
         }
+
         self.env.set.iter().for_each(|text| add("--env", text));
         self.env
             .pass
