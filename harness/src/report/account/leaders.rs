@@ -36,10 +36,21 @@ pub(super) fn around(run: &Run, incident: &Incident) -> Option<Vec<Leader>> {
         1_000_000
     };
     let (names, layout) = (run.names(), run.plan.layout());
+    let load_began = run.history.events().next().map(|event| event.time);
+    let load_began_ns = load_began.map_or(0, |time| time.as_nanos() as u64);
     let rival = |claim: &Reign| {
         let peers = layout.peers_of(addresses::node(&claim.node)?);
         let is_peer =
             |other: &Reign| addresses::node(&other.node).is_some_and(|node| peers.contains(&node));
+
+        // Several leaders from the start lead different shards.
+        let first = claims.iter().filter(|other| {
+            is_peer(other) && (other.from_ns..other.to_ns).contains(&load_began_ns)
+        });
+        if first.count() > 1 {
+            return None;
+        }
+
         let meanwhile = claim.from_ns..claim.to_ns.saturating_sub(margin_ns).min(until_ns);
 
         let mut others = claims

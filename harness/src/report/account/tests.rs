@@ -11,6 +11,7 @@ use crate::report::{fixture, render};
 use crate::store::account::{self, Blame, Held, Kind, NodeSetup, Outcome, Role};
 use crate::store::failures::{Class, RunFailure};
 use crate::store::injection::Injection;
+use crate::store::observation::Observation;
 use crate::store::verdict::VerdictFile;
 use crate::store::{self, Lines};
 
@@ -233,4 +234,37 @@ fn each_crash_of_a_node_gets_the_account_of_its_own_line() {
             (Kind::Crash, Some(3 * SECOND), 0)
         ]
     );
+}
+
+#[test]
+fn leaders_of_shards_are_no_rivals() {
+    let rival_if_n2_leads_from = |from_ms: u64| {
+        let mut run = run_of(
+            &[
+                (1_000, "write", json!(1), true),
+                (5_000, "read", json!(2), true),
+            ],
+            2,
+        );
+        let claims = [
+            ("n1", 1, 100),
+            ("n2", 2, from_ms),
+            ("n1", 1, 6_000),
+            ("n2", 2, 6_000),
+        ];
+        run.observations = Vec::from_iter(claims.map(|(node, term, at_ms)| {
+            let status = json!({"role": "leader", "term": term, "commit": 0, "applied": 0, "last": 0, "disk_full": false, "followers": []});
+            Observation::Status {
+                time_ns: at_ms * SECOND / 1_000,
+                node: node.into(),
+                status: serde_json::from_value(status).unwrap(),
+            }
+        }));
+
+        let mut leaders = account_of(&run).leaders.unwrap();
+        leaders.remove(0).rival
+    };
+
+    assert_eq!(rival_if_n2_leads_from(3_000), Some("n2".into()));
+    assert_eq!(rival_if_n2_leads_from(200), None);
 }
