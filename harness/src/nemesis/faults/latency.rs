@@ -33,7 +33,13 @@ impl Disturbance for Latency {
         let delay_ms = settings.millis("delay", rng);
         let jitter_ms = settings.millis("jitter", rng);
         let (least, most) = (delay_ms.0, delay_ms.0 + jitter_ms.0);
-        let words = format!("were slower by {least:.0} to {most:.0} ms");
+        let [least, most] = [least, most].map(|millis| format!("{millis:.0}"));
+        let words = if least == most {
+            format!("were slower by {least} ms")
+        } else {
+            format!("were slower by {least} to {most} ms")
+        };
+
         (
             Latency {
                 delay_ms,

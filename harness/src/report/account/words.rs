@@ -43,7 +43,7 @@ pub fn name(incident: &Incident) -> String {
         (Kind::Crash, _) => format!("{} crashed", node.unwrap_or("a node")),
         (Kind::FailedStart, _) => format!("{} did not start", node.unwrap_or("the cluster")),
         (Kind::NoRecovery, Some(node)) => format!("{node} answered for the last time"),
-        (Kind::NoRecovery, None) => "the last fault had ended".into(),
+        (Kind::NoRecovery, None) => "the wait for the recovery began".into(),
         (Kind::Other, _) => "the failure began".into(),
     }
 }
