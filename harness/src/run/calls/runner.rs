@@ -506,7 +506,7 @@ impl<'a> Runner<'a> {
         };
         // Without their setup, the drivers would fail for reasons that hide this one.
         let is_fatal = prefix == Prefix::First
-            || (self.stop.at_any_failure(&self.plan) && !prefix.is_last() && !may_be_known());
+            || (self.stop.at_any_failure(self.plan) && !prefix.is_last() && !may_be_known());
         if kind == Kind::Fail && is_fatal && !self.stop.sender.send_replace(true) {
             self.progress.line(&format!("{clause}; the run ends here"));
         }
