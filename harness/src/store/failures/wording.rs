@@ -113,12 +113,27 @@ pub(super) fn key_of_cause(message: &str, has_trace: bool) -> String {
             .map_or(message.len(), |found| found.start())];
     }
 
+    let mut key = key(message);
+    if !has_trace {
+        key = with_source_files(key, &without_secrets(message));
+    }
+
     // The condition of an assertion is source text, and so has no data, whatever its digits.
-    let key = key(message);
     match CONDITION.find(&without_secrets(message)) {
         Some(condition) => CONDITION.replace(&key, NoExpand(condition.as_str())).into(),
         None => key,
     }
+}
+
+/// Puts the names of source files back into the key of a message. Each of InnoDB's has a digit, as `buf0dblwr.cc` does.
+fn with_source_files(key: String, message: &str) -> String {
+    static PLACE: LazyLock<Regex> =
+        LazyLock::new(|| ascii(r"\b([A-Za-z]\w*\.(?:c|cc|cpp|h|hpp|ic|go|rs)):\d+"));
+
+    PLACE.captures_iter(message).fold(key, |key, place| {
+        let named = format!("{}:{NUMBER}", &place[1]);
+        key.replacen(&without_data(&place[0]), &named, 1)
+    })
 }
 
 /// Returns a message up to the place at which its quote was cut.
@@ -331,6 +346,18 @@ mod tests {
         assert!(kinds.iter().all(|[one, other]| one == other), "{kinds:?}");
         assert_eq!(BTreeSet::from_iter(&kinds).len(), kinds.len());
         assert_eq!(kinds[2][0], "open N.wal: I/O error");
+    }
+
+    #[test]
+    fn a_crash_without_a_trace_keeps_the_name_of_its_source_file() {
+        let key = |place| key_of_cause(&format!("Assertion failure: {place}:ib::fatal 7"), false);
+
+        assert_eq!(
+            key("buf0dblwr.cc:3083"),
+            "Assertion failure: buf0dblwr.cc:N:ib::fatal N"
+        );
+        assert_eq!(key("buf0dblwr.cc:3083"), key("/src/buf0dblwr.cc:12"));
+        assert_ne!(key("buf0dblwr.cc:3083"), key("log0recv.cc:3083"));
     }
 
     #[test]
