@@ -42,8 +42,10 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
 
     let usual_out = || Path::new("results/shrink").join(summary::name_of(&args.run));
     let out = args.out.clone().unwrap_or_else(usual_out);
-    let flags = args.flags(&out, original.target.binary.as_deref());
-    let mut options = args::one_of_many(flags)?;
+    let same_binary = || args::same_binary(&original.target, "run");
+    let binary = args.binary.clone().or_else(same_binary);
+
+    let mut options = args::one_of_many(args.flags(&out, binary.as_deref()))?;
     series::guess_drawn(&mut options.plan);
     options.known = known;
     options.say_notes();

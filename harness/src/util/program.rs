@@ -45,11 +45,12 @@ fn started_by_cargo() -> bool {
 
 /// Quotes a word for a shell, if it needs quotes.
 pub fn quoted(word: &OsStr) -> String {
-    let plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_./=:,+@%".contains(byte);
-    match word.to_str() {
-        Some(text) if !text.is_empty() && word.as_bytes().iter().all(plain) => text.into(),
-        _ => in_quotes(word),
-    }
+    plain(word).map_or_else(|| in_quotes(word), String::from)
+}
+
+/// Quotes a word for a script that any `sh` can run. Debian's does not know the `$'…'` that keeps a printed command on one line.
+pub fn quoted_for_sh(word: &OsStr) -> String {
+    plain(word).map_or_else(|| in_single_quotes(&word.to_string_lossy()), String::from)
 }
 
 /// Quotes a path for a shell, even if it needs no quotes.
@@ -57,11 +58,21 @@ pub fn quoted_path(path: &Path) -> String {
     in_quotes(path.as_os_str())
 }
 
+/// Returns a word that needs no quotes.
+fn plain(word: &OsStr) -> Option<&str> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./=:,+@%".contains(&byte);
+
+    word.to_str()
+        .filter(|text| !text.is_empty() && text.bytes().all(is_plain))
+}
+
+fn in_single_quotes(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
 fn in_quotes(word: &OsStr) -> String {
     match word.to_str() {
-        Some(text) if checker::terminal::one_line(text) == text => {
-            format!("'{}'", text.replace('\'', r"'\''"))
-        }
+        Some(text) if checker::terminal::one_line(text) == text => in_single_quotes(text),
         // Plain single quotes would print control characters, such as a line feed, as they are.
         _ => {
             let letters = word.as_bytes().iter().map(|byte| match byte {

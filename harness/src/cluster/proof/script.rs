@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::store::inspection::DATA;
-use crate::util::program;
+use crate::util::program::quoted_for_sh;
 
 /// A node's start as it was in the run.
 pub(super) struct Start<'a> {
@@ -36,12 +36,15 @@ impl Start<'_> {
         );
 
         if !self.settings.is_empty() {
-            let files = self.settings.iter().map(|path| quoted(path.as_ref()));
+            let files = self
+                .settings
+                .iter()
+                .map(|path| quoted_for_sh(path.as_ref()));
             script += &format!(
                 "\n# These files name the directory or the address that the server had.\n\
                  sed -i -e {}\"$data|g\" -e {} -- {}\n",
-                quoted(format!("s|{}|", literal(self.data)).as_ref()),
-                quoted(
+                quoted_for_sh(format!("s|{}|", literal(self.data)).as_ref()),
+                quoted_for_sh(
                     format!(r"s|\b{}\b|127.0.0.1|g", literal(&self.address.to_string())).as_ref()
                 ),
                 Vec::from_iter(files).join(" "),
@@ -78,12 +81,12 @@ impl Start<'_> {
     /// Quotes a word, with the script's directory and address in place of the run's.
     fn word(&self, word: &str) -> String {
         if word.is_empty() {
-            return quoted("".as_ref());
+            return quoted_for_sh("".as_ref());
         }
 
         let pieces = word.split(self.data).map(|piece| match piece {
             "" => String::new(),
-            _ => quoted(self.on_loopback(piece).as_ref()),
+            _ => quoted_for_sh(self.on_loopback(piece).as_ref()),
         });
         Vec::from_iter(pieces).join("\"$data\"")
     }
@@ -102,16 +105,6 @@ impl Start<'_> {
             }
         }))
     }
-}
-
-/// Quotes a word for any `sh`. Debian's does not know the `$'…'` that keeps a printed command on one line.
-fn quoted(word: &OsStr) -> String {
-    let for_terminal = program::quoted(word);
-    if !for_terminal.starts_with('$') {
-        return for_terminal;
-    }
-
-    format!("'{}'", word.to_string_lossy().replace('\'', r"'\''"))
 }
 
 /// Makes a text match only itself in an expression of `sed` whose parts end with `|`.

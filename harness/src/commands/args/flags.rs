@@ -435,16 +435,14 @@ pub struct ShrinkArgs {
 }
 
 impl ShrinkArgs {
-    /// Returns the flags that repeat the run, with results in `out`. The run had the binary `tested`.
-    pub fn flags(&self, out: &Path, tested: Option<&Path>) -> Vec<OsString> {
+    /// Returns the flags that repeat the run, with results in `out`.
+    pub fn flags(&self, out: &Path, binary: Option<&Path>) -> Vec<OsString> {
         let mut flags: Vec<OsString> = Vec::new();
         let mut add = |name: &str, value: &OsStr| flags.extend([name.into(), value.to_owned()]);
         add("--replay", self.run.as_os_str());
         add("--out", out.as_os_str());
 
-        // Another build may lack the bug, and the whole budget would then show nothing.
-        let tested = tested.filter(|binary| binary.exists());
-        if let Some(binary) = self.binary.as_deref().or(tested) {
+        if let Some(binary) = binary {
             add("--binary", binary.as_os_str());
         }
 

@@ -52,6 +52,7 @@ pub use crate::commands::args::flags::{
     BUDGET, CampaignArgs, CiArgs, InterruptedIs, MergeArgs, RecallArgs, RunArgs, ShrinkArgs,
     TableArgs, UnknownIs,
 };
+pub use crate::commands::args::replay::same_binary;
 pub use crate::store::plan::MOST_KEYS;
 pub use crate::util::values::{address, seconds, whole};
 

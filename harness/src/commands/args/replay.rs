@@ -126,14 +126,8 @@ fn of_finding(
         return Err(Error::new(exit::MISSING, text));
     }
 
-    if args.binary.is_none()
-        && let Some(binary) = plan.target.binary.as_ref().filter(|binary| binary.exists())
-    {
-        stdout::complain(&format!(
-            "testing {}, as the finding did; --binary names another",
-            binary.display()
-        ));
-        args.binary = Some(binary.clone());
+    if args.binary.is_none() {
+        args.binary = same_binary(&plan.target, "finding");
     }
 
     let slo = directory.join(store::SLO);
@@ -142,6 +136,17 @@ fn of_finding(
     }
     args.keep.get_or_insert(Keep::Failed);
     Ok(plan)
+}
+
+/// Returns the binary that an earlier run or finding tested, if it is still here, and says so. Another build may lack the bug.
+pub fn same_binary(earlier: &Target, noun: &str) -> Option<PathBuf> {
+    let binary = earlier.binary.clone().filter(|binary| binary.exists())?;
+
+    stdout::complain(&format!(
+        "testing {}, as the {noun} did; --binary names another",
+        binary.display()
+    ));
+    Some(binary)
 }
 
 /// Returns `system` with the variant of `earlier`, unless it names one. On another machine only the path differs.
