@@ -14,6 +14,8 @@ use crate::cluster::log_search::signs::{self, TRACEBACK, any};
 const LONGEST: usize = 500;
 /// Number of bytes after a line in which its reason may stand.
 const TRACE_WITHIN: u64 = 4 << 20;
+/// Number of lines after a heading that may belong to its reason.
+const REASON_LINES: usize = 40;
 
 /// Lines whose reason follows on the next lines.
 static HEADING: LazyLock<Regex> = LazyLock::new(|| {
@@ -55,7 +57,8 @@ pub(super) fn at(lines: &mut Lines, folder: &Path) -> Option<(String, String)> {
     } else if HEADING.is_match(line.as_bytes())
         && !(following.peek()).is_some_and(|next| EXCEPTION.is_match(next.as_bytes()))
     {
-        let reason = of_heading(&line, following);
+        let following = Vec::from_iter(following.take(2 * REASON_LINES));
+        let reason = of_heading(&line, logged_copy(&line, &following).unwrap_or(following));
         (line, reason)
     } else {
         (line, of_exception(following))
@@ -204,11 +207,31 @@ fn of_exception(lines: impl Iterator<Item = String>) -> Option<String> {
     }
 }
 
+/// Returns the lines below the logged copy of a printed heading, without their prefixes. RabbitMQ prints why it does not
+/// boot, and logs the same. That copy is whole, but can cut into the printed one at any line.
+fn logged_copy(heading: &str, lines: &[String]) -> Option<Vec<String>> {
+    let is_logged = |line: &str| signs::level(line.as_bytes()).is_some();
+    if is_logged(heading) {
+        return None;
+    }
+
+    let is_copy =
+        |line: &String| is_logged(line) && without_prefix(line, line).trim() == heading.trim();
+    let copy = lines.iter().take(REASON_LINES).position(is_copy)?;
+
+    let below = lines[copy + 1..].iter().take_while(|line| is_logged(line));
+    Some(
+        below
+            .map(|line| without_prefix(line, line).into())
+            .collect(),
+    )
+}
+
 /// Joins the lines that follow a heading, up to a stack trace or the next message.
-fn of_heading(heading: &str, lines: impl Iterator<Item = String>) -> Option<String> {
+fn of_heading(heading: &str, lines: Vec<String>) -> Option<String> {
     let level = |line: &str| signs::level(line.as_bytes()).map(|(level, _)| level);
     let mut reason = String::new();
-    for line in lines.take(40) {
+    for line in lines.into_iter().take(REASON_LINES) {
         let is_foreign = level(&line).is_some_and(|own| Some(own) != level(heading));
         let words: Vec<&str> = without_prefix(&line, heading).split_whitespace().collect();
         let is_blank = !words
