@@ -23,6 +23,7 @@ pub fn words(operation: &Involved) -> String {
     let arguments = match (&operation.value, f) {
         (answer, "read") if ended_ok => format!("{f} → {}", value(answer)),
         (_, "read") => f.to_string(),
+        (Value::Null, "consume") if ended_ok => format!("{f} → no message"),
         (Value::Array(all), "txn") if all.iter().all(|step| step[0].is_string()) => {
             steps(all, ended_ok)
         }

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use checker::{AnomalyKind, Checker, History, Involved, Operation, Outcome, Valid, Verdict};
 use serde_json::json;
 
-use super::QUEUE;
+use super::{QUEUE, REDELIVERED_WITHIN};
 use crate::allowances::{Allowances, Allowed, When};
 use crate::ledger::Ledger;
 use crate::violation::violation;
@@ -97,7 +97,11 @@ impl<'a> Queue<'a> {
         };
         let proof = message.publish.iter().chain(message.deliveries.last());
         let proof = proof.chain(&self.last_empty).copied().collect();
-        Some((value, format!("{what}, and the queue is empty"), proof))
+
+        // A database may only have put the delivery off, so the words say how long the drain has waited.
+        let waited_s = REDELIVERED_WITHIN.as_secs();
+        let what = format!("{what}, and the queue is empty and has been so for {waited_s} s");
+        Some((value, what, proof))
     }
 
     fn unexpected(&self, value: i64, message: &Message) -> Option<Finding> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use checker::{History, Involved, Violation};
+use checker::{AnomalyKind, History, Involved, Violation};
 use serde_json::Value;
 
 use crate::metrics::operations::{mentions, only_reads};
@@ -61,6 +61,10 @@ impl Pair {
                 pair.missed = completed_by(history, violation.prefix_end)
             }
             (Kind::Gone { .. }, Some(_)) => pair.missed = violation.operations.first().cloned(),
+            // The publish is the write, also if a delivery came later.
+            (_, Some(_)) if violation.anomaly == AnomalyKind::LostMessage.name() => {
+                pair.missed = essential().find(|one| one.f == "publish").cloned();
+            }
             (_, Some(wrong)) if is_old_value(violation, wrong) => {
                 pair.missed = newer_value(history, violation, wrong, promise);
                 pair.says_all = pair.missed.is_some();

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use checker::linearizable::Linearizable;
-use checker::{Checker as _, Event, History, Kind as EventKind, Process, Valid, Verdict};
+use checker::{
+    AnomalyKind, Checker as _, Event, History, Involved, Kind as EventKind, Process, Valid,
+    Verdict, Violation,
+};
 use serde_json::{Value, json};
 
 use super::*;
@@ -165,6 +168,33 @@ fn read_after_write_holds_only_if_no_read_missed_an_acknowledged_write() {
         account_of(&run_of(&steps(true), 9)).held,
         [Held::ReadYourWrites]
     );
+}
+
+#[test]
+fn a_lost_message_was_acknowledged_at_its_publish_and_not_at_its_delivery() {
+    let steps = [
+        (1_000, "publish", json!(81), true),
+        (2_000, "consume", json!(81), true),
+        (20_000, "consume", Value::Null, true),
+    ];
+    let mut run = run_of(&steps, 22);
+
+    run.verdicts[0].valid = Valid::No;
+    run.verdicts[0].violations = vec![Violation {
+        key: Some("k".into()),
+        anomaly: AnomalyKind::LostMessage.into(),
+        explanation: "Message 81 never came again.".into(),
+        prefix_end: 5,
+        operations: Vec::from_iter((0..3).map(|number| Involved::new(&run.history, number, true))),
+    }];
+
+    let incident = account_of(&run).incident;
+    let clause = words::clause(&incident);
+    assert!(
+        clause.contains("n1 had acknowledged the write at 1.010 s"),
+        "{clause}"
+    );
+    assert_eq!(incident.wrong.unwrap().words, "consume → no message");
 }
 
 #[test]
