@@ -213,6 +213,8 @@ const BUGS: &[Bug] = &[
     bug("garage", NO_VERSION, "latency", Shows::Explained(Class::Anomaly, "stale read", VANISHED)),
     bug("minio", ["2025.1.20", "2026.1.1"], "partition", Shows::Explained(Class::LostWrite, LOST_WRITE, "The key is absent.")),
     bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Explained(Class::Anomaly, "stale read", "Process 2 read no value from k2")),
+    bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Explained(
+        Class::Anomaly, "stale read", "Process 2's compare-and-set from 4 to 58 failed and said that it found no value")),
 
     bug("mongodb-sharded", ["8.3.7", "9.0.0"], "clock-skew",
         Shows::Symptom(Class::NoRecovery, "recovery", "no node could read 2 keys any more"))
@@ -224,8 +226,14 @@ const BUGS: &[Bug] = &[
         "exited with 2", "[InnoDB] [FATAL] Unable to read page [page id: space=0, page number=5] into the buffer pool",
         ["=5", "=52"]))
         .damaging("db/ibdata1"),
+    bug("mysql-single", ["8.4.2", "9.0.0"], "power-loss", Shows::Line(
+        "exited with 2", "[InnoDB] Assertion failure: buf0dblwr.cc:3083:ib::fatal triggered thread 140416118163136",
+        ["buf0dblwr", "btr0btr"]))
+        .damaging("db/#ib_16384_0.dblwr"),
 
     bug("nats:safe-stream", ["2.10.27", "2.11.0"], "partition", Shows::Symptom(Class::LostWrite, "native-queue", "lost message")),
+    bug("nats:safe-stream", NATS, "clock-skew", Shows::Explained(
+        Class::LostWrite, LOST_WRITE, "Message 81 was delivered and certainly not acknowledged, but never came again")),
     bug("nats:safe-stream", NATS, "disk-error", Shows::Symptom(
         Class::Assertion, "assertions", "Raft encountered write error: sync N.blk: input/output error")),
     bug("nats:safe-stream", NATS, "partition", Shows::Line(
@@ -261,6 +269,8 @@ const BUGS: &[Bug] = &[
         .damaging("first/appendonlydir/appendonly.aof.1.incr.aof"),
     bug("valkey-cluster", VALKEY, "clock-skew", Shows::Symptom(Class::NoRecovery, "recovery", "cluster_state is not ok"))
         .after("* Node configuration loaded, I'm 203bcaa0"),
+    bug("valkey-cluster", VALKEY, "clock-skew", Shows::Symptom(Class::NoRecovery, "recovery", "cluster_state is not ok"))
+        .after("# Cluster is currently down: I am part of a minority partition."),
 
     bug("zookeeper", ZOOKEEPER, "kill", Shows::Line(
         EXITED, "Unable to load database on disk: java.io.IOException: The current epoch, 1, is older than the last zxid, 8589934854",
