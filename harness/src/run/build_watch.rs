@@ -156,7 +156,7 @@ fn is_code(path: &Path) -> bool {
 }
 
 /// Returns the programs and scripts that these scripts name. A look at the processes would miss a short one.
-fn mentioned_by(files: &BTreeSet<PathBuf>) -> BTreeSet<PathBuf> {
+pub fn mentioned_by(files: &BTreeSet<PathBuf>) -> BTreeSet<PathBuf> {
     let is_small =
         |path: &&PathBuf| fs::metadata(path).is_ok_and(|file| file.len() <= LARGEST_SCRIPT_BYTES);
     let ends_path = |letter: char| !letter.is_alphanumeric() && !"/._-+".contains(letter);

@@ -2,7 +2,7 @@
 
 mod after_heals;
 pub mod binaries;
-mod build_watch;
+pub mod build_watch;
 mod calls;
 pub mod conclude;
 mod early_stop;

@@ -9,13 +9,14 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::databases;
+use crate::run::build_watch;
 use crate::series;
 use crate::store::plan::Plan;
 
 /// Endings of programs that need no run bit.
 const SCRIPTS: [&str; 9] = ["jar", "js", "lua", "mjs", "php", "pl", "py", "rb", "sh"];
 
-/// Returns a digest of the labels of these plans, and of the programs that they and their system files name.
+/// Returns a digest of the labels of these plans, and of the programs that they, their system files and those scripts name.
 pub fn digest<'a>(plans: impl IntoIterator<Item = &'a Plan>) -> u32 {
     let mut digest = crc32c::Crc32cWriter::new(io::sink());
     let mut systems = BTreeSet::new();
@@ -51,6 +52,7 @@ fn programs(plan: &Plan) -> BTreeSet<PathBuf> {
             .into_iter()
             .flat_map(named_in),
     );
+    programs.extend(build_watch::mentioned_by(&programs));
     programs
 }
 
@@ -93,9 +95,13 @@ mod tests {
         write("state", "1");
         assert_eq!(digest([&plan]), first);
 
-        write("db.sh", "sleep 1");
+        write("db.sh", "exec python3 db.py");
+        let with_script = digest([&plan]);
+        assert_ne!(with_script, first);
+
+        write("db.py", "pass");
         let second = digest([&plan]);
-        assert_ne!(second, first);
+        assert_ne!(second, with_script);
 
         plan.origin.labels.insert("commit".into(), "fixed".into());
         assert_ne!(digest([&plan]), second);
