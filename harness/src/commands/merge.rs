@@ -76,6 +76,16 @@ pub fn merge(args: &MergeArgs) -> Result<RunVerdict, Error> {
     let left_out = BTreeSet::from_iter(parts.iter().flat_map(|part| part.left_out.clone()));
     morning.left_out = left_out.into_iter().collect();
 
+    // A system with combinations that cannot run may have none that can.
+    let is_left_out = |system: &str| {
+        let mut names = morning.left_out.iter().map(|(name, _)| name);
+        names.any(|name| name.starts_with(&format!("{system} ")))
+    };
+    night.planned = systems
+        .into_iter()
+        .filter(|system| !is_left_out(system))
+        .collect();
+
     let summary = Summary::of(&night, &ci.known);
     let state = format!(
         "{} of {}{gaps}",

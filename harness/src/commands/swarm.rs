@@ -177,7 +177,7 @@ fn conclude(
         } else {
             Tolerance::Half
         },
-        is_complete: true,
+        why_incomplete: None,
         has_page,
     };
     let verdict = ci.publish(&summary, &ending)?;

@@ -47,7 +47,7 @@ pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<RunVer
             finding.id
         ),
         None => format!(
-            "{} has never failed in a repeat, so valid repeats cannot show that it is gone: `ordeal shrink` measures how often it fails",
+            "{} has never failed in a repeat, so valid repeats cannot show that it is gone: first run `ordeal shrink` on it with the old build, and replay the result",
             finding.id
         ),
     });
@@ -66,7 +66,7 @@ pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<RunVer
     let ending = Ending {
         out: &options.out,
         tolerance: Tolerance::Half,
-        is_complete: is_gone,
+        why_incomplete: (!is_gone).then_some("its repeats do not show that the finding is gone"),
         has_page: false,
     };
     ci.publish(&Summary::of(&source.night, &ci.known), &ending)?;

@@ -1,7 +1,7 @@
 //! One night: its records, and the findings that follow from them and from earlier nights.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +43,8 @@ pub struct Night {
     pub tried: BTreeMap<String, Tried>,
     /// True if a finding keeps all the causes that its examination finds, because the user has asked about one run.
     pub keeps_causes_together: bool,
+    /// Systems without whose runs it cannot pass. Empty for a shard, which may lack any of them.
+    pub planned: BTreeSet<String>,
 }
 
 impl Night {
@@ -76,6 +78,7 @@ impl Night {
             findings,
             retries,
             keeps_causes_together: false,
+            planned: BTreeSet::new(),
         }
     }
 

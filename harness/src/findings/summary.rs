@@ -133,9 +133,17 @@ impl<'a> Summary<'a> {
             .into_iter()
             .filter(|standing| !(is_tolerated && *standing == Standing::Unproven));
 
-        let is_untested = self.only_surveyed().is_some() || self.undecided.is_some();
+        let is_untested = self.never_run().is_some()
+            || self.only_surveyed().is_some()
+            || self.undecided.is_some();
         let untested = is_untested.then_some(RunVerdict::Unknown);
         RunVerdict::worst(deciding.map(Standing::verdict).chain(untested))
+    }
+
+    /// Returns a system of the campaign for which the budget left no run.
+    pub fn never_run(&self) -> Option<&'a str> {
+        let mut planned = self.night.planned.iter().map(String::as_str);
+        planned.find(|system| !self.systems.contains(system))
     }
 
     /// Returns a system that had no episode after its survey. The survey has one fault, so it cannot make a night pass.
@@ -165,7 +173,9 @@ impl<'a> Summary<'a> {
             // A short survey, or repeats of one small plan, must not make up for a search that proved nothing.
             let says_little = |run: &Record| match run.purpose {
                 Purpose::Survey => run.verdict() == RunVerdict::Valid,
-                Purpose::Repeat(_) => run.failures.is_empty(),
+                Purpose::Repeat(_) => {
+                    run.failures.is_empty() || run.standing(self.known) != Standing::Unproven
+                }
                 _ => false,
             };
             let runs = self

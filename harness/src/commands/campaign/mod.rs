@@ -101,6 +101,13 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
         morning,
         retention: (args.keep != Keep::All).then(|| Retention::open(&out, args.disk_limit)),
     };
+    if args.shard.is_none() {
+        let systems = campaign
+            .combinations
+            .iter()
+            .map(|combination| combination.system.clone());
+        campaign.night.planned = systems.collect();
+    }
     campaign.note_misfits();
     campaign.continue_search();
     announce(&campaign, planned);
@@ -230,7 +237,7 @@ pub fn publish(
     let ending = Ending {
         out: &morning.out,
         tolerance: Tolerance::None,
-        is_complete,
+        why_incomplete: (!is_complete).then_some("it stopped early"),
         has_page: page.is_ok(),
     };
     let verdict = ci.publish(summary, &ending)?;
@@ -332,16 +339,15 @@ fn announce(campaign: &Campaign<'_>, planned: Option<usize>) {
     let combinations = counted(campaign.combinations.len(), "combination");
     let runs = match planned {
         Some(count) => format!("{} of {combinations}", counted(count, "run")),
-        None => format!("runs of {combinations} until the budget is used up"),
+        None if campaign.combinations.len() == 1 => "testing until the budget is used up".into(),
+        None => format!("testing {combinations} until the budget is used up"),
     };
-    let jobs = campaign
-        .settings
-        .jobs
-        .map_or("as many at a time as fit".into(), |jobs| {
-            format!("{jobs} at a time")
-        });
+    let jobs = campaign.settings.jobs.map_or(
+        "as many runs at a time as the machine can take".into(),
+        |jobs| format!("{jobs} at a time"),
+    );
     stdout::complain(&format!(
-        "{runs}, {jobs}, in {}",
+        "{runs}, {jobs}; results in {}",
         campaign.morning.out.display()
     ));
 

@@ -33,8 +33,8 @@ pub struct Ending<'a> {
     pub out: &'a Path,
     /// How many runs may prove nothing without `--unknown-is ok`.
     pub tolerance: Tolerance,
-    /// False if runs or shards are missing. The job is then unknown at best.
-    pub is_complete: bool,
+    /// Why the job is unknown at best, such as missing runs or shards.
+    pub why_incomplete: Option<&'a str>,
     /// True if `out` has a page and the directories of the findings.
     pub has_page: bool,
 }
@@ -83,7 +83,7 @@ impl<'a> Ci<'a> {
         let ending = Ending {
             out,
             tolerance: Tolerance::None,
-            is_complete: true,
+            why_incomplete: None,
             has_page: false,
         };
         self.publish(
@@ -152,7 +152,7 @@ impl<'a> Ci<'a> {
 
     fn verdict(&self, summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> RunVerdict {
         let strict = summary.verdict(ending.tolerance);
-        if !ending.is_complete {
+        if ending.why_incomplete.is_some() {
             return RunVerdict::worst([strict, RunVerdict::Unknown]);
         }
         if !self.accepts_unknown() {
@@ -165,7 +165,9 @@ impl<'a> Ci<'a> {
             Tolerance::Half
         });
         if lenient != strict {
-            complain("the result is unknown, which counts as ok here (--unknown-is ok)");
+            complain(
+                "some runs proved nothing, apart from any known failures; that counts as ok here (--unknown-is ok)",
+            );
         }
         lenient
     }
@@ -272,8 +274,15 @@ fn why_unknown(summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> O
         Some(gap.to_string())
     } else if let Some(undecided) = &summary.undecided {
         Some(undecided.to_string())
-    } else if !ending.is_complete || summary.runs.is_empty() {
-        Some("it stopped early, or no run finished".into())
+    } else if let Some(reason) = ending.why_incomplete {
+        Some(reason.into())
+    } else if summary.runs.is_empty() {
+        Some("no run finished".into())
+    } else if let Some(system) = summary.never_run() {
+        Some(format!(
+            "{} was not tested, because the budget ended first: give more --budget",
+            summary.name_of(system)
+        ))
     } else if let Some(system) = summary.only_surveyed() {
         Some(format!(
             "{system} was only measured, not tested: give it more time or more seeds"

@@ -107,6 +107,16 @@ fn a_valid_survey_does_not_make_up_for_a_missing_or_unknown_episode() {
 }
 
 #[test]
+fn a_system_without_any_run_makes_the_night_unknown() {
+    let mut night = Night::default().with([valid()]);
+    night.planned.insert(valid().system);
+    assert_eq!(verdict(&night), RunVerdict::Valid);
+
+    night.planned.insert("other.toml".into());
+    assert_eq!(verdict(&night), RunVerdict::Unknown);
+}
+
+#[test]
 fn an_examination_finds_the_fault_the_flag_and_the_needs() {
     let night = Database::broken(1.0, 1).first_night();
     let finding = &night.findings[0];

@@ -165,6 +165,27 @@ fn no_known_crash_lets_a_system_pass_that_never_starts() {
 }
 
 #[test]
+fn a_repeat_of_a_known_finding_does_not_make_up_for_a_search_that_proved_nothing() {
+    let first = Night::default().with([crashed(&[], &[])]);
+    let repeat = Record {
+        purpose: Purpose::Repeat(first.findings[0].id.clone()),
+        ..crashed(&[], &[])
+    };
+    let search = Record {
+        reported: RunVerdict::Unknown,
+        unmet: Vec::from_iter(Subject::Calls.unmet(Shortfall::Chance, "").unmet()),
+        ..valid()
+    };
+
+    let night = Night::after(first.memory(), &[]).with([repeat, search]);
+    assert_eq!(verdict(&night, &known_crash()), RunVerdict::Unknown);
+    assert_eq!(
+        verdict(&night.with([valid()]), &known_crash()),
+        RunVerdict::Valid
+    );
+}
+
+#[test]
 fn a_build_that_does_not_start_is_no_sighting_of_the_same_crash_under_load() {
     let memory = Night::default()
         .with([failed(Class::Crash, "boom")])
