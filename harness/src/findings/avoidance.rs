@@ -102,7 +102,7 @@ impl Night {
 
         (avoiding > 0).then(|| {
             format!(
-                "Drawn less often, to leave time for other bugs: {avoiding} of {} left out {need}.",
+                "To leave time for other bugs, {avoiding} of {} left out {need}.",
                 counted(episodes.count(), "episode")
             )
         })

@@ -156,7 +156,7 @@ impl Finding {
         let rate = Some(self.examination.reproduced()).filter(|rate| rate.tries > 0)?;
         if rate.failed == 0 {
             return Some(format!(
-                "It did not come again in {}.",
+                "It did not come again in {}. It still counts: the run that failed is its evidence.",
                 counted(rate.tries, "repeat")
             ));
         }
@@ -190,7 +190,7 @@ impl Finding {
         let has_begun = self.examination.reproduced().tries > 0;
         let is_open = has_begun && !self.examination.experiments().is_empty();
 
-        is_open.then(|| "Its examination is not finished. The next night goes on with it, unless it is known by then.".into())
+        is_open.then(|| "Its examination is not finished. The next night goes on with it, unless you accept it as a known failure.".into())
     }
 
     /// Says which words of its key are data. `None` unless repeats have shown that.
@@ -207,7 +207,7 @@ impl Finding {
 
         Some(if rate.failed == 0 {
             format!(
-                "Audit: no other bug showed behind it in {} {condition}.",
+                "Audit: it did not show in {} {condition}, so no second bug seems to share its symptom.",
                 counted(rate.tries, "run")
             )
         } else {

@@ -90,7 +90,7 @@ fn an_invalid_run_says_what_broke_when_and_under_which_fault() {
             "was cut off from all other nodes",
             "The last operations on key k",
             "<td>read → ",
-            "Which fault acted",
+            "Nearest faults",
             "Clients without service",
             "--seed 42",
             "planted bugs (leader-local-read: the leader",
@@ -133,7 +133,7 @@ fn what_no_client_saw_is_told_with_its_moment_and_fault() {
         &[
             "a node broke an invariant — V02",
             &format!("at {}", units::moment(at_ns)),
-            "Which fault acted</dt><dd>partition: ",
+            "Nearest faults</dt><dd>partition: ",
             "a disk was full</li>",
         ],
     );
@@ -336,7 +336,7 @@ fn a_lost_write_names_the_fault_that_followed_it() {
     contains(
         &page,
         &[&format!(
-            "Which fault acted</dt><dd>{}: ",
+            "Nearest faults</dt><dd>{}: ",
             run.injections[0].fault
         )],
     );

@@ -295,7 +295,7 @@ impl Going {
             let most = self.most.as_secs() / 60;
             (format!("it took longer than {most} min"), Signal::SIGINT)
         } else if deadline.is_some_and(|deadline| Instant::now() > deadline.interrupt) {
-            ("the time for all runs was over".into(), Signal::SIGINT)
+            ("the budget has ended".into(), Signal::SIGINT)
         } else {
             return;
         };

@@ -120,11 +120,7 @@ fn a_run_beyond_a_limit_ends_and_the_outcome_names_the_limit() {
     let patient = "trap 'exit 3' INT; while :; do sleep 0.1; done";
     let limits = Limits::of_jobs(1);
     for (limits, verdict, why) in [
-        (
-            limits.clone(),
-            RunVerdict::NotLive,
-            "the time for all runs was over",
-        ),
+        (limits.clone(), RunVerdict::NotLive, "the budget has ended"),
         (
             Limits {
                 memory: 0,

@@ -67,7 +67,7 @@ pub fn answers(account: &Account) -> Vec<(&'static str, Html)> {
         (account.incident.certain_ns).map(|at_ns| format!("{} into the run", units::moment(at_ns)));
     let answers = [
         ("Became certain", Vec::from_iter(certain)),
-        ("Which fault acted", words::faults(account)),
+        ("Nearest faults", words::faults(account)),
         ("Who led then", words::leaders(account)),
         ("What worked then", core::clauses(account)),
         ("What still held", Vec::from_iter(words::held(account))),
@@ -160,10 +160,7 @@ fn legend(drawn: &[&Operation], is_cut: bool) -> String {
         .any(|operation| operation.outcome == Outcome::Unknown);
 
     let signs = [
-        (
-            true,
-            "Each lane is a process, which is one client; time runs from left to right",
-        ),
+        (true, "Each row is one client; time runs from left to right"),
         (
             is_cut,
             ", and // stands where a stretch in which nothing happened was left out",

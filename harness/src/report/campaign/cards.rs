@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::findings::{Claim, Counts, Finding, State};
+use crate::findings::{Claim, Counts, Finding, State, Summary};
 use crate::report::account::{html, words};
 use crate::report::campaign::{CampaignPage, list};
 use crate::report::cause;
@@ -12,6 +12,7 @@ use crate::report::stacks;
 use crate::store;
 use crate::store::campaign::BUG_REPORT;
 use crate::store::failures::RunFailure;
+use crate::store::record::Record;
 use crate::util::counts::counted;
 
 /// Number of cards that begin unfolded. The others take a line each, so that many findings fit on a screen.
@@ -85,10 +86,7 @@ fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> String
     if own_runs < summary.runs.len() {
         title += &format!(" ({})", summary.name_of(&finding.system));
     }
-    let share = match finding.tonight.seen {
-        0 => "not seen".into(),
-        seen => format!("{seen} of {}", counted(own_runs, "run")),
-    };
+    let share = share(summary, finding, own_runs);
 
     let mut out = format!(
         "<details class=\"finding {tone}\" id=\"{}\"{}>\n\
@@ -112,6 +110,26 @@ fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> String
         );
     }
     out + "</details>\n"
+}
+
+/// Says how many of its system's runs have shown a finding. Experiments that do not count for the job are not among those.
+fn share(summary: &Summary<'_>, finding: &Finding, own_runs: usize) -> String {
+    if !finding.is_seen() {
+        return "not seen".into();
+    }
+
+    let records = finding
+        .records()
+        .into_iter()
+        .filter_map(|position| summary.night.records.get(position));
+    let counts = |record: &&Record| summary.runs.iter().any(|run| std::ptr::eq(*run, *record));
+    let (runs, experiments): (Vec<_>, Vec<_>) = records.partition(counts);
+
+    let share = format!("{} of {}", runs.len(), counted(own_runs, "run"));
+    match experiments.len() {
+        0 => share,
+        count => format!("{share}, and {}", counted(count, "experiment")),
+    }
 }
 
 /// Returns the account of a failure. The journal of an earlier release has only the words of its check.
