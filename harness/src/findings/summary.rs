@@ -60,21 +60,6 @@ impl<'a> Summary<'a> {
     /// Summarizes runs of one plan. They search for nothing, so a known failure excuses all that it has made impossible.
     /// They have no cards either, so each symptom is a finding.
     pub fn of_one_plan(night: &'a Night, known: &'a Known) -> Summary<'a> {
-        let counts = |record: &&Record| match record.purpose {
-            _ if record.verdict() == RunVerdict::Aborted(exit::INTERNAL) => true,
-            Purpose::Search | Purpose::Retry(_) => true,
-            Purpose::Survey => {
-                record.verdict() != RunVerdict::Unknown
-                    || record.lacked_time
-                    || record.standing(known) == Standing::Unchecked
-            }
-            // The finding reports a repeat without a verdict.
-            Purpose::Repeat(_) => record.has_evidence() || !record.failures.is_empty(),
-            Purpose::Experiment { .. } | Purpose::Audit { .. } => {
-                !record.failures.is_empty() && !known.excuses(&record.failures)
-            }
-        };
-
         let mut findings = Vec::from_iter(&night.findings);
         findings.sort_by_cached_key(|finding| {
             let state = finding.state();
@@ -95,7 +80,11 @@ impl<'a> Summary<'a> {
         Summary {
             night,
             known,
-            runs: night.records.iter().filter(counts).collect(),
+            runs: night
+                .records
+                .iter()
+                .filter(|record| counts_for_job(record, known))
+                .collect(),
             findings,
             listed: Vec::new(),
             systems: night.records.iter().map(|run| &*run.system).collect(),
@@ -107,6 +96,11 @@ impl<'a> Summary<'a> {
     pub fn listed_on(&self, finding: &Finding) -> Vec<&'a Finding> {
         let own = self.listed.iter().filter(|(host, _)| *host == finding.id);
         own.map(|(_, listed)| *listed).collect()
+    }
+
+    /// Returns true if a record is one of the [runs](Summary::runs) that count for the job.
+    pub fn counts(&self, record: &Record) -> bool {
+        counts_for_job(record, self.known)
     }
 
     /// Returns true if a finding fails the job: it was seen tonight, and is not known.
@@ -308,4 +302,21 @@ impl<'a> Summary<'a> {
 
 fn without_directories(system: &str) -> &str {
     system.rsplit_once('/').map_or(system, |(_, name)| name)
+}
+
+fn counts_for_job(record: &Record, known: &Known) -> bool {
+    match record.purpose {
+        _ if record.verdict() == RunVerdict::Aborted(exit::INTERNAL) => true,
+        Purpose::Search | Purpose::Retry(_) => true,
+        Purpose::Survey => {
+            record.verdict() != RunVerdict::Unknown
+                || record.lacked_time
+                || record.standing(known) == Standing::Unchecked
+        }
+        // The finding reports a repeat without a verdict.
+        Purpose::Repeat(_) => record.has_evidence() || !record.failures.is_empty(),
+        Purpose::Experiment { .. } | Purpose::Audit { .. } => {
+            !record.failures.is_empty() && !known.excuses(&record.failures)
+        }
+    }
 }

@@ -145,7 +145,7 @@ fn files_of_tests(
 }
 
 /// Returns false for logs and data, which a test may write beside its scripts.
-fn is_code(path: &Path) -> bool {
+pub fn is_code(path: &Path) -> bool {
     let ending = path.extension().unwrap_or_default();
     let is_source = IMPORTING
         .iter()

@@ -220,11 +220,8 @@ fn logged_copy(heading: &str, lines: &[String]) -> Option<Vec<String>> {
     let copy = lines.iter().take(REASON_LINES).position(is_copy)?;
 
     let below = lines[copy + 1..].iter().take_while(|line| is_logged(line));
-    Some(
-        below
-            .map(|line| without_prefix(line, line).into())
-            .collect(),
-    )
+    let texts = below.map(|line| without_prefix(line, line).into());
+    Some(texts.collect())
 }
 
 /// Joins the lines that follow a heading, up to a stack trace or the next message.

@@ -5,16 +5,12 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::databases;
 use crate::run::build_watch;
 use crate::series;
 use crate::store::plan::Plan;
-
-/// Endings of programs that need no run bit.
-const SCRIPTS: [&str; 9] = ["jar", "js", "lua", "mjs", "php", "pl", "py", "rb", "sh"];
 
 /// Returns a digest of the labels of these plans, and of the programs that they, their system files and those scripts name.
 pub fn digest<'a>(plans: impl IntoIterator<Item = &'a Plan>) -> u32 {
@@ -61,16 +57,9 @@ fn named_in(file: &Path) -> Vec<PathBuf> {
     let text = fs::read_to_string(file).unwrap_or_default();
     let words = text.split(|letter: char| letter.is_whitespace() || "\"',[]=".contains(letter));
 
-    let is_program = |path: &PathBuf| {
-        let is_script = SCRIPTS
-            .iter()
-            .any(|ending| path.extension().is_some_and(|own| own == *ending));
-        path.metadata()
-            .is_ok_and(|metadata| metadata.is_file() && (is_script || metadata.mode() & 0o111 != 0))
-    };
     words
         .map(|word| file.with_file_name(word))
-        .filter(is_program)
+        .filter(|path| build_watch::is_code(path))
         .collect()
 }
 

@@ -63,7 +63,8 @@ impl Pair {
             (Kind::Gone { .. }, Some(_)) => pair.missed = violation.operations.first().cloned(),
             // The publish is the write, also if a delivery came later.
             (_, Some(_)) if violation.anomaly == AnomalyKind::LostMessage.name() => {
-                pair.missed = essential().find(|one| one.f == "publish").cloned();
+                let publish = essential().find(|operation| operation.f == "publish");
+                pair.missed = publish.cloned();
             }
             (_, Some(wrong)) if is_old_value(violation, wrong) => {
                 pair.missed = newer_value(history, violation, wrong, promise);

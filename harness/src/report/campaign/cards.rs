@@ -12,7 +12,6 @@ use crate::report::stacks;
 use crate::store;
 use crate::store::campaign::BUG_REPORT;
 use crate::store::failures::RunFailure;
-use crate::store::record::Record;
 use crate::util::counts::counted;
 
 /// Number of cards that begin unfolded. The others take a line each, so that many findings fit on a screen.
@@ -122,8 +121,7 @@ fn share(summary: &Summary<'_>, finding: &Finding, own_runs: usize) -> String {
         .records()
         .into_iter()
         .filter_map(|position| summary.night.records.get(position));
-    let counts = |record: &&Record| summary.runs.iter().any(|run| std::ptr::eq(*run, *record));
-    let (runs, experiments): (Vec<_>, Vec<_>) = records.partition(counts);
+    let (runs, experiments): (Vec<_>, Vec<_>) = records.partition(|record| summary.counts(record));
 
     let share = format!("{} of {}", runs.len(), counted(own_runs, "run"));
     match experiments.len() {
