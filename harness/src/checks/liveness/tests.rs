@@ -435,6 +435,32 @@ fn a_leader_must_stay_unless_the_machine_is_to_blame() {
 }
 
 #[test]
+fn a_starting_node_that_is_cut_off_again_and_again_flaps() {
+    let links = [["n1", "n2"], ["n1", "n3"], ["n2", "n1"], ["n3", "n1"]];
+    let without_n1 = |at: u64| Period {
+        down: vec!["n1".into()],
+        cut_links: (links.iter().filter(|_| at % 50 == 25))
+            .map(|link| link.map(String::from))
+            .collect(),
+        ..period(at, &NODES[1..], None)
+    };
+
+    let mut story = Story::calm();
+    story.periods = (0..END).step_by(25).map(without_n1).collect();
+    story.leader = |at| ("n2", at / 50 + 1);
+    story.expect("XX: the core lost its leader 11 times from 4.9 s to 55.0 s, although n2, n3");
+
+    for period in &mut story.periods {
+        period.starting = period.down.clone();
+    }
+    let breach = "the core lost its leader 10 times from 9.9 s to 55.0 s under flapping";
+    assert!(story.said().contains(&format!("ok: {breach}")));
+
+    story.serves_through = Some(vec![HalfWorking::Flapping]);
+    assert!(story.said().contains(&format!("XX: {breach}")));
+}
+
+#[test]
 fn a_node_must_catch_up_but_may_be_slow() {
     let mut story = Story::calm();
     story.position = |at, node| if node == "n3" { at / 50 + 1 } else { at + 1 };

@@ -76,6 +76,7 @@ impl Health {
             time_ns: 0,
             connected: names(core.union(&self.completed)),
             down: names(&self.down),
+            starting: names(&self.starting),
             paused: names(&self.paused),
             half_working: (half_working.into_iter())
                 .map(|(node, kinds)| (node.to_string(), kinds))
@@ -251,6 +252,7 @@ mod tests {
 
         let period = health.period(&Layout::single(3).groups(), &[], None);
         assert_eq!(period.kinds(), [HalfWorking::BadLink].into());
+        assert_eq!(period.starting, ["n1"]);
     }
 
     #[test]

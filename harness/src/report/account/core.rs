@@ -39,9 +39,13 @@ pub(super) fn during(run: &Run, found: &Found<'_>) -> Option<Period> {
     let mut period = (*with_core.min_by_key(|period| period.connected.len())?).clone();
 
     let names = run.names();
-    let nodes = [&mut period.connected, &mut period.down, &mut period.paused]
-        .into_iter()
-        .flatten();
+    let lists = [
+        &mut period.connected,
+        &mut period.down,
+        &mut period.starting,
+        &mut period.paused,
+    ];
+    let nodes = lists.into_iter().flatten();
     let ends = period
         .cut_links
         .iter_mut()

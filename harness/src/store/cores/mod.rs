@@ -27,6 +27,9 @@ pub struct Period {
     /// Nodes that do not run, or have not answered since their start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub down: Vec<String>,
+    /// Down nodes that run. They can already disturb the others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub starting: Vec<String>,
     /// Nodes that are paused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paused: Vec<String>,

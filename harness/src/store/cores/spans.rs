@@ -61,29 +61,20 @@ pub struct Timeline<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    /// Reads periods, of which the last lasts until `end_ns`. A node flaps if it leaves or joins the core three times
-    /// within twice the `limit` of an outage.
+    /// Reads periods, of which the last lasts until `end_ns`. A node flaps if it comes or goes three times within twice
+    /// the `limit` of an outage.
     pub fn new(periods: &'a [Period], end_ns: u64, limit: Duration) -> Timeline<'a> {
         let mut moves_ns: BTreeMap<&String, [Option<u64>; 2]> = BTreeMap::new();
         let mut entries = vec![None];
 
         for (before, period) in periods.iter().zip(periods.iter().skip(1)) {
-            let both = before.connected.iter().chain(&period.connected);
-            let moved = both
-                .filter(|node| before.connected.contains(node) != period.connected.contains(node));
-
             let mut entry = (before.voters == period.voters).then(Kinds::new);
-            for node in moved {
+            for (node, kind) in moves(before, period) {
                 let [last_but_one_ns, last_ns] = moves_ns.get(node).copied().unwrap_or_default();
                 moves_ns.insert(node, [last_ns, Some(period.time_ns)]);
 
                 let flaps = last_but_one_ns
                     .is_some_and(|at_ns| period.time_ns.saturating_sub(at_ns) <= nanos(2 * limit));
-                let kind = if before.down.contains(node) || period.down.contains(node) {
-                    HalfWorking::Restarts
-                } else {
-                    HalfWorking::Flapping
-                };
 
                 entry = entry.filter(|_| flaps);
                 if let Some(kinds) = &mut entry {
@@ -190,6 +181,33 @@ impl<'a> Timeline<'a> {
         let next = self.periods.get(at + 1);
         next.map_or(self.end_ns, |next| next.time_ns)
     }
+}
+
+/// Returns the nodes that come or go between two periods, each with the fault that it has if it does so again and again.
+fn moves<'a>(before: &'a Period, after: &'a Period) -> Vec<(&'a String, HalfWorking)> {
+    let mut moves = Vec::new();
+
+    for node in before.connected.iter().chain(&after.connected) {
+        if before.connected.contains(node) == after.connected.contains(node) {
+            continue;
+        }
+
+        if before.down.contains(node) || after.down.contains(node) {
+            moves.push((node, HalfWorking::Restarts));
+        } else {
+            moves.push((node, HalfWorking::Flapping));
+        }
+    }
+
+    // A node that starts while it is cut off may never answer, and so never join the core. It still holds elections, and
+    // each heal lets it depose the leader.
+    for node in &after.starting {
+        if before.starting.contains(node) && before.is_linked(node) != after.is_linked(node) {
+            moves.push((node, HalfWorking::Flapping));
+        }
+    }
+
+    moves
 }
 
 fn terms_of(period: &Period) -> Terms {
