@@ -284,23 +284,23 @@ fn add(so_far: &mut Try, job: &Job, record: Record, outcome: &Outcome) {
 }
 
 fn in_words(one: &Try, goal: &Goal) -> String {
-    let time = |seconds: Option<f64>| seconds.map_or("never".into(), |s| format!("{s:.0} s"));
-    let fired = match goal {
-        Goal::SeenByClients | Goal::AnyFailure if !one.fired => "; the bug never acted",
-        _ => "",
+    let episodes = counted(one.episodes, "episode");
+    let mut words = format!("{}, {episodes} in {:.0} s: ", name(one), one.spent_s);
+
+    // A try may meet another failure before its bug, so this line never says that it has found the bug.
+    words += &match one.found_s() {
+        Some(first_s) => format!("first failure after {first_s:.0} s"),
+        None => "no failure".into(),
     };
-    // A try may meet another failure before the published bug. The table counts only that bug.
-    let found = match goal {
-        Goal::Published(_) | Goal::Aimed(_) => "first failure",
-        _ => "found",
-    };
-    format!(
-        "{}: {found} after {}, by clients {} ({} in {:.0} s{fired}) {}",
-        name(one),
-        time(one.found_s()),
-        time(one.clients_s),
-        counted(one.episodes, "episode"),
-        one.spent_s,
-        one.checks.join(", ")
-    )
+    if let Some(clients_s) = one.clients_s {
+        words += &format!("; clients saw one after {clients_s:.0} s");
+    }
+    if !one.checks.is_empty() {
+        words += &format!("; failed checks: {}", one.checks.join(", "));
+    }
+    if matches!(goal, Goal::SeenByClients | Goal::AnyFailure) && !one.fired {
+        words += "; the bug never acted";
+    }
+
+    words
 }
