@@ -176,7 +176,10 @@ impl Stacks {
         // Even a read of memory can hang with its process, so another thread does the work.
         let (sender, stacks) = mpsc::channel();
         let turns = self.turns.clone();
-        spawn(move || turns.run_alone(Box::new(move || take_all(&targets, deadline, &sender))));
+        spawn(move || {
+            let _open_until_released = sender.clone();
+            turns.run_alone(Box::new(move || take_all(&targets, deadline, &sender)));
+        });
 
         let next =
             || (stacks.recv_timeout(deadline.saturating_duration_since(Instant::now()))).ok();
@@ -218,7 +221,7 @@ impl Stacks {
             }
         };
         let turns = self.turns.clone();
-        spawn(move || turns.run(Box::new(job)));
+        spawn(move || turns.run_and_release(Box::new(job)));
 
         if is_interrupted.recv_timeout(STOPS_WITHIN).is_err() {
             self.hand_over(thread, &Err(Missing::OverLimit));
@@ -244,7 +247,7 @@ pub(crate) fn of_stopped(thread: Pid) -> Process {
     process
 }
 
-/// Starts a tracer. When it ends, the kernel frees the threads that have never stopped.
+/// Starts work that may hang with the process that it looks at.
 fn spawn(work: impl FnOnce() + Send + 'static) {
     // After an error the work is dropped, which closes its channel.
     let _ = std::thread::Builder::new()

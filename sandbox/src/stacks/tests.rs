@@ -192,6 +192,30 @@ fn a_thread_that_cannot_stop_delays_no_other() {
 }
 
 #[test]
+fn a_thread_that_never_stopped_is_free_for_the_next_tracer() {
+    let Some(puppet) = Puppet::start("", "vfork") else {
+        return;
+    };
+    let first = descendants::of(puppet.tree.keeper().unwrap()).remove(0);
+    let thread = Pid::from_raw(first.pid as i32);
+    let turns = Turns::default();
+
+    for run in [Turns::run_alone, Turns::run_and_release].repeat(200) {
+        let (sender, outcome) = mpsc::channel();
+        let job = move || {
+            let hold = Hold::interrupt(thread);
+            let _ = sender.send(hold.and_then(|hold| hold.registers()).err());
+        };
+        run(&turns, Box::new(job));
+
+        let tracer = trace::relative(thread, "TracerPid:");
+        assert_eq!(tracer, Some(Pid::from_raw(0)));
+        assert_eq!(outcome.recv(), Ok(Some(Missing::NotStopped)));
+    }
+    puppet.tree.kill().unwrap();
+}
+
+#[test]
 fn a_thread_of_another_tracer_is_refused() {
     let Some(puppet) = Puppet::start("", "wait") else {
         return;

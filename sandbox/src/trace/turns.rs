@@ -1,6 +1,7 @@
 //! Decides which thread of the harness may trace the processes of a host.
 
 use std::sync::{PoisonError, RwLock, mpsc};
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -18,6 +19,7 @@ use crate::seccomp::Job;
 const WAKE: Signal = Signal::SIGURG;
 /// Longest time for which a tracer waits.
 const TICK: Duration = Duration::from_millis(2);
+const LOOK_EVERY: Duration = Duration::from_micros(50);
 
 /// The thread that traces all processes of a host at the moment, if one does.
 #[derive(Debug, Default)]
@@ -26,8 +28,28 @@ pub(crate) struct Turns(RwLock<Option<(Pid, mpsc::Sender<Job>)>>);
 impl Turns {
     /// Runs a job that traces one thread for a moment: here, or on the thread whose turn it is.
     pub(crate) fn run(&self, job: Job) {
+        self.run_or_pass_on(job, |job| job());
+    }
+
+    /// Does the same for a job that may fail to let its thread go, because that thread never stops.
+    pub(crate) fn run_and_release(&self, job: Job) {
+        self.run_or_pass_on(job, on_own_tracer);
+    }
+
+    /// Does the same for such a job that traces many threads. Other jobs wait for it, because they would find theirs taken.
+    pub(crate) fn run_alone(&self, job: Job) {
+        let tracer = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        if tracer.is_none() {
+            return on_own_tracer(job);
+        }
+
+        drop(tracer);
+        self.run_and_release(job);
+    }
+
+    fn run_or_pass_on(&self, job: Job, run: fn(Job)) {
         match &*self.0.read().unwrap_or_else(PoisonError::into_inner) {
-            None => job(),
+            None => run(job),
             Some((tracer, jobs)) => {
                 let _ = jobs.send(job);
                 // SAFETY: a system call without pointers. The lock keeps the thread from ending.
@@ -41,17 +63,6 @@ impl Turns {
                 };
             }
         }
-    }
-
-    /// Does the same for a job that traces many threads. Other jobs wait for it, because they would find theirs taken.
-    pub(crate) fn run_alone(&self, job: Job) {
-        let tracer = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        if tracer.is_none() {
-            return job();
-        }
-
-        drop(tracer);
-        self.run(job);
     }
 
     /// Makes it the turn of the calling thread. `None` while a job or another turn goes on.
@@ -85,6 +96,25 @@ impl Turns {
             jobs,
             _ticks: ticks,
         }))
+    }
+}
+
+/// Runs a job on a new thread, and returns when the kernel has released all that this thread traced.
+///
+/// A tracer can detach only from a stopped thread. The others stay taken until the tracer has exited: see ptrace(2).
+fn on_own_tracer(job: Job) {
+    let tracer = thread::Builder::new().name("tracer".into()).spawn(|| {
+        job();
+        gettid()
+    });
+    // After an error the job is dropped, which closes its channels.
+    let Ok(Ok(tracer)) = tracer.map(JoinHandle::join) else {
+        return;
+    };
+
+    // `join` returns early in the exit of a thread, before the kernel releases its tracees.
+    while !super::has_ended(tracer) {
+        thread::sleep(LOOK_EVERY);
     }
 }
 
