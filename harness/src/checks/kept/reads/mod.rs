@@ -15,7 +15,7 @@
 //! - If the cluster did not recover, a write counts as lost only if every node answered a final read of its key.
 //! - The comparison is skipped if `--stop-on-violation` ended the run, or `ending.json` lacks `reads_every_key`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use checker::{AnomalyKind, History, Involved, Valid, Verdict, Violation};
 use serde_json::{Value, json};
@@ -53,8 +53,10 @@ pub(super) fn check(
     let mut verdict = search.decide(losses, "writes");
     // The reads say more than that a write is missing.
     verdict.summary = summary(&audit, verdict.valid, verdict.violations.len(), losses);
-    verdict.violations = (audit.lost.iter().zip(&search.missing))
-        .filter_map(|(lost, listed)| listed.beyond.as_ref().map(|_| violation(history, lost)))
+    let forbidden = (audit.lost.iter().zip(&search.missing))
+        .filter_map(|(lost, listed)| listed.beyond.as_ref().map(|_| lost));
+    verdict.violations = telling(&Vec::from_iter(forbidden))
+        .map(|lost| violation(history, lost))
         .take(EXPLAINED)
         .collect();
     verdict.details["final_reads"] = json!({
@@ -66,6 +68,18 @@ pub(super) fn check(
         "nodes": audit.nodes,
     });
     (audit.acknowledged > 0).then_some(verdict)
+}
+
+/// Returns the lost writes that are near their cause, in the same order.
+///
+/// A register that vanishes loses every write that it ever had. Only the last one tells when that happened.
+fn telling<'a>(all: &[&'a Lost]) -> impl Iterator<Item = &'a Lost> {
+    let has_vanished =
+        |lost: &Lost| lost.instead.is_none() && !matches!(lost.effect, Effect::Append(_));
+    let last_writes = BTreeMap::from_iter(all.iter().map(|lost| (&lost.key, lost.invoked)));
+
+    (all.iter().copied())
+        .filter(move |lost| !has_vanished(lost) || last_writes[&lost.key] == lost.invoked)
 }
 
 fn summary(audit: &Audit, valid: Valid, forbidden: usize, losses: Losses<'_>) -> String {

@@ -84,6 +84,36 @@ fn a_write_that_no_node_has_is_lost_and_one_that_some_node_has_is_stale() {
 }
 
 #[test]
+fn a_vanished_register_is_explained_by_its_last_write_and_an_old_value_by_the_first_lost_one() {
+    let mut events = Vec::new();
+    let mut run = |key: &str, verb: &str, asked: Value, answer: Value| {
+        for (kind, value) in [(Kind::Invoke, asked), (Kind::Ok, answer)] {
+            events.push(Event {
+                key: Some(key.into()),
+                node: Some("n1".into()),
+                is_final: verb == "read",
+                ..Event::new(events.len() as u64, Process::Client(0), kind, verb, value)
+            });
+        }
+    };
+    for value in 1..=20 {
+        run("vanished", "write", json!(value), json!(value));
+    }
+    for value in 21..=23 {
+        run("old", "write", json!(value), json!(value));
+    }
+    run("vanished", "read", Value::Null, Value::Null);
+    run("old", "read", Value::Null, json!(21));
+
+    let history = History::new(events).unwrap();
+    let verdict = judge(&history, &ending(), Replication::Majority);
+
+    let explained = (verdict.violations.iter()).map(|violation| &violation.operations[0].value);
+    assert_eq!(Vec::from_iter(explained), [20, 22, 23]);
+    assert!(verdict.summary.starts_with("22 of 23 acknowledged writes"));
+}
+
+#[test]
 fn unread_writes_are_counted_and_more_than_a_few_are_unknown() {
     let text = "the final reads found 297 of 300 acknowledged writes; 3 could not be read again";
     assert_eq!(said(&history(1, |_, _| true)), (Valid::Yes, text.into()));
