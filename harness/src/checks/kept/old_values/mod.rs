@@ -107,7 +107,7 @@ fn name(verdicts: &mut [Verdict], records: &Records<'_>) {
         }
         violation.anomaly = kind.into();
         if let Some(sign) = sign {
-            violation.explanation += &case.words(&sign);
+            violation.explanation += &case.words(&sign, &failovers);
         }
     }
 }
@@ -218,8 +218,8 @@ impl<'a> Case<'a> {
         successor.map(|step| Sign::Successor(step.node))
     }
 
-    /// Returns a sentence for the end of the explanation.
-    fn words(&self, sign: &Sign<'_>) -> String {
+    /// Returns a line for the end of the explanation.
+    fn words(&self, sign: &Sign<'_>, failovers: &Failovers<'_>) -> String {
         let why = match sign {
             Sign::Final => "the final reads still found the old value".into(),
             Sign::BuiltUpon => "a later compare-and-set replaced the old value".into(),
@@ -229,7 +229,17 @@ impl<'a> Case<'a> {
             }
         };
         let value = self.write.wrote.as_ref().unwrap_or(&Value::Null);
-        format!("\nThe acknowledged write of {value} was rolled back: {why}.")
+        let line = format!("\nThe acknowledged write of {value} was rolled back: {why}.");
+
+        // An account names only the last write before the read, so an earlier one needs its time.
+        let is_between = |step: &&Step<'_>| {
+            step.invoke > self.write.complete && step.complete < self.read.invoke
+        };
+        if !(self.steps.iter().filter(is_between)).any(|step| step.wrote.is_some()) {
+            return line;
+        }
+        let written_s = failovers.time_ns(self.write.complete) as f64 / 1e9;
+        format!("{line} That write was at {written_s:.3} s, and the later ones went with it.")
     }
 }
 

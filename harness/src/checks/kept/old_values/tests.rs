@@ -9,10 +9,10 @@ use serde_json::json;
 
 use super::*;
 
-/// Judges a story of three nodes, in which one thing happens after the other, and returns the name
-/// of its anomaly. `n1 w 2` is a write, `r` a read, `f` a final read, `c 1 3` a compare-and-set, `o` a write
+/// Judges a story of three nodes, in which one thing happens after the other, and returns its
+/// violation. `n1 w 2` is a write, `r` a read, `f` a final read, `c 1 3` a compare-and-set, `o` a write
 /// of another key. `n1 leads`, `n1 dies` and `n1 cut` are what the harness saw or did.
-fn named(story: &str) -> Option<String> {
+fn judged(story: &str) -> Option<Violation> {
     let (mut lines, mut observations, mut injections) = (String::new(), Vec::new(), Vec::new());
     for (at, part) in story.split(", ").enumerate() {
         let (words, time): (Vec<&str>, _) = (part.split(' ').collect(), at as u64 * 10);
@@ -52,9 +52,24 @@ fn named(story: &str) -> Option<String> {
     };
     let mut verdicts = [Linearizable::default().check(&history)];
     name(&mut verdicts, &records);
-    let anomaly = verdicts[0].violations.first()?.anomaly.clone();
-    assert!(verdicts[0].summary.contains(&anomaly), "{story}");
-    Some(anomaly)
+    let violation = verdicts[0].violations.first()?.clone();
+    assert!(verdicts[0].summary.contains(&violation.anomaly), "{story}");
+    Some(violation)
+}
+
+fn named(story: &str) -> Option<String> {
+    Some(judged(story)?.anomaly)
+}
+
+#[test]
+fn a_rollback_of_several_writes_says_that_it_took_the_later_ones() {
+    for (writes, are_several) in [("n1 w 2", false), ("n1 w 2, n1 w 3", true)] {
+        let violation = judged(&format!("n1 w 1, {writes}, n2 r 1, n1 f 1")).unwrap();
+        let words = violation.explanation;
+
+        assert!(words.contains("write of 2 was rolled back"), "{words}");
+        assert_eq!(words.ends_with("the later ones went with it."), are_several);
+    }
 }
 
 #[test]
