@@ -57,6 +57,7 @@ fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<RunVerdict, 
     let ci = Ci::new(&ci, None)?;
     options.known = ci.known.clone();
     options.say_notes();
+    ci.warn_of_misspelt_faults(&[&options.plan.target]);
 
     // With --repeat the user chooses the number of runs.
     if let Some(replayed) = options

@@ -72,6 +72,41 @@ fn a_command_that_cannot_start_replaces_the_last_result() {
     }
 }
 
+#[test]
+fn a_misspelt_fault_of_a_known_entry_gets_a_warning_and_an_action_does_not() {
+    let out = tempfile::tempdir().expect("a folder");
+    let write = |name: &str, text: &str| fs::write(out.path().join(name), text).expect("a file");
+    write(
+        "ends.toml",
+        "format = 1\n[node]\ncommand = ['false', '{client}']\n[actions.kill-sessions]\ncommand = ['true']\n\
+         [client.read]\npath = '/{key}'\nvalue = '/v'\n[client.write]\npath = '/{key}/{value}'\n",
+    );
+    write(
+        "known.toml",
+        "format = 1\n[[known]]\nclass = 'lost-write'\nreason = 'ours'\n\
+         needs = ['kill', 'kill-sessions', 'vacuum']\nunless = ['powerloss']\n",
+    );
+    write(
+        "night.toml",
+        "format = 1\nsystems = ['ends.toml']\nworkloads = ['register']\nfaults = ['none']\nrounds = 1\n[run]\nnodes = 1\ntime = 1\n",
+    );
+
+    for flags in [
+        "--system ends.toml --nodes 1 --nemesis none",
+        "campaign night.toml",
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
+        command.args(flags.split(' ')).arg("--known=known.toml");
+        let output = command.current_dir(out.path()).output().expect("it starts");
+
+        let said = String::from_utf8_lossy(&output.stderr);
+        let warning =
+            "known.toml:2: there is no fault named 'powerloss': did you mean 'power-loss'?";
+        assert!(said.contains(warning), "{flags}: {said}");
+        assert_eq!(said.matches("no fault named").count(), 1, "{flags}: {said}");
+    }
+}
+
 /// A client without a database: reads always find a value that nobody wrote.
 const INVENTS: &str = r#"read _; echo '{"protocol":1,"verbs":["read","write","cas"]}'; n=0
 while read request; do n=$((n+1)); case $request in

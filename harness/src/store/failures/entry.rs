@@ -128,6 +128,12 @@ impl Entry {
         }
     }
 
+    /// Returns the faults that it names, in any field.
+    pub fn fault_names(&self) -> BTreeSet<&str> {
+        let fields = self.needs.iter().chain(&self.faults).chain([&self.unless]);
+        fields.flatten().map(String::as_str).collect()
+    }
+
     /// Returns true if it describes its keys by a regular expression.
     pub fn has_key_pattern(&self) -> bool {
         self.what_pattern.is_some()
