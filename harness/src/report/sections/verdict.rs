@@ -70,7 +70,7 @@ pub fn verdict(data: &Data<'_>) -> Html {
     {
         if Liveness::of([verdict]).unpromised().next().is_some() {
             out += &format!(
-                "<p class=\"warning\">No failure, but {}.</p>\n",
+                "<p class=\"warning\">Seen: {}.</p>\n",
                 text(&verdict.summary)
             );
         }
