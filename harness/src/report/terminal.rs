@@ -11,6 +11,7 @@ use crate::report::account::{core, losses, request_words, words};
 use crate::report::{self, Run, account, stacks};
 use crate::store;
 use crate::store::account::{Account, Kind, Role};
+use crate::store::failures::RunFailure;
 use crate::store::liveness::Liveness;
 use crate::util::exit::RunVerdict;
 use crate::util::program;
@@ -24,13 +25,12 @@ pub(crate) fn print(run: &Run, folder: &Path) {
     let _ = write_verdict(run, folder, &mut std::io::stdout().lock());
 }
 
-/// Says what went wrong first in a run, when, and under which fault.
-pub fn first_incident(run: &Run) -> Option<String> {
-    let all = incidents::all(run);
-    let first = all
-        .first()
-        .filter(|first| first.incident.kind != Kind::Other)?;
-    Some(words::clause(&first.incident))
+/// Says when one failure of a run showed, and under which fault.
+pub fn incident_of(run: &Run, failure: &RunFailure) -> Option<String> {
+    let all = incidents::ranked(run);
+    let found = incidents::of_failure(&all, failure)?;
+
+    (found.incident.kind != Kind::Other).then(|| words::clause(&found.incident))
 }
 
 pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Result<()> {

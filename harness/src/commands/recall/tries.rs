@@ -215,11 +215,12 @@ impl Observer for Search<'_> {
             return keep::trim(directory, Keep::Failed);
         }
 
-        let incident = redraw::checked_run(directory)
-            .ok()
-            .and_then(|run| terminal::first_incident(&run));
-        new.iter_mut()
-            .for_each(|finding| finding.incident.clone_from(&incident));
+        if let Ok(run) = redraw::checked_run(directory) {
+            for finding in new {
+                let failure = finding.failure.as_ref();
+                finding.incident = failure.and_then(|failure| terminal::incident_of(&run, failure));
+            }
+        }
         Ok(())
     }
 

@@ -70,7 +70,7 @@ pub fn all(run: &Run) -> Vec<Found<'_>> {
 }
 
 /// Returns every incident: those of the worst exit code first, then the simplest, then the earliest.
-pub(super) fn ranked(run: &Run) -> Vec<Found<'_>> {
+pub fn ranked(run: &Run) -> Vec<Found<'_>> {
     let failed = run
         .verdicts
         .iter()
@@ -109,10 +109,7 @@ pub(super) fn ranked(run: &Run) -> Vec<Found<'_>> {
 }
 
 /// Returns the incident that shows a failure best.
-pub(super) fn of_failure<'f, 'a>(
-    all: &'f [Found<'a>],
-    failure: &RunFailure,
-) -> Option<&'f Found<'a>> {
+pub fn of_failure<'f, 'a>(all: &'f [Found<'a>], failure: &RunFailure) -> Option<&'f Found<'a>> {
     let is_quoted = |text: &str| {
         let head: String = text.chars().take(RECOGNIZED_BY).collect();
         failure.evidence().contains(&head)
