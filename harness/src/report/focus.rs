@@ -35,19 +35,23 @@ pub fn reported(verdicts: &[Verdict]) -> Vec<&Violation> {
 /// the history, or else that of the last operation in the contradiction. From then on, clients could
 /// see the violation. `None` if clients could not see it.
 ///
-/// For a lost write it returns the acknowledgement. The cause is near that, and not near the final read that proves the loss.
+/// For a lost write it returns the last time at which the database had it. The cause is near that, and not near the final
+/// read that proves the loss.
 pub fn moment_ns(history: &History, violation: &Violation) -> Option<u64> {
-    if let Some(write) = lost_write(violation) {
-        return write.end_ns;
+    if let Some(last) = last_with_write(violation) {
+        return last.end_ns;
     }
     let at = usize::try_from(violation.last_event()?).ok()?;
     let columns = history.columns();
     (at < columns.len()).then(|| columns.time_ns(at))
 }
 
-/// Returns the operation whose write is lost. `None` for other violations.
-fn lost_write(violation: &Violation) -> Option<&Involved> {
-    (violation.operations.first()).filter(|_| violation.anomaly == LOST_WRITE)
+/// Returns the read that last showed a lost write, or else that write. `None` for other violations.
+pub(super) fn last_with_write(violation: &Violation) -> Option<&Involved> {
+    let operations = &violation.operations;
+    let before_final_read = operations.get(operations.len().saturating_sub(2));
+
+    before_final_read.filter(|_| violation.anomaly == LOST_WRITE)
 }
 
 /// Returns the start of the first essential operation of a violation, or `moment_ns` if that is

@@ -5,6 +5,7 @@
 
 pub(crate) mod access;
 mod copies;
+mod dating;
 mod fate;
 mod writers;
 
@@ -21,6 +22,7 @@ pub use access::Effect;
 use access::Route;
 use copies::Copies;
 pub use copies::Difference;
+pub use dating::{Dated, date};
 use fate::{NEVER, Seen, Write};
 pub use writers::Writers;
 

@@ -98,11 +98,16 @@ pub fn ranked(run: &Run) -> Vec<Found<'_>> {
                 .filter(|at_ns| Some(*at_ns) < run.main_phase_ended_ns),
             _ => None,
         };
+        // The check has put the lost write first that says most about the cause, and the sort keeps that order.
+        let began_ns = match incident.kind {
+            Kind::Gone { .. } => None,
+            _ => incident.began_ns(),
+        };
         (
             check.worst_verdict().rank(),
             found.simplicity(),
             first_sign_ns.unwrap_or(u64::MAX),
-            incident.began_ns().unwrap_or(u64::MAX),
+            began_ns.unwrap_or(u64::MAX),
         )
     });
     all
@@ -275,14 +280,18 @@ fn date_losses(all: &mut [Found<'_>]) {
     let witnesses = Vec::from_iter(undone.map(|found| found.incident.clone()));
 
     for gone in all.iter_mut().filter(|found| is_gone(found)) {
+        let write = gone.violation.and_then(|all| all.operations.first());
         let gone = &mut gone.incident;
-        let Some(acknowledged_ns) = gone.began_ns() else {
+        let Some(last_seen_ns) = gone.began_ns() else {
             continue;
         };
+        let acknowledged_ns = write.and_then(|write| write.end_ns).unwrap_or(last_seen_ns);
 
         // A list can lose other elements before this one, so the witness must have missed this write or a later reply.
         let misses_it = |witness: &&Incident| {
-            witness.key == gone.key && witness.began_ns() >= Some(acknowledged_ns)
+            witness.key == gone.key
+                && witness.began_ns() >= Some(acknowledged_ns)
+                && witness.certain_ns >= Some(last_seen_ns)
         };
         let earlier = witnesses
             .iter()

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::metrics::operations::{mentions, only_reads};
 use crate::report::account::incidents::Found;
-use crate::report::{Run, operation, units};
+use crate::report::{Run, focus, operation, units};
 use crate::store::account::{Kind, Operation, Outcome, Role};
 use crate::store::promises::Reads;
 
@@ -60,7 +60,9 @@ impl Pair {
             (Kind::Gone { .. } | Kind::Undone(_), None) => {
                 pair.missed = completed_by(history, violation.prefix_end)
             }
-            (Kind::Gone { .. }, Some(_)) => pair.missed = violation.operations.first().cloned(),
+            (Kind::Gone { .. }, Some(_)) => {
+                pair.missed = focus::last_with_write(violation).cloned()
+            }
             // The publish is the write, also if a delivery came later.
             (_, Some(_)) if violation.anomaly == AnomalyKind::LostMessage.name() => {
                 let publish = essential().find(|operation| operation.f == "publish");

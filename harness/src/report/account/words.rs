@@ -66,11 +66,8 @@ pub fn clause(incident: &Incident) -> String {
         return shown + &fault;
     };
 
-    let deed = match write.outcome {
-        Outcome::Acknowledged => "had acknowledged the write",
-        _ => "had still shown the write",
-    };
-    let last_seen = format!("{} {deed} at {}{fault}", node(write), moment(end_ns(write)));
+    let (holder, seen_at) = (node(write), moment(end_ns(write)));
+    let last_seen = format!("{holder} {} the write at {seen_at}{fault}", had(write));
     if end_ns(write) == at_ns {
         format!("{name}{key}: {last_seen}")
     } else {
@@ -84,10 +81,11 @@ pub fn headline(incident: &Incident) -> String {
 
     match (&incident.kind, incident.lost_write()) {
         (Kind::Gone { lost, acknowledged }, Some(write)) => format!(
-            "{lost} of {} {} lost — {} had acknowledged a write{} at {}{}",
+            "{lost} of {} {} lost — {} {} a write{} at {}{}",
             counted(*acknowledged, "acknowledged write"),
             if *lost == 1 { "was" } else { "were" },
             node(write),
+            had(write),
             (incident.key.as_ref()).map_or(String::new(), |key| format!(" to key {key}")),
             moment(end_ns(write)),
             blame(incident),
@@ -150,6 +148,14 @@ pub fn explanation(incident: &Incident) -> Option<String> {
         _ => return None,
     };
     Some([&[sentence][..], &incident.notes].concat().join("\n"))
+}
+
+/// Says how the last operation with a lost write has shown it.
+fn had(operation: &Operation) -> &'static str {
+    match operation.outcome {
+        Outcome::Acknowledged => "had acknowledged",
+        _ => "had still shown",
+    }
 }
 
 fn deed(operation: &Operation) -> &'static str {

@@ -15,11 +15,11 @@
 //! - If the cluster did not recover, a write counts as lost only if every node answered a final read of its key.
 //! - The comparison is skipped if `--stop-on-violation` ended the run, or `ending.json` lacks `reads_every_key`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use checker::{AnomalyKind, History, Involved, Valid, Verdict, Violation};
 use serde_json::{Value, json};
-use workloads::ledger::{Audit, Effect, Lost};
+use workloads::ledger::{self, Audit, Dated, Effect, Lost};
 
 use super::{Search, missing};
 use crate::checks::losses::Losses;
@@ -55,10 +55,8 @@ pub(super) fn check(
     verdict.summary = summary(&audit, verdict.valid, verdict.violations.len(), losses);
     let forbidden = (audit.lost.iter().zip(&search.missing))
         .filter_map(|(lost, listed)| listed.beyond.as_ref().map(|_| lost));
-    verdict.violations = telling(&Vec::from_iter(forbidden))
-        .map(|lost| violation(history, lost))
-        .take(EXPLAINED)
-        .collect();
+    let explained = ledger::date(history, &Vec::from_iter(forbidden), EXPLAINED);
+    verdict.violations = Vec::from_iter(explained.into_iter().map(|one| violation(history, one)));
     verdict.details["final_reads"] = json!({
         "found": audit.found,
         "replaced": audit.replaced,
@@ -68,18 +66,6 @@ pub(super) fn check(
         "nodes": audit.nodes,
     });
     (audit.acknowledged > 0).then_some(verdict)
-}
-
-/// Returns the lost writes that are near their cause, in the same order.
-///
-/// A register that vanishes loses every write that it ever had. Only the last one tells when that happened.
-fn telling<'a>(all: &[&'a Lost]) -> impl Iterator<Item = &'a Lost> {
-    let has_vanished =
-        |lost: &Lost| lost.instead.is_none() && !matches!(lost.effect, Effect::Append(_));
-    let last_writes = BTreeMap::from_iter(all.iter().map(|lost| (&lost.key, lost.invoked)));
-
-    (all.iter().copied())
-        .filter(move |lost| !has_vanished(lost) || last_writes[&lost.key] == lost.invoked)
 }
 
 fn summary(audit: &Audit, valid: Valid, forbidden: usize, losses: Losses<'_>) -> String {
@@ -153,7 +139,7 @@ fn listed(history: &History, lost: &Lost) -> LostWrite {
     }
 }
 
-fn violation(history: &History, lost: &Lost) -> Violation {
+fn violation(history: &History, Dated { lost, last_shown }: Dated<'_>) -> Violation {
     let involved = |event| Involved::new(history, invoked_by(history, event), true);
     let (write, read) = (involved(lost.invoked), involved(lost.read_between[1]));
     let moment = |ns: u64| format!("{:.3} s", ns as f64 / 1e9);
@@ -179,16 +165,24 @@ fn violation(history: &History, lost: &Lost) -> Violation {
             if asked > 1 { "each of " } else { "" }
         ),
     };
+
+    // The proof does not need this read. It only narrows the time of the loss.
+    let shown = last_shown.map(|event| Involved::new(history, invoked_by(history, event), false));
+    let until = shown.as_ref().map_or(String::new(), |shown| {
+        let end_ns = shown.end_ns.unwrap_or(shown.start_ns);
+        format!(" A read still showed it at {}.", moment(end_ns))
+    });
+
     Violation {
         key: Some(key.clone()),
         anomaly: AnomalyKind::AcknowledgedWriteLost.into(),
         explanation: format!(
-            "{} acknowledged the {what} at {}. After the last heal it is gone: {reads}. {instead}.",
+            "{} acknowledged the {what} at {}. After the last heal it is gone: {reads}. {instead}.{until}",
             write.node.as_deref().unwrap_or("The database"),
             moment(write.end_ns.unwrap_or(write.start_ns)),
         ),
         prefix_end: read.complete.unwrap_or(read.invoke),
-        operations: vec![write, read],
+        operations: [write].into_iter().chain(shown).chain([read]).collect(),
     }
 }
 

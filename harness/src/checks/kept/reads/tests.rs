@@ -84,33 +84,37 @@ fn a_write_that_no_node_has_is_lost_and_one_that_some_node_has_is_stale() {
 }
 
 #[test]
-fn a_vanished_register_is_explained_by_its_last_write_and_an_old_value_by_the_first_lost_one() {
+fn a_vanished_register_counts_all_its_writes_and_explains_the_last_one() {
     let mut events = Vec::new();
-    let mut run = |key: &str, verb: &str, asked: Value, answer: Value| {
-        for (kind, value) in [(Kind::Invoke, asked), (Kind::Ok, answer)] {
+    let mut run = |verb: &str, value: Value| {
+        for kind in [Kind::Invoke, Kind::Ok] {
+            let index = events.len() as u64;
             events.push(Event {
-                key: Some(key.into()),
+                time: std::time::Duration::from_secs(index),
+                key: Some("k".into()),
                 node: Some("n1".into()),
-                is_final: verb == "read",
-                ..Event::new(events.len() as u64, Process::Client(0), kind, verb, value)
+                is_final: value.is_null(),
+                ..Event::new(index, Process::Client(0), kind, verb, value.clone())
             });
         }
     };
-    for value in 1..=20 {
-        run("vanished", "write", json!(value), json!(value));
-    }
-    for value in 21..=23 {
-        run("old", "write", json!(value), json!(value));
-    }
-    run("vanished", "read", Value::Null, Value::Null);
-    run("old", "read", Value::Null, json!(21));
+    (1..=20).for_each(|value| run("write", json!(value)));
+    run("read", json!(20));
+    run("read", Value::Null);
 
     let history = History::new(events).unwrap();
     let verdict = judge(&history, &ending(), Replication::Majority);
+    assert!(verdict.summary.starts_with("20 of 20 acknowledged writes"));
 
-    let explained = (verdict.violations.iter()).map(|violation| &violation.operations[0].value);
-    assert_eq!(Vec::from_iter(explained), [20, 22, 23]);
-    assert!(verdict.summary.starts_with("22 of 23 acknowledged writes"));
+    let [violation] = &verdict.violations[..] else {
+        panic!("{verdict:?}");
+    };
+    let words = &violation.explanation;
+    assert!(
+        words.contains("the write of 20 to k at 39.000 s"),
+        "{words}"
+    );
+    assert!(words.ends_with("still showed it at 41.000 s."), "{words}");
 }
 
 #[test]
