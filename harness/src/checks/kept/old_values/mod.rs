@@ -174,8 +174,16 @@ impl<'a> Case<'a> {
         // Writes between this one and the read were rolled back with it, or else none was.
         let followed = |s: &&Step<'_>| s.invoke > write.complete && s.complete < read.invoke;
         let missed = steps.iter().filter(followed).chain([write]);
-        let missed: BTreeSet<String> =
+        let mut missed: BTreeSet<String> =
             (missed.filter_map(|step| Some(step.wrote.as_ref()?.to_string()))).collect();
+        // They live on in each compare-and-set that has built on them.
+        for step in steps {
+            if let (Some(found), Some(wrote)) = (&step.found, &step.wrote)
+                && missed.contains(&found.to_string())
+            {
+                missed.insert(wrote.to_string());
+            }
+        }
         let shows_new = |step: &&Step<'_>| {
             (step.found.as_ref()).is_some_and(|found| missed.contains(&found.to_string()))
         };

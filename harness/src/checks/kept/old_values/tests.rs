@@ -98,6 +98,8 @@ fn a_read_from_a_copy_that_is_behind_is_stale() {
         "n1 w 1, n1 w 2, n1 cut, n2 o, n2 r 1, n2 w 3, n2 r 1, n1 f 3",
         "n1 w 1, n1 w 2, n2 r 1, n3 r 1, n1 r 1, n2 r 2, n2 w 3",
         "n1 w 1, n1 w 2, n2 r 1, n2 f 1, n1 f 2",
+        // The write lives on in a compare-and-set.
+        "n1 w 1, n1 w 2, n1 w 3, n1 cut, n2 o, n2 r 1, n1 c 3 4, n1 f 4, n2 f 4",
     ] {
         assert_eq!(named(story).unwrap(), STALE.name(), "{story}");
     }
