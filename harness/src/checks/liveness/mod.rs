@@ -168,7 +168,7 @@ fn distinct(mut found: Vec<Found>) -> Vec<Found> {
 fn judge(mut found: Vec<Found>, limit: &str, records: Records<'_>) -> Option<Output> {
     let more = match found.len().checked_sub(1)? {
         0 => String::new(),
-        count => format!(" (and {})", counted(count, "more time")),
+        count => format!(" (and in {})", counted(count, "other period")),
     };
 
     // One breach of each key is enough for its failure.

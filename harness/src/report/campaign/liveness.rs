@@ -64,7 +64,7 @@ pub fn unpromised<'a>(summary: &Summary<'_>, runs: &[&'a Record]) -> Vec<(String
         let (worst, run) = group.iter().max_by_key(|(breach, _)| breach.length_ns())?;
         let more = match group.len() - 1 {
             0 => String::new(),
-            count => format!(" (and {})", units::counted(count, "more time")),
+            count => format!(" (and in {})", units::counted(count, "other period")),
         };
         let system = summary.name_of(&run.system);
         Some((format!("{system}: {}{more}", worst.words), *run))

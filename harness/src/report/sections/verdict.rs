@@ -69,10 +69,7 @@ pub fn verdict(data: &Data<'_>) -> Html {
         .filter(|verdict| verdict.valid == Valid::Yes)
     {
         if Liveness::of([verdict]).unpromised().next().is_some() {
-            out += &format!(
-                "<p class=\"warning\">Seen: {}.</p>\n",
-                text(&verdict.summary)
-            );
+            out += &format!("<p class=\"note\">Seen: {}.</p>\n", text(&verdict.summary));
         }
     }
     for untested in &data.run.not_tested {
