@@ -84,7 +84,8 @@ fn a_misspelt_fault_of_a_known_entry_gets_a_warning_and_an_action_does_not() {
     write(
         "known.toml",
         "format = 1\n[[known]]\nclass = 'lost-write'\nreason = 'ours'\n\
-         needs = ['kill', 'kill-sessions', 'vacuum']\nunless = ['powerloss']\n",
+         needs = ['kill', 'kill-sessions', 'upgrade']\nunless = ['powerloss', 'full-disk']\n\
+         [[known]]\nsystem = 'other'\nclass = 'lost-write'\nreason = 'theirs'\nneeds = ['vacuum']\n",
     );
     write(
         "night.toml",
@@ -100,10 +101,9 @@ fn a_misspelt_fault_of_a_known_entry_gets_a_warning_and_an_action_does_not() {
         let output = command.current_dir(out.path()).output().expect("it starts");
 
         let said = String::from_utf8_lossy(&output.stderr);
-        let warning =
-            "known.toml:2: there is no fault named 'powerloss': did you mean 'power-loss'?";
+        let warning = "known.toml:2: warning: this entry names 'powerloss', which is no fault of its system: did you mean 'power-loss'?";
         assert!(said.contains(warning), "{flags}: {said}");
-        assert_eq!(said.matches("no fault named").count(), 1, "{flags}: {said}");
+        assert_eq!(said.matches("is no fault").count(), 2, "{flags}: {said}");
     }
 }
 

@@ -1,6 +1,7 @@
 //! The end of a job: its findings on the terminal, a JUnit file, output for GitHub Actions, and its verdict.
 
 mod github;
+mod misspelt;
 mod unfinished;
 
 use std::path::Path;
@@ -8,16 +9,14 @@ use std::path::Path;
 use crate::commands::args::{CiArgs, UnknownIs};
 use crate::commands::artifacts;
 use crate::findings::{Night, Summary, Tolerance};
-use crate::nemesis::{faults, support};
 use crate::report::{CiFinding, CiJob, CiRun, junit};
 use crate::run::options::RunOptions;
-use crate::series::{self, record};
+use crate::series::record;
 use crate::store::assertions::Reach;
 use crate::store::failures::Known;
 use crate::store::plan::Target;
 use crate::store::record::Record;
 use crate::store::{cannot_write, load, write_whole};
-use crate::util::closest::closest;
 use crate::util::exit::{Error, RunVerdict};
 use crate::util::stdout::complain;
 
@@ -56,29 +55,14 @@ impl<'a> Ci<'a> {
         Ok(Ci { args, known })
     }
 
-    /// Warns of each misspelt fault in the known failures. In `unless`, such a name lets an entry excuse too much.
-    ///
-    /// The file may also name actions of other systems than these. So only a name that resembles a fault is misspelt.
+    /// Warns of each fault that a known entry names, and that none of its systems has.
     pub fn warn_of_misspelt_faults(&self, targets: &[&Target]) {
-        let names = Vec::from_iter(faults::FAULTS.iter().map(|fault| fault.name));
-        let is_action = |name: &str| {
-            let mut systems = targets.iter().flat_map(|target| series::system_of(target));
-            systems.any(|system| support::actions(&*system).contains(&name))
-        };
-
-        for entry in &self.known.entries {
-            for name in entry.fault_names() {
-                if !names.contains(&name)
-                    && let Some(meant) = closest(name, &names)
-                    && !is_action(name)
-                {
-                    let place = format!("{}:{}", self.known_file(), entry.begins_at);
-                    complain(&format!(
-                        "{place}: there is no fault named '{}': did you mean '{meant}'?",
-                        name.escape_debug()
-                    ));
-                }
-            }
+        for (entry, problem) in misspelt::faults(&self.known, targets) {
+            complain(&format!(
+                "{}:{}: {problem}",
+                self.known_file(),
+                entry.begins_at
+            ));
         }
     }
 

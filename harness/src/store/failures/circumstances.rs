@@ -80,15 +80,7 @@ impl Circumstances {
             faults.remove(&Harm::PowerLoss.to_string());
         }
 
-        let path = Path::new(&run.plan.target.system);
-        let extension = path.extension().and_then(|extension| extension.to_str());
         Circumstances {
-            system: path
-                .file_stem()
-                .unwrap_or_default()
-                .to_string_lossy()
-                .into(),
-            variant: extension.map(|end| end.split_once(':').unwrap_or_default().1.into()),
             versions: versions_of(run).unwrap_or_default(),
             workload: Some(run.plan.stimulus.workload.clone()),
             nodes: Some(run.plan.layout().size().into()),
@@ -101,7 +93,20 @@ impl Circumstances {
                 .ending
                 .map(|ending| ending.clues.clone())
                 .unwrap_or_default(),
-            is_at_start: false,
+            ..Circumstances::of_system(&run.plan.target.system)
+        }
+    }
+
+    /// Returns those that follow from the value of `--system` alone.
+    pub(super) fn of_system(system: &str) -> Circumstances {
+        let path = Path::new(system);
+        let name = path.file_stem().unwrap_or_default();
+        let extension = path.extension().and_then(|extension| extension.to_str());
+
+        Circumstances {
+            system: name.to_string_lossy().into(),
+            variant: extension.map(|end| end.split_once(':').unwrap_or_default().1.into()),
+            ..Circumstances::default()
         }
     }
 

@@ -128,6 +128,11 @@ impl Entry {
         }
     }
 
+    /// Returns true if it can match runs with this value of `--system`.
+    pub fn is_for(&self, system: &str) -> bool {
+        self.matches_name(&Circumstances::of_system(system))
+    }
+
     /// Returns the faults that it names, in any field.
     pub fn fault_names(&self) -> BTreeSet<&str> {
         let fields = self.needs.iter().chain(&self.faults).chain([&self.unless]);
@@ -164,7 +169,7 @@ impl Entry {
                 .is_none_or(|pattern| is_match(pattern, &symptom.key))
     }
 
-    fn matches_system(&self, run: &Circumstances) -> bool {
+    fn matches_name(&self, run: &Circumstances) -> bool {
         let full_name = run.full_system();
         let (name, variant) = match &run.variant {
             Some(variant) => (run.system.as_str(), variant.as_str()),
@@ -176,6 +181,12 @@ impl Entry {
                 || *system == full_name
                 || (system == name && self.variant.is_some())
         };
+
+        self.system.as_ref().is_none_or(has_name)
+            && self.variant.as_ref().is_none_or(|own| own == variant)
+    }
+
+    fn matches_system(&self, run: &Circumstances) -> bool {
         let has_versions = |range: &Range| {
             !run.versions.is_empty() && run.versions.iter().all(|version| range.contains(version))
         };
@@ -184,8 +195,7 @@ impl Entry {
                 .is_some_and(|nodes| range.contains(&nodes.to_string()))
         };
 
-        self.system.as_ref().is_none_or(has_name)
-            && self.variant.as_ref().is_none_or(|own| own == variant)
+        self.matches_name(run)
             && self.versions.as_ref().is_none_or(has_versions)
             && self.nodes.as_ref().is_none_or(has_nodes)
     }
