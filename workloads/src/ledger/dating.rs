@@ -81,16 +81,22 @@ fn presence<'a>(history: &History, lost: &[&'a Lost]) -> HashMap<&'a str, Presen
     keys
 }
 
-/// Ranks each write of a key that still exists, and one write of each other key: the last before it was found empty.
+/// Ranks each write of a key that still exists, and one write of each other key. That is the last before the key was
+/// found empty, or the first if no read has ever found the key.
 fn rank<'a>(all: &[&'a Lost], keys: &HashMap<&str, Presence>) -> Vec<(Rank, &'a Lost)> {
     let mut ranked = Vec::new();
     let mut of_empty_keys: HashMap<&str, &Lost> = HashMap::new();
 
     for &lost in all {
-        match keys[&*lost.key].empty_since {
-            None => ranked.push((Rank::Partial(lost.invoked), lost)),
-            Some(since) if lost.invoked < since => drop(of_empty_keys.insert(&lost.key, lost)),
-            Some(_) => drop(of_empty_keys.entry(&lost.key).or_insert(lost)),
+        let presence = keys[&*lost.key];
+        let Some(empty_since) = presence.empty_since else {
+            ranked.push((Rank::Partial(lost.invoked), lost));
+            continue;
+        };
+
+        let chosen = of_empty_keys.entry(&lost.key).or_insert(lost);
+        if presence.was_seen && lost.invoked < empty_since {
+            *chosen = lost;
         }
     }
 
@@ -228,6 +234,11 @@ mod tests {
     fn writes_that_a_vanished_key_never_shows_do_not_move_the_date() {
         let story = "w a 1, r a 1, w a 2, r a null, w a 3, r a null, w a 4, f a null";
         assert_eq!(dated(story), [(2, None)]);
+    }
+
+    #[test]
+    fn a_key_that_no_read_has_found_is_dated_from_its_first_write() {
+        assert_eq!(dated("w a 1, w a 2, f a null"), [(1, None)]);
     }
 
     #[test]
