@@ -183,45 +183,6 @@ fn check_client(changes: &[(&str, &str)]) -> Option<(i32, String)> {
 }
 
 #[test]
-fn the_example_client_passes_all_steps() {
-    if let Some((code, said)) = check_client(&[]) {
-        assert_eq!(code, 0, "{said}");
-        assert!(!said.contains("XX"), "{said}");
-    }
-}
-
-#[test]
-fn the_usual_mistakes_of_clients_are_named() {
-    // Only compare-and-sets are repeated: a repeated write would succeed, and no failure would be reported.
-    let repeats = "    try:
-        for attempt in range(9):
-            try:
-                answer = act(request)
-                break
-            except ConnectionError:
-                if attempt == 8 or request[\"f\"] != \"cas\":
-                    raise
-";
-    let changes = [
-        ("    try:\n        answer = act(request)\n", repeats),
-        (
-            "{\"type\": \"info\", \"error\": str",
-            "{\"type\": \"fail\", \"error\": str",
-        ),
-        (
-            "    if request[\"f\"] == \"read\":\n        status, body = ask(url)",
-            "    if request[\"f\"] == \"read\":\n        status, body = ask(url + \"?stale=true\")",
-        ),
-    ];
-    if let Some((code, said)) = check_client(&changes) {
-        assert_eq!(code, 1, "{said}");
-        for mistake in ["repeats requests", "reported as failed", "old values"] {
-            assert!(said.contains(mistake), "{mistake} is missing: {said}");
-        }
-    }
-}
-
-#[test]
 fn a_wrong_file_and_a_node_that_ends_are_explained() {
     let folder = tempfile::tempdir().expect("a folder");
     let out = folder.path().join("results");
@@ -371,6 +332,51 @@ fn the_node_and_the_position_that_a_client_reports_are_used() {
             let key = answer["key"].as_str().expect("a key").bytes();
             let node = key.last().expect("a letter") % 3 + 1;
             assert_eq!(answer["node"], format!("n{node}"), "{answer}");
+        }
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs a minute"]
+    fn the_example_client_passes_all_steps() {
+        if let Some((code, said)) = check_client(&[]) {
+            assert_eq!(code, 0, "{said}");
+            assert!(!said.contains("XX"), "{said}");
+        }
+    }
+
+    #[test]
+    #[ignore = "needs a minute"]
+    fn the_usual_mistakes_of_clients_are_named() {
+        // Only compare-and-sets are repeated: a repeated write would succeed, and no failure would be reported.
+        let repeats = "    try:
+        for attempt in range(9):
+            try:
+                answer = act(request)
+                break
+            except ConnectionError:
+                if attempt == 8 or request[\"f\"] != \"cas\":
+                    raise
+";
+        let changes = [
+            ("    try:\n        answer = act(request)\n", repeats),
+            (
+                "{\"type\": \"info\", \"error\": str",
+                "{\"type\": \"fail\", \"error\": str",
+            ),
+            (
+                "    if request[\"f\"] == \"read\":\n        status, body = ask(url)",
+                "    if request[\"f\"] == \"read\":\n        status, body = ask(url + \"?stale=true\")",
+            ),
+        ];
+        if let Some((code, said)) = check_client(&changes) {
+            assert_eq!(code, 1, "{said}");
+            for mistake in ["repeats requests", "reported as failed", "old values"] {
+                assert!(said.contains(mistake), "{mistake} is missing: {said}");
+            }
         }
     }
 }

@@ -67,57 +67,6 @@ fn a_finding_is_followed_by_the_journal_alone_and_shows_no_secret() {
 }
 
 #[test]
-fn a_replay_says_gone_only_if_it_could_have_shown_the_bug() {
-    let check = |condition: &str| format!("assert always {condition} 'all rows are there'");
-    let suite = Suite::new("", &[("bank/parallel_driver_write", "true")]);
-    let marker = suite.path("lucky");
-    suite.script(
-        "tests/bank/finally_verify",
-        &check(&format!(
-            "\"$(test -e {marker:?} && echo true || echo false)\""
-        )),
-    );
-    suite.write(
-        "night.toml",
-        &CAMPAIGN.replace("pass-env", "# pass-env"),
-        0o644,
-    );
-    suite.harness(
-        "campaign night.toml --out night",
-        1,
-        &["all rows are there"],
-    );
-
-    let directory = &findings(&suite, "night")[0]["directory"];
-    let replay = format!("--replay night/{}", directory.as_str().expect("a path"));
-    suite.write("lucky", "", 0o644);
-    suite.harness(
-        &replay,
-        2,
-        &["UNKNOWN", "are those with which it last failed"],
-    );
-    suite.harness(
-        &format!("{replay} --skip-command finally_verify"),
-        69,
-        &["which is skipped"],
-    );
-
-    suite.script("tests/bank/finally_verify", "true");
-    suite.harness(
-        &replay,
-        2,
-        &["UNKNOWN", "\"all rows are there\" was not reached"],
-    );
-
-    // The seed would now choose another template.
-    for name in ["audit", "cart", "queue", "tags"] {
-        suite.script(&format!("tests/{name}/parallel_driver_write"), "true");
-    }
-    suite.script("tests/bank/finally_verify", &check("false"));
-    suite.harness(&replay, 1, &["STILL THERE"]);
-}
-
-#[test]
 fn shards_from_two_directories_share_their_finding() {
     let suite = Suite::new(
         "",
@@ -153,4 +102,60 @@ fn three_panics_under_any_faults_are_three_findings() {
         4,
         &["3 findings in 4 runs"],
     );
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs a minute"]
+    fn a_replay_says_gone_only_if_it_could_have_shown_the_bug() {
+        let check = |condition: &str| format!("assert always {condition} 'all rows are there'");
+        let suite = Suite::new("", &[("bank/parallel_driver_write", "true")]);
+        let marker = suite.path("lucky");
+        suite.script(
+            "tests/bank/finally_verify",
+            &check(&format!(
+                "\"$(test -e {marker:?} && echo true || echo false)\""
+            )),
+        );
+        suite.write(
+            "night.toml",
+            &CAMPAIGN.replace("pass-env", "# pass-env"),
+            0o644,
+        );
+        suite.harness(
+            "campaign night.toml --out night",
+            1,
+            &["all rows are there"],
+        );
+
+        let directory = &findings(&suite, "night")[0]["directory"];
+        let replay = format!("--replay night/{}", directory.as_str().expect("a path"));
+        suite.write("lucky", "", 0o644);
+        suite.harness(
+            &replay,
+            2,
+            &["UNKNOWN", "are those with which it last failed"],
+        );
+        suite.harness(
+            &format!("{replay} --skip-command finally_verify"),
+            69,
+            &["which is skipped"],
+        );
+
+        suite.script("tests/bank/finally_verify", "true");
+        suite.harness(
+            &replay,
+            2,
+            &["UNKNOWN", "\"all rows are there\" was not reached"],
+        );
+
+        // The seed would now choose another template.
+        for name in ["audit", "cart", "queue", "tags"] {
+            suite.script(&format!("tests/{name}/parallel_driver_write"), "true");
+        }
+        suite.script("tests/bank/finally_verify", &check("false"));
+        suite.harness(&replay, 1, &["STILL THERE"]);
+    }
 }

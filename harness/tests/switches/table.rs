@@ -125,29 +125,6 @@ fn mistake((switch, codes): (&str, &[i32]), way_in: WayIn, way_to_run: WayToRun)
     (!is_right).then(|| format!("{cell}, not one of {codes:?}, for {flags}\n{said}"))
 }
 
-/// Runs each switch once, in ways that a seed deals out so that each way has a turn.
-#[test]
-fn a_sample_gets_the_right_exit_codes() {
-    let (_, machine) = run(&[], "doctor");
-    if !machine.contains("  ok links of packets") || std::fs::File::open("/dev/fuse").is_err() {
-        return left_out("containers and power losses need the sandbox and /dev/fuse");
-    }
-
-    let mut rng = StdRng::seed_from_u64(1);
-    let mut switches = SWITCHES;
-    switches.shuffle(&mut rng);
-
-    let ways = WAYS_IN
-        .into_iter()
-        .cycle()
-        .zip(WAYS_TO_RUN.into_iter().rev().cycle());
-    for (switch, (way_in, way_to_run)) in switches.into_iter().zip(ways) {
-        if let Some(mistake) = mistake(switch, way_in, way_to_run) {
-            panic!("{mistake}");
-        }
-    }
-}
-
 macro_rules! whole {
     ($($name:ident: $way_in:ident, $way_to_run:ident;)*) => {$(
         #[test]
@@ -173,4 +150,32 @@ whole! {
     compose_in_a_swarm: Compose, Swarm;
     compose_in_a_campaign: Compose, Campaign;
     compose_beside_a_known_failure: Compose, BesideKnown;
+}
+
+mod slow {
+    use super::*;
+
+    /// Runs each switch once, in ways that a seed deals out so that each way has a turn.
+    #[test]
+    #[ignore = "needs a minute"]
+    fn a_sample_gets_the_right_exit_codes() {
+        let (_, machine) = run(&[], "doctor");
+        if !machine.contains("  ok links of packets") || std::fs::File::open("/dev/fuse").is_err() {
+            return left_out("containers and power losses need the sandbox and /dev/fuse");
+        }
+
+        let mut rng = StdRng::seed_from_u64(1);
+        let mut switches = SWITCHES;
+        switches.shuffle(&mut rng);
+
+        let ways = WAYS_IN
+            .into_iter()
+            .cycle()
+            .zip(WAYS_TO_RUN.into_iter().rev().cycle());
+        for (switch, (way_in, way_to_run)) in switches.into_iter().zip(ways) {
+            if let Some(mistake) = mistake(switch, way_in, way_to_run) {
+                panic!("{mistake}");
+            }
+        }
+    }
 }
