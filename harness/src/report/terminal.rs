@@ -11,7 +11,6 @@ use crate::report::account::{core, losses, request_words, words};
 use crate::report::{self, Run, account, stacks};
 use crate::store;
 use crate::store::account::{Account, Kind, Role};
-use crate::store::failures::RunFailure;
 use crate::store::liveness::Liveness;
 use crate::util::exit::RunVerdict;
 use crate::util::program;
@@ -25,12 +24,10 @@ pub(crate) fn print(run: &Run, folder: &Path) {
     let _ = write_verdict(run, folder, &mut std::io::stdout().lock());
 }
 
-/// Says when one failure of a run showed, and under which fault.
-pub fn incident_of(run: &Run, failure: &RunFailure) -> Option<String> {
-    let all = incidents::ranked(run);
-    let found = incidents::of_failure(&all, failure)?;
-
-    (found.incident.kind != Kind::Other).then(|| words::clause(&found.incident))
+/// Says when the failure of an account showed, and under which fault.
+pub fn incident_of(account: &Account) -> Option<String> {
+    let incident = &account.incident;
+    (incident.kind != Kind::Other).then(|| words::clause(incident))
 }
 
 pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Result<()> {

@@ -19,7 +19,7 @@ pub struct Dated<'a> {
     pub last_shown: Option<usize>,
 }
 
-/// What the reads of a key have found.
+/// Records whether reads found a key, and since when they find it empty.
 #[derive(Clone, Copy, Default)]
 struct Presence {
     was_seen: bool,
@@ -28,7 +28,7 @@ struct Presence {
 }
 
 /// The order in which losses are explained. Within a kind, the number is the event that invoked the write.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     /// The key has kept older writes, so the trouble began with the first lost one.
     Partial(usize),
@@ -45,24 +45,33 @@ pub fn date<'a>(history: &History, lost: &[&'a Lost], most: usize) -> Vec<Dated<
         return Vec::new();
     }
 
-    let mut ranked = rank(lost, &presence(history, lost));
-    ranked.sort_by(|(one, _), (other, _)| one.cmp(other));
+    let keys = presence(history, lost);
+    let mut ranked = rank(lost, &keys);
+
+    // One transaction may write several keys, so the key breaks ties.
+    ranked.sort_by_key(|&(rank, write)| (rank, &write.key));
     ranked.truncate(most);
 
-    last_sightings(history, ranked.into_iter().map(|(_, lost)| lost))
+    let chosen = ranked.into_iter().map(|(_, write)| write);
+    last_sightings(history, chosen)
 }
 
 /// Returns the invocation and the reply of each successful operation, in the order of invocations.
 fn answered(history: &History) -> impl Iterator<Item = (Event, Event)> {
     let operations = history.operations().iter();
     let successful = operations.filter(|operation| operation.outcome == Outcome::Ok);
-    let event = |at| history.columns().event(at);
 
-    successful.filter_map(move |one| Some((event(one.invoke()), event(one.complete()?))))
+    successful.filter_map(|operation| {
+        let reply = history.completion(operation)?;
+        Some((history.invocation(operation), reply))
+    })
 }
 
 fn presence<'a>(history: &History, lost: &[&'a Lost]) -> HashMap<&'a str, Presence> {
-    let mut keys = HashMap::from_iter(lost.iter().map(|one| (&*one.key, Presence::default())));
+    let mut keys = HashMap::new();
+    for write in lost {
+        keys.insert(write.key.as_str(), Presence::default());
+    }
 
     for (invocation, reply) in answered(history) {
         for (key, found) in access::reads(&invocation, &reply) {
@@ -100,15 +109,15 @@ fn rank<'a>(all: &[&'a Lost], keys: &HashMap<&str, Presence>) -> Vec<(Rank, &'a 
         }
     }
 
-    ranked.extend(of_empty_keys.into_iter().map(|(key, lost)| {
-        let rank = match keys[key].was_seen {
-            true => Rank::Vanished(Reverse(lost.invoked)),
-            false => Rank::NeverSeen(lost.invoked),
+    for (key, lost) in of_empty_keys {
+        let rank = if keys[key].was_seen {
+            Rank::Vanished(Reverse(lost.invoked))
+        } else {
+            Rank::NeverSeen(lost.invoked)
         };
-        (rank, lost)
-    }));
-    // One transaction may write several keys, and a map has no order.
-    ranked.sort_by_key(|(_, lost)| &lost.key);
+        ranked.push((rank, lost));
+    }
+
     ranked
 }
 
@@ -120,12 +129,15 @@ fn last_sightings<'a>(history: &History, chosen: impl Iterator<Item = &'a Lost>)
         let only_reads = access::writes(&invocation, &reply).is_empty();
 
         for (key, found) in access::reads(&invocation, &reply) {
-            for one in all.iter_mut().filter(|one| one.dated.lost.key == key) {
-                one.note(invocation.index as usize, found, only_reads);
+            for sightings in &mut all {
+                if sightings.dated.lost.key == key {
+                    sightings.note(invocation.index as usize, found, only_reads);
+                }
             }
         }
     }
-    all.into_iter().map(|one| one.dated).collect()
+
+    all.into_iter().map(|sightings| sightings.dated).collect()
 }
 
 /// Follows one lost write through the reads of its key.
@@ -214,9 +226,9 @@ mod tests {
         let audit = Ledger::of(&history).audit();
         let all = date(&history, &Vec::from_iter(&audit.lost), 3);
 
-        let short = |one: &Dated<'_>| {
-            let step = one.last_shown.map(|event| event / 2);
-            (one.lost.effect.value().unwrap(), step)
+        let short = |dated: &Dated<'_>| {
+            let step = dated.last_shown.map(|event| event / 2);
+            (dated.lost.effect.value().unwrap(), step)
         };
         all.iter().map(short).collect()
     }

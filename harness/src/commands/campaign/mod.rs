@@ -65,7 +65,8 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
     let mut combinations = plan::combine(&source.place, &file, &out, args.keep, jobs)?;
     check(&combinations, file.budget)?;
 
-    let targets = (combinations.all.iter()).map(|one| &one.draws.options.plan.target);
+    let all = combinations.all.iter();
+    let targets = all.map(|combination| &combination.draws.options.plan.target);
     ci.warn_of_misspelt_faults(&Vec::from_iter(targets));
 
     for Combination { draws, .. } in &mut combinations.all {

@@ -1,7 +1,9 @@
 //! Finds misspelt faults in known failures. In `unless`, such a name lets an entry excuse too much.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use crate::databases::Database;
 use crate::nemesis::faults::{self, FAULTS};
 use crate::series;
 use crate::store::failures::{Entry, Known};
@@ -11,43 +13,43 @@ use crate::util::closest::closest;
 
 /// Returns a sentence for each name that no system of its entry has. Entries for other systems than these are left alone.
 pub(super) fn faults<'a>(known: &'a Known, targets: &[&Target]) -> Vec<(&'a Entry, String)> {
-    let mut actions: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    let by_system = BTreeMap::from_iter(targets.iter().map(|target| (&target.system, *target)));
     let mut problems = Vec::new();
 
     for entry in &known.entries {
-        let own = Vec::from_iter(targets.iter().filter(|target| entry.is_for(&target.system)));
-        let is_built_in = |name: &&str| faults::find(name).is_some();
-        if own.is_empty() || entry.fault_names().iter().all(is_built_in) {
+        let mut own = Vec::from_iter(by_system.values().copied());
+        own.retain(|target| entry.is_for(&target.system));
+
+        // Only the other names make it necessary to read system files.
+        let mut doubtful = entry.fault_names();
+        doubtful.retain(|name| faults::find(name).is_none());
+        if own.is_empty() || doubtful.is_empty() {
             continue;
         }
-        for target in &own {
-            actions
-                .entry(&target.system)
-                .or_insert_with(|| actions_of(target));
+
+        let systems = Vec::from_iter(own.into_iter().flat_map(series::system_of));
+        let names = fault_names(&systems);
+        for name in doubtful {
+            if !names.contains(&name) {
+                problems.push((entry, problem(name, &names)));
+            }
         }
-
-        let mut names = Vec::from_iter(FAULTS.iter().map(|fault| fault.name));
-        names.push(upgrade::NAME);
-        names.extend(
-            own.iter()
-                .flat_map(|target| &actions[&*target.system])
-                .map(String::as_str),
-        );
-
-        let wrong = entry
-            .fault_names()
-            .into_iter()
-            .filter(|name| !names.contains(name));
-        problems.extend(wrong.map(|name| (entry, problem(name, &names))));
     }
+
     problems
 }
 
-fn actions_of(target: &Target) -> Vec<String> {
-    let system = series::system_of(target);
-    system.map_or(Vec::new(), |system| {
-        system.capabilities().actions.keys().cloned().collect()
-    })
+/// Returns every name under which a run of these systems records a fault.
+fn fault_names(systems: &[Arc<dyn Database>]) -> Vec<&str> {
+    let mut names = Vec::from_iter(FAULTS.iter().map(|fault| fault.name));
+    names.push(upgrade::NAME);
+
+    for system in systems {
+        let actions = system.capabilities().actions.keys();
+        names.extend(actions.map(String::as_str));
+    }
+
+    names
 }
 
 fn problem(name: &str, names: &[&str]) -> String {

@@ -10,16 +10,15 @@ use checker::Valid;
 use super::published::Bug;
 use crate::checks::catalogue;
 use crate::commands::args::RecallArgs;
-use crate::commands::redraw;
 use crate::report::{counted, terminal};
 use crate::run::options::RunOptions;
 use crate::scheduler::{Limits, Outcome, Scheduler};
 use crate::series::{self, Episodes, Job, Observer, record};
-use crate::store::cannot_write;
 use crate::store::journal::{self, Journal};
 use crate::store::keep::{self, Keep};
 use crate::store::recall::{self, Finding, Try};
 use crate::store::record::Record;
+use crate::store::{account, cannot_write};
 use crate::util::exit::Error;
 use crate::util::sync::lock;
 use crate::util::{files, stdout};
@@ -215,11 +214,13 @@ impl Observer for Search<'_> {
             return keep::trim(directory, Keep::Failed);
         }
 
-        if let Ok(run) = redraw::checked_run(directory) {
-            for finding in new {
-                let failure = finding.failure.as_ref();
-                finding.incident = failure.and_then(|failure| terminal::incident_of(&run, failure));
-            }
+        let accounts = account::read(directory);
+        for finding in new {
+            let symptom = finding.failure.as_ref().map(|failure| &failure.symptom);
+            let own = accounts
+                .iter()
+                .find(|stored| Some(&stored.symptom) == symptom);
+            finding.incident = own.and_then(|stored| terminal::incident_of(&stored.account));
         }
         Ok(())
     }

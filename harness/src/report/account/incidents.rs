@@ -2,7 +2,7 @@
 //!
 //! One defect often fails several checks. The order is: failed assertions, lost writes, named anomalies such as stale reads,
 //! other contradictions (the smallest first), broken invariants that no client saw, crashes, and a failed recovery. Within
-//! a rank, the earliest comes first.
+//! a rank, the earliest comes first. Writes that are gone at the end keep the order of their check.
 
 use std::collections::BTreeSet;
 
@@ -70,7 +70,7 @@ pub fn all(run: &Run) -> Vec<Found<'_>> {
 }
 
 /// Returns every incident: those of the worst exit code first, then the simplest, then the earliest.
-pub fn ranked(run: &Run) -> Vec<Found<'_>> {
+pub(super) fn ranked(run: &Run) -> Vec<Found<'_>> {
     let failed = run
         .verdicts
         .iter()
@@ -114,7 +114,10 @@ pub fn ranked(run: &Run) -> Vec<Found<'_>> {
 }
 
 /// Returns the incident that shows a failure best.
-pub fn of_failure<'f, 'a>(all: &'f [Found<'a>], failure: &RunFailure) -> Option<&'f Found<'a>> {
+pub(super) fn of_failure<'f, 'a>(
+    all: &'f [Found<'a>],
+    failure: &RunFailure,
+) -> Option<&'f Found<'a>> {
     let is_quoted = |text: &str| {
         let head: String = text.chars().take(RECOGNIZED_BY).collect();
         failure.evidence().contains(&head)

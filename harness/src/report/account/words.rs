@@ -66,7 +66,8 @@ pub fn clause(incident: &Incident) -> String {
         return shown + &fault;
     };
 
-    let (holder, seen_at) = (node(write), moment(end_ns(write)));
+    let holder = node(write);
+    let seen_at = moment(end_ns(write));
     let last_seen = format!("{holder} {} the write at {seen_at}{fault}", had(write));
     if end_ns(write) == at_ns {
         format!("{name}{key}: {last_seen}")

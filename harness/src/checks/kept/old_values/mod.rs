@@ -163,6 +163,13 @@ impl<'a> Case<'a> {
         Some(Case { steps, read, write })
     }
 
+    /// Returns the steps that began after the write and ended before the read.
+    fn between(&self) -> impl Iterator<Item = &'a Step<'a>> {
+        self.steps
+            .iter()
+            .filter(|step| step.invoke > self.write.complete && step.complete < self.read.invoke)
+    }
+
     fn sign(&self, failovers: &Failovers<'_>) -> Option<Sign<'a>> {
         let Case { steps, read, write } = *self;
         let old = &read.found;
@@ -172,8 +179,7 @@ impl<'a> Case<'a> {
             return None;
         }
         // Writes between this one and the read were rolled back with it, or else none was.
-        let followed = |s: &&Step<'_>| s.invoke > write.complete && s.complete < read.invoke;
-        let missed = steps.iter().filter(followed).chain([write]);
+        let missed = self.between().chain([write]);
         let mut missed: BTreeSet<String> =
             (missed.filter_map(|step| Some(step.wrote.as_ref()?.to_string()))).collect();
         // They live on in each compare-and-set that has built on them.
@@ -240,10 +246,7 @@ impl<'a> Case<'a> {
         let line = format!("\nThe acknowledged write of {value} was rolled back: {why}.");
 
         // An account names only the last write before the read, so an earlier one needs its time.
-        let is_between = |step: &&Step<'_>| {
-            step.invoke > self.write.complete && step.complete < self.read.invoke
-        };
-        if !(self.steps.iter().filter(is_between)).any(|step| step.wrote.is_some()) {
+        if self.between().all(|step| step.wrote.is_none()) {
             return line;
         }
         let written_s = failovers.time_ns(self.write.complete) as f64 / 1e9;

@@ -56,7 +56,9 @@ pub(super) fn check(
     let forbidden = (audit.lost.iter().zip(&search.missing))
         .filter_map(|(lost, listed)| listed.beyond.as_ref().map(|_| lost));
     let explained = ledger::date(history, &Vec::from_iter(forbidden), EXPLAINED);
-    verdict.violations = Vec::from_iter(explained.into_iter().map(|one| violation(history, one)));
+    let violations = explained.into_iter().map(|dated| violation(history, dated));
+    verdict.violations = violations.collect();
+
     verdict.details["final_reads"] = json!({
         "found": audit.found,
         "replaced": audit.replaced,
