@@ -264,14 +264,14 @@ impl<'a> Summary<'a> {
         }
     }
 
-    /// Returns `40 runs and 25 experiments`.
+    /// Returns `40 runs and 25 experiments`. An experiment that counts for the job is one of the runs.
     pub fn extent(&self) -> String {
         let runs = counted(self.runs.len(), "run");
         let experiments = self
             .night
             .records
             .iter()
-            .filter(|record| record.purpose.is_experiment());
+            .filter(|record| record.purpose.is_experiment() && !self.counts(record));
 
         match experiments.count() {
             0 => runs,

@@ -1,56 +1,34 @@
-//! Finds the guarantees that a failed run did not break. They decide whether a database's makers care.
+//! Finds the weaker guarantee that is left of registers which are not linearizable. It decides whether a database's makers care.
 
+use checker::Outcome;
 use checker::promises::Promises;
-use checker::{Valid, Verdict};
 use serde::Deserialize as _;
 
-use crate::checks::catalogue::{self, Check};
 use crate::report::Run;
 use crate::report::account::incidents::Found;
-use crate::store::account::{Held, Kind};
-use crate::store::failures::is_lost_write;
-use crate::store::verdict::LostWrite;
+use crate::store::account::Held;
 
-/// Returns the guarantees for which a check has evidence.
+/// Returns the best guarantee that the checker has proven. That another check has passed proves none.
 pub(super) fn guarantees(run: &Run, found: &Found<'_>) -> Vec<Held> {
-    let passed = |check: Check| {
-        let mut verdicts = run.verdicts.iter();
-        verdicts.find(|verdict| verdict.checker == check.name && verdict.valid == Valid::Yes)
-    };
-    let mut held = Vec::new();
-
     // Where the promises excuse anomalies, the checks have seen a changed history.
-    if !run.plan.promised().allow_anomalies() {
-        held.extend(of_registers(found));
-
-        let is_of_clients = |verdict: &&Verdict| catalogue::is_of_clients(&verdict.checker);
-        let of_clients = Vec::from_iter(run.verdicts.iter().filter(is_of_clients));
-        let all_passed =
-            !of_clients.is_empty() && of_clients.iter().all(|verdict| verdict.valid == Valid::Yes);
-        let is_about_replies =
-            found.violation.is_some() && !matches!(found.incident.kind, Kind::Invariant(_));
-        if all_passed && run.plan.has_clients() && !is_about_replies {
-            held.push(Held::Consistency);
-        }
+    let promises = promises(found);
+    if promises.reads == 0 || run.plan.promised().allow_anomalies() {
+        return Vec::new();
+    }
+    if promises.stale_reads == 0 {
+        return vec![Held::ReadAfterWrite(promises.reads)];
     }
 
-    let mut violations = run.verdicts.iter().flat_map(|verdict| &verdict.violations);
-    let has_loss = violations.any(|violation| is_lost_write(&violation.anomaly));
-    if !has_loss && passed(catalogue::KEPT).is_some_and(|kept| LostWrite::all_in(kept).is_empty()) {
-        held.push(Held::Durability);
+    // After an unknown outcome a client gets a new process number, and the checker takes it for another client.
+    let mut operations = run.history.operations().iter();
+    let was_renumbered = operations.any(|operation| operation.outcome == Outcome::Info);
+    if promises.read_your_writes.broken == 0 && !was_renumbered {
+        return vec![Held::ReadYourWrites];
     }
-
-    held.extend(passed(catalogue::NODES).map(|_| Held::NoCrash));
-    held.extend(
-        passed(catalogue::RECOVERY)
-            .filter(|_| !run.injections.is_empty())
-            .map(|_| Held::Recovery),
-    );
-    held
+    Vec::new()
 }
 
-/// Returns the best guarantee that is left of registers which are not linearizable.
-fn of_registers(found: &Found<'_>) -> Option<Held> {
+fn promises(found: &Found<'_>) -> Promises {
     // The workload `mix` has the details of each part under the name with which its keys begin.
     let details = &found.verdict.details;
     let part = found
@@ -62,13 +40,5 @@ fn of_registers(found: &Found<'_>) -> Option<Held> {
         .and_then(|(part, _)| details[part].get("details"))
         .unwrap_or(details);
 
-    let promises = Promises::deserialize(&details["promises"]).unwrap_or_default();
-    if promises.reads == 0 {
-        return None;
-    }
-
-    if promises.stale_reads == 0 {
-        return Some(Held::ReadAfterWrite(promises.reads));
-    }
-    (promises.read_your_writes.broken == 0).then_some(Held::ReadYourWrites)
+    Promises::deserialize(&details["promises"]).unwrap_or_default()
 }

@@ -37,8 +37,8 @@ pub fn explanation(incident: &Incident) -> String {
 /// Returns the last operations on the key and the faults between them, and then the failed requests. Empty if there are none.
 pub fn table(account: &Account) -> String {
     let caption = match &account.incident.key {
-        Some(key) => format!("The last operations on key {key}, and the faults between them"),
-        None => "The operations involved, and the faults between them".into(),
+        Some(key) => format!("The last operations on key {key}"),
+        None => "The operations involved".into(),
     };
 
     let mut table = Table::new(caption, &["Time", "Node", "What happened"]);
@@ -161,10 +161,7 @@ fn legend(drawn: &[&Operation], is_cut: bool) -> String {
 
     let signs = [
         (true, "Each row is one client; time runs from left to right"),
-        (
-            is_cut,
-            ", and // stands where a stretch in which nothing happened was left out",
-        ),
+        (is_cut, ", and // stands for time that is left out"),
         (true, "."),
         (has(Role::Wrong), " Red: the wrong operation."),
         (has(Role::Involved), " Orange: what it contradicts."),

@@ -171,6 +171,17 @@ fn read_after_write_holds_only_if_no_read_missed_an_acknowledged_write() {
 }
 
 #[test]
+fn own_writes_are_not_said_to_hold_after_a_client_was_renumbered() {
+    let steps = [
+        (1_000, "write", json!(1), true),
+        (2_000, "write", json!(2), false),
+        (3_000, "read", Value::Null, true),
+    ];
+
+    assert_eq!(account_of(&run_of(&steps, 9)).held, []);
+}
+
+#[test]
 fn a_lost_message_was_acknowledged_at_its_publish_and_not_at_its_delivery() {
     let steps = [
         (1_000, "publish", json!(81), true),

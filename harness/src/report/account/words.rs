@@ -452,21 +452,16 @@ pub fn leaders(account: &Account) -> Vec<String> {
 
 /// Says what still held. `None` if nothing is known to have.
 pub fn held(account: &Account) -> Option<String> {
-    let describe = |held: &Held| match held {
-        Held::ReadAfterWrite(reads) => {
-            format!(
-                "no read missed an acknowledged write ({} checked)",
-                counted(*reads, "read")
-            )
-        }
-        Held::ReadYourWrites => "each client saw its own acknowledged writes".into(),
-        Held::Consistency => "all replies fit the consistency model".into(),
-        Held::Durability => "no acknowledged write was found missing at the end".into(),
-        Held::NoCrash => "no node crashed".into(),
-        Held::Recovery => "the cluster recovered after the faults".into(),
-    };
-
-    (!account.held.is_empty()).then(|| Vec::from_iter(account.held.iter().map(describe)).join("; "))
+    account.held.iter().find_map(|held| match held {
+        Held::ReadAfterWrite(reads) => Some(format!(
+            "no checked read returned an acknowledged value after it was overwritten ({})",
+            counted(*reads, "read")
+        )),
+        Held::ReadYourWrites => Some(
+            "no checked read returned an acknowledged value after its own client had overwritten it".into(),
+        ),
+        Held::Consistency | Held::Durability | Held::NoCrash | Held::Recovery => None,
+    })
 }
 
 /// Returns the decisive lines of the logs, each with its time and its node.
@@ -494,8 +489,9 @@ pub fn lost(change: &Change) -> String {
                 _ => format!("writes to {pages}: {before} bytes became {after}"),
             }
         }
-        Change::Creation => "its creation: it is gone".into(),
-        Change::Removal => "its removal: it is back".into(),
+        // One power loss can take both of the same name, so neither says whether the file is there.
+        Change::Creation => "its creation".into(),
+        Change::Removal => "its removal".into(),
         Change::Rename { to } => format!("its rename to {to}"),
         Change::Exchange { with } => format!("its exchange with {with}"),
     }

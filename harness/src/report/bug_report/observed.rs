@@ -18,12 +18,8 @@ pub(super) fn what_happened(account: &Account) -> String {
     let rows = words::table(account);
     let caption = match &incident.key {
         _ if rows.is_empty() => String::new(),
-        Some(key) => observed(&format!(
-            "these were the last operations on key {key}, and the faults between them"
-        )),
-        None if matches!(incident.kind, Kind::OwnTest(_)) => {
-            observed("this call failed, and these faults acted during it")
-        }
+        Some(key) => observed(&format!("these were the last operations on key {key}")),
+        None if matches!(incident.kind, Kind::OwnTest(_)) => observed("this call failed"),
         None => observed("these operations contradict each other"),
     };
     let leaders = Some(words::leaders(account).join("; ")).filter(|leaders| !leaders.is_empty());
@@ -97,7 +93,7 @@ pub(super) fn suspects(account: &Account) -> String {
     let faults = words::faults(account);
     if account.incident.fault().is_some() {
         items.push(format!(
-            "the closest fault was {}.",
+            "the likeliest fault was {}.",
             cell(&faults.join("; beside it "))
         ));
     } else {

@@ -45,7 +45,7 @@ fn the_report_of_a_journal_has_the_whole_account() {
         &[
             "**read → no value** ← the failure",
             "write 519: outcome unknown (timed out)",
-            "- **Observed:** the closest fault was pause",
+            "- **Observed:** the likeliest fault was pause",
             "| 15.000 – 15.500 s |",
             "- Version: db git:31415ad",
             "db --sync=off",

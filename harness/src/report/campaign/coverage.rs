@@ -129,7 +129,7 @@ fn grid(page: &CampaignPage<'_>, system: &str, cells: &Cells<'_>) -> String {
     // Empty rows would take most of the grid in a short campaign.
     if !untried_faults.is_empty() {
         out += &format!(
-            "<p><span class=\"badge\">Not tried, except within a scenario:</span> {}.</p>\n",
+            "<p><span class=\"badge\">Not tried as a fault of its own:</span> {}.</p>\n",
             text(Vec::from_iter(untried_faults).join(", "))
         );
     }

@@ -100,7 +100,7 @@ fn the_grid_counts_only_faults_with_an_effect_in_runs_with_a_verdict() {
             "<b>1 of 6</b>",
             ">1/2</i>",
             ">?</i>",
-            "Not tried, except within a scenario:</span> wipe.",
+            "Not tried as a fault of its own:</span> wipe.",
             "33 % (6–79 %)",
             "no such operation",
         ],

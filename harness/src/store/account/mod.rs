@@ -268,17 +268,17 @@ pub struct Line {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Held {
-    /// None of so many reads missed an acknowledged write.
+    /// None of so many reads returned an acknowledged value that had been overwritten.
     ReadAfterWrite(u64),
-    /// Each client saw its own writes.
+    /// None did so after its own client had overwritten it.
     ReadYourWrites,
-    /// The replies to all clients fit the model under test.
+    /// Earlier releases derived this and the following from a check that had passed. No output shows them.
     Consistency,
-    /// No acknowledged write is known to be missing at the end.
+    /// See [`Held::Consistency`].
     Durability,
-    /// No node ended by itself.
+    /// See [`Held::Consistency`].
     NoCrash,
-    /// The cluster recovered after the last heal.
+    /// See [`Held::Consistency`].
     Recovery,
 }
 
