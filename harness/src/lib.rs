@@ -8,6 +8,7 @@ pub mod checks;
 pub mod cluster;
 pub mod commands;
 pub mod databases;
+pub mod failures;
 pub mod findings;
 pub mod metrics;
 pub mod nemesis;

@@ -6,8 +6,8 @@ use checker::{NO_EVENT, Valid, Verdict, Violation};
 use serde_json::json;
 
 use crate::checks::{Input, Output, catalogue, verdict};
+use crate::failures::Detection;
 use crate::store::assertions::{Assertion, Assertions, Claim, Counterexample};
-use crate::store::failures::Detection;
 use crate::store::injection::Injection;
 use crate::store::verdict::FAULTS_THEN;
 use crate::util::counts::counted;

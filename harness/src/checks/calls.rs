@@ -4,8 +4,8 @@ use checker::{Operation, Outcome, Valid, Verdict};
 use serde_json::json;
 
 use crate::checks::{Input, Output, failed_calls, verdict};
+use crate::failures::Detection;
 use crate::store::calls::{self, Prefix};
-use crate::store::failures::Detection;
 use crate::store::load::StoredRun;
 use crate::util::counts::counted;
 use crate::util::exit::{self, Error};

@@ -6,8 +6,8 @@ use crate::checks::{
     Input, Output, assertions, calls, clients, convergence, faults, kept, liveness, machine,
     promises, revisions, rollback, run_end, slo, upgrade,
 };
+use crate::failures::Class;
 use crate::store;
-use crate::store::failures::Class;
 use crate::util::exit::RunVerdict;
 
 /// Entry of the catalogue.

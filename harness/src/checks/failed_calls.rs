@@ -6,8 +6,8 @@ use checker::{History, Involved, Violation};
 use smol_str::SmolStr;
 
 use crate::checks::assertions::faults_between;
+use crate::failures::Detection;
 use crate::store::calls::{self, CallValue};
-use crate::store::failures::Detection;
 use crate::store::injection::Injection;
 
 /// Most different outputs of one cause that are kept for the patterns of known failures.

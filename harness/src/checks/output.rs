@@ -2,7 +2,7 @@
 
 use checker::{Valid, Verdict};
 
-use crate::store::failures::{Class, Detection, Records};
+use crate::failures::{Class, Detection, Records};
 
 /// Result of one check.
 pub(super) struct Output {

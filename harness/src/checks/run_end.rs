@@ -5,9 +5,9 @@ use checker::{Valid, Verdict};
 use serde_json::json;
 
 use crate::checks::{Output, StoredRun, verdict};
+use crate::failures::{Class, Detection, Records};
 use crate::metrics::rivals;
 use crate::store::cause::{self, Cause, Kind};
-use crate::store::failures::{Class, Detection, Records};
 use crate::store::obligations::{NotTested, Obligation, Shortfall, Subject};
 use crate::store::run_end::RunEnd;
 use crate::util::counts::counted;

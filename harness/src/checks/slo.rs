@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::checks::{Input, Output, verdict};
+use crate::failures::Detection;
 use crate::metrics::summary::{self, Service};
 use crate::store;
-use crate::store::failures::Detection;
 use crate::util::exit::{self, Error};
 
 /// Limits on the service. `None` means that there is no limit.

@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use crate::failures::{KeyPattern, Known, Symptom};
 use crate::findings::control::Control;
 use crate::findings::experiment::{Experiment, Question};
 use crate::findings::finding::{Counts, Finding, State};
 use crate::findings::night::Night;
 use crate::findings::words;
-use crate::store::failures::{KeyPattern, Known, Symptom};
 use crate::store::plan::Stimulus;
 use crate::store::record::Purpose;
 

@@ -4,13 +4,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::failures::{Known, Needs};
 use crate::findings::control::Control;
 use crate::findings::finding::{Finding, Occurrence};
 use crate::findings::night::Night;
 use crate::findings::originals::first_plans;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::with_faults;
-use crate::store::failures::{Known, Needs};
 use crate::store::observation::Harm;
 use crate::store::plan::{Plan, ScheduledFault, Stimulus};
 use crate::store::record::{Freedom, Purpose, Record};

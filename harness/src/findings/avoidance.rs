@@ -1,9 +1,9 @@
 //! Chooses the findings that the search should meet less often, so that one bug does not take the night.
 
+use crate::failures::{Known, Needs};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 use crate::findings::night::Night;
-use crate::store::failures::{Known, Needs};
 use crate::store::record::{Purpose, Record};
 use crate::util::counts::counted;
 

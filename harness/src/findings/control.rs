@@ -3,11 +3,11 @@
 use sandbox::disk::DiskModel;
 use serde::{Deserialize, Serialize};
 
+use crate::failures::{Circumstances, Needs};
 use crate::findings::rate::{CHANCE, Rate};
 use crate::findings::reduction::{is_by_roles, resized, with_faults};
 use crate::nemesis::faults::{KILL, POWER_LOSS, TERM};
 use crate::nemesis::portable;
-use crate::store::failures::{Circumstances, Needs};
 use crate::store::plan::{Plan, Stimulus};
 use crate::store::record::Freedom;
 

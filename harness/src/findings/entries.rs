@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use crate::failures::{Entry, Offer, RunFailure};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 use crate::findings::summary::Summary;
 use crate::store::culprits;
-use crate::store::failures::{Entry, Offer, RunFailure};
 
 /// Most narrower entries that are offered for one entry.
 const MOST_NARROWER: usize = 10;

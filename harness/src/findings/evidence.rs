@@ -1,10 +1,10 @@
 //! Decides whether a run could have shown a finding. Only then does its silence count.
 
+use crate::failures::Witness;
 use crate::findings::control::Control;
 use crate::findings::experiment::{Answer, Question};
 use crate::findings::finding::Finding;
 use crate::store::exercise::{Doubt, Exercise};
-use crate::store::failures::Witness;
 use crate::store::plan::Contract;
 use crate::store::record::{Purpose, Record};
 

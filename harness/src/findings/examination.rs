@@ -9,6 +9,7 @@ use std::time::Duration;
 use sandbox::disk::DiskModel;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::failures::RunFailure;
 use crate::findings::control::{Claim, Control};
 use crate::findings::experiment::{
     self, Answer, CONVINCING, Case, Experiment, MOST_TRIES, Question, ROUND,
@@ -17,7 +18,6 @@ use crate::findings::inquiry::Inquiry;
 use crate::findings::originals;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::{self, Reduction};
-use crate::store::failures::RunFailure;
 use crate::store::plan::{Plan, Stimulus};
 use crate::store::record::{Freedom, Reproducer};
 use crate::util::clock::whole_seconds;

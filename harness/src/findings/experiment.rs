@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::failures::RunFailure;
 use crate::findings::control::Control;
 use crate::findings::inquiry::Trial;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::Reduction;
 use crate::store::exercise::{Doubt, Exercise};
-use crate::store::failures::RunFailure;
 use crate::store::plan::Plan;
 use crate::store::record::Record;
 

@@ -2,13 +2,13 @@
 
 use std::cmp::Reverse;
 
+use crate::failures::{Known, RunFailure, Symptom};
 use crate::findings::control::Control;
 use crate::findings::experiment::Question;
 use crate::findings::finding::{Finding, Occurrence, State};
 use crate::findings::identity::Onset;
 use crate::findings::night::Night;
 use crate::store;
-use crate::store::failures::{Known, RunFailure, Symptom};
 use crate::store::record::{Purpose, Record};
 
 impl Night {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::failures::{Entry, KeyPattern, Known, Needs, RunFailure, Symptom};
 use crate::findings::audit::Audits;
 use crate::findings::examination::Examination;
 use crate::findings::experiment::{Answer, MOST_INCONCLUSIVE};
@@ -11,7 +12,6 @@ use crate::findings::identity::Onset;
 use crate::findings::inquiry::RootCause;
 use crate::store::build::Build;
 use crate::store::exercise::Doubt;
-use crate::store::failures::{Entry, KeyPattern, Known, Needs, RunFailure, Symptom};
 use crate::store::record::{Purpose, Record};
 use crate::util::word::word_enum;
 

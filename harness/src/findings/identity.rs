@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::failures::{Class, KeyPattern, Needs, RunFailure};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
-use crate::store::failures::{Class, KeyPattern, Needs, RunFailure};
 
 /// A key that so many repeats have given word for word has no data in it.
 const STABLE_AFTER: u32 = 4;

@@ -8,12 +8,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::failures::{Class, RunFailure};
 use crate::findings::control::{Claim, Control};
 use crate::findings::experiment::{Answer, Case};
 use crate::findings::rate::{CHANCE, Rate};
 use crate::findings::suspects::{Step, Suspects};
 use crate::store::culprits;
-use crate::store::failures::{Class, RunFailure};
 use crate::store::inspection::Inspection;
 use crate::store::plan::{Plan, Spared, Stimulus};
 

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::failures::{Needs, RunFailure};
 use crate::findings::experiment::Answer;
 use crate::findings::finding::{Finding, Occurrence, State};
 use crate::store;
-use crate::store::failures::{Needs, RunFailure};
 use crate::store::plan::Spared;
 use crate::store::record::{Purpose, Record, Reproducer};
 use crate::store::tried::Tried;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use crate::failures::RunFailure;
 use crate::findings::reduction::{self, Reduction};
-use crate::store::failures::RunFailure;
 use crate::store::plan::{Plan, ScheduledFault};
 use crate::store::record::Reproducer;
 

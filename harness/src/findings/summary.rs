@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use crate::failures::{Entry, Known, Standing};
 use crate::findings::finding::{Finding, State};
 use crate::findings::night::Night;
 use crate::findings::obligations::Undecided;
-use crate::store::failures::{Entry, Known};
 use crate::store::obligations::{NotTested, Unmet};
-use crate::store::record::{DRAWN_WORKLOAD, Purpose, Record, Standing};
+use crate::store::record::{DRAWN_WORKLOAD, Purpose, Record};
 use crate::util::counts::counted;
 use crate::util::exit::{self, RunVerdict};
 

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use crate::failures::Needs;
 use crate::findings::control::Claim;
 use crate::findings::finding::{Finding, Sighting, State};
 use crate::findings::summary::Summary;
-use crate::store::failures::Needs;
 use crate::store::plan::{Plan, ScheduledFault, Spared, Stimulus};
 use crate::util::counts::counted;
 use crate::util::program::{self, quoted_path};

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use checker::{Verdict, terminal};
 
+use crate::failures::{Entry, Known};
 use crate::findings::{BroadEntry, Finding, State, Summary};
 use crate::report::account::words;
 use crate::report::cause;
 use crate::store::assertions::Unreached;
-use crate::store::failures::{Entry, Known};
 use crate::store::node_names::NodeNames;
 use crate::store::record::Record;
 use crate::store::{self, load::Verdicts};

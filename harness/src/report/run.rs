@@ -7,10 +7,10 @@ use checker::{History, Verdict, Violation};
 
 use super::focus;
 use crate::checks::{JudgedRun, catalogue};
+use crate::failures::RunFailure;
 use crate::store::account::NodeSetup;
 use crate::store::assertions::Counterexample;
 use crate::store::cause::LogLine;
-use crate::store::failures::RunFailure;
 use crate::store::injection::Injection;
 use crate::store::load::{self, StoredRun};
 use crate::store::logs::Log;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::checks;
 use crate::cluster::recovery::FailedRecovery;
 use crate::cluster::{Cluster, recovery};
-use crate::store::failures::{Known, Records, RunFailure};
+use crate::failures::{Known, Records, RunFailure};
 use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
 

@@ -6,6 +6,7 @@ use sandbox::isolation::Wanted;
 
 use crate::checks::slo::Slo;
 use crate::cluster::deployment::Capability;
+use crate::failures::Known;
 use crate::nemesis::support;
 use crate::nemesis::swarm::{Swarm, Usage};
 use crate::os::environment::Variables;
@@ -13,7 +14,6 @@ use crate::run::progress::{Progress, Style};
 use crate::run::repeat_command::RepeatCommand;
 use crate::run::sought::Sought;
 use crate::store;
-use crate::store::failures::Known;
 use crate::store::keep::Keep;
 use crate::store::plan::Plan;
 use crate::store::replication::Replication;

@@ -18,6 +18,7 @@ use crate::cluster::deployment::Reports;
 use crate::cluster::recovery::FailedRecovery;
 use crate::cluster::recovery::writes::{self, Writes};
 use crate::cluster::{Cluster, membership, recovery};
+use crate::failures::Class;
 use crate::nemesis::operator::{AtWork, Upgrade};
 use crate::nemesis::{Nemesis, Note, backoff, support};
 use crate::network::addresses::{self, NodeId};
@@ -37,7 +38,6 @@ use crate::run::{early_stop, failed_start, not_tested, online_check, start, tick
 use crate::store::calls::CommandLoad;
 use crate::store::cause::{Obstacle, Unrecovered};
 use crate::store::cores::Period;
-use crate::store::failures::Class;
 use crate::store::history::Recorder;
 use crate::store::plan::Plan;
 use crate::store::run_end::{AppliedLog, RunEnd};

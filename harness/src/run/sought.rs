@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::checks;
 use crate::cluster::Cluster;
+use crate::failures::{Class, KeyPattern, RunFailure, Symptom};
 use crate::run::online_check::OnlineFindings;
-use crate::store::failures::{Class, KeyPattern, RunFailure, Symptom};
 use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
 

@@ -12,10 +12,10 @@ use serde_json::json;
 use tokio::sync::watch;
 use workloads::Generator;
 
+use crate::failures::Known;
 use crate::run::interpreter::Totals;
 use crate::run::progress::Progress;
 use crate::run::sought::Sought;
-use crate::store::failures::Known;
 use crate::store::plan::Plan;
 use crate::util::clock::tick;
 use crate::util::exit::RunVerdict;

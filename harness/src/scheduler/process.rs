@@ -16,13 +16,13 @@ use sandbox::process::Process;
 use serde::{Deserialize, Serialize};
 
 use crate::checks::slo::Slo;
+use crate::failures::Known;
 use crate::os::environment::Variables;
 use crate::run;
 use crate::run::options::{OutputOptions, RunOptions};
 use crate::run::progress::Style;
 use crate::run::repeat_command::RepeatCommand;
 use crate::run::sought::Sought;
-use crate::store::failures::Known;
 use crate::store::keep::Keep;
 use crate::store::plan::Plan;
 use crate::store::seen::Earlier;

@@ -98,8 +98,8 @@ fn files(out: &Path, night: &Night) -> Vec<SharedFile> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::failures::Class;
     use crate::findings::scripted;
-    use crate::store::failures::Class;
 
     #[test]
     fn obsolete_files_go_first_then_logs_then_reports() {

@@ -4,11 +4,11 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use crate::checks::{self, catalogue};
+use crate::failures::{Class, RunFailure};
 use crate::report;
 use crate::scheduler::Outcome;
 use crate::series::{Job, reproducer};
 use crate::store::assertions::Assertions;
-use crate::store::failures::{Class, RunFailure};
 use crate::store::liveness::Liveness;
 use crate::store::node_names::NodeNames;
 use crate::store::obligations::{Shortfall, Subject, Unmet};
@@ -244,9 +244,9 @@ fn excuse_deadlines(record: &mut Record, starved_s: u32) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::failures::Known;
+    use crate::failures::Standing;
     use crate::findings::scripted;
-    use crate::store::failures::Known;
-    use crate::store::record::Standing;
 
     fn standing(record: &Record) -> Standing {
         record.standing(&Known::default())

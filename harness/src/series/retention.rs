@@ -247,8 +247,8 @@ fn disk_use(path: &Path) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::failures::Class;
     use crate::findings::scripted;
-    use crate::store::failures::Class;
     use crate::store::record::Record;
 
     #[test]

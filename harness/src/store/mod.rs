@@ -12,7 +12,7 @@ pub mod client_load;
 pub mod cores;
 pub mod culprits;
 pub mod exercise;
-pub mod failures;
+pub mod failure;
 pub mod fault_spec;
 pub mod half_working;
 pub mod history;

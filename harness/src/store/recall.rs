@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::store::failures::RunFailure;
+use crate::store::failure::RunFailure;
 
 /// Name that stands for the healthy node in place of a bug.
 pub const HEALTHY: &str = "none";

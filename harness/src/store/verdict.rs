@@ -43,7 +43,7 @@
 use checker::{AnomalyKind, Valid, Verdict};
 use serde::{Deserialize, Serialize};
 
-use crate::store::failures::RunFailure;
+use crate::store::failure::RunFailure;
 use crate::store::obligations::{Answer, NotTested, Obligation, Shortfall, Subject, Unmet};
 use crate::util::exit::RunVerdict;
 

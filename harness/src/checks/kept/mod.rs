@@ -20,7 +20,7 @@ use serde_json::json;
 
 use crate::checks::losses::Losses;
 use crate::checks::{Input, Output, vanished, verdict};
-use crate::store::failures::{Class, Detection};
+use crate::failures::{Class, Detection};
 use crate::store::verdict::LostWrite;
 pub(super) use log::Log;
 pub(super) use old_values::name_old_values;

@@ -22,11 +22,11 @@ use serde_json::json;
 
 use crate::checks::{Output, StoredRun, verdict};
 use crate::databases;
+use crate::failures::{Detection, Records};
 use crate::metrics::operations::Samples;
 use crate::metrics::pauses::Pauses;
 use crate::nemesis::backoff;
 use crate::store::cores::{Duty, Period, Span, Terms, Timeline};
-use crate::store::failures::{Detection, Records};
 use crate::store::half_working;
 use crate::store::liveness::{self, Breach, Liveness, Rule};
 use crate::store::observation::{self, ActionRun, NodeStatus, Observation};

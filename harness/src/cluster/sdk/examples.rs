@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::failures::cause_in_details;
 use crate::store::assertions::Counterexample;
-use crate::store::failures::cause_in_details;
 
 /// Most counterexamples that are kept only because their details have other words.
 const MOST_VARIANTS: usize = 16;

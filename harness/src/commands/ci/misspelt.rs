@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::databases::Database;
+use crate::failures::{Entry, Known};
 use crate::nemesis::faults::{self, FAULTS};
 use crate::series;
-use crate::store::failures::{Entry, Known};
 use crate::store::plan::Target;
 use crate::store::upgrade;
 use crate::util::closest::closest;

@@ -8,12 +8,12 @@ use std::path::Path;
 
 use crate::commands::args::{CiArgs, UnknownIs};
 use crate::commands::artifacts;
+use crate::failures::Known;
 use crate::findings::{Night, Summary, Tolerance};
 use crate::report::{CiFinding, CiJob, CiRun, junit};
 use crate::run::options::RunOptions;
 use crate::series::record;
 use crate::store::assertions::Reach;
-use crate::store::failures::Known;
 use crate::store::plan::Target;
 use crate::store::record::Record;
 use crate::store::{cannot_write, load, write_whole};

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
+use crate::failures::KeyPattern;
 use crate::findings::{Finding, Summary, words};
 use crate::report::{self, CampaignPage};
 use crate::run::options::RunOptions;
 use crate::store::campaign::{self, Shard};
-use crate::store::failures::KeyPattern;
 use crate::store::journal::Recorded;
 use crate::store::record::Record;
 use crate::store::{self, cannot_write, culprits};

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::tries::{Goal, Hunt};
 use crate::commands::args::{RecallArgs, paths};
 use crate::databases;
-use crate::store::failures::{Entry, RunFailure};
+use crate::failures::{Entry, RunFailure};
 use crate::store::recall::Finding;
 use crate::util::closest::no_such;
 use crate::util::exit::{self, Error};
@@ -288,7 +288,7 @@ fn a_schedule_that_was_written_for_a_bug_does_not_find_it_blindly() {
 
 #[test]
 fn a_crash_that_logs_the_word_lost_is_no_lost_write() {
-    use crate::store::failures::Class;
+    use crate::failures::Class;
 
     let directory = crate::util::build::sources().join("bugs");
     let bug = read(&directory, &["patroni-2779".into()])

@@ -6,11 +6,11 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::{ALL, states};
+use crate::failures::Class;
 use crate::findings::scripted::{Database, failed, valid};
 use crate::findings::{Answer, Night, Rate, State};
 use crate::store::build::Build;
 use crate::store::exercise::{Doubt, Exercise};
-use crate::store::failures::Class;
 use crate::store::record::{Purpose, Record};
 
 /// Returns true if one of 90 nights calls an unfixed bug gone. Only its repeats meet it, and each night has a new build.

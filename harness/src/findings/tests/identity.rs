@@ -1,8 +1,8 @@
 //! Tests that one bug is one finding, and that two bugs are two.
 
 use super::*;
+use crate::failures::RunFailure;
 use crate::report;
-use crate::store::failures::RunFailure;
 use crate::store::plan::Stimulus;
 
 /// Does all follow-ups of a night, one after another.

@@ -6,9 +6,9 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
+use crate::failures::{Class, RunFailure};
 use crate::findings::inquiry::{Gap, Inquiry};
 use crate::findings::{Answer, Case, Claim, Control, Rate};
-use crate::store::failures::{Class, RunFailure};
 use crate::store::plan::{Plan, Spared};
 use crate::store::record::Record;
 

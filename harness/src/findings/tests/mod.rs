@@ -12,7 +12,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::scripted::{Database, failed, valid};
 use super::*;
-use crate::store::failures::{Class, Known};
+use crate::failures::{Class, Known};
 use crate::store::obligations::{Shortfall, Subject};
 use crate::store::record::{Purpose, Record};
 use crate::util::exit::RunVerdict;

@@ -3,9 +3,9 @@
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
+use crate::failures::{Class, Known, RunFailure};
 use crate::findings::scripted::{failed, valid};
 use crate::findings::{Night, Summary, Tolerance};
-use crate::store::failures::{Class, Known, RunFailure};
 use crate::store::obligations::{Shortfall, Subject};
 use crate::store::record::{Purpose, Record};
 use crate::util::exit::{self, RunVerdict};

@@ -6,10 +6,10 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
+use crate::failures::{Class, Known, RunFailure};
 use crate::findings::{Agenda, Memory, Night, with_faults};
 use crate::report::fixture;
 use crate::store::build::Build;
-use crate::store::failures::{Class, Known, RunFailure};
 use crate::store::plan::{FaultSpec, Plan, ScheduledFault, Stimulus};
 use crate::store::record::{Freedom, Purpose, Record, Reproducer};
 

@@ -6,8 +6,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::Swarm;
+use crate::failures::Needs;
 use crate::nemesis::faults::{self, Power};
-use crate::store::failures::Needs;
 use crate::store::observation::Harm;
 use crate::store::plan::{CrashModel, Plan};
 use crate::store::seen::Kinds;

@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::databases::STORE;
+use crate::failures::Needs;
 use crate::nemesis::schedule;
 use crate::nemesis::support;
 use crate::report::fixture;
-use crate::store::failures::Needs;
 use crate::store::plan::CrashModel;
 use crate::store::tried::Tried;
 

@@ -10,12 +10,12 @@ use checker::{Involved, Valid, Verdict, Violation, terminal};
 
 use crate::checks::catalogue::{self, is_users_own};
 use crate::checks::plain;
+use crate::failures::{RunFailure, is_lost_write};
 use crate::report::Run;
 use crate::report::account::{blame, operations};
 use crate::store::account::{Blame, Incident, Kind, Role};
 use crate::store::calls;
 use crate::store::cause::{self, Cause, LogLine};
-use crate::store::failures::{RunFailure, is_lost_write};
 use crate::store::liveness::Liveness;
 use crate::store::observation::Observation;
 use crate::store::verdict::LOST_WRITE;

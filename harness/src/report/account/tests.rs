@@ -10,9 +10,9 @@ use checker::{
 use serde_json::{Value, json};
 
 use super::*;
+use crate::failures::{Class, RunFailure};
 use crate::report::{fixture, render};
 use crate::store::account::{self, Blame, Held, Kind, NodeSetup, Outcome, Role};
-use crate::store::failures::{Class, RunFailure};
 use crate::store::injection::Injection;
 use crate::store::observation::Observation;
 use crate::store::verdict::VerdictFile;

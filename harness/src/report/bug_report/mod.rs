@@ -7,12 +7,12 @@ mod tests;
 
 use checker::terminal;
 
+use crate::failures::{Class, RunFailure};
 use crate::findings::{Claim, Finding};
 use crate::nemesis::faults;
 use crate::report::account::words;
 use crate::report::cause;
 use crate::store::account::Account;
-use crate::store::failures::{Class, RunFailure};
 use crate::store::plan::Spared;
 use crate::util::markdown::{block, cell, code};
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use crate::failures::RunFailure;
 use crate::findings::{Claim, Counts, Finding, State, Summary};
 use crate::report::account::{html, words};
 use crate::report::campaign::{CampaignPage, list};
@@ -11,7 +12,6 @@ use crate::report::html::{Html, Table, code, text};
 use crate::report::stacks;
 use crate::store;
 use crate::store::campaign::BUG_REPORT;
-use crate::store::failures::RunFailure;
 use crate::util::counts::counted;
 
 /// Number of cards that begin unfolded. The others take a line each, so that many findings fit on a screen.

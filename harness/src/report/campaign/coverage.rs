@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::failures::{Known, Standing};
 use crate::report::campaign::{CampaignPage, grouped, list};
 use crate::report::html::{Html, Table, text};
 use crate::store::assertions::Reach;
-use crate::store::failures::Known;
-use crate::store::record::{Record, Standing};
+use crate::store::record::Record;
 
 /// Row of the runs that had no fault.
 const NO_FAULT: &str = "none";

@@ -1,9 +1,9 @@
 //! Tests of the page on scripted nights.
 
 use super::*;
+use crate::failures::{Class, Known};
 use crate::findings::Night;
 use crate::findings::scripted::{Database, failed, valid};
-use crate::store::failures::{Class, Known};
 use crate::store::verdict::{FaultFigures, Figures};
 use crate::util::exit::RunVerdict;
 

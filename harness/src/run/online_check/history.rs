@@ -13,8 +13,8 @@ use checker::{Checker, Valid, Verdict};
 
 use super::Violations;
 use crate::checks::revisions;
+use crate::failures::Known;
 use crate::store;
-use crate::store::failures::Known;
 use crate::store::plan::Plan;
 use crate::util::whole_lines::WholeLines;
 

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::store;
 use crate::store::cause::LogLine;
 use crate::store::cores::Period;
-use crate::store::failures::Symptom;
+use crate::store::failure::Symptom;
 use crate::store::stacks::Dump;
 use crate::util::exit::Error;
 use crate::util::files;

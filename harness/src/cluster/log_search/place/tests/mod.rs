@@ -9,9 +9,9 @@ use std::process::Command;
 
 use super::*;
 use crate::cluster::log_search::{self, Log, Patterns, Question, Reach, Span};
+use crate::failures::Detection;
 use crate::os::environment::BACKTRACES;
 use crate::store::cause::{Cause, End, Kind, Status};
-use crate::store::failures::Detection;
 
 struct Program<'a> {
     file: &'a str,

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use crate::store::failures::events::NOTICED_WITHIN_NS;
-use crate::store::failures::{Detection, Records, output};
+use crate::failures::events::NOTICED_WITHIN_NS;
+use crate::failures::{Detection, Records, output};
 use crate::store::observation::Observation;
 
 /// Longest time from a crash until a call that it has cut off ends.

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use nix::sys::signal::Signal;
 
+use crate::failures::{Detection, Records, RunFailure};
 use crate::store::cause::{self, Cause, Sign};
-use crate::store::failures::{Detection, Records, RunFailure};
 use crate::store::plan::Plan;
 use crate::store::verdict::{Figures, VerdictFile};
 use crate::util::exit::RunVerdict;

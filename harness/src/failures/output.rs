@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde_json::Value;
 
-use crate::store::failures::wording::{self, ascii};
+use crate::failures::wording::{self, ascii};
 
 /// Most messages in one cause.
 const MOST_MESSAGES: usize = 3;

@@ -67,7 +67,7 @@ impl Class {
     }
 
     /// Returns the key of a class whose failures mostly share one.
-    pub(super) fn only_key(self) -> Option<&'static str> {
+    pub(crate) fn only_key(self) -> Option<&'static str> {
         match self {
             Class::LostWrite => Some("acknowledged write lost"),
             Class::Outage => Some("connected nodes served nobody"),
@@ -89,7 +89,7 @@ pub struct Symptom {
 }
 
 impl Symptom {
-    pub(super) fn new(class: Class, key: impl Into<String>) -> Symptom {
+    pub(crate) fn new(class: Class, key: impl Into<String>) -> Symptom {
         Symptom {
             class,
             service: None,
@@ -98,7 +98,7 @@ impl Symptom {
     }
 
     /// Returns the symptom of a class that has only one.
-    pub(super) fn only(class: Class) -> Symptom {
+    pub(crate) fn only(class: Class) -> Symptom {
         Symptom::new(class, class.only_key().unwrap_or_default())
     }
 

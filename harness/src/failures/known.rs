@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use toml::Spanned;
 
-use crate::store::failures::{Entry, RunFailure};
+use crate::failures::{Entry, RunFailure};
 use crate::util::exit::{self, Error};
 
 /// Version of the file's format.

@@ -4,8 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::store::failures::detection::IN_PLACE;
-use crate::store::failures::{Class, RunFailure, Witness};
+use crate::failures::detection::IN_PLACE;
+use crate::failures::{Class, RunFailure, Witness};
 
 /// Stands between the messages of a key.
 const BETWEEN_MESSAGES: &str = "; ";

@@ -17,8 +17,8 @@ mod offer;
 mod output;
 mod scope;
 mod sequence;
+mod standing;
 mod start;
-mod symptom;
 #[cfg(test)]
 mod tests;
 mod varying;
@@ -28,12 +28,11 @@ mod wording;
 use std::fmt;
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
-
-use crate::store::account::{self, Account};
+use crate::failures::scope::Scope;
+use crate::store::account;
 use crate::store::assertions::Assertion;
 use crate::store::calls::Prefix;
-use crate::store::failures::scope::Scope;
+use crate::store::failure::Report;
 use crate::store::injection::Injection;
 use crate::store::load::StoredRun;
 use crate::store::node_names::NodeNames;
@@ -42,8 +41,8 @@ use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
 use crate::store::verdict::{Figures, VerdictFile};
 
+pub use crate::store::failure::{Circumstances, Class, Needs, RunFailure, Symptom};
 pub use anomalies::is_lost_write;
-pub use circumstances::{Circumstances, Needs};
 pub use detection::Detection;
 pub use entry::Entry;
 pub use known::Known;
@@ -51,23 +50,8 @@ pub use offer::Offer;
 #[cfg(test)]
 pub use offer::entry_for;
 pub use output::cause_in_details;
-pub use symptom::{Class, Symptom};
+pub use standing::Standing;
 pub use varying::KeyPattern;
-
-/// One thing that went wrong in one run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "legacy::StoredFailure")]
-pub struct RunFailure {
-    /// What went wrong. It identifies the failure.
-    pub symptom: Symptom,
-    /// What was tested, and what was done to it.
-    pub circumstances: Circumstances,
-    /// What the checks said. The first report is a direct one.
-    reports: Vec<Report>,
-    /// What its run shows about it. [`RunFailure::all_of`] adds it. Runs and journals of earlier releases have none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub account: Option<Box<Account>>,
-}
 
 /// The part of a test that has revealed a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,39 +62,6 @@ pub enum Witness<'a> {
     Command(&'a str),
     /// The assertion with this message.
     Assertion(&'a str),
-}
-
-/// What one check said about one occurrence of a failure.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-struct Report {
-    /// Name of the check.
-    check: String,
-    /// The check's own name for it, such as the anomaly.
-    what: String,
-    /// Value of `what` in earlier releases, which users' entries may have.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    former: Option<String>,
-    /// Symptom that the releases whose keys had no place gave it, if that differs.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    former_symptom: Option<Symptom>,
-    /// True if that symptom quotes a line that the node has survived. An entry for it is about another failure.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    has_survived_former: bool,
-    /// End of the node that crashed, such as `exited with 2`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    exit: Option<String>,
-    /// The same without how it came about.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    status: Option<String>,
-    /// The log line, both quoted and raw, or else the explanation. Empty if the report stands for omitted ones.
-    lines: Vec<String>,
-    /// The explanation with the names of containers, if that differs. Entries of known failures match `lines`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    shown: Option<String>,
-    /// True if the check saw only a consequence, such as a read that misses a lost write.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    follows: bool,
 }
 
 /// The records of a run that its failures rest on. The history is not among them, because `--keep` may delete it.

@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use checker::AnomalyKind;
 use checker::isolation::Model;
 
-use crate::store::failures::detection::{IN_PLACE, Source, with_cause};
-use crate::store::failures::{Class, Detection, KeyPattern, Records, Report, Symptom, anomalies};
+use crate::failures::detection::{IN_PLACE, Source, with_cause};
+use crate::failures::{Class, Detection, KeyPattern, Records, Report, Symptom, anomalies};
 
 /// Most occurrences of a failure that keep their lines. No entry with a pattern excuses a further one.
 const MOST_REPORTS: usize = 100;

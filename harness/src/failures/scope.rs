@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::failures::detection::Source;
+use crate::failures::{Class, Detection, Records, Symptom};
 use crate::store::cause::Kind;
-use crate::store::failures::detection::Source;
-use crate::store::failures::{Class, Detection, Records, Symptom};
 use crate::store::injection::Injection;
 use crate::store::logs::Log;
 use crate::store::observation::{Harm, NodeStatus, Observation};

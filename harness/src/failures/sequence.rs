@@ -2,8 +2,8 @@
 
 use checker::AnomalyKind;
 
-use crate::store::failures::anomalies::Loss;
-use crate::store::failures::{Class, RunFailure};
+use crate::failures::anomalies::Loss;
+use crate::failures::{Class, RunFailure};
 
 impl RunFailure {
     /// Returns the gravest failure of its run that is graver than this one, and began before it.

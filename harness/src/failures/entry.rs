@@ -5,11 +5,9 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Deserializer, de};
 
-use crate::store::failures::anomalies::is_lost_write;
-use crate::store::failures::versions::Range;
-use crate::store::failures::{
-    Circumstances, Class, Needs, Report, RunFailure, Symptom, legacy, wording,
-};
+use crate::failures::anomalies::is_lost_write;
+use crate::failures::versions::Range;
+use crate::failures::{Circumstances, Class, Needs, Report, RunFailure, Symptom, legacy, wording};
 use crate::util::pattern::Pattern;
 use crate::util::secrets;
 

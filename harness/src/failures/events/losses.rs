@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::store::failures::anomalies::Loss;
-use crate::store::failures::detection::Source;
-use crate::store::failures::{Class, Detection, Records, Symptom};
+use crate::failures::anomalies::Loss;
+use crate::failures::detection::Source;
+use crate::failures::{Class, Detection, Records, Symptom};
 use crate::store::observation::Observation;
 
 /// The moments at which a run has lost writes, or may have.

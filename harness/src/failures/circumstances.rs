@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use sandbox::disk::{Lost, pattern};
-use serde::{Deserialize, Serialize};
 
+use crate::failures::scope::{Reach, Scope};
+use crate::failures::{Circumstances, Class, Detection, Needs, Records, RunFailure, versions};
 use crate::os::host_info::BUILD;
-use crate::store::failures::scope::{Reach, Scope};
-use crate::store::failures::{Class, Detection, Records, RunFailure, versions};
 use crate::store::injection::Injection;
 use crate::store::observation::{Harm, Observation};
 use crate::store::plan::Plan;
@@ -17,42 +16,6 @@ use crate::store::{culprits, load, upgrade};
 
 /// This fault stops a node for milliseconds at a time, which nobody would call a pause.
 const SLOW_CPU: &str = "slow-cpu";
-
-/// What was tested, and what was done to it before a failure. Journals of earlier releases lack some of this.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Circumstances {
-    /// Name of the database, or of its system file without directory, extension and variant.
-    pub system: String,
-    /// Variant of a user's file, empty if it ran without one. A shipped system has its variant in `system`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub variant: Option<String>,
-    /// Versions that ran, two in an upgrade. Empty unless all are known.
-    pub versions: Vec<String>,
-    /// Name of the workload.
-    pub workload: Option<String>,
-    /// Number of nodes, as `--nodes` counts them.
-    pub nodes: Option<usize>,
-    /// Settings of the system file that the user or the swarm has chosen.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub settings: BTreeMap<String, String>,
-    /// The faults that acted, and each [`Harm`] that they did.
-    pub faults: BTreeSet<String>,
-    /// The faults of the whole run that had a measured effect.
-    pub effective: BTreeSet<String>,
-    /// Names of the system file's clues that a node has logged.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub clues: BTreeSet<String>,
-    /// True if the failure kept the cluster from starting.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_at_start: bool,
-    /// Patterns of the files from which power losses took something.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub damaged_files: Vec<String>,
-    /// The same of the other nodes, for a crash or a hang. No entry sees them, but an experiment may show that one matters.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub damaged_elsewhere: Vec<String>,
-}
 
 impl Circumstances {
     pub(super) fn of(
@@ -286,19 +249,6 @@ fn versions_of(run: Records<'_>) -> Option<Vec<String>> {
         .chain(&upgraded)
         .map(|line| versions::find(line))
         .collect()
-}
-
-/// Circumstances without which a failure does not occur.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Needs {
-    /// Exactly this number of nodes.
-    pub nodes: Option<usize>,
-    /// One of these faults. Empty if nothing is claimed.
-    pub faults: BTreeSet<String>,
-    /// The loss of a change to a file with one of these patterns. Empty if nothing is claimed.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub files: BTreeSet<String>,
 }
 
 impl Needs {

@@ -8,11 +8,11 @@ use std::path::Path;
 
 use checker::{AnomalyKind, Violation, terminal};
 
+use crate::failures::anomalies::{self, Loss};
+use crate::failures::{Class, Records, Report, Symptom, legacy, output, wording};
 use crate::store::assertions::Counterexample;
 use crate::store::calls::Prefix;
 use crate::store::cause::{Cause, End, Kind, LogLine, Obstacle, Sign, Status};
-use crate::store::failures::anomalies::{self, Loss};
-use crate::store::failures::{Class, Records, Report, Symptom, legacy, output, wording};
 use crate::store::injection::Injection;
 use crate::store::liveness::{Breach, Rule};
 use crate::store::verdict::LostWrite;

@@ -5,8 +5,8 @@ use std::fmt;
 
 use checker::terminal;
 
+use crate::failures::{Class, Entry, KeyPattern, Needs, RunFailure};
 use crate::store::culprits;
-use crate::store::failures::{Class, Entry, KeyPattern, Needs, RunFailure};
 
 /// An entry that makes a failure known.
 pub struct Offer<'a> {

@@ -4,18 +4,17 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use checker::{Valid, Verdict, Violation};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use serde_json::json;
 
-use crate::store::account::Account;
-use crate::store::assertions::{Assertion, Assertions};
-use crate::store::cause::{self, Cause, End, Kind, LogLine, Obstacle, Sign, Status, Unrecovered};
-use crate::store::failures::detection::{
+use crate::failures::detection::{
     anomaly_symptom, call_key, node_symptom, obstacle_key, with_cause,
 };
-use crate::store::failures::{
+use crate::failures::{
     Circumstances, Class, Detection, Records, Report, RunFailure, Symptom, output, wording,
 };
+use crate::store::assertions::{Assertion, Assertions};
+use crate::store::cause::{self, Cause, End, Kind, LogLine, Obstacle, Sign, Status, Unrecovered};
 use crate::store::injection::Injection;
 use crate::store::load;
 use crate::store::observation::Harm;
@@ -306,15 +305,9 @@ pub(super) fn has_name(
 /// A failure in a journal of any release.
 #[derive(Deserialize)]
 #[serde(untagged)]
-pub(super) enum StoredFailure {
-    Current {
-        symptom: Symptom,
-        circumstances: Box<Circumstances>,
-        reports: Vec<Report>,
-        #[serde(default)]
-        account: Option<Box<Account>>,
-    },
-    Signature(Box<Signature>),
+enum StoredFailure {
+    Current(#[serde(deserialize_with = "RunFailure::deserialize")] RunFailure),
+    Signature(Signature),
 }
 
 /// What one check said in an earlier release.
@@ -329,22 +322,13 @@ pub(super) struct Signature {
     circumstances: Circumstances,
 }
 
-impl From<StoredFailure> for RunFailure {
-    fn from(stored: StoredFailure) -> RunFailure {
-        match stored {
-            StoredFailure::Current {
-                symptom,
-                circumstances,
-                reports,
-                account,
-            } => RunFailure {
-                symptom,
-                circumstances: *circumstances,
-                reports,
-                account,
-            },
+impl<'de> Deserialize<'de> for RunFailure {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<RunFailure, D::Error> {
+        let failure = match StoredFailure::deserialize(from)? {
+            StoredFailure::Current(failure) => failure,
             StoredFailure::Signature(signature) => signature.into_failure(),
-        }
+        };
+        Ok(failure)
     }
 }
 

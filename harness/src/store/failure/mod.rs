@@ -1,0 +1,114 @@
+//! A failure as `verdict.json` and journals have it. The module `failures` makes it, and reads its earlier forms.
+
+mod symptom;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize, Serializer};
+
+use crate::store::account::Account;
+
+pub use symptom::{Class, Symptom};
+
+/// One thing that went wrong in one run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct RunFailure {
+    /// What went wrong. It identifies the failure.
+    pub symptom: Symptom,
+    /// What was tested, and what was done to it.
+    pub circumstances: Circumstances,
+    /// What the checks said. The first report is a direct one.
+    pub(crate) reports: Vec<Report>,
+    /// What its run shows about it. [`RunFailure::all_of`] adds it. Runs and journals of earlier releases have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account: Option<Box<Account>>,
+}
+
+impl Serialize for RunFailure {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        RunFailure::serialize(self, serializer)
+    }
+}
+
+/// What one check said about one occurrence of a failure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Report {
+    /// Name of the check.
+    pub(crate) check: String,
+    /// The check's own name for it, such as the anomaly.
+    pub(crate) what: String,
+    /// Value of `what` in earlier releases, which users' entries may have.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) former: Option<String>,
+    /// Symptom that the releases whose keys had no place gave it, if that differs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) former_symptom: Option<Symptom>,
+    /// True if that symptom quotes a line that the node has survived. An entry for it is about another failure.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_survived_former: bool,
+    /// End of the node that crashed, such as `exited with 2`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) exit: Option<String>,
+    /// The same without how it came about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) status: Option<String>,
+    /// The log line, both quoted and raw, or else the explanation. Empty if the report stands for omitted ones.
+    pub(crate) lines: Vec<String>,
+    /// The explanation with the names of containers, if that differs. Entries of known failures match `lines`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) shown: Option<String>,
+    /// True if the check saw only a consequence, such as a read that misses a lost write.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) follows: bool,
+}
+
+/// What was tested, and what was done to it before a failure. Journals of earlier releases lack some of this.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Circumstances {
+    /// Name of the database, or of its system file without directory, extension and variant.
+    pub system: String,
+    /// Variant of a user's file, empty if it ran without one. A shipped system has its variant in `system`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub variant: Option<String>,
+    /// Versions that ran, two in an upgrade. Empty unless all are known.
+    pub versions: Vec<String>,
+    /// Name of the workload.
+    pub workload: Option<String>,
+    /// Number of nodes, as `--nodes` counts them.
+    pub nodes: Option<usize>,
+    /// Settings of the system file that the user or the swarm has chosen.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<String, String>,
+    /// The faults that acted, and each harm that they did.
+    pub faults: BTreeSet<String>,
+    /// The faults of the whole run that had a measured effect.
+    pub effective: BTreeSet<String>,
+    /// Names of the system file's clues that a node has logged.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub clues: BTreeSet<String>,
+    /// True if the failure kept the cluster from starting.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_at_start: bool,
+    /// Patterns of the files from which power losses took something.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub damaged_files: Vec<String>,
+    /// The same of the other nodes, for a crash or a hang. No entry sees them, but an experiment may show that one matters.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub damaged_elsewhere: Vec<String>,
+}
+
+/// Circumstances without which a failure does not occur.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Needs {
+    /// Exactly this number of nodes.
+    pub nodes: Option<usize>,
+    /// One of these faults. Empty if nothing is claimed.
+    pub faults: BTreeSet<String>,
+    /// The loss of a change to a file with one of these patterns. Empty if nothing is claimed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub files: BTreeSet<String>,
+}
