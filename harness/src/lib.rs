@@ -4,6 +4,7 @@
 //! The product is the `harness` command. This library exists so that each module can be tested
 //! and documented on its own.
 
+pub mod accounts;
 pub mod checks;
 pub mod cluster;
 pub mod commands;

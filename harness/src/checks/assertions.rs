@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use checker::{NO_EVENT, Valid, Verdict, Violation};
 use serde_json::json;
 
-use crate::checks::{Input, Output, catalogue, verdict};
+use crate::checks::{Output, catalogue, verdict};
 use crate::failures::Detection;
 use crate::store::assertions::{Assertion, Assertions, Claim, Counterexample};
 use crate::store::injection::Injection;
@@ -13,7 +13,7 @@ use crate::store::verdict::FAULTS_THEN;
 use crate::util::counts::counted;
 
 /// Returns `None` if there was no record. `gap` describes what is missing of their file.
-pub fn check(found: &Assertions, faults: &[Injection], gap: Option<&str>) -> Option<Verdict> {
+pub(crate) fn check(found: &Assertions, faults: &[Injection], gap: Option<&str>) -> Option<Output> {
     let assertions = &found.assertions;
     let violations: Vec<Violation> = assertions
         .iter()
@@ -48,12 +48,13 @@ pub fn check(found: &Assertions, faults: &[Injection], gap: Option<&str>) -> Opt
             Valid::Yes
         }
     };
-    Some(Verdict {
+    let verdict = Verdict {
         checker: catalogue::ASSERTIONS.name.into(),
         violations,
         details: json!(found),
         ..verdict(valid, clauses.join("; "))
-    })
+    };
+    Some(with_failures(verdict, found, faults))
 }
 
 /// Describes the records that are malformed or missing. Each of them could be a failure.
@@ -73,17 +74,16 @@ pub(super) fn lost(found: &Assertions, gap: Option<&str>) -> Option<String> {
     (!clauses.is_empty()).then(|| clauses.join("; "))
 }
 
-/// Adds a failure for each counterexample to the result of [`check`], and a violation for each further cause.
-pub(super) fn with_failures(mut verdict: Verdict, on: &Input<'_>) -> Output {
+/// Adds a failure for each counterexample, and a violation for each further cause.
+fn with_failures(mut verdict: Verdict, found: &Assertions, faults: &[Injection]) -> Output {
     let mut detections = Vec::new();
-    for assertion in &on.assertions.assertions {
+    for assertion in &found.assertions {
         let mut causes = BTreeSet::new();
         for example in assertion.counterexamples() {
-            let violation = violation(assertion, example, &on.run.injections);
+            let violation = violation(assertion, example, faults);
             let detection = Detection::assertion(&assertion.message, example, &violation);
 
             if causes.insert(detection.key().to_owned()) && causes.len() > 1 {
-                // The report finds the time and the node of a violation by its position.
                 let position = verdict.violations.len().to_string();
                 verdict.details["further_causes"][position] = json!(example);
                 verdict.violations.push(violation);

@@ -53,7 +53,7 @@ checks! {
     /// Stands for the checks of the workload, which have their own names.
     WORKLOAD = "workload", Some(Class::Anomaly), [HISTORY, ENDING], clients::workload;
     /// Checks that no command and no server broke an assertion, and that all records could be read.
-    ASSERTIONS = "assertions", Some(Class::Assertion), [ASSERTIONS], |on| Some(assertions::with_failures(assertions::check(&on.assertions, &on.run.injections, on.gap.as_deref())?, on));
+    ASSERTIONS = "assertions", Some(Class::Assertion), [ASSERTIONS], |on| assertions::check(&on.assertions, &on.run.injections, on.gap.as_deref());
     /// Checks that no call of the user's commands failed or hung, and that a driver and the last commands finished.
     COMMANDS = "commands", Some(Class::Command), [HISTORY, ENDING], calls::commands;
     /// Stands for the commands of the table `checks`, which have their own names.
@@ -85,7 +85,7 @@ checks! {
     /// Reports when clients were served, and checks that some were.
     AVAILABILITY = "availability", None, [HISTORY, ENDING], clients::availability;
     /// Checks that the nodes kept the invariants of the protocol. It reports missing evidence itself.
-    WHITE_BOX = "white-box", Some(Class::Invariant), [], |on| Some(Output::of_class(Class::Invariant, (on.inside)()?.verdict.clone()));
+    WHITE_BOX = "white-box", Some(Class::Invariant), [], |on| Some((on.inside)()?.output(on.records.ending.and_then(|ending| ending.began_monotonic_ns)));
     /// Checks that the nodes kept the rules without which a cluster can get stuck. It appears only if they did not.
     PROGRESS = "progress", Some(Class::Stuck), [], |on| Some(Output::of_class(Class::Stuck, (on.inside)()?.progress.clone()?));
     /// Checks that the data directories were intact at the end.

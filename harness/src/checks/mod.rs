@@ -42,9 +42,8 @@ use workloads::ledger::{Audit, Ledger};
 
 use crate::checks::gaps::Gaps;
 use crate::checks::losses::Losses;
-use crate::checks::output::Output;
 use crate::checks::whitebox::WhiteboxResult;
-use crate::failures::{Detection, Records, RunFailure};
+use crate::failures::{self, Detection, Records, RunFailure};
 use crate::metrics::summary;
 use crate::store;
 use crate::store::assertions::Assertions;
@@ -55,6 +54,7 @@ use crate::store::run_end::RunEnd;
 use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
 use crate::util::exit::{self, Error, RunVerdict};
 
+pub(crate) use crate::checks::output::Output;
 pub use crate::store::load::{StoredRun, Verdicts, injections, observations, read_history};
 
 /// Factor for the limits of searches, unless the user asks for more.
@@ -194,20 +194,23 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
         &evidence.not_judged_again,
         records,
     );
-    let failures = RunFailure::from_detections(detections, records, &figures);
 
-    let file = VerdictFile {
+    let mut file = VerdictFile {
         format: FORMAT,
         valid: decision.valid,
         verdict: decision.verdict,
         interrupted,
         figures: Some(figures),
-        failures,
+        failures: Vec::new(),
+        incidents: Vec::new(),
+        start_crashes: Vec::new(),
         verdicts,
         evidence,
         obligations: decision.obligations,
         not_tested,
     };
+    failures::add_to(&mut file, detections, records, &recorded.history);
+
     store::write_json(&folder.join(store::VERDICT), &file)
         .map_err(|error| store::cannot_write(&folder.join(store::VERDICT), &error))?;
     Ok(JudgedRun {
@@ -237,7 +240,7 @@ pub fn failures_so_far(
     Ok(RunFailure::from_detections(
         detections,
         records,
-        &Default::default(),
+        &recorded.history,
     ))
 }
 

@@ -5,10 +5,10 @@ use checker::{Valid, Verdict};
 use crate::failures::{Class, Detection, Records};
 
 /// Result of one check.
-pub(super) struct Output {
-    pub(super) verdict: Verdict,
+pub(crate) struct Output {
+    pub(crate) verdict: Verdict,
     /// They count only if the verdict is invalid in the end.
-    pub(super) detections: Vec<Detection>,
+    pub(crate) detections: Vec<Detection>,
 }
 
 impl Output {

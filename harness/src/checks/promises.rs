@@ -8,7 +8,7 @@ use serde_json::json;
 use workloads::allowances::{Allowances, Allowed};
 
 use crate::checks::{Input, StoredRun, failovers, verdict};
-use crate::store::verdict::LostWrite;
+use crate::store::details::{self, Kept};
 use crate::util::clock::nanos;
 
 /// Returns the anomalies that this run may have.
@@ -43,14 +43,13 @@ pub(super) fn count(input: &Input<'_>) -> Option<Verdict> {
         let summary = format!("not all failovers are known: {gap}");
         return Some(verdict(Valid::Unknown, summary));
     }
-    let list = |name: &'static str| {
-        (input.verdicts.iter()).filter_map(move |one| one.details.get(name).cloned())
-    };
-    let lost = list("lost").filter_map(|lost| serde_json::from_value::<Vec<LostWrite>>(lost).ok());
-    let known_losses = lost.flatten().filter(|lost| lost.beyond.is_none()).count();
-    let own = list("allowed").filter_map(|all| serde_json::from_value::<Vec<Allowed>>(all).ok());
+    let lost = input
+        .verdicts
+        .iter()
+        .flat_map(|verdict| Kept::of(verdict).lost);
+    let known_losses = lost.filter(|lost| lost.beyond.is_none()).count();
     let mut allowed: Vec<Allowed> = excuses.count(known_losses);
-    allowed.extend(own.flatten());
+    allowed.extend(input.verdicts.iter().flat_map(details::allowed));
     allowed.retain(|one| one.count > 0);
     let clauses = allowed.chunk_by(|a, b| a.promise == b.promise).map(|same| {
         let counts: Vec<String> = (same.iter())

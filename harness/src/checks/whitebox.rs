@@ -11,12 +11,13 @@ use checker::whitebox::{Event, Invariant, Judge, Judgement, Place, Violation as 
 use checker::{NO_EVENT, Valid, Verdict, Violation};
 use serde_json::json;
 
-use crate::checks::catalogue;
+use crate::checks::{Output, catalogue};
 use crate::databases;
+use crate::failures::{Class, Detection};
 use crate::store::evidence::{file, name};
-use crate::store::node_events;
 use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
+use crate::store::{details, node_events};
 
 /// Number of violations that are quoted with their lines.
 const QUOTED: usize = 20;
@@ -51,6 +52,27 @@ pub struct WhiteboxResult {
     /// Starts, roles and rollbacks of the nodes, in the order of time. `None` if some evidence is
     /// damaged, because the check stops there.
     pub turns: Option<Vec<(Place, Event)>>,
+}
+
+impl WhiteboxResult {
+    /// Returns the broken invariants, each at its node's event. `began_ns` is the start of the run on the nodes' clock.
+    pub(crate) fn output(&self, began_ns: Option<u64>) -> Output {
+        let pairs = self
+            .verdict
+            .violations
+            .iter()
+            .zip(&self.judgement.violations);
+        let detections = pairs.map(|(violation, Breach { place, .. })| {
+            let time_ns = began_ns.map(|began_ns| place.at_ns.saturating_sub(began_ns));
+            Detection::named(Class::Invariant, violation)
+                .seen(Some(place.node.to_string()), time_ns)
+        });
+
+        Output {
+            verdict: self.verdict.clone(),
+            detections: detections.collect(),
+        }
+    }
 }
 
 /// Judges the evidence in a run folder. Takes time linear in the number of events.
@@ -270,9 +292,7 @@ fn verdict(
 
 /// Returns whether this is a white-box verdict for which some evidence was missing.
 pub fn lacks_evidence(verdict: &Verdict) -> bool {
-    let missing = verdict.details["missing"].as_array();
-    verdict.checker == catalogue::WHITE_BOX.name
-        && missing.is_some_and(|missing| !missing.is_empty())
+    verdict.checker == catalogue::WHITE_BOX.name && details::has_gaps(verdict)
 }
 
 fn violation(

@@ -12,6 +12,7 @@ use crate::report::counted;
 use crate::run::options::RunOptions;
 use crate::scheduler::{Limits, Outcome, Scheduler, Series};
 use crate::store;
+use crate::store::details::Kept;
 use crate::store::load::StoredRun;
 use crate::store::verdict::{LostWrite, VerdictFile};
 use crate::util::clock::nanos;
@@ -139,7 +140,7 @@ fn sentence(outcome: &Outcome, verdict: &VerdictFile) -> String {
 /// Returns the number of lost writes, and the one whose loss is known best.
 fn first_lost(verdict: &VerdictFile) -> Option<(u64, LostWrite)> {
     let kept = verdict.verdicts.iter().find(|one| one.checker == "kept")?;
-    let lost: Vec<LostWrite> = serde_json::from_value(kept.details.get("lost")?.clone()).ok()?;
+    let lost = Kept::of(kept).lost;
     let count = lost.len() as u64;
     let is_known = |one: &&LostWrite| one.led_by.is_some() && !one.dropped_by.is_empty();
     let best = lost.iter().find(is_known).or(lost.first())?;

@@ -18,6 +18,7 @@ use crate::run::options::RunOptions;
 use crate::run::progress::Style;
 use crate::scheduler::Outcome;
 use crate::store;
+use crate::store::details::{self, Kept};
 use crate::store::keep::{self, Keep};
 use crate::store::load::{self, Verdicts};
 use crate::store::modes::{Comparison, Row, lost_in_words, word};
@@ -131,12 +132,10 @@ fn summarize(
     let kept = verdicts
         .iter()
         .find(|verdict| verdict.checker == catalogue::KEPT.name);
-    let detail = |name: &str| kept.and_then(|verdict| verdict.details.get(name));
-    let undecided = detail("undecided").and_then(serde_json::Value::as_u64);
-    let lost = detail("lost").and_then(|lost| serde_json::from_value(lost.clone()).ok());
+    let kept = kept.map(Kept::of).unwrap_or_default();
     let strict = verdicts
         .iter()
-        .filter(|verdict| verdict.details.get("strict").is_some());
+        .filter(|verdict| details::is_lenient(verdict));
     let (reads, writes) = by_kind::figures(history);
     Row {
         replication,
@@ -144,12 +143,9 @@ fn summarize(
         verdict,
         reads,
         writes,
-        acknowledged: detail("acknowledged")
-            .and_then(serde_json::Value::as_u64)
-            .unwrap_or(0),
-        // Show the losses only if every write was looked up. Without the
-        // field `undecided`, none was.
-        lost: lost.filter(|_| undecided == Some(0)),
+        acknowledged: kept.acknowledged,
+        // Show the losses only if every write was looked up.
+        lost: (kept.undecided == Some(0)).then_some(kept.lost),
         strict: strict.map(|verdict| verdict.summary.clone()).collect(),
     }
 }

@@ -134,3 +134,18 @@ pub(super) fn mildest_cycle(model: Model) -> Option<AnomalyKind> {
 pub fn is_lost_write(anomaly: &str) -> bool {
     Loss::shown_by(AnomalyKind::named(anomaly)).is_certain()
 }
+
+/// Returns true for a cycle of transactions.
+pub(super) fn is_cycle(kind: AnomalyKind) -> bool {
+    use AnomalyKind::*;
+
+    let plain = [G0, G1c, GSingle, GNonadjacent, G2Item];
+    let in_time = [
+        G0Realtime,
+        G1cRealtime,
+        GSingleRealtime,
+        GNonadjacentRealtime,
+        G2ItemRealtime,
+    ];
+    plain.contains(&kind) || in_time.contains(&canonical(kind))
+}

@@ -10,9 +10,8 @@ use crate::failures::{Circumstances, Class, Detection, Needs, Records, RunFailur
 use crate::os::host_info::BUILD;
 use crate::store::injection::Injection;
 use crate::store::observation::{Harm, Observation};
-use crate::store::plan::Plan;
 use crate::store::verdict::Figures;
-use crate::store::{culprits, load, upgrade};
+use crate::store::{culprits, upgrade};
 
 /// This fault stops a node for milliseconds at a time, which nobody would call a pause.
 const SLOW_CPU: &str = "slow-cpu";
@@ -109,36 +108,46 @@ impl Circumstances {
     }
 }
 
-/// Ends the circumstances of each failure at the moment at which its account finds it certain.
-pub(super) fn end_at_accounts(failures: &mut [RunFailure], directory: &Path, plan: &Plan) {
-    // Each crash has its own time and node from the start.
-    let end_ns = |failure: &RunFailure| {
-        failure
-            .certain_ns()
-            .filter(|_| failure.symptom.class != Class::Crash)
-    };
-    if failures.iter().all(|failure| end_ns(failure).is_none()) {
-        return;
-    }
-
-    let (Ok(injections), Ok(observations)) =
-        (load::injections(directory), load::observations(directory))
-    else {
-        return;
-    };
-    let ending = load::ending(directory).unwrap_or_default();
-    let run = Records {
-        directory,
-        plan,
-        ending: ending.as_ref(),
-        injections: &injections,
-        observations: &observations,
-    };
-
-    for failure in failures {
-        if let Some(end_ns) = end_ns(failure) {
-            failure.circumstances.narrow(&Scope::until(end_ns), run);
+impl RunFailure {
+    /// Keeps of its circumstances only what can have caused the `own` detections.
+    pub(super) fn narrow_circumstances(&mut self, own: &[&Detection], run: Records<'_>) {
+        let circumstances = &mut self.circumstances;
+        if let Some(scope) = Scope::of_nodes(&self.symptom, own, run) {
+            circumstances.narrow(&scope, run);
         }
+        if let Some(certain_ns) = self
+            .certain_ns
+            .filter(|_| self.symptom.class != Class::Crash)
+        {
+            circumstances.narrow(&Scope::until(certain_ns), run);
+        }
+
+        // A log can lose thousands of writes, but to few different power losses.
+        let losses_ns: Vec<u64> = run
+            .observations
+            .iter()
+            .filter_map(|observation| match observation {
+                Observation::PowerLoss { time_ns, .. } => Some(*time_ns),
+                _ => None,
+            })
+            .collect();
+        let mut seen = BTreeSet::new();
+
+        for time_ns in own.iter().flat_map(|own| &own.lost_within_ns) {
+            let scope = Scope::during(time_ns);
+            let within: Vec<&u64> = losses_ns
+                .iter()
+                .filter(|at_ns| scope.has_time(**at_ns))
+                .collect();
+            if seen.insert(within) {
+                circumstances
+                    .damaged_since_writes
+                    .insert(damaged_files(run, &scope));
+            }
+        }
+        circumstances
+            .damaged_since_writes
+            .remove(&circumstances.damaged_files);
     }
 }
 

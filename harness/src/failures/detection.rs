@@ -9,16 +9,19 @@ use std::path::Path;
 use checker::{AnomalyKind, Violation, terminal};
 
 use crate::failures::anomalies::{self, Loss};
-use crate::failures::{Class, Records, Report, Symptom, legacy, output, wording};
+use crate::failures::{Class, Records, Report, Symptom, incidents, legacy, output, wording};
+use crate::store::account::{self, Incident};
 use crate::store::assertions::Counterexample;
 use crate::store::calls::Prefix;
 use crate::store::cause::{Cause, End, Kind, LogLine, Obstacle, Sign, Status};
+use crate::store::details::Kept;
 use crate::store::injection::Injection;
 use crate::store::liveness::{Breach, Rule};
-use crate::store::verdict::LostWrite;
 
 /// Length in bytes of the longest line that an entry's pattern sees.
 const LONGEST_LINE: usize = 2000;
+/// An acknowledgement may reach its client this long after its node has lost power.
+const ARRIVES_WITHIN_NS: u64 = 1_000_000_000;
 /// Fewest words of an error that tells its cause without the name of its command.
 const TELLING_WORDS: usize = 4;
 
@@ -36,6 +39,11 @@ pub struct Detection {
     /// When it happened, in nanoseconds since the run began.
     pub(super) time_ns: Option<RangeInclusive<u64>>,
     pub(super) source: Source,
+    /// Its kind, node, key, times and evidence. [`incidents::date`] adds what only the history shows.
+    pub(super) incident: Incident,
+    pub(super) violation: Option<Violation>,
+    /// The times in which its writes were lost.
+    pub(super) lost_within_ns: Vec<RangeInclusive<u64>>,
 }
 
 /// What can tie a detection to those of other checks.
@@ -60,6 +68,8 @@ pub(super) enum Source {
     Command { cause: String, call: Option<String> },
     /// The wait for the recovery.
     Recovery,
+    /// A panic or a fatal signal at the start.
+    Panic,
     /// Nothing does.
     Other,
 }
@@ -78,7 +88,38 @@ impl Detection {
             node: None,
             time_ns: None,
             source: Source::Other,
+            incident: Incident::default(),
+            violation: None,
+            lost_within_ns: Vec::new(),
         }
+    }
+
+    fn of_violation(
+        symptom: Symptom,
+        kind: fn(String) -> account::Kind,
+        violation: &Violation,
+    ) -> Detection {
+        let mut detection = Detection::new(symptom, &violation.anomaly, &violation.explanation);
+        detection.incident.kind = kind(violation.anomaly.clone());
+        detection.violation = Some(violation.clone());
+        detection
+    }
+
+    /// Says where and when it showed, if no operation of a client does.
+    #[must_use]
+    pub(crate) fn seen(mut self, node: Option<String>, time_ns: Option<u64>) -> Detection {
+        self.incident.node_id = node;
+        self.incident.at_ns = time_ns;
+        self.incident.certain_ns = time_ns;
+        self
+    }
+
+    fn lasting(mut self, time_ns: RangeInclusive<u64>, words: &str) -> Detection {
+        self.incident.at_ns = Some(*time_ns.start());
+        self.incident.certain_ns = Some(*time_ns.end());
+        self.incident.explanation = Some(words.into());
+        self.time_ns = Some(time_ns);
+        self
     }
 
     /// Describes a failure that has neither a violation nor a log line.
@@ -132,6 +173,12 @@ impl Detection {
         let write = events.iter().min().filter(|_| loss.is_certain());
         let lost = Vec::from_iter(write.map(|event| (*event, object.clone())));
 
+        let kind: fn(String) -> account::Kind = match violation.kind() {
+            _ if loss.is_certain() => account::Kind::Undone,
+            Some(AnomalyKind::NotLinearizable) => |_| account::Kind::NoOrder,
+            _ => account::Kind::Anomaly,
+        };
+
         let symptom = anomaly_symptom(&violation.anomaly);
         Detection {
             time_ns: ends_ns
@@ -145,21 +192,45 @@ impl Detection {
                 object,
                 lost,
             },
-            ..Detection::new(symptom, &violation.anomaly, &violation.explanation)
+            ..Detection::of_violation(symptom, kind, violation)
         }
     }
 
-    /// Describes the `writes` that are missing at the end. The `violations` explain only some.
-    pub fn lost_writes(violations: &[Violation], writes: &[LostWrite]) -> Vec<Detection> {
+    /// Describes the writes that are missing at the end. The `violations` explain only some.
+    pub(crate) fn lost_writes(violations: &[Violation], kept: &Kept) -> Vec<Detection> {
         let mut detections: Vec<Detection> = violations.iter().map(Detection::anomaly).collect();
-        if let Some(Source::History { lost, .. }) =
-            detections.first_mut().map(|first| &mut first.source)
+        for detection in &mut detections {
+            if matches!(
+                detection.source,
+                Source::History {
+                    loss: Loss::Missing,
+                    ..
+                }
+            ) {
+                detection.incident.kind = account::Kind::Gone {
+                    lost: kept.lost.len() as u64,
+                    acknowledged: kept.acknowledged,
+                };
+            }
+        }
+
+        if let Some(first) = detections.first_mut()
+            && let Source::History { lost, .. } = &mut first.source
         {
             lost.extend(
-                writes
+                kept.lost
                     .iter()
                     .map(|write| (write.event, Some(write.key.clone()))),
             );
+
+            // Of all these writes, the fewest faults can have taken the last one.
+            let forbidden = kept.lost.iter().filter(|write| write.beyond.is_some());
+            let last_ns = forbidden
+                .map(|write| write.time_ns.saturating_sub(ARRIVES_WITHIN_NS))
+                .max();
+            first
+                .lost_within_ns
+                .extend(last_ns.map(|from_ns| from_ns..=u64::MAX));
         }
         detections
     }
@@ -167,7 +238,11 @@ impl Detection {
     /// Describes a violation whose name is its key.
     pub fn named(class: Class, violation: &Violation) -> Detection {
         let symptom = Symptom::new(class, &violation.anomaly);
-        Detection::new(symptom, &violation.anomaly, &violation.explanation)
+        let kind = match class {
+            Class::Invariant => account::Kind::Invariant,
+            _ => account::Kind::Anomaly,
+        };
+        Detection::of_violation(symptom, kind, violation)
     }
 
     /// Describes a failure that only the summary of its check explains.
@@ -191,7 +266,8 @@ impl Detection {
                 message: message.into(),
                 call: example.origin.call.clone(),
             },
-            ..Detection::new(symptom, &violation.anomaly, &violation.explanation)
+            ..Detection::of_violation(symptom, account::Kind::OwnTest, violation)
+                .seen(example.origin.node.clone(), Some(example.time_ns))
         }
     }
 
@@ -208,7 +284,7 @@ impl Detection {
                 cause,
                 call: call.and_then(|call| call.words.clone()),
             },
-            ..Detection::new(symptom, &violation.anomaly, &violation.explanation)
+            ..Detection::of_violation(symptom, account::Kind::OwnTest, violation)
         }
     }
 
@@ -290,6 +366,9 @@ impl Detection {
         Some(Detection {
             symptom,
             report,
+            incident: incidents::of_cause(cause),
+            violation: None,
+            lost_within_ns: Vec::new(),
             node: Some(cause.node.clone()),
             time_ns: Some(cause.time_ns..=cause.time_ns),
             source: if cause.kind == Kind::FailedRecovery {
@@ -302,9 +381,16 @@ impl Detection {
 
     /// Describes a failed recovery: by the errors in the logs, or else by the state of the cluster.
     pub fn failed_recovery(causes: &[Cause], summary: &str, run: Records<'_>) -> Vec<Detection> {
+        let with_incident = |mut detection: Detection| {
+            detection.incident =
+                incidents::of_failed_recovery(detection.node.as_ref(), causes, run);
+            detection
+        };
+
         let explained: Vec<Detection> = causes
             .iter()
             .filter_map(|cause| Detection::cause(cause, run.directory))
+            .map(with_incident)
             .collect();
         if !explained.is_empty() {
             return explained;
@@ -335,13 +421,13 @@ impl Detection {
             detection.report.has_survived_former = former.is_some();
             detection
         };
-        obstacles.iter().map(describe).collect()
+        obstacles.iter().map(describe).map(with_incident).collect()
     }
 
     /// Describes a time in which a connected majority served nobody.
     pub fn outage(time_ns: RangeInclusive<u64>, summary: &str, run: Records<'_>) -> Detection {
-        let mut outage = Detection::unnamed(Symptom::only(Class::Outage), "", summary);
-        outage.time_ns = Some(time_ns);
+        let mut outage =
+            Detection::unnamed(Symptom::only(Class::Outage), "", summary).lasting(time_ns, summary);
         outage.report.what = legacy::name_of_outage(outage.faults_meanwhile(run));
         outage
     }
@@ -355,7 +441,8 @@ impl Detection {
     ) -> Detection {
         let time_ns = breach.from_ns..=breach.to_ns;
         let Some(key) = key else {
-            return Detection::outage(time_ns, summary, run);
+            return Detection::outage(time_ns.clone(), summary, run)
+                .lasting(time_ns, &breach.words);
         };
 
         let class = match breach.rule {
@@ -364,10 +451,7 @@ impl Detection {
             Rule::CatchesUp => Class::NoRecovery,
             Rule::LeaderStays | Rule::ActionWorks => Class::Calm,
         };
-        Detection {
-            time_ns: Some(time_ns),
-            ..Detection::new(Symptom::new(class, key), key, summary)
-        }
+        Detection::new(Symptom::new(class, key), key, summary).lasting(time_ns, &breach.words)
     }
 
     /// Describes each limit of the service level that a run has broken.

@@ -37,8 +37,8 @@ pub struct Entry {
     faults: Option<BTreeSet<String>>,
     /// Clues of the system file that the logs must all have.
     clues: BTreeSet<String>,
-    /// Patterns of files. A power loss must have taken something from one of them.
-    files: BTreeSet<String>,
+    /// Patterns of files. A power loss must have taken something from one of them, or from no file if there are none.
+    files: Option<BTreeSet<String>>,
 
     // What a check said.
     check: Option<String>,
@@ -69,6 +69,15 @@ impl Entry {
     }
 
     pub(super) fn matches_report(&self, failure: &RunFailure, report: &Report) -> bool {
+        self.matches_with_files(failure, report, &failure.circumstances.damaged_files)
+    }
+
+    pub(super) fn matches_with_files(
+        &self,
+        failure: &RunFailure,
+        report: &Report,
+        damaged: &[String],
+    ) -> bool {
         let has_line = |pattern: &Pattern| report.lines.iter().any(|line| is_match(pattern, line));
         // The space keeps `exited with 1` from matching `exited with 134`.
         let has_exit = |words: &String| {
@@ -87,7 +96,7 @@ impl Entry {
             && self.matches_system(&failure.circumstances)
             && self.matches_faults(&failure.circumstances)
             && self.clues.is_subset(&failure.circumstances.clues)
-            && self.matches_files(&failure.circumstances)
+            && self.matches_files(damaged)
             && legacy::has_name(
                 report,
                 failure.symptom.class,
@@ -105,8 +114,6 @@ impl Entry {
                 .as_ref()
                 .is_some_and(|range| !range.contains(&size.to_string()))
         };
-        let is_culprit =
-            |damaged: &&String| self.files.iter().any(|file| names_file(file, damaged));
 
         Needs {
             nodes: seen
@@ -120,7 +127,7 @@ impl Entry {
             files: seen
                 .damaged_files
                 .iter()
-                .filter(is_culprit)
+                .filter(|damaged| self.names(damaged))
                 .cloned()
                 .collect(),
         }
@@ -211,14 +218,19 @@ impl Entry {
             && self.faults.as_ref().is_none_or(has_only)
     }
 
-    fn matches_files(&self, run: &Circumstances) -> bool {
-        let is_damaged = |file: &String| {
-            run.damaged_files
-                .iter()
-                .any(|damaged| names_file(file, damaged))
-        };
+    fn matches_files(&self, damaged: &[String]) -> bool {
+        match &self.files {
+            None => true,
+            Some(files) if files.is_empty() => damaged.is_empty(),
+            Some(_) => damaged.iter().any(|damaged| self.names(damaged)),
+        }
+    }
 
-        self.files.is_empty() || self.files.iter().any(is_damaged)
+    fn names(&self, damaged: &str) -> bool {
+        self.files
+            .iter()
+            .flatten()
+            .any(|file| names_file(file, damaged))
     }
 
     /// See [`super::Known::may_cover`]. A wrong yes only lets a run go on to its end.
@@ -253,6 +265,7 @@ impl Entry {
         } else if self
             .files
             .iter()
+            .flatten()
             .any(|file| file.is_empty() || glob::Pattern::new(file).is_err())
         {
             Some("files has a wrong pattern: write one like \"wal/*.log\"")

@@ -84,19 +84,29 @@ impl Known {
                 .find(|entry| entry.matches_report(failure, report))?;
             first.get_or_insert(entry);
         }
-        first
+        first.filter(|_| self.explains_each_write(failure))
     }
 
-    /// Returns the entry that makes a failure known, or else that of the graver failure `before` it, if that causes such failures.
-    pub fn entry_after(&self, failure: &RunFailure, before: Option<&RunFailure>) -> Option<&Entry> {
-        let cause = before.filter(|graver| failure.can_follow_from(graver));
-        self.entry(failure).or_else(|| self.entry(cause?))
+    /// Returns true if entries describe a loss, but their files were not damaged between one of the writes and its loss.
+    pub(crate) fn lacks_files_of(&self, failure: &RunFailure) -> bool {
+        let is_described = self.entries.iter().any(|entry| entry.matches(failure));
+        is_described && !self.explains_each_write(failure)
     }
 
-    /// Returns true if one of the failures of a run is known, or follows from a known one.
-    pub fn excuses_in(&self, failure: &RunFailure, run: &[RunFailure]) -> bool {
-        self.entry_after(failure, failure.graver_before(run))
-            .is_some()
+    /// A power loss takes no write that comes after it. So a known loss must not excuse a later one of the same run.
+    fn explains_each_write(&self, failure: &RunFailure) -> bool {
+        failure
+            .circumstances
+            .damaged_since_writes
+            .iter()
+            .all(|damaged| {
+                let explains = |entry: &Entry| {
+                    failure
+                        .direct_reports()
+                        .any(|report| entry.matches_with_files(failure, report, damaged))
+                };
+                self.entries.iter().any(explains)
+            })
     }
 
     /// Returns true if an entry might match what a check has seen in a run that still goes on. `what` is the name of the
@@ -122,10 +132,7 @@ impl Known {
 
     /// Returns true if a run has failures, and all of them are known.
     pub fn excuses(&self, failures: &[RunFailure]) -> bool {
-        !failures.is_empty()
-            && failures
-                .iter()
-                .all(|failure| self.excuses_in(failure, failures))
+        !failures.is_empty() && failures.iter().all(|failure| self.entry(failure).is_some())
     }
 
     /// Parses a text that another process has read already. A wrong one has no entries.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use checker::{Valid, Verdict, Violation};
+use checker::{History, Valid, Verdict, Violation};
 use serde::{Deserialize, Deserializer};
 use serde_json::json;
 
@@ -15,30 +15,31 @@ use crate::failures::{
 };
 use crate::store::assertions::{Assertion, Assertions};
 use crate::store::cause::{self, Cause, End, Kind, LogLine, Obstacle, Sign, Status, Unrecovered};
+use crate::store::details::Kept;
 use crate::store::injection::Injection;
+use crate::store::liveness::{Breach, Liveness};
 use crate::store::load;
 use crate::store::observation::Harm;
 use crate::store::plan::Plan;
-use crate::store::verdict::{LOST_WRITE, LostWrite, VerdictFile};
+use crate::store::verdict::{LOST_WRITE, VerdictFile};
 use crate::util::counts::counted;
 
 /// The first release called every failure so that had neither an anomaly nor a log line.
 pub(super) const UNNAMED: &str = "failed";
 
-/// Returns the failures of a run whose `verdict.json` does not list them.
-pub(super) fn failures_of_run(
-    directory: &Path,
-    plan: &Plan,
-    file: &VerdictFile,
-) -> Vec<RunFailure> {
-    let failed: Vec<&Verdict> = file
-        .verdicts
-        .iter()
-        .filter(|verdict| verdict.valid == Valid::No)
-        .collect();
-    let Some(figures) = file.figures.as_ref().filter(|_| !failed.is_empty()) else {
-        return Vec::new();
-    };
+fn lacks_incidents(file: &VerdictFile) -> bool {
+    file.incidents.is_empty()
+        && file
+            .verdicts
+            .iter()
+            .any(|verdict| verdict.valid == Valid::No)
+}
+
+/// Does what [`complete`] does without the history, which `--keep` may have deleted.
+pub(super) fn complete_from_files(file: &mut VerdictFile, directory: &Path, plan: &Plan) {
+    if !lacks_incidents(file) {
+        return;
+    }
 
     // A missing or damaged file only leaves the circumstances incomplete.
     let ending = load::ending(directory).unwrap_or_default();
@@ -49,11 +50,48 @@ pub(super) fn failures_of_run(
         injections: &load::injections(directory).unwrap_or_default(),
         observations: &load::observations(directory).unwrap_or_default(),
     };
+    complete(file, run, &History::default());
+}
 
-    let detections = failed
+/// Adds what a `verdict.json` of an earlier release lacks: its incidents, and its failures or their times.
+pub fn complete(file: &mut VerdictFile, run: Records<'_>, history: &History) {
+    if !lacks_incidents(file) {
+        return;
+    }
+
+    let failed = file
+        .verdicts
         .iter()
-        .flat_map(|verdict| Detection::all_in_stored(verdict, run));
-    RunFailure::from_detections(detections.collect(), run, figures)
+        .filter(|verdict| verdict.valid == Valid::No);
+    let detections = failed
+        .flat_map(|verdict| Detection::all_in_stored(verdict, run))
+        .collect();
+    let mut stored = std::mem::take(&mut file.failures);
+    super::add_to(file, detections, run, history);
+
+    // Stored failures keep their keys, which findings and entries have.
+    for failure in &mut stored {
+        let of_check = file
+            .failures
+            .iter()
+            .filter(|made| made.checks().first() == failure.checks().first());
+        let twin = of_check.max_by_key(|made| {
+            (
+                made.symptom == failure.symptom,
+                failure.evidence().starts_with(made.evidence()),
+            )
+        });
+
+        if let Some(twin) = twin {
+            failure.began_ns = twin.began_ns;
+            failure.certain_ns = twin.certain_ns;
+            failure.incident = twin.incident;
+            failure.narrow_circumstances(&[], run);
+        }
+    }
+    if !stored.is_empty() {
+        file.failures = stored;
+    }
 }
 
 impl Detection {
@@ -77,7 +115,7 @@ impl Detection {
                 )]
             }
             Class::LostWrite | Class::Anomaly => {
-                Detection::lost_writes(&verdict.violations, &LostWrite::all_in(verdict))
+                Detection::lost_writes(&verdict.violations, &Kept::of(verdict))
             }
             Class::Invariant | Class::Stuck => violations
                 .map(|violation| Detection::named(class, violation))
@@ -105,7 +143,7 @@ impl Detection {
             }
             Class::Crash => cause::of(verdict)
                 .iter()
-                .filter_map(|cause| Detection::cause(cause, run.directory))
+                .map(|cause| Detection::failed_start(cause, summary, run.directory))
                 .collect(),
             Class::NoRecovery => Detection::failed_recovery(&cause::of(verdict), summary, run),
             Class::Outage => {
@@ -113,7 +151,22 @@ impl Detection {
                     ["from_ns", "to_ns"].map(|end| details[end].as_u64().unwrap_or(0));
                 vec![Detection::outage(from_ns..=to_ns, summary, run)]
             }
-            Class::Calm => Vec::new(),
+            Class::Calm => {
+                let breaches = Liveness::of([verdict]).breaches;
+                let detect = |breach: &Breach| {
+                    Detection::breach(
+                        breach,
+                        Some(&wording::of_sentence(&breach.words)),
+                        &breach.words,
+                        run,
+                    )
+                };
+                breaches
+                    .iter()
+                    .filter(|breach| breach.is_promised)
+                    .map(detect)
+                    .collect()
+            }
             Class::ServiceLevel => {
                 let limits = details.as_object().into_iter().flatten();
                 let broken = limits.filter(|(_, limit)| limit["valid"] == json!(Valid::No));
@@ -324,10 +377,20 @@ pub(super) struct Signature {
 
 impl<'de> Deserialize<'de> for RunFailure {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<RunFailure, D::Error> {
-        let failure = match StoredFailure::deserialize(from)? {
+        let mut failure = match StoredFailure::deserialize(from)? {
             StoredFailure::Current(failure) => failure,
             StoredFailure::Signature(signature) => signature.into_failure(),
         };
+
+        // One release had these times only in the account.
+        if let Some(account) = failure
+            .account
+            .as_ref()
+            .filter(|_| failure.incident.is_none())
+        {
+            failure.began_ns = account.incident.began_ns();
+            failure.certain_ns = account.incident.certain_ns;
+        }
         Ok(failure)
     }
 }
@@ -355,6 +418,9 @@ impl Signature {
             symptom,
             circumstances,
             reports: vec![report],
+            began_ns: None,
+            certain_ns: None,
+            incident: None,
             account: None,
         }
     }

@@ -1,7 +1,7 @@
 //! What went wrong in a run, as values, and which of it the user knows already.
 //!
 //! ```text
-//! checks ─► detections ─► one failure for each event ─► verdict.json, journal ─► entries match them
+//! checks ─► detections ─► one failure for each event ─► verdict.json ─► findings, known entries, accounts
 //! ```
 //!
 //! Two failures are the same if their symptoms are equal. Faults, workload and size are only circumstances.
@@ -11,12 +11,14 @@ mod circumstances;
 mod detection;
 mod entry;
 mod events;
+mod identity;
+mod incidents;
 mod known;
 mod legacy;
 mod offer;
+pub(crate) mod operations;
 mod output;
 mod scope;
-mod sequence;
 mod standing;
 mod start;
 #[cfg(test)]
@@ -28,8 +30,10 @@ mod wording;
 use std::fmt;
 use std::path::Path;
 
-use crate::failures::scope::Scope;
-use crate::store::account;
+use checker::{History, Verdict};
+
+use crate::failures::detection::Source;
+use crate::store::account::{self, Incident};
 use crate::store::assertions::Assertion;
 use crate::store::calls::Prefix;
 use crate::store::failure::Report;
@@ -40,12 +44,14 @@ use crate::store::observation::Observation;
 use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
 use crate::store::verdict::{Figures, VerdictFile};
+use crate::util::exit::RunVerdict;
 
 pub use crate::store::failure::{Circumstances, Class, Needs, RunFailure, Symptom};
-pub use anomalies::is_lost_write;
 pub use detection::Detection;
 pub use entry::Entry;
+pub use identity::Identity;
 pub use known::Known;
+pub use legacy::complete;
 pub use offer::Offer;
 #[cfg(test)]
 pub use offer::entry_for;
@@ -92,33 +98,85 @@ impl<'a> Records<'a> {
     }
 }
 
+/// Makes the failures and the incidents of a verdict from what its checks have detected.
+pub(crate) fn add_to(
+    file: &mut VerdictFile,
+    mut detections: Vec<Detection>,
+    run: Records<'_>,
+    history: &History,
+) {
+    if let Some(figures) = &file.figures {
+        (file.failures, file.incidents) = make(detections, &file.verdicts, run, history, figures);
+        return;
+    }
+
+    // A run in which no client worked has no failures, so that no list of known ones can let it pass.
+    (_, file.incidents) = make(
+        detections.clone(),
+        &file.verdicts,
+        run,
+        history,
+        &Figures::default(),
+    );
+
+    // A known crash must not excuse an assertion that failed before it.
+    detections.retain(|detection| {
+        detection.source == Source::Panic && file.verdict != RunVerdict::Invalid
+    });
+    file.start_crashes = RunFailure::from_detections(detections, run, history);
+    for crash in &mut file.start_crashes {
+        crash.circumstances.is_at_start = true;
+        crash.incident = None;
+    }
+}
+
+/// Returns one failure for each event, the gravest first, and the incidents to which they refer.
+fn make(
+    mut detections: Vec<Detection>,
+    verdicts: &[Verdict],
+    run: Records<'_>,
+    history: &History,
+    figures: &Figures,
+) -> (Vec<RunFailure>, Vec<Incident>) {
+    let names = NodeNames::new(&run.plan.layout());
+    let circumstances = Circumstances::of(run, figures, &detections);
+
+    incidents::date(&mut detections, run, history);
+    let events = events::group(&mut detections, run);
+    let (incidents, best) = incidents::list(&detections, verdicts, run);
+
+    let mut failures = Vec::new();
+    for (symptom, reports) in events {
+        let own: Vec<&Detection> = detections
+            .iter()
+            .filter(|detection| detection.symptom == symptom)
+            .collect();
+        let incident = best.get(&symptom).copied();
+
+        let mut failure = RunFailure {
+            symptom,
+            circumstances: circumstances.clone(),
+            reports,
+            began_ns: own.iter().filter_map(|own| own.incident.began_ns()).min(),
+            certain_ns: incident.and_then(|position| incidents[position].certain_ns),
+            incident,
+            account: None,
+        };
+        failure.narrow_circumstances(&own, run);
+        failures.push(failure.with_names(&names));
+    }
+    (failures, incidents)
+}
+
 impl RunFailure {
-    /// Returns one failure for each event that the checks have detected, the gravest first.
+    /// Returns the failures of a run that has no figures yet, the gravest first.
     pub fn from_detections(
-        mut detections: Vec<Detection>,
+        detections: Vec<Detection>,
         run: Records<'_>,
-        figures: &Figures,
+        history: &History,
     ) -> Vec<RunFailure> {
-        let circumstances = Circumstances::of(run, figures, &detections);
-        let names = NodeNames::new(&run.plan.layout());
-
-        events::group(&mut detections, run)
-            .into_iter()
-            .map(|(symptom, reports)| {
-                let mut circumstances = circumstances.clone();
-                if let Some(scope) = Scope::of_nodes(&symptom, &detections, run) {
-                    circumstances.narrow(&scope, run);
-                }
-
-                RunFailure {
-                    symptom,
-                    circumstances,
-                    reports,
-                    account: None,
-                }
-                .with_names(&names)
-            })
-            .collect()
+        let (failures, _) = make(detections, &[], run, history, &Figures::default());
+        failures
     }
 
     fn with_names(mut self, names: &NodeNames) -> RunFailure {
@@ -142,15 +200,10 @@ impl RunFailure {
         self
     }
 
-    /// Returns the failures of the stored run in `directory`, the gravest first.
-    ///
-    /// A run in which no client worked has none, so that no list of known failures can let it pass.
-    pub fn all_of(directory: &Path, plan: &Plan, file: &VerdictFile) -> Vec<RunFailure> {
-        let mut failures = if file.failures.is_empty() {
-            legacy::failures_of_run(directory, plan, file)
-        } else {
-            file.failures.clone()
-        };
+    /// Returns the failures of the stored run in `directory` with their accounts. Completes a `file` of an earlier release.
+    pub fn all_of(directory: &Path, plan: &Plan, file: &mut VerdictFile) -> Vec<RunFailure> {
+        legacy::complete_from_files(file, directory, plan);
+        let mut failures = file.failures.clone();
 
         for stored in account::read(directory) {
             if let Some(failure) = failures
@@ -160,15 +213,21 @@ impl RunFailure {
                 failure.account = Some(Box::new(stored.account));
             }
         }
-        circumstances::end_at_accounts(&mut failures, directory, plan);
         failures
     }
 
-    /// Returns the first moment at which the failure was certain, in nanoseconds since its run began.
-    ///
-    /// A fault that began later cannot be its cause. `None` if only the whole run shows it, or if it has no account.
-    pub fn certain_ns(&self) -> Option<u64> {
-        self.account.as_ref()?.incident.certain_ns
+    /// Returns the gravest failure of its run that is graver, and began before it. That groups cards, and excuses nothing.
+    pub fn graver_before<'a>(&self, run: &'a [RunFailure]) -> Option<&'a RunFailure> {
+        let certain_ns = self.certain_ns.unwrap_or(u64::MAX);
+
+        run.iter()
+            .filter(|other| other.symptom.class < self.symptom.class)
+            .filter(|other| {
+                other
+                    .began_ns
+                    .is_some_and(|began_ns| began_ns <= certain_ns)
+            })
+            .min_by_key(|other| other.symptom.class)
     }
 
     /// Returns the symptom that the releases whose keys had no place gave this failure, if that differs.
@@ -203,16 +262,6 @@ impl RunFailure {
         let former = reports.filter_map(|report| report.former_symptom.as_ref());
 
         [&self.symptom].into_iter().chain(former)
-    }
-
-    /// Returns true if this check has seen the failure itself, and not just a consequence.
-    pub fn is_seen_by(&self, check: &str) -> bool {
-        self.direct_reports().any(|report| report.check == check)
-    }
-
-    /// Returns true if a check has this name for it, such as that of an anomaly.
-    pub fn is_called(&self, name: &str) -> bool {
-        self.direct_reports().any(|report| report.what == name)
     }
 
     /// Returns the explanation or the log line.
@@ -293,6 +342,9 @@ impl RunFailure {
             symptom,
             circumstances,
             reports: vec![report],
+            began_ns: None,
+            certain_ns: None,
+            incident: None,
             account: None,
         }
     }

@@ -1,10 +1,11 @@
 //! The part of a run that can have caused a failure: what came before it, and for a crash or a hang what reached its node.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use crate::failures::detection::Source;
 use crate::failures::{Class, Detection, Records, Symptom};
-use crate::store::cause::Kind;
+use crate::store::cause::{Kind, LogLine};
 use crate::store::injection::Injection;
 use crate::store::logs::Log;
 use crate::store::observation::{Harm, NodeStatus, Observation};
@@ -21,6 +22,8 @@ const REJOINS_WITHIN_NS: u64 = 2_000_000_000;
 pub(super) struct Scope {
     /// `None` stands for all.
     nodes: Option<BTreeSet<String>>,
+    /// Only the damage of files has a beginning.
+    from_ns: u64,
     until_ns: u64,
     /// A node that hangs may say why only later.
     clues_until_ns: u64,
@@ -44,20 +47,29 @@ impl Scope {
     pub(super) const fn until(until_ns: u64) -> Scope {
         Scope {
             nodes: None,
+            from_ns: 0,
             until_ns,
             clues_until_ns: until_ns,
+        }
+    }
+
+    /// Returns the time from a write to its loss.
+    pub(super) fn during(time_ns: &RangeInclusive<u64>) -> Scope {
+        Scope {
+            from_ns: *time_ns.start(),
+            ..Scope::until(time_ns.end().saturating_add(STAMPED_WITHIN_NS))
         }
     }
 
     /// Returns the scope of a crash or a hang. `None` for a failure of the cluster as a whole.
     pub(super) fn of_nodes(
         symptom: &Symptom,
-        detections: &[Detection],
+        detections: &[&Detection],
         run: Records<'_>,
     ) -> Option<Scope> {
         let own = detections
             .iter()
-            .filter(|detection| detection.symptom == *symptom && !detection.report.follows);
+            .filter(|detection| !detection.report.follows);
 
         if symptom.class == Class::Crash {
             // The first crash shows what the bug needs. Later ones may only follow from it.
@@ -84,6 +96,7 @@ impl Scope {
 
         (!nodes.is_empty()).then_some(Scope {
             nodes: Some(nodes),
+            from_ns: 0,
             until_ns,
             clues_until_ns: u64::MAX,
         })
@@ -100,7 +113,11 @@ impl Scope {
 
     /// Returns true if it includes what happened on a node at a moment.
     pub(super) fn has(&self, node: &str, time_ns: u64) -> bool {
-        self.has_node(node) && time_ns <= self.until_ns
+        self.has_node(node) && self.has_time(time_ns)
+    }
+
+    pub(super) fn has_time(&self, time_ns: u64) -> bool {
+        (self.from_ns..=self.until_ns).contains(&time_ns)
     }
 
     pub(super) fn has_clue(&self, clue: &Clue) -> bool {
@@ -187,7 +204,10 @@ impl Scope {
 }
 
 /// Returns the answers of a node, each with its time.
-fn answers<'a>(name: &str, run: Records<'a>) -> impl Iterator<Item = (u64, &'a NodeStatus)> {
+pub(super) fn answers<'a>(
+    name: &str,
+    run: Records<'a>,
+) -> impl Iterator<Item = (u64, &'a NodeStatus)> {
     run.observations
         .iter()
         .filter_map(move |observation| match observation {
@@ -198,6 +218,14 @@ fn answers<'a>(name: &str, run: Records<'a>) -> impl Iterator<Item = (u64, &'a N
             } if node == name => Some((*time_ns, status.as_ref()?)),
             _ => None,
         })
+}
+
+/// Returns when a line was logged. `None` if the run did not record that.
+pub(super) fn logged_ns(line: &LogLine, run: Records<'_>) -> Option<u64> {
+    let logs = Log::all(run.directory);
+    logs.iter()
+        .find(|log| log.name() == line.log)?
+        .time_ns(line.offset)
 }
 
 /// Returns the moment from which a node hung for certain. `None` if it neither is silent nor has logged a fatal error.
@@ -212,12 +240,7 @@ fn hung_ns(node: &str, class: Class, run: Records<'_>) -> Option<u64> {
     let cause = causes.find(|cause| cause.kind == Kind::FailedRecovery && cause.node == node);
     let logged_ns = cause
         .and_then(|cause| cause.line.as_ref())
-        .and_then(|line| {
-            let logs = Log::all(run.directory);
-            logs.iter()
-                .find(|log| log.name() == line.log)?
-                .time_ns(line.offset)
-        });
+        .and_then(|line| logged_ns(line, run));
 
     let hung_ns = match logged_ns {
         Some(logged_ns) if class == Class::Stuck => Some(logged_ns),

@@ -42,7 +42,7 @@ impl Record {
             let (accepted, new): (Vec<_>, Vec<_>) = self
                 .failures
                 .iter()
-                .partition(|failure| known.excuses_in(failure, &self.failures));
+                .partition(|failure| known.entry(failure).is_some());
             let of_new = gravest(new).filter(|_| !accepted.is_empty());
 
             return Standing::Failed(of_new.unwrap_or(verdict));

@@ -4,11 +4,9 @@ use std::path::Path;
 
 use nix::sys::signal::Signal;
 
-use crate::failures::{Detection, Records, RunFailure};
-use crate::store::cause::{self, Cause, Sign};
-use crate::store::plan::Plan;
-use crate::store::verdict::{Figures, VerdictFile};
-use crate::util::exit::RunVerdict;
+use crate::failures::detection::Source;
+use crate::failures::{Class, Detection, incidents};
+use crate::store::cause::{Cause, Sign};
 
 /// Signals that a program brings on itself. Others, such as SIGKILL, may come from the machine.
 const FATAL_SIGNALS: [Signal; 6] = [
@@ -20,37 +18,21 @@ const FATAL_SIGNALS: [Signal; 6] = [
     Signal::SIGTRAP,
 ];
 
-impl RunFailure {
-    /// Returns the panics and fatal signals that kept the cluster of a stored run from starting.
-    pub fn at_start(directory: &Path, plan: &Plan, file: &VerdictFile) -> Vec<RunFailure> {
-        // A known crash must not excuse an assertion that failed before it.
-        if file.figures.is_some() || file.verdict == RunVerdict::Invalid {
-            return Vec::new();
-        }
-
-        let mut detections = Vec::new();
-        for verdict in &file.verdicts {
-            let causes = cause::of(verdict);
-            let crashes = causes.iter().filter(|cause| is_crash(cause));
-            detections.extend(
-                crashes
-                    .filter_map(|cause| Detection::cause(cause, directory))
-                    .map(|detection| detection.by(&verdict.checker)),
-            );
-        }
-
-        let run = Records {
-            directory,
-            plan,
-            ending: None,
-            injections: &[],
-            observations: &[],
+impl Detection {
+    /// Describes why a node did not start. `summary` stands in if nothing says that.
+    pub(crate) fn failed_start(cause: &Cause, summary: &str, directory: &Path) -> Detection {
+        let Some(mut detection) = Detection::cause(cause, directory) else {
+            let unexplained = Detection::summarized(Class::Crash, summary, summary);
+            return Detection {
+                incident: incidents::of_cause(cause),
+                ..unexplained
+            };
         };
-        let mut crashes = RunFailure::from_detections(detections, run, &Figures::default());
-        for crash in &mut crashes {
-            crash.circumstances.is_at_start = true;
+
+        if is_crash(cause) {
+            detection.source = Source::Panic;
         }
-        crashes
+        detection
     }
 }
 

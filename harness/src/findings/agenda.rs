@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use crate::failures::{KeyPattern, Known, Symptom};
+use crate::failures::{Identity, Known};
 use crate::findings::control::Control;
 use crate::findings::experiment::{Experiment, Question};
 use crate::findings::finding::{Counts, Finding, State};
@@ -34,10 +34,8 @@ pub struct FollowUp {
     pub stimulus: Stimulus,
     /// True if no other run may go on beside it.
     pub is_alone: bool,
-    /// Symptom of the finding that it looks for. `None` for a retry.
-    pub symptom: Option<Symptom>,
-    /// Keys of that finding, if some of their words are data.
-    pub varying: Option<KeyPattern>,
+    /// The failure that it looks for. `None` for a retry.
+    pub sought: Option<Identity>,
 }
 
 impl FollowUp {
@@ -48,8 +46,7 @@ impl FollowUp {
             system: finding.system.clone(),
             stimulus,
             is_alone: false,
-            symptom: Some(finding.symptom().clone()),
-            varying: finding.varying.clone(),
+            sought: Some(finding.identity()),
         }
     }
 }
@@ -71,8 +68,7 @@ impl<'a> Agenda<'a> {
             title: format!("seed {} again", retry.plan.stimulus.seed),
             system: retry.plan.target.system.clone(),
             stimulus: retry.plan.stimulus.clone(),
-            symptom: None,
-            varying: None,
+            sought: None,
             is_alone: false,
         });
 

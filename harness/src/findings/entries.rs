@@ -139,6 +139,12 @@ impl<'a> Summary<'a> {
             needs.files = self.own_suspects(finding);
         }
 
+        // No list of files would excuse it.
+        let mut since_writes = failure.circumstances.damaged_since_writes.iter();
+        if since_writes.any(Vec::is_empty) || self.known.lacks_files_of(&failure) {
+            needs.files.clear();
+        }
+
         let offer = Offer {
             failure: &failure,
             unless: self.faults_of_siblings(finding),

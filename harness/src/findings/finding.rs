@@ -81,7 +81,7 @@ impl Occurrence {
 
     /// Returns the entry that excuses it.
     pub(super) fn entry<'a>(&self, known: &'a Known) -> Option<&'a Entry> {
-        known.entry_after(&self.failure, self.after.as_deref())
+        known.entry(&self.failure)
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::failures::{Class, KeyPattern, Needs, RunFailure};
+use crate::failures::{Class, Identity, KeyPattern, Needs, RunFailure};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 
@@ -42,21 +42,19 @@ impl Onset {
 }
 
 impl Finding {
+    /// Returns all by which its failures are recognized.
+    pub(super) fn identity(&self) -> Identity {
+        Identity {
+            symptom: self.symptom().clone(),
+            in_driver: self.failure.symptom_in_driver(),
+            is_former: self.has_former_symptom,
+            varying: self.varying.clone(),
+        }
+    }
+
     /// Returns true if a failure has its symptom.
     pub fn shows(&self, failure: &RunFailure) -> bool {
-        let own = self.symptom();
-        let other = &failure.symptom;
-        if other == own || self.has_former_symptom && failure.former_symptom() == Some(own) {
-            return true;
-        }
-
-        let in_drivers = [&self.failure, failure].map(RunFailure::symptom_in_driver);
-        if in_drivers[0].as_ref() == Some(other) || in_drivers[1].as_ref() == Some(own) {
-            return true;
-        }
-
-        let fits = |pattern: &KeyPattern| pattern.matches(&other.key);
-        self.has_class_of(failure) && self.varying.as_ref().is_some_and(fits)
+        self.identity().matches(failure)
     }
 
     fn has_class_of(&self, failure: &RunFailure) -> bool {

@@ -18,7 +18,7 @@ const SUSPECTED_FAULTS: usize = 3;
 /// fault that began after the failure was certain.
 pub(super) fn first_plans(reproducer: &Reproducer, failure: &RunFailure) -> Vec<Plan> {
     let recorded = &reproducer.plan.stimulus;
-    let certain = failure.certain_ns().zip(reproducer.faults_began_ns);
+    let certain = failure.certain_ns.zip(reproducer.faults_began_ns);
     let certain = certain
         .map(|(certain_ns, began_ns)| Duration::from_nanos(certain_ns.saturating_sub(began_ns)));
     let moment = certain.or(reproducer.failed_by).unwrap_or(Duration::MAX);

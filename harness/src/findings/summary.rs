@@ -123,15 +123,16 @@ impl<'a> Summary<'a> {
             Tolerance::Half => !self.proves_too_little() && self.missing_check().is_none(),
             Tolerance::All => true,
         };
-        let deciding = standings
-            .into_iter()
-            .filter(|standing| !(is_tolerated && *standing == Standing::Unproven));
+        let verdicts = standings.into_iter().map(|standing| match standing {
+            Standing::Unproven if is_tolerated => RunVerdict::Valid,
+            other => other.verdict(),
+        });
 
         let is_untested = self.never_run().is_some()
             || self.only_surveyed().is_some()
             || self.undecided.is_some();
         let untested = is_untested.then_some(RunVerdict::Unknown);
-        RunVerdict::worst(deciding.map(Standing::verdict).chain(untested))
+        RunVerdict::worst(verdicts.chain(untested))
     }
 
     /// Returns a system of the campaign for which the budget left no run.

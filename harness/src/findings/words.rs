@@ -257,6 +257,12 @@ impl Summary<'_> {
             lines.extend(finding.unfinished());
         }
 
+        if finding
+            .failures()
+            .any(|failure| self.known.lacks_files_of(failure))
+        {
+            lines.push("An entry names this loss, but no power loss damaged its files between one of the writes and its loss.".into());
+        }
         lines.extend(finding.variation());
         lines.extend(finding.audit());
         let later = self.later_symptoms(finding).into_iter();
@@ -276,9 +282,7 @@ impl Summary<'_> {
 
         let describe = |later: &Finding| {
             let runs = counted(later.tonight.seen, "run");
-            let needs_entry =
-                later.fails(self.known) && !later.failure.can_follow_from(&finding.failure);
-            let remark = if needs_entry {
+            let remark = if later.fails(self.known) {
                 "; it may be another bug"
             } else {
                 ""

@@ -142,7 +142,7 @@ impl CiRun {
         let (excused, others): (Vec<_>, Vec<_>) = record
             .failures
             .iter()
-            .partition(|failure| known.excuses_in(failure, &record.failures));
+            .partition(|failure| known.entry(failure).is_some());
         let failing = Vec::from_iter(others.iter().flat_map(|failure| failure.checks()));
         let excused = excused
             .iter()

@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 
 use checker::{Valid, Verdict};
 
+use crate::accounts;
 use crate::metrics::fault_windows::Window;
 use crate::metrics::leaders::{Leaders, Role};
 use crate::metrics::operations::{Counts, Latencies, Samples};
@@ -12,10 +13,8 @@ use crate::metrics::pauses::Pauses;
 use crate::metrics::rollbacks::Rollbacks;
 use crate::network::addresses;
 use crate::report::Run;
-use crate::report::account;
-use crate::report::account::incidents::{self, Found};
 use crate::report::plots::{self, Panel};
-use crate::store::account::Account;
+use crate::store::account::{Account, Incident};
 use crate::store::node_names::NodeNames;
 use crate::store::observation::{self, Observation};
 
@@ -40,7 +39,7 @@ pub struct Data<'a> {
     /// Log entries that nodes rolled back.
     pub rollbacks: Rollbacks,
     /// Everything that went wrong, the simplest explanation first.
-    pub incidents: Vec<Found<'a>>,
+    pub incidents: &'a [Incident],
     /// Account of the first of them.
     pub account: Option<Account>,
     /// Names of all nodes, in order.
@@ -69,7 +68,7 @@ impl<'a> Data<'a> {
             .filter_map(|injection| injection.healed_ns);
         let healed = healed.map(|healed| healed[1]).max().unwrap_or(0);
         let end_ns = samples.end_ns.max(observed).max(healed);
-        let incidents = incidents::all(run);
+        let incidents = &run.incidents;
 
         Data {
             run,
@@ -81,7 +80,7 @@ impl<'a> Data<'a> {
                 .among(&run.plan.layout().led()),
             leaders: Leaders::new(&run.observations, &run.node_events, end_ns),
             rollbacks: Rollbacks::new(&run.history, &run.observations),
-            account: incidents.first().map(|first| account::of(run, first)),
+            account: incidents.first().map(|first| accounts::of(run, first)),
             incidents,
             nodes: (1..=run.plan.stimulus.nodes)
                 .map(|node| format!("n{node}"))
@@ -111,7 +110,7 @@ impl<'a> Data<'a> {
     }
 
     /// Returns the incident of the headline.
-    pub fn first(&self) -> Option<&Found<'a>> {
+    pub fn first(&self) -> Option<&Incident> {
         self.incidents.first()
     }
 

@@ -2,7 +2,6 @@
 
 pub mod cause;
 mod fault_styles;
-mod focus;
 pub mod terminal;
 
 mod account;
@@ -15,13 +14,11 @@ mod embed;
 mod html;
 mod junit;
 mod modes;
-mod naming;
 mod operation;
 mod page;
 mod palette;
 mod pictures;
 mod plots;
-mod run;
 mod sections;
 mod small_page;
 pub mod stacks;
@@ -35,20 +32,19 @@ mod tests;
 
 use std::path::Path;
 
-use crate::store;
-#[cfg(test)]
-use crate::util;
 use crate::util::exit::Error;
+use crate::{accounts, store};
+#[cfg(test)]
+use crate::{failures, util};
 
+pub use crate::accounts::Run;
 pub use account::words::headline;
 pub use artifacts::{artifacts, with_local_commands};
 pub use bug_report::bug_report;
 pub use campaign::{CampaignPage, campaign, failure_rate, tally, unpromised, work};
 pub use ci_job::{CiFinding, CiJob, CiRun};
-pub use focus::stretches;
 pub use junit::junit;
 pub use modes::modes;
-pub use run::Run;
 pub use sections::planted;
 pub use units::{counted, duration};
 
@@ -71,7 +67,7 @@ pub fn draw(run: &Run, folder: &Path) -> Result<(), Error> {
         store::write_whole(path, content.as_bytes())
             .map_err(|error| store::cannot_write(path, &error))
     };
-    store::account::write(folder, &account::of_failures(run))?;
+    store::account::write(folder, &accounts::of_failures(run))?;
 
     let plots = folder.join(store::PLOTS);
     std::fs::create_dir_all(&plots).map_err(|error| store::cannot_write(&plots, &error))?;
@@ -82,11 +78,4 @@ pub fn draw(run: &Run, folder: &Path) -> Result<(), Error> {
         write(&plots.join(name), &picture)?;
     }
     write(&folder.join(store::REPORT), &page)
-}
-
-/// Returns the account of a stale read, for tests.
-#[cfg(test)]
-pub fn example_account() -> crate::store::account::Account {
-    let run = fixture::invalid();
-    account::of(&run, &account::incidents::all(&run)[0])
 }

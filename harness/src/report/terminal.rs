@@ -5,12 +5,12 @@ use std::path::Path;
 
 use checker::{Valid, Verdict};
 
+use crate::accounts::{self, losses};
 use crate::checks::plain;
-use crate::report::account::incidents::{self, Found};
-use crate::report::account::{core, losses, request_words, words};
-use crate::report::{self, Run, account, stacks};
+use crate::report::account::{core, request_words, words};
+use crate::report::{self, Run, stacks};
 use crate::store;
-use crate::store::account::{Account, Kind, Role};
+use crate::store::account::{Account, Incident, Kind, Role};
 use crate::store::liveness::Liveness;
 use crate::util::exit::RunVerdict;
 use crate::util::program;
@@ -40,7 +40,7 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         RunVerdict::Aborted(_) => ("FAILED", Colour::Bad),
     };
     writeln!(out, "{}", paint(word, colour))?;
-    let incidents = incidents::all(run);
+    let incidents = &run.incidents;
     let first = incidents.first();
     for note in &run.notes {
         line(out, &format!("  {note}"))?;
@@ -75,17 +75,17 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         } else {
             1
         };
-        for found in incidents
+        for incident in incidents
             .iter()
-            .filter(|found| found.is_of(verdict))
+            .filter(|incident| incident.is_of(verdict))
             .take(most)
         {
-            for text in in_short(run, found) {
+            for text in in_short(run, incident) {
                 line(out, &format!("     {text}"))?;
             }
         }
         if let Some(first) = first.filter(|first| first.is_of(verdict)) {
-            for text in details(&account::of(run, first)) {
+            for text in details(&accounts::of(run, first)) {
                 line(out, &format!("     {text}"))?;
             }
         }
@@ -117,14 +117,12 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
 }
 
 /// Returns the lines that each failed check gets: when and where, the likeliest power loss, and why it is wrong.
-fn in_short(run: &Run, found: &Found<'_>) -> Vec<String> {
-    let incident = &found.incident;
-
+fn in_short(run: &Run, incident: &Incident) -> Vec<String> {
     let mut lines = Vec::from_iter(incident.at_ns.map(|_| words::clause(incident)));
-    lines.extend(losses::suspects(run, found).first().map(words::loss));
+    lines.extend(losses::suspects(run, incident).first().map(words::loss));
 
     // Without a violation, the summary of the check has the explanation.
-    if let Some(explanation) = found.violation.and(words::explanation(incident)) {
+    if let Some(explanation) = incident.violation.and(words::explanation(incident)) {
         let named = format!("{}: {explanation}", words::name(incident));
         lines.extend(named.lines().map(String::from));
     }

@@ -3,8 +3,10 @@
 use std::collections::HashMap;
 
 use checker::{Event, History};
+use serde_json::json;
 
 use crate::checks::whitebox;
+use crate::failures::{self, Records};
 use crate::report::{Run, fixture, render, units};
 use crate::store::evidence;
 use crate::store::observation::Observation;
@@ -124,9 +126,26 @@ fn what_no_client_saw_is_told_with_its_moment_and_fault() {
     ];
     std::fs::write(evidence::file(folder.path(), 1), lines.join("\n")).expect("a file");
     let judged = whitebox::judge(folder.path(), 1, true, None).expect("evidence");
-    run.verdicts = vec![judged.verdict];
+    let output = judged.output(Some(began_ns));
+    let detections = output
+        .detections
+        .into_iter()
+        .map(|detection| detection.by("white-box"));
+    let file = json!({"format": 1, "valid": "no", "exit_code": 1, "verdicts": [output.verdict]});
+    let mut file = serde_json::from_value(file).expect("a verdict");
+    let records = Records {
+        directory: folder.path(),
+        plan: &run.plan,
+        ending: None,
+        injections: &[],
+        observations: &[],
+    };
+    failures::add_to(&mut file, detections.collect(), records, &run.history);
+
+    run.verdicts = file.verdicts;
+    run.incidents = file.incidents;
     run.judgement = Some(judged.judgement);
-    run.began_monotonic_ns = Some(began_ns);
+    let run = run.explained();
     let page = page(&run);
     contains(
         &page,
@@ -261,6 +280,7 @@ fn what_comes_from_outside_is_never_markup() {
     }
     run.verdicts[0].summary = HOSTILE.into();
     run.verdicts[0].checker = HOSTILE.into();
+    let mut run = fixture::judged(run);
     let events: Vec<Event> = (run.history.events())
         .map(|event| Event {
             f: HOSTILE.into(),
@@ -332,6 +352,7 @@ fn a_lost_write_names_the_fault_that_followed_it() {
     (lost.operations[0].start_ns, lost.operations[0].end_ns) = (1, Some(2));
     lost.operations[0].essential = true;
     run.injections.truncate(1);
+    let run = fixture::judged(run);
     let page = page(&run);
     contains(
         &page,

@@ -2,6 +2,7 @@
 //! seconds.
 
 pub use crate::util::counts::{count, counted};
+pub use crate::util::excerpt::shortened;
 
 /// Formats a duration in a suitable unit: `340 µs`, `8.12 ms`, `1.24 s`, `2 min 5 s`. Durations of
 /// less than two minutes are rounded to three digits.
@@ -56,14 +57,6 @@ pub fn bytes(bytes: u64) -> String {
     match units.iter().find(|(size, _)| bytes as f64 >= *size) {
         Some((size, unit)) => format!("{:.1} {unit}", bytes as f64 / size),
         None => counted(bytes, "byte"),
-    }
-}
-
-/// Returns a text, or its first `most` characters and `…`.
-pub fn shortened(text: &str, most: usize) -> String {
-    match text.char_indices().nth(most) {
-        Some((at, _)) => format!("{}…", &text[..at]),
-        None => text.into(),
     }
 }
 

@@ -65,7 +65,10 @@ pub(super) async fn at_sought_symptom(
             && sought.is_certain(plan, cluster, ending()).await
             && !stop.by_user()
         {
-            progress.line(&format!("{}; the run ends here", sought.symptom.title()));
+            progress.line(&format!(
+                "{}; the run ends here",
+                sought.identity.symptom.title()
+            ));
             stop.sender.send_replace(true);
             return;
         }

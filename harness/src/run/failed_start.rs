@@ -1,10 +1,11 @@
 //! Handles a run whose nodes did not start: ends them, and writes the cause to `verdict.json`.
 
-use checker::{Valid, Verdict};
+use checker::{History, Valid, Verdict};
 use serde_json::json;
 
 use crate::checks::{assertions, catalogue};
 use crate::cluster::Cluster;
+use crate::failures::{self, Class, Detection, Records};
 use crate::network::addresses::{self, NodeId};
 use crate::run::progress::Progress;
 use crate::store;
@@ -30,6 +31,7 @@ pub async fn record(
     let mut run_verdict = error.verdict();
     let mut message = error.message;
     let mut details = json!({});
+    let mut detections = Vec::new();
     if !interrupted && !cluster.deployment().is_obstacle_the_cause() {
         let mut causes = cluster
             .diagnosis()
@@ -52,6 +54,11 @@ pub async fn record(
             message += &format!("; see {}", log.display());
         }
         details = json!({"node": node.to_string(), "log_end": end, "causes": causes});
+        detections.extend(
+            causes
+                .iter()
+                .map(|cause| Detection::failed_start(cause, &message, folder)),
+        );
 
         if causes.iter().all(|cause| cause.exit.is_none()) {
             let suspects = Vec::from_iter(
@@ -70,6 +77,12 @@ pub async fn record(
         RunVerdict::Unknown => (Valid::Unknown, catalogue::MINIMUM_WORK.name),
         _ => (Valid::No, catalogue::NODES.name),
     };
+    if detections.is_empty() {
+        detections.push(Detection::summarized(Class::Crash, &message, &message));
+    }
+    let standing = detections.into_iter().filter(|_| valid == Valid::No);
+    let mut detections: Vec<Detection> = standing.map(|detection| detection.by(checker)).collect();
+
     let verdict = Verdict {
         checker: checker.into(),
         valid,
@@ -85,26 +98,45 @@ pub async fn record(
         .sdk()
         .and_then(|sdk| sdk.finish().and_then(|()| Assertions::read(folder)).ok());
     let checked = found.and_then(|found| assertions::check(&found, &[], None));
-    if let Some(wrong) = checked.filter(|verdict| verdict.valid != Valid::Yes) {
-        message = format!("{message}; {}", wrong.summary);
-        if wrong.valid == Valid::No {
+    if let Some(wrong) = checked.filter(|output| output.verdict.valid != Valid::Yes) {
+        message = format!("{message}; {}", wrong.verdict.summary);
+        if wrong.verdict.valid == Valid::No {
             run_verdict = RunVerdict::Invalid;
             valid = Valid::No;
-            verdicts.insert(0, wrong);
+            verdicts.insert(0, wrong.verdict);
+            detections.extend(
+                wrong
+                    .detections
+                    .into_iter()
+                    .map(|detection| detection.by(catalogue::ASSERTIONS.name)),
+            );
         }
     }
-    let file = VerdictFile {
+    let mut file = VerdictFile {
         format: FORMAT,
         valid,
         verdict: run_verdict,
         interrupted,
         figures: None,
         failures: Vec::new(),
+        incidents: Vec::new(),
+        start_crashes: Vec::new(),
         verdicts,
         evidence: Evidence::default(),
         obligations: Vec::new(),
         not_tested: Vec::new(),
     };
+    if let Ok(plan) = store::load::plan(folder) {
+        let run = Records {
+            directory: folder,
+            plan: &plan,
+            ending: None,
+            injections: &[],
+            observations: &[],
+        };
+        failures::add_to(&mut file, detections, run, &History::default());
+    }
+
     // Ignore an error of this write: the failure itself matters more, and it is printed.
     let _ = store::write_json(&folder.join(store::VERDICT), &file);
     progress.verdict(&json!({

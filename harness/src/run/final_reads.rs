@@ -83,8 +83,8 @@ pub(super) fn wait_for_late_writes(
     // With fresh reads the run is invalid either way. The wait only decides between "lost" and "stale".
     let reads_are_fresh =
         (plan.terms().promise).is_none_or(|model| model == Model::STRICT_SERIALIZABLE);
-    let seeks_loss =
-        (stop.sought.as_ref()).is_some_and(|sought| sought.symptom.class == Class::LostWrite);
+    let seeks_loss = (stop.sought.as_ref())
+        .is_some_and(|sought| sought.identity.symptom.class == Class::LostWrite);
 
     // There is no other node, or all have reached the position of their only leader.
     let is_level = reports == Reports::Position && !plan.layout().has_several();

@@ -285,7 +285,7 @@ fn run_in_sandbox(
             .with_clocks(support::needs(plan, Capability::Clocks))?
             .with_http_proxy(support::needs(plan, Capability::Requests))
             .with_restarts(plan.stimulus.restart_crashed)
-            .with_crash_stacks(options.sought.as_ref().is_some_and(|sought| sought.symptom.is_bare_crash()))
+            .with_crash_stacks(options.sought.as_ref().is_some_and(|sought| sought.identity.symptom.is_bare_crash()))
             .with_sdk(sdk)
             .after_episodes(earlier.kinds),
         );

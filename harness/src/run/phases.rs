@@ -646,7 +646,7 @@ impl<'a> Phases<'a> {
 
         has_failed
             && matches!(
-                sought.symptom.class,
+                sought.identity.symptom.class,
                 Class::Crash | Class::Stuck | Class::NoRecovery
             )
             && sought

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::checks;
 use crate::cluster::Cluster;
-use crate::failures::{Class, KeyPattern, RunFailure, Symptom};
+use crate::failures::{Class, Identity};
 use crate::run::online_check::OnlineFindings;
 use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
@@ -12,10 +12,8 @@ use crate::store::run_end::RunEnd;
 /// What a run that follows up on a finding looks for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Sought {
-    /// Symptom of the finding.
-    pub symptom: Symptom,
-    /// Its keys, if some of their words are data.
-    pub varying: Option<KeyPattern>,
+    /// The failure of the finding.
+    pub identity: Identity,
     /// True if nothing else matters once it is certain. Most repeats go on, because their job needs a whole verdict.
     pub ends_run: bool,
 }
@@ -23,12 +21,16 @@ pub struct Sought {
 impl Sought {
     /// Returns true if only a check of the growing history can end the run early.
     pub(super) fn needs_online_check(&self) -> bool {
-        self.ends_run && matches!(self.symptom.class, Class::LostWrite | Class::Anomaly)
+        self.ends_run
+            && matches!(
+                self.identity.symptom.class,
+                Class::LostWrite | Class::Anomaly
+            )
     }
 
     /// Returns true if something has happened that no later event can undo, and that may be the symptom. This is cheap.
     pub(super) fn may_have_come(&self, cluster: &Cluster, online: Option<&OnlineFindings>) -> bool {
-        match self.symptom.class {
+        match self.identity.symptom.class {
             Class::LostWrite | Class::Anomaly => {
                 online.is_some_and(|online| online.wrong().is_some())
             }
@@ -59,16 +61,6 @@ impl Sought {
 
         // A file that ends in the middle of a line may be readable the next time.
         let failures = tokio::task::spawn_blocking(judge).await;
-        matches!(failures, Ok(Ok(failures)) if failures.iter().any(|failure| self.is_shown_by(failure)))
-    }
-
-    fn is_shown_by(&self, failure: &RunFailure) -> bool {
-        let Some(pattern) = &self.varying else {
-            return failure.symptom == self.symptom;
-        };
-
-        failure.symptom.class == self.symptom.class
-            && failure.symptom.service == self.symptom.service
-            && pattern.matches(&failure.symptom.key)
+        matches!(failures, Ok(Ok(failures)) if failures.iter().any(|failure| self.identity.matches(failure)))
     }
 }

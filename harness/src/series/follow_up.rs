@@ -49,9 +49,8 @@ pub fn job_of(
 
     // The original may have gone on past failures that were known then. They must not end its repeat now.
     let stops_early = options.plan.stimulus.stop_on_violation && options.known.entries.is_empty();
-    options.sought = follow_up.symptom.map(|symptom| Sought {
-        symptom,
-        varying: follow_up.varying,
+    options.sought = follow_up.sought.map(|identity| Sought {
+        identity,
         ends_run: follow_up.purpose.is_experiment() || stops_early,
     });
 

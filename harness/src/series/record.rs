@@ -48,9 +48,10 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
         ended_utc: Some(humantime::format_rfc3339_seconds(SystemTime::now()).to_string()),
         ..Record::default()
     };
-    let Some(verdict) = verdict(directory) else {
+    let Some(mut verdict) = verdict(directory) else {
         return record;
     };
+    let failures = RunFailure::all_of(directory, plan, &mut verdict);
 
     let worst = verdict.verdicts.first();
     let names = NodeNames::new(&plan.layout());
@@ -62,7 +63,7 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
             .figures
             .as_ref()
             .map_or(0.0, |figures| figures.seconds),
-        failures: RunFailure::all_of(directory, plan, &verdict),
+        failures,
         assertions: verdict
             .verdicts
             .iter()
@@ -74,7 +75,7 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
         template: template(directory, plan),
         commands_run: verdict.commands_run(),
         decided: Some(verdict.decided()),
-        start_crashes: RunFailure::at_start(directory, plan, &verdict),
+        start_crashes: verdict.start_crashes,
         not_tested: verdict.not_tested,
         figures: verdict.figures,
         inspection: store::read_json(&directory.join(inspection::FILE)).ok(),

@@ -11,6 +11,7 @@ pub mod cause;
 pub mod client_load;
 pub mod cores;
 pub mod culprits;
+pub mod details;
 pub mod exercise;
 pub mod failure;
 pub mod fault_spec;

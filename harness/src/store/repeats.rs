@@ -92,6 +92,8 @@ mod tests {
                 interrupted: false,
                 figures: None,
                 failures: Vec::new(),
+                incidents: Vec::new(),
+                start_crashes: Vec::new(),
                 verdicts: Vec::new(),
                 evidence: verdict::Evidence::default(),
                 obligations: Vec::new(),

@@ -43,6 +43,7 @@
 use checker::{AnomalyKind, Valid, Verdict};
 use serde::{Deserialize, Serialize};
 
+use crate::store::account::Incident;
 use crate::store::failure::RunFailure;
 use crate::store::obligations::{Answer, NotTested, Obligation, Shortfall, Subject, Unmet};
 use crate::util::exit::RunVerdict;
@@ -70,6 +71,12 @@ pub struct VerdictFile {
     /// What went wrong, the gravest first. Older files lack it, so read it with [`RunFailure::all_of`].
     #[serde(default)]
     pub failures: Vec<RunFailure>,
+    /// Each thing that a check found, the simplest explanation first. Older files lack it.
+    #[serde(default)]
+    pub incidents: Vec<Incident>,
+    /// Panics and fatal signals that kept the cluster from starting.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub start_crashes: Vec<RunFailure>,
     /// Results of all checks, worst first.
     pub verdicts: Vec<Verdict>,
     /// State of the files that the checks need. Left out of the JSON if all files were there and
@@ -244,13 +251,6 @@ pub struct LostWrite {
     pub dropped_by: Vec<(String, u64)>,
     /// Reason why the write should have been kept. `None` if the replication mode allows the loss.
     pub beyond: Option<String>,
-}
-
-impl LostWrite {
-    /// Returns the lost writes in the details of a verdict.
-    pub fn all_in(verdict: &Verdict) -> Vec<LostWrite> {
-        Vec::deserialize(&verdict.details["lost"]).unwrap_or_default()
-    }
 }
 
 impl std::fmt::Display for LostWrite {

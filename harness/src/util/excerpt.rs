@@ -7,3 +7,11 @@ pub fn excerpt(text: &str, most: usize) -> String {
     line.extend(letters.next().map(|_| '…'));
     line
 }
+
+/// Returns a text, or its first `most` characters and `…`.
+pub fn shortened(text: &str, most: usize) -> String {
+    match text.char_indices().nth(most) {
+        Some((at, _)) => format!("{}…", &text[..at]),
+        None => text.into(),
+    }
+}

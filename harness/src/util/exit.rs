@@ -72,10 +72,10 @@ codes! {
     }
 }
 
-/// Lets records and fixtures name only the fields that matter to them.
+/// Lets records and fixtures name only the fields that matter to them. Valid needs evidence, so it is no default.
 impl Default for RunVerdict {
     fn default() -> RunVerdict {
-        RunVerdict::worst([])
+        RunVerdict::Unknown
     }
 }
 
@@ -91,12 +91,12 @@ impl RunVerdict {
         RunVerdict::Valid,
     ];
 
-    /// Returns the worst of several verdicts. `Valid` if there are none.
+    /// Returns the worst of several verdicts. `Unknown` if there are none.
     pub fn worst(verdicts: impl IntoIterator<Item = RunVerdict>) -> RunVerdict {
         verdicts
             .into_iter()
             .min_by_key(|verdict| verdict.rank())
-            .unwrap_or(RunVerdict::Valid)
+            .unwrap_or_default()
     }
 
     /// Returns its place in [`RunVerdict::WORST_FIRST`]. Other errors are as bad as the worst.
@@ -179,7 +179,7 @@ mod tests {
         );
         assert_eq!(RunVerdict::worst([Valid, Unknown]), Unknown);
         assert_eq!(RunVerdict::worst([NodeFailed, NotLive]), NodeFailed);
-        assert_eq!(RunVerdict::worst([]), Valid);
+        assert_eq!(RunVerdict::worst([]), Unknown);
     }
 
     #[test]

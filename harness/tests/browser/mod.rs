@@ -13,7 +13,7 @@ use std::time::Instant;
 use chromium::Chromium;
 use fixture::Wanted;
 use harness::report::{Run, render};
-use harness::{store, util};
+use harness::{failures, store, util};
 use tempfile::TempDir;
 
 /// Page on disk, and a browser that shows it.

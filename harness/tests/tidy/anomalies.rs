@@ -1,15 +1,20 @@
 //! Tests that tie the kinds of anomalies to the checks that report them.
 
+use std::path::Path;
+
 use checker::AnomalyKind;
 
 use super::{code, sources};
 
-/// Returns the code of all checks, without the list of kinds.
-fn checks() -> String {
-    let files = ["checker/src", "workloads/src", "harness/src/checks"].map(sources);
-    let is_check = |path: &std::path::Path| {
-        !path.ends_with("checker/src/anomaly.rs") && !path.ends_with("tests.rs")
-    };
+fn is_test(path: &Path) -> bool {
+    path.iter()
+        .any(|part| part == "tests" || part == "tests.rs")
+}
+
+/// Returns the code of the checkers and of a part of the harness, without tests and the list of kinds.
+fn code_with(part: &str) -> String {
+    let files = ["checker/src", "workloads/src", part].map(sources);
+    let is_check = |path: &Path| !path.ends_with("checker/src/anomaly.rs") && !is_test(path);
 
     files
         .iter()
@@ -21,7 +26,9 @@ fn checks() -> String {
 
 #[test]
 fn a_check_reports_each_kind_and_none_spells_its_name() {
-    let checks = checks();
+    let checks = code_with("harness/src/checks");
+    // A count of lost writes names no anomaly.
+    let all = code_with("harness/src").replace(", \"lost write\")", "");
     let words =
         Vec::from_iter(checks.split(|letter: char| !letter.is_alphanumeric() && letter != ':'));
 
@@ -30,7 +37,7 @@ fn a_check_reports_each_kind_and_none_spells_its_name() {
         assert!(words.contains(&path.as_str()), "no check reports {kind}");
 
         // A single word, such as "internal", may mean something else.
-        let is_spelled = checks.contains(&format!("\"{kind}\""));
+        let is_spelled = all.contains(&format!("\"{kind}\""));
         assert!(
             !is_spelled || !kind.name().contains([' ', '-']),
             "use {path}"
@@ -42,5 +49,22 @@ fn a_check_reports_each_kind_and_none_spells_its_name() {
 fn each_name_of_a_release_still_has_its_kind() {
     for name in include_str!("anomalies.txt").lines() {
         assert_eq!(AnomalyKind::named(name).map(AnomalyKind::name), Some(name));
+    }
+}
+
+#[test]
+fn only_the_readers_of_files_pick_details_by_key() {
+    for (path, text) in sources("harness/src") {
+        let is_reader =
+            path.to_string_lossy().contains("src/store/") || path.ends_with("failures/legacy.rs");
+        if is_reader || is_test(&path) {
+            continue;
+        }
+
+        for line in code(&text).lines() {
+            let reads =
+                line.contains("details.get(") || line.contains("details[") && !line.contains("] =");
+            assert!(!reads, "{}: {line}", path.display());
+        }
     }
 }

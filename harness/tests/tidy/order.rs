@@ -52,6 +52,7 @@ const LAYERS: &[Layers] = &[
             "nemesis",
             "checks",
             "findings",
+            "accounts",
             "report",
             "run",
             "scheduler",

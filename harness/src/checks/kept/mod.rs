@@ -21,6 +21,7 @@ use serde_json::json;
 use crate::checks::losses::Losses;
 use crate::checks::{Input, Output, vanished, verdict};
 use crate::failures::{Class, Detection};
+use crate::store::details::Kept;
 use crate::store::verdict::LostWrite;
 pub(super) use log::Log;
 pub(super) use old_values::name_old_values;
@@ -47,7 +48,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     if verdict.violations.is_empty() {
         return Some(Output::summarized(Class::Anomaly, "diverged logs", verdict));
     }
-    let detections = Detection::lost_writes(&verdict.violations, &LostWrite::all_in(&verdict));
+    let detections = Detection::lost_writes(&verdict.violations, &Kept::of(&verdict));
     Some(Output {
         verdict,
         detections,
@@ -112,7 +113,11 @@ impl Search {
         };
         Verdict {
             violations,
-            details: json!({ "acknowledged": count, "undecided": open, "lost": self.missing }),
+            details: json!(Kept {
+                acknowledged: count as u64,
+                undecided: Some(open as u64),
+                lost: self.missing.clone()
+            }),
             ..verdict(valid, summary)
         }
     }

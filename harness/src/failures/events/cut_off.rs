@@ -1,16 +1,28 @@
-//! Decides which failed calls a crash explains. Times decide that, because each client has its own words for a lost server.
+//! Decides which failed calls a crash explains. Their times must fit, and they must have called a server.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+use std::sync::LazyLock;
 
+use regex::Regex;
+
+use crate::failures::detection::is_telling;
 use crate::failures::events::NOTICED_WITHIN_NS;
-use crate::failures::{Detection, Records, output};
+use crate::failures::{Detection, Records, output, wording};
+use crate::store::calls::Prefix;
 use crate::store::observation::Observation;
 
 /// Longest time from a crash until a call that it has cut off ends.
 const ENDS_WITHIN_NS: u64 = 2_000_000_000;
 /// A server that drops a request over its crash may answer others for this long.
 const DIES_WITHIN_NS: u64 = 500_000_000;
+
+/// Words of clients for a server that went away. No key depends on them, so the list may grow.
+static LOST_SERVER: LazyLock<Regex> = LazyLock::new(|| {
+    wording::ascii(
+        r"(?i)connect|\beconn|\bepipe|broken ?pipe|socket|\beof|end of stream|empty reply|incomplete ?read|no (?:answer|reply|response|route)|h[au]ng ?up|reset by peer|(?:server|peer|stream|channel|transfer) (?:has |is |was )?(?:closed|down|gone)|unavailable|unreachable|network|transport|link failure|fetch failed|sending request|bad gateway|timed? ?out|deadline",
+    )
+});
 
 /// Returns true if a crash kept a call from getting its answer. `cause` is what the call printed.
 pub(super) fn explains(crash: &Detection, call: &Detection, cause: &str, run: Records<'_>) -> bool {
@@ -20,6 +32,12 @@ pub(super) fn explains(crash: &Detection, call: &Detection, cause: &str, run: Re
     };
     let crash_ns = *crash_ns.start();
 
+    // A check may read files, and a driver may have found wrong data. But a driver with no error of its own has lost its server.
+    let is_driver = Prefix::of(&call.report.what).is_some_and(Prefix::drives);
+    let has_lost_server = LOST_SERVER.is_match(cause) || is_driver && !is_telling(cause);
+    if !has_lost_server {
+        return false;
+    }
     if is_cut_off(node, crash_ns, call_ns, run) {
         return true;
     }

@@ -63,7 +63,7 @@ pub(super) fn join(detections: &mut [Detection], run: Records<'_>) {
             Loss::Possible => {
                 has_lost_write
                     || spans_restart
-                    || losses.bear_on(detection, events)
+                    || losses.bear_on(detection, object.as_deref(), events)
                     || losses.left_hole_in(object.as_deref(), events)
             }
             Loss::Unlikely => has_lost_write || spans_restart,
@@ -108,19 +108,25 @@ impl Losses {
         })
     }
 
-    /// Returns true if a write was lost in the part of the history that an anomaly rests on.
-    fn bear_on(&self, anomaly: &Detection, events: &[u64]) -> bool {
+    /// Returns true if its object lost a write in the part of the history that an anomaly rests on.
+    fn bear_on(&self, anomaly: &Detection, object: Option<&str>, events: &[u64]) -> bool {
         let (Some(first), Some(last), Some(time_ns)) =
             (events.iter().min(), events.iter().max(), &anomaly.time_ns)
         else {
             return false;
         };
+
+        // Transactions and watches span keys, and name none.
+        let is_own = |(_, key): (&u64, &Option<String>)| {
+            let key = key.as_deref().filter(|key| !key.is_empty());
+            key.zip(object).is_none_or(|(key, object)| key == object)
+        };
         if first < last {
-            return self.writes.range(first..last).next().is_some();
+            return self.writes.range(first..last).any(is_own);
         }
 
         // A single operation, such as the read of a sum, contradicts all that came before it.
-        self.writes.range(..last).next().is_some()
+        self.writes.range(..last).any(is_own)
             || self
                 .restarts_ns
                 .iter()

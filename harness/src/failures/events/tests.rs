@@ -89,6 +89,13 @@ fn crash(node: &str, message: &str) -> Detection {
     logged("crash", node, "panic", message)
 }
 
+fn driver(second: u64, output: &str) -> Detection {
+    Detection::call(
+        &violation("parallel_driver_a exited with 1", &[second]),
+        output,
+    )
+}
+
 fn call(second: u64, output: &str) -> Detection {
     Detection::call(&violation("read exited with 1", &[second]), output)
 }
@@ -136,6 +143,24 @@ fn a_lost_write_explains_only_the_anomalies_that_are_tied_to_it() {
 }
 
 #[test]
+fn a_lost_write_explains_no_anomaly_of_another_key() {
+    let on = |key: &str, name, seconds: [u64; 2]| {
+        Detection::anomaly(&Violation {
+            key: Some(key.into()),
+            ..violation(name, &seconds)
+        })
+    };
+
+    for (key, failures) in [("k1", 1), ("k2", 2)] {
+        let detections = [
+            on("k1", "lost write", [20, 30]),
+            on(key, "lost update", [19, 25]),
+        ];
+        assert_eq!(events(&PLAN, &detections).len(), failures);
+    }
+}
+
+#[test]
 fn a_crash_explains_complaints_but_no_other_cause() {
     for (other, failures) in [
         (logged("failed-recovery", "n2", "error", "no quorum"), 1),
@@ -146,7 +171,11 @@ fn a_crash_explains_complaints_but_no_other_cause() {
         (call(20, "connection refused"), 2),
         (call(70, "connection refused"), 2),
         (call(40, "curl: (52) Empty reply from server"), 1),
-        (call(45, "no luck"), 1),
+        (call(45, "no luck"), 2),
+        (call(40, "the accounts do not add up"), 2),
+        (call(45, "the accounts do not add up"), 2),
+        (driver(45, "no luck"), 1),
+        (driver(45, "the accounts do not add up"), 2),
         (call(38, "a row is missing"), 2),
         (call(70, "a row is missing"), 2),
     ] {
@@ -168,7 +197,7 @@ fn a_crash_in_a_cluster_explains_only_the_calls_that_ended_with_it() {
         (41..=41, 2),
         (30..=38, 2),
     ] {
-        let mut call = call(0, "a row is missing");
+        let mut call = call(0, "unexpected EOF");
         call.time_ns = Some(seconds.start() * SECOND..=seconds.end() * SECOND);
 
         assert_eq!(

@@ -1,5 +1,6 @@
 //! Tests of entries against the verdicts of made-up runs: each excuses its failure, and no near miss.
 
+mod excuses;
 mod scopes;
 mod shipped;
 
@@ -91,7 +92,7 @@ impl Run<'_> {
         RunFailure::all_of(
             directory.path(),
             &plan,
-            &serde_json::from_value(file).unwrap(),
+            &mut serde_json::from_value(file).unwrap(),
         )
     }
 

@@ -81,6 +81,7 @@ impl Recorded {
         plan.stimulus.nodes = 3;
         let mut ending = RunEnd {
             not_recovered: Some("n1 did not answer".into()),
+            main_phase_ended_ns: 60 * SECOND,
             silent: vec!["n1".into()],
             ..RunEnd::default()
         };
@@ -99,7 +100,7 @@ impl Recorded {
 
         [crash, Detection::failed_recovery(&[], "", run)].map(|detections| {
             let failure =
-                RunFailure::from_detections(detections, run, &Figures::default()).remove(0);
+                RunFailure::from_detections(detections, run, &History::default()).remove(0);
             let Circumstances {
                 faults,
                 clues,

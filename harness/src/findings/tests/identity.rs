@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::failures::RunFailure;
-use crate::report;
 use crate::store::plan::Stimulus;
 
 /// Does all follow-ups of a night, one after another.
@@ -92,15 +91,10 @@ fn culprits(night: &Night) -> Vec<Vec<String>> {
 
 /// Returns a run with these failures, a second apart.
 fn in_order(failures: &[(Class, &str)]) -> Record {
-    let account = report::example_account();
-
     let at_second = |(second, (class, key)): (u64, &(Class, &str))| {
-        let mut account = account.clone();
-        account.incident.at_ns = Some(second * 1_000_000_000);
-        account.incident.certain_ns = account.incident.at_ns;
-
         let mut failure = RunFailure::example(*class, key);
-        failure.account = Some(Box::new(account));
+        failure.began_ns = Some(second * 1_000_000_000);
+        failure.certain_ns = failure.began_ns;
         failure
     };
     let mut failures = Vec::from_iter((1..).zip(failures).map(at_second));
@@ -191,16 +185,14 @@ fn a_symptom_is_listed_on_a_graver_card_until_it_appears_alone() {
     };
     assert_eq!(agenda.experiments(&nothing, 3).len(), 1);
 
-    // The entry of the loss excuses the anomaly, but not the crash.
+    // Order in time excuses nothing.
     let known = pasted([offered(&night, 0)]);
-    assert_eq!(titles(&night, &known), [torn.1, loss.1]);
+    assert_eq!(titles(&night, &known), [stale.1, torn.1, loss.1]);
     assert_eq!(
         Summary::of(&night, &known).verdict(Tolerance::Half),
-        RunVerdict::NodeFailed
+        RunVerdict::Invalid
     );
-    assert!(known.excuses(&in_order(&[loss, stale]).failures));
-    assert!(!known.excuses(&in_order(&[stale, loss]).failures));
-    assert!(!known.excuses(&in_order(&[loss, (Class::Anomaly, "garbage-read")]).failures));
+    assert!(!known.excuses(&in_order(&[loss, stale]).failures));
 
     night.add(in_order(&[stale, loss]));
     night.add(in_order(&[loss, stale]));

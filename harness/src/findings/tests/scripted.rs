@@ -12,6 +12,7 @@ use crate::report::fixture;
 use crate::store::build::Build;
 use crate::store::plan::{FaultSpec, Plan, ScheduledFault, Stimulus};
 use crate::store::record::{Freedom, Purpose, Record, Reproducer};
+use crate::util::exit::RunVerdict;
 
 /// Name of the scripted system.
 pub const SYSTEM: &str = "db";
@@ -28,6 +29,7 @@ static BASE: LazyLock<Plan> = LazyLock::new(|| {
 pub fn valid() -> Record {
     Record {
         system: SYSTEM.into(),
+        reported: RunVerdict::Valid,
         figures: Some(Default::default()),
         ended_utc: Some("2026-01-01T00:00:00Z".into()),
         ..Record::default()

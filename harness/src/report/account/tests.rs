@@ -9,14 +9,13 @@ use checker::{
 };
 use serde_json::{Value, json};
 
-use super::*;
-use crate::failures::{Class, RunFailure};
-use crate::report::{fixture, render};
-use crate::store::account::{self, Blame, Held, Kind, NodeSetup, Outcome, Role};
+use crate::accounts;
+use crate::os::host_info;
+use crate::report::account::words;
+use crate::report::{Run, fixture, render};
+use crate::store::account::{Account, Blame, Held, Kind, NodeSetup, Outcome, Role};
 use crate::store::injection::Injection;
 use crate::store::observation::Observation;
-use crate::store::verdict::VerdictFile;
-use crate::store::{self, Lines};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -74,7 +73,7 @@ fn run_of(steps: &[Step], paused_at: u64) -> Run {
     run.injections = vec![pause];
     run.setups = vec![setup];
     run.environment = vec![(host_info::BUILD.into(), "db git:31415ad".into())];
-    run.with_names()
+    fixture::judged(run)
 }
 
 /// Returns a run whose key is written each second, and is gone at 21 s. Each other second a write times out.
@@ -95,7 +94,7 @@ pub(in crate::report) fn vanished_key(paused_at: u64) -> Run {
 }
 
 pub(in crate::report) fn account_of(run: &Run) -> Account {
-    of(run, &incidents::all(run)[0])
+    accounts::of(run, &run.incidents[0])
 }
 
 #[test]
@@ -129,23 +128,11 @@ fn a_fault_has_its_real_times_and_none_counts_that_began_later() {
 #[test]
 fn a_failure_does_not_count_a_later_fault_among_its_circumstances() {
     for (paused_at, has_pause) in [(15, true), (22, false)] {
-        let (directory, run) = (tempfile::tempdir().unwrap(), vanished_key(paused_at));
-        let mut failure = RunFailure::example(Class::Anomaly, "stale read");
-        failure.circumstances.faults.insert("pause".into());
-
-        let stored = OfFailure {
-            symptom: failure.symptom.clone(),
-            account: account_of(&run),
-        };
-        account::write(directory.path(), &[stored]).unwrap();
-        Lines::create(directory.path().join(store::INJECTIONS))
-            .unwrap()
-            .append(&run.injections[0]);
-
-        let file = json!({"format": 1, "valid": "no", "exit_code": 1, "verdicts": [], "failures": [failure]});
-        let file: VerdictFile = serde_json::from_value(file).unwrap();
-        let read = RunFailure::all_of(directory.path(), &run.plan, &file);
-        assert_eq!(read[0].circumstances.faults.contains("pause"), has_pause);
+        let failures = vanished_key(paused_at).failures;
+        assert_eq!(
+            failures[0].circumstances.faults.contains("pause"),
+            has_pause
+        );
     }
 }
 
@@ -199,7 +186,7 @@ fn a_lost_message_was_acknowledged_at_its_publish_and_not_at_its_delivery() {
         operations: Vec::from_iter((0..3).map(|number| Involved::new(&run.history, number, true))),
     }];
 
-    let incident = account_of(&run).incident;
+    let incident = account_of(&fixture::judged(run)).incident;
     let clause = words::clause(&incident);
     assert!(
         clause.contains("n1 had acknowledged the write at 1.010 s"),
@@ -216,7 +203,7 @@ fn a_read_that_last_showed_a_lost_element_is_no_acknowledgement() {
     violation.operations[0].f = "read".into();
     violation.operations.retain(|operation| operation.essential);
 
-    let clause = words::clause(&account_of(&run).incident);
+    let clause = words::clause(&account_of(&fixture::judged(run)).incident);
     assert!(
         clause.contains("n1 had still shown the write at 1.010 s"),
         "{clause}"
@@ -228,7 +215,7 @@ fn a_page_speaks_of_no_leader_and_no_term_that_the_database_lacks() {
     let mut run = vanished_key(15);
     run.verdicts[0].checker = "mix".into();
 
-    let page = render(&run);
+    let page = render(&fixture::judged(run));
     let (_, body) = page.split_once("<main>").unwrap();
     let (body, _) = body.split_once("</main>").unwrap();
     for word in ["leader", " term", "fails the check"] {
@@ -242,26 +229,17 @@ fn each_crash_of_a_node_gets_the_account_of_its_own_line() {
         let line = json!({"log": "nodes/n1.log", "offset": 0, "number": 1, "text": text, "message": text, "sign": "panic"});
         json!({"kind": "crash", "node": "n1", "time_ns": second * SECOND, "exit": "exited with 2", "line": line})
     };
-    let failure = |text: &str| {
-        let report = json!({"check": "nodes", "what": text, "lines": [text]});
-        let symptom = json!({"class": "crash", "key": text});
-        serde_json::from_value(
-            json!({"symptom": symptom, "circumstances": {}, "reports": [report]}),
-        )
-        .unwrap()
-    };
 
     let mut run = vanished_key(15);
-    run.failures = vec![failure("torn page"), failure("no quorum")];
     run.verdicts = vec![Verdict {
         checker: "nodes".into(),
         valid: Valid::No,
         summary: String::new(),
         violations: Vec::new(),
-        details: json!({"causes": [crash(3, "no quorum"), crash(16, "torn page")]}),
+        details: json!({"causes": [crash(3, "torn page"), crash(16, "no quorum")]}),
     }];
 
-    let accounts = of_failures(&run);
+    let accounts = accounts::of_failures(&fixture::judged(run));
     let facts = accounts.iter().map(|stored| {
         let Account {
             incident, faults, ..

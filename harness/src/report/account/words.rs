@@ -8,6 +8,7 @@ use crate::report::units::{count, counted, duration, moment};
 use crate::store::account::{
     Account, Blame, Fault, Held, Incident, Kind, Leader, Operation, Outcome, PowerLoss, Role,
 };
+use crate::store::verdict::LOST_WRITE;
 
 /// Most changes of a power loss that a sentence names.
 const NAMED: usize = 3;
@@ -34,7 +35,7 @@ pub fn name(incident: &Incident) -> String {
     let node = incident.node.as_deref();
 
     match (&incident.kind, node) {
-        (Kind::Gone { .. }, _) => "acknowledged write lost".into(),
+        (Kind::Gone { .. }, _) => LOST_WRITE.into(),
         (
             Kind::Undone(name) | Kind::Anomaly(name) | Kind::Invariant(name) | Kind::OwnTest(name),
             _,

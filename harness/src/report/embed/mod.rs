@@ -17,6 +17,7 @@ use checker::Violation;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::accounts::focus;
 use crate::metrics::leaders::Role;
 use crate::metrics::operations::Answer;
 use crate::metrics::rollbacks;
@@ -25,7 +26,7 @@ use crate::report::embed::columns::Column;
 use crate::report::embed::operations::{Op, Operations};
 use crate::report::html::Html;
 use crate::report::palette::Colour;
-use crate::report::{fault_styles, focus, units};
+use crate::report::{fault_styles, units};
 use crate::store::upgrade;
 use crate::util::secrets;
 

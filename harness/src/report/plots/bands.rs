@@ -37,7 +37,7 @@ pub fn definitions(data: &Data<'_>) -> Html {
         band(&mut out, "stall", Colour::STALL, from_ns, to_ns);
     }
     out.push_str("</g>\n<g id=\"moment\">");
-    if let Some(moment_ns) = data.first().and_then(|first| first.incident.at_ns) {
+    if let Some(moment_ns) = data.first().and_then(|first| first.at_ns) {
         let _ = write!(
             out,
             "<line class=\"moment\" x1=\"{at:.5}\" x2=\"{at:.5}\" y1=\"0\" y2=\"1\"/>",

@@ -87,8 +87,8 @@ fn outages(data: &Data<'_>) -> Vec<Row> {
 /// Returns the row with the moment of the headline. `None` if it has none.
 fn anomaly(data: &Data<'_>) -> Option<Row> {
     let first = data.first()?;
-    let moment_ns = first.incident.at_ns?;
-    let name = units::shortened(&words::name(&first.incident), 40);
+    let moment_ns = first.at_ns?;
+    let name = units::shortened(&words::name(first), 40);
     Some(Row {
         label: first.violation.map_or("failure", |_| "anomaly").into(),
         bars: vec![Bar {

@@ -1,16 +1,16 @@
 //! Section about violations. Each violation has an explanation, a drawing, and a table of the
 //! operations involved.
 
-use checker::isolation::drawing::Drawn;
-use checker::{Valid, Verdict, Violation};
-use serde::Deserialize as _;
+use checker::{AnomalyKind, Valid, Verdict, Violation};
 
-use crate::report::account::incidents::Found;
-use crate::report::account::{self, html, words};
+use crate::accounts;
+use crate::report::account::{html, words};
 use crate::report::data::Data;
 use crate::report::html::{Html, Table, text};
 use crate::report::sections::{self, crashes, lost};
 use crate::report::{operation, units};
+use crate::store::account::Incident;
+use crate::store::details;
 use crate::store::verdict::LOST_WRITE;
 
 /// Maximum number of violations that are shown in full.
@@ -21,17 +21,22 @@ const ROWS: usize = 40;
 /// Returns the section: the violations, the nodes that are down, and the result of every check.
 pub fn anomaly(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
     let mut out = String::new();
-    let mut violations: Vec<(&Found<'_>, &Violation)> = (data.incidents.iter())
-        .filter_map(|found| Some((found, found.violation?)))
+    let mut violations: Vec<(&Incident, &Violation)> = (data.incidents.iter())
+        .filter_map(|incident| Some((incident, data.run.violation_of(incident)?)))
         .collect();
     // One lost write stands for all, which have a table. So the other checks keep their room.
     let is_lost = |violation: &Violation| violation.anomaly == LOST_WRITE;
     violations.dedup_by(|(_, one), (_, other)| is_lost(one) && is_lost(other));
-    for (found, violation) in violations.iter().take(SHOWN) {
-        out.push_str(&one(data, found, violation, left_out));
+    for (incident, violation) in violations.iter().take(SHOWN) {
+        out.push_str(&one(data, incident, violation, left_out));
     }
     if violations.len() > SHOWN {
-        let rest = (violations.len() - SHOWN) as u64;
+        let all = data
+            .run
+            .verdicts
+            .iter()
+            .flat_map(|verdict| &verdict.violations);
+        let rest = all.skip(SHOWN).count();
         left_out.push(format!(
             "{} beyond the first {SHOWN}: verdict.json has them all.",
             units::counted(rest, "violation")
@@ -94,11 +99,13 @@ fn checks(caption: &str, verdicts: &[&Verdict]) -> String {
 
 fn one(
     data: &Data<'_>,
-    found: &Found<'_>,
+    incident: &Incident,
     violation: &Violation,
     left_out: &mut Vec<String>,
 ) -> String {
-    let (verdict, incident) = (found.verdict, &found.incident);
+    let Some(verdict) = data.run.verdict_of(incident) else {
+        return String::new();
+    };
     let mut title = violation.anomaly.clone();
     if let Some(key) = &violation.key {
         title.push_str(&format!(" on key {key}"));
@@ -112,15 +119,18 @@ fn one(
         gloss(verdict, violation),
     );
     // The drawing of the first violation is already directly below the verdict.
-    if !data.first().is_some_and(|first| std::ptr::eq(first, found)) {
+    if !data
+        .first()
+        .is_some_and(|first| std::ptr::eq(first, incident))
+    {
         out.push_str(&html::picture(
             incident,
-            &account::operations::around(data.run, found),
+            &accounts::operations::around(data.run, incident),
         ));
     }
     out.push_str(&cycle(verdict, violation));
     out.push_str(&operations(data, violation, left_out));
-    out.push_str(&crashes::power_losses(data, found));
+    out.push_str(&crashes::power_losses(data, incident));
     out.push_str("</article>\n");
     out
 }
@@ -128,7 +138,10 @@ fn one(
 /// Returns a short definition of the property that the checker tests. Empty for checkers without a
 /// definition here.
 fn gloss(verdict: &Verdict, violation: &Violation) -> &'static str {
-    let stale = violation.anomaly.starts_with("stale");
+    let stale = matches!(
+        violation.kind(),
+        Some(AnomalyKind::StaleRead | AnomalyKind::StaleFinalRead | AnomalyKind::StaleTransaction)
+    );
     match verdict.checker.as_str() {
         "linearizable" if stale => {
             " Linearizable: every operation takes effect at one moment between its call and its answer, so nobody reads what had been overwritten before."
@@ -142,7 +155,7 @@ fn gloss(verdict: &Verdict, violation: &Violation) -> &'static str {
 
 /// Returns a drawing of the cycle of transactions that a violation consists of. Empty for all others.
 fn cycle(verdict: &Verdict, violation: &Violation) -> String {
-    let drawn = Vec::<Drawn>::deserialize(&verdict.details["cycles"]).unwrap_or_default();
+    let drawn = details::cycles(verdict);
     let Some(drawn) = drawn.iter().find(|one| one.anomaly == violation.anomaly) else {
         return String::new();
     };

@@ -1,27 +1,27 @@
 //! Nodes that crashed or did not come back, each with the line of its log that says why and the files that power losses
 //! changed.
 
-use crate::report::account::incidents::Found;
-use crate::report::account::{html, losses, words};
+use crate::accounts::losses;
+use crate::report::account::{html, words};
 use crate::report::data::Data;
 use crate::report::html::text;
 use crate::report::units;
-use crate::store::account::Kind;
+use crate::store::account::{Incident, Kind};
 
 /// Returns an article for each node that is down, or for a cluster that did not recover.
 pub fn articles(data: &Data<'_>) -> String {
-    let is_down = |found: &&Found<'_>| {
+    let is_down = |incident: &&Incident| {
         matches!(
-            found.incident.kind,
+            incident.kind,
             Kind::Crash | Kind::FailedStart | Kind::NoRecovery
         )
     };
-    let article = |found: &Found<'_>| {
+    let article = |incident: &Incident| {
         format!(
             "<article class=\"violation down\">\n<h3>{}</h3>\n{}{}</article>\n",
-            text(words::headline(&found.incident)),
-            html::explanation(&found.incident),
-            power_losses(data, found)
+            text(words::headline(incident)),
+            html::explanation(incident),
+            power_losses(data, incident)
         )
     };
 
@@ -29,9 +29,9 @@ pub fn articles(data: &Data<'_>) -> String {
 }
 
 /// Returns the files of each power loss that may explain an incident. Only the likeliest is unfolded.
-pub fn power_losses(data: &Data<'_>, found: &Found<'_>) -> String {
+pub fn power_losses(data: &Data<'_>, incident: &Incident) -> String {
     let mut out = String::new();
-    for loss in losses::suspects(data.run, found) {
+    for loss in losses::suspects(data.run, incident) {
         out += &format!(
             "<details class=\"losses\"{}><summary>Files of the power loss of {} at {}</summary>\n{}</details>\n",
             if out.is_empty() { " open" } else { "" },

@@ -7,11 +7,11 @@ use checker::Valid;
 
 use crate::checks::catalogue;
 use crate::metrics::outages::Outage;
-use crate::report::account::incidents::Found;
 use crate::report::account::{html, words};
 use crate::report::data::Data;
 use crate::report::html::{Html, text};
 use crate::report::units;
+use crate::store::account::Incident;
 
 /// Maximum number of keys that are named.
 const NAMED: usize = 10;
@@ -22,7 +22,7 @@ pub fn answers(data: &Data<'_>) -> Html {
 
     let moment_ns = data
         .first()
-        .and_then(|first| first.violation.and(first.incident.at_ns));
+        .and_then(|first| first.violation.and(first.at_ns));
     let without_service = text(without_service(data, moment_ns));
     if data.run.plan.has_clients() {
         answers.push(("Clients without service", without_service));
@@ -48,27 +48,25 @@ fn others(data: &Data<'_>) -> Vec<String> {
     let broken = data.run.verdicts.iter().filter(|v| v.valid == Valid::No);
     let mut others = Vec::new();
     for verdict in broken {
-        let is_own = |found: &&Found<'_>| found.is_of(verdict);
+        let is_own = |incident: &&Incident| incident.is_of(verdict);
         let is_first = first.filter(is_own).is_some();
         let own = data.incidents.iter().filter(is_own);
-        let rest: Vec<&Found<'_>> = own.skip(is_first.into()).collect();
+        let rest: Vec<&Incident> = own.skip(is_first.into()).collect();
         if verdict.violations.is_empty() && (is_first || !rest.is_empty()) {
-            others.extend(rest.iter().map(|down| words::headline(&down.incident)));
+            others.extend(rest.iter().map(|down| words::headline(down)));
         } else if is_first && !rest.is_empty() {
-            let keys = rest
-                .iter()
-                .filter_map(|found| found.incident.key.as_deref());
+            let keys = rest.iter().filter_map(|incident| incident.key.as_deref());
             let keys = Vec::from_iter(BTreeSet::from_iter(keys).into_iter().take(NAMED));
             let on = match keys.as_slice() {
                 [] => String::new(),
                 keys => format!(" (keys {})", keys.join(", ")),
             };
-            let more = units::counted(rest.len() as u64, "more violation");
+            let more = units::counted(verdict.violations.len() - 1, "more violation");
             others.push(format!("{more} of checker {}{on}", verdict.checker));
         } else if verdict.checker == catalogue::WHITE_BOX.name && !rest.is_empty() {
             let judgement = data.run.judgement.as_ref();
             let broken = judgement.map_or(0, |judgement| judgement.violated.values().sum());
-            let first = words::name(&rest[0].incident);
+            let first = words::name(rest[0]);
             let (name, demand) = first.split_once(": ").unwrap_or((&first, "?"));
             others.push(format!(
                 "inside the nodes an invariant was broken {}, first {name}, which demands that {demand}",

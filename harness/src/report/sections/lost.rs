@@ -4,6 +4,7 @@ use crate::checks::catalogue;
 use crate::report::data::Data;
 use crate::report::html::{Html, Table};
 use crate::report::units;
+use crate::store::details::Kept;
 use crate::store::verdict::LostWrite;
 
 /// Maximum number of lost writes in a table.
@@ -19,8 +20,7 @@ pub fn lost(data: &Data<'_>, left_out: &mut Vec<String>) -> String {
     else {
         return String::new();
     };
-    let lost = verdict.details.get("lost").cloned().unwrap_or_default();
-    let mut lost: Vec<LostWrite> = serde_json::from_value(lost).unwrap_or_default();
+    let mut lost = Kept::of(verdict).lost;
     lost.sort_by_key(|lost| lost.beyond.is_none());
     if lost.is_empty() {
         return String::new();

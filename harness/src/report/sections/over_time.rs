@@ -18,10 +18,7 @@ pub fn over_time(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
     if data.stalls().next().is_some() {
         intro.push_str("; stretches in which the harness itself was not scheduled are grey");
     }
-    if data
-        .first()
-        .is_some_and(|first| first.incident.at_ns.is_some())
-    {
+    if data.first().is_some_and(|first| first.at_ns.is_some()) {
         intro.push_str("; the red line is the moment of the headline");
     }
     intro.push_str(". A click shows the log lines of that moment.</p>\n");

@@ -183,7 +183,7 @@ pub fn planted(plan: &Plan, valid: Valid) -> String {
 /// Returns the verdict in one sentence, without its first word.
 fn sentence(data: &Data<'_>) -> String {
     if let Some(first) = data.first() {
-        return words::headline(&first.incident);
+        return words::headline(first);
     }
     let summary = data.worst().map_or_else(
         || "nothing was checked, because no check ran.".to_string(),

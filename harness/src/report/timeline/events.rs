@@ -1,11 +1,11 @@
 //! Rows of the timeline that come from the harness: faults, processes, leaders and incidents.
 
+use crate::accounts::losses;
 use crate::metrics::leaders::Role;
-use crate::report::account::incidents::Found;
-use crate::report::account::{losses, words};
+use crate::report::account::words;
 use crate::report::data::Data;
 use crate::report::{operation, units};
-use crate::store::account;
+use crate::store::account::{self, Incident};
 use crate::store::observation::Observation;
 
 /// Most incidents that have rows.
@@ -101,7 +101,7 @@ pub fn all(data: &Data<'_>) -> Vec<Event> {
         all.push(event(reign.from_ns, Kind::Leader, node, &words));
     }
     for (number, incident) in data.incidents.iter().enumerate().take(INCIDENTS) {
-        all.extend(of_incident(incident).into_iter().map(|event| Event {
+        all.extend(of_incident(data, incident).into_iter().map(|event| Event {
             incident: Some(number),
             ..event
         }));
@@ -130,13 +130,12 @@ fn process(observation: &Observation) -> Option<Event> {
     Some(event(*time_ns, kind, std::slice::from_ref(node), &words))
 }
 
-fn of_incident(found: &Found<'_>) -> Vec<Event> {
-    let incident = &found.incident;
+fn of_incident(data: &Data<'_>, incident: &Incident) -> Vec<Event> {
     let itself = |words: &str| {
-        let nodes = found.node.as_slice();
+        let nodes = incident.node_id.as_slice();
         (incident.at_ns).map(|at_ns| event(at_ns, Kind::Incident, nodes, words))
     };
-    let violation = match (found.violation, &incident.kind) {
+    let violation = match (data.run.violation_of(incident), &incident.kind) {
         (Some(violation), _) => violation,
         // The end of the process has a row already.
         (None, account::Kind::Crash) => return Vec::new(),

@@ -5,29 +5,25 @@
 //! The timeline holds up to 4 MB or 100,000 lines, of 2,000 bytes each at most. From longer logs it keeps the lines
 //! around failures and faults.
 
-mod decisive;
 mod digest;
 mod events;
-mod excerpt;
-mod line;
 #[cfg(test)]
 mod tests;
 
 use serde_json::json;
 
+use crate::accounts::lines::excerpt::{self, Excerpt, Wanted};
+use crate::accounts::lines::focus::Focus;
+use crate::accounts::lines::line::{self, Tone};
+use crate::accounts::lines::source;
 use crate::report::data::Data;
 use crate::report::embed::columns;
 use crate::report::html::{Html, code, text};
 use crate::report::units;
 use crate::store::logs::Log;
-use crate::store::node_names::NodeNames;
 use crate::util::secrets;
-use digest::{Focus, Row};
+use digest::Row;
 use events::Event;
-use excerpt::{Excerpt, Wanted};
-use line::Tone;
-
-pub use decisive::decisive_lines;
 
 /// Bytes of all logs together that the page holds, before compression.
 const BYTES: u64 = 4_000_000;
@@ -68,7 +64,7 @@ pub fn section(data: &Data<'_>, room: usize, left_out: &mut Vec<String>) -> Html
 fn wanted(data: &Data<'_>, focus: Option<&Focus>, events: &[Event]) -> Wanted {
     let incidents = || data.incidents.iter().take(INCIDENTS);
     let mut failures: Vec<u64> = incidents()
-        .flat_map(|found| [found.incident.at_ns, found.incident.began_ns()])
+        .flat_map(|incident| [incident.at_ns, incident.began_ns()])
         .flatten()
         .collect();
     failures.dedup();
@@ -78,7 +74,7 @@ fn wanted(data: &Data<'_>, focus: Option<&Focus>, events: &[Event]) -> Wanted {
     let lines = data
         .incidents
         .iter()
-        .filter_map(|found| found.incident.line.as_ref());
+        .filter_map(|incident| incident.line.as_ref());
     Wanted {
         failures,
         events,
@@ -170,12 +166,6 @@ fn markup(
         text(began),
         packed(data, focus, events, logs)
     )
-}
-
-/// Names the writer of a log: its node, and perhaps a program.
-fn source(names: &NodeNames, log: &Log) -> String {
-    let owner = log.source.owner();
-    log.source.to_string().replacen(owner, names.of(owner), 1)
 }
 
 fn row(data: &Data<'_>, row: &Row<'_>) -> String {

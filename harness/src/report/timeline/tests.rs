@@ -104,6 +104,7 @@ fn a_lost_write_comes_before_other_violations_with_time_node_and_fault() {
     update.anomaly = "lost update".into();
     lost.violations.insert(0, update);
     run.verdicts.push(lost);
+    let run = fixture::judged(run);
     let headline = format!("lost element at {} on n", units::moment(moment_ns(&run)));
     let lines = printed(&run);
     assert!(lines[3].contains(&headline), "{lines:#?}");
@@ -143,7 +144,7 @@ fn failed(folder: &Path, checker: &str, kind: &str, summary: &str) -> Run {
         violations: Vec::new(),
         details: json!({"silent": ["n2"], "causes": [{"kind": kind, "node": "n2", "time_ns": 21_100 * MS, "line": line}]}),
     }];
-    run
+    fixture::judged(run)
 }
 
 #[test]

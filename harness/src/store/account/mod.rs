@@ -1,6 +1,6 @@
 //! The account of a failure: all that any output says about it (`accounts.json`).
 //!
-//! `report::account` builds it from the files of a run. A failure takes it along into the journal, so every list here has a
+//! The module `accounts` builds it from the files of a run. A failure takes it along into the journal, so every list here has a
 //! limit. Times are nanoseconds since the run began, and nodes have the names that readers see.
 
 mod requests;
@@ -8,6 +8,7 @@ mod setup;
 
 use std::path::Path;
 
+use checker::Verdict;
 use sandbox::disk::LostChange;
 use serde::{Deserialize, Serialize};
 
@@ -63,8 +64,8 @@ pub struct Account {
     pub setup: Setup,
 }
 
-/// One thing that went wrong, with as much as its headline needs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// One thing that went wrong, with as much as its headline needs. `verdict.json` has it too.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incident {
     /// Its kind.
     pub kind: Kind,
@@ -72,6 +73,15 @@ pub struct Incident {
     pub key: Option<String>,
     /// Node on which it showed.
     pub node: Option<String>,
+    /// The same as the records of the run call it: `n2`.
+    pub node_id: Option<String>,
+    /// Node that last had a lost write, named in that way.
+    pub holder_id: Option<String>,
+    /// Name of the check that found it.
+    #[serde(default)]
+    pub check: String,
+    /// Position of its violation in the result of that check.
+    pub violation: Option<usize>,
     /// The moment to look at: the wrong reply, the crash, the last answer of a silent node, or the acknowledgement of a
     /// write that is gone at the end.
     pub at_ns: Option<u64>,
@@ -84,18 +94,18 @@ pub struct Incident {
     pub wrong: Option<Operation>,
     /// The latest operation that shows what the wrong one has missed.
     pub missed: Option<Operation>,
-    /// The words of the check. `None` if `wrong` and `missed` say it all.
+    /// The words of the check. `None` if `wrong` and `missed` say it all, and in `verdict.json` if the summary does.
     pub explanation: Option<String>,
     /// What further checks have added to that.
     pub notes: Vec<String>,
     /// Line of a log that says why.
     pub line: Option<LogLine>,
-    /// The fault that is closest to it.
+    /// The fault that is closest to it. Only an account knows that.
     pub blame: Blame,
 }
 
 /// Kind of an incident.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
     /// Acknowledged writes are missing at the end.
@@ -122,11 +132,12 @@ pub enum Kind {
     /// A node, or the cluster, did not come back after the last heal.
     NoRecovery,
     /// Only the explanation describes it, as for an outage.
+    #[default]
     Other,
 }
 
 /// The relation of an incident to the faults.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Blame {
     /// The run had none.
@@ -134,6 +145,7 @@ pub enum Blame {
     /// All began later.
     BeforeAnyFault,
     /// Nothing tells when the incident happened.
+    #[default]
     Unknown,
     /// This one is the likeliest.
     Fault {
@@ -283,6 +295,11 @@ pub enum Held {
 }
 
 impl Incident {
+    /// Returns true if this is the result of the check that found it.
+    pub fn is_of(&self, verdict: &Verdict) -> bool {
+        self.check == verdict.checker
+    }
+
     /// Returns the operation that last showed a write which was then lost. `None` for other incidents.
     pub fn lost_write(&self) -> Option<&Operation> {
         let is_loss = matches!(self.kind, Kind::Gone { .. } | Kind::Undone(_));

@@ -20,7 +20,13 @@ pub struct RunFailure {
     pub circumstances: Circumstances,
     /// What the checks said. The first report is a direct one.
     pub(crate) reports: Vec<Report>,
-    /// What its run shows about it. [`RunFailure::all_of`] adds it. Runs and journals of earlier releases have none.
+    /// Its first sign, in nanoseconds since the run began. For a lost write, that is the last reply that showed it.
+    pub began_ns: Option<u64>,
+    /// The moment at which it was certain. Its circumstances end there. `None` if only the whole run shows it.
+    pub certain_ns: Option<u64>,
+    /// Position of the incident in `verdict.json` that shows it best.
+    pub incident: Option<usize>,
+    /// What its run shows about it. No verdict rests on that. Runs and journals of earlier releases have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub account: Option<Box<Account>>,
 }
@@ -98,6 +104,9 @@ pub struct Circumstances {
     /// The same of the other nodes, for a crash or a hang. No entry sees them, but an experiment may show that one matters.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub damaged_elsewhere: Vec<String>,
+    /// For single lost writes, the files that were damaged between the write and its loss, if these differ from `damaged_files`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub damaged_since_writes: BTreeSet<Vec<String>>,
 }
 
 /// Circumstances without which a failure does not occur.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::store::verdict::LOST_WRITE;
 use crate::util::exit::RunVerdict;
 use crate::util::word::word_enum;
 
@@ -69,7 +70,7 @@ impl Class {
     /// Returns the key of a class whose failures mostly share one.
     pub(crate) fn only_key(self) -> Option<&'static str> {
         match self {
-            Class::LostWrite => Some("acknowledged write lost"),
+            Class::LostWrite => Some(LOST_WRITE),
             Class::Outage => Some("connected nodes served nobody"),
             _ => None,
         }

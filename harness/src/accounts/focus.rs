@@ -1,9 +1,9 @@
 //! Periods that explain the violations of a run. The page contains as much data about them as
 //! possible.
 
-use checker::{History, Involved, Valid, Verdict, Violation};
+use checker::{History, Valid, Verdict, Violation};
 
-use crate::store::verdict::LOST_WRITE;
+use crate::failures::operations::moment_ns;
 
 /// Time to show before the first and after the last operation of a violation, in nanoseconds.
 const AROUND_NS: u64 = 250_000_000;
@@ -29,29 +29,6 @@ pub fn reported(verdicts: &[Verdict]) -> Vec<&Violation> {
         .collect();
     all.sort_by_key(|violation| violation.last_event().unwrap_or(u64::MAX));
     all
-}
-
-/// Returns the time at which the contradiction was complete: the end of the shortest wrong prefix of
-/// the history, or else that of the last operation in the contradiction. From then on, clients could
-/// see the violation. `None` if clients could not see it.
-///
-/// For a lost write it returns the last time at which the database had it. The cause is near that, and not near the final
-/// read that proves the loss.
-pub fn moment_ns(history: &History, violation: &Violation) -> Option<u64> {
-    if let Some(last) = last_with_write(violation) {
-        return last.end_ns;
-    }
-    let at = usize::try_from(violation.last_event()?).ok()?;
-    let columns = history.columns();
-    (at < columns.len()).then(|| columns.time_ns(at))
-}
-
-/// Returns the read that last showed a lost write, or else that write. `None` for other violations.
-pub(super) fn last_with_write(violation: &Violation) -> Option<&Involved> {
-    let operations = &violation.operations;
-    let before_final_read = operations.get(operations.len().saturating_sub(2));
-
-    before_final_read.filter(|_| violation.anomaly == LOST_WRITE)
 }
 
 /// Returns the start of the first essential operation of a violation, or `moment_ns` if that is

@@ -1,17 +1,21 @@
 //! Chooses the few lines of the logs that go into the account of an incident.
 
+pub mod excerpt;
+pub mod focus;
+pub mod line;
+
 use std::collections::BTreeSet;
 
-use crate::report::account::incidents::Found;
-use crate::report::timeline::digest::{Focus, striking};
-use crate::report::timeline::excerpt::{Excerpt, Wanted};
-use crate::report::timeline::line::Tone;
-use crate::report::timeline::source;
-use crate::report::{Run, units};
-use crate::store::account::{Kind, Line};
-use crate::store::cause::{self, LogLine};
+use crate::accounts::Run;
+use crate::accounts::lines::excerpt::{Excerpt, Wanted};
+use crate::accounts::lines::focus::{Focus, striking};
+use crate::accounts::lines::line::Tone;
+use crate::store::account::{Incident, Kind, Line};
+use crate::store::cause::LogLine;
 use crate::store::logs::{Log, Source};
+use crate::store::node_names::NodeNames;
 use crate::store::observation::Observation;
+use crate::util::excerpt::shortened;
 
 /// Bytes of each log that the search reads, around the moments of the incident.
 const BYTES: u64 = 400_000;
@@ -29,20 +33,15 @@ const AFTER_RESTART: usize = 4;
 const ALARMING: (usize, usize) = (3, 1);
 
 /// Returns the line that says why with its neighbours, and alarming lines that were new at that time.
-pub fn decisive_lines(run: &Run, found: &Found<'_>) -> Vec<Line> {
-    let incident = &found.incident;
-    let focus = Focus::on(run, found);
+pub fn decisive_lines(run: &Run, incident: &Incident) -> Vec<Line> {
+    let focus = Focus::on(run, incident);
 
     // Each node that keeps a cluster from recovering has a line of its own.
     let mut causes = Vec::from_iter(incident.line.clone());
     if incident.kind == Kind::NoRecovery {
-        causes.extend(
-            cause::of(found.verdict)
-                .into_iter()
-                .filter_map(|cause| cause.line),
-        );
+        causes.extend(run.recovery_lines.iter().cloned());
     }
-    let restart = last_restart(run, found);
+    let restart = last_restart(run, incident);
     let fault_ns = incident.fault().map(|fault| fault.from_ns);
     let wanted = Wanted {
         failures: [incident.began_ns(), incident.certain_ns]
@@ -62,7 +61,7 @@ pub fn decisive_lines(run: &Run, found: &Found<'_>) -> Vec<Line> {
 
     // The logs that matter most come first, so that the limit cuts the others.
     let is_concerned = |log: &Log| {
-        [&found.node, &found.holder]
+        [&incident.node_id, &incident.holder_id]
             .into_iter()
             .flatten()
             .any(|node| node == log.source.owner())
@@ -121,7 +120,7 @@ pub fn decisive_lines(run: &Run, found: &Found<'_>) -> Vec<Line> {
                 .map(|(at_ns, text)| Line {
                     at_ns: has_times.then_some(*at_ns),
                     source: source(&run.names(), log),
-                    text: units::shortened(text, LONGEST),
+                    text: shortened(text, LONGEST),
                 }),
         );
     }
@@ -132,8 +131,7 @@ pub fn decisive_lines(run: &Run, found: &Found<'_>) -> Vec<Line> {
 }
 
 /// Returns the time and the node of the last restart between an operation and the reply that contradicts it.
-fn last_restart<'a>(run: &'a Run, found: &Found<'_>) -> Option<(u64, &'a str)> {
-    let incident = &found.incident;
+fn last_restart<'a>(run: &'a Run, incident: &Incident) -> Option<(u64, &'a str)> {
     let between = incident.missed.as_ref()?.start_ns..incident.certain_ns.unwrap_or(u64::MAX);
 
     let changes = run
@@ -141,8 +139,8 @@ fn last_restart<'a>(run: &'a Run, found: &Found<'_>) -> Option<(u64, &'a str)> {
         .iter()
         .filter_map(Observation::start_or_end);
     let mut restarts = changes.filter(|(at_ns, _, is_up)| *is_up && between.contains(at_ns));
-    let (at_ns, node, _) =
-        restarts.rfind(|(_, node, _)| found.node.as_deref().is_none_or(|own| own == *node))?;
+    let (at_ns, node, _) = restarts
+        .rfind(|(_, node, _)| incident.node_id.as_deref().is_none_or(|own| own == *node))?;
     Some((at_ns, node))
 }
 
@@ -161,4 +159,10 @@ fn of_causes(excerpt: &Excerpt, log: &Log, causes: &[LogLine]) -> BTreeSet<usize
         }
     }
     chosen
+}
+
+/// Names the writer of a log: its node, and perhaps a program.
+pub fn source(names: &NodeNames, log: &Log) -> String {
+    let owner = log.source.owner();
+    log.source.to_string().replacen(owner, names.of(owner), 1)
 }

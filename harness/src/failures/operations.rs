@@ -1,26 +1,20 @@
-//! Chooses the operations of an account: those that contradict each other, and the last ones on their key.
-
-use std::collections::BTreeMap;
+//! Finds and describes the operations that show a violation: the wrong reply, and what that has missed.
 
 use checker::{AnomalyKind, History, Involved, Violation};
 use serde_json::Value;
 
 use crate::metrics::operations::{mentions, only_reads};
-use crate::report::account::incidents::Found;
-use crate::report::{Run, focus, operation, units};
 use crate::store::account::{Kind, Operation, Outcome, Role};
+use crate::store::node_names::NodeNames;
 use crate::store::promises::Reads;
+use crate::util::excerpt::shortened;
 
-/// Most operations of the contradiction itself. A chain of compare-and-sets can have thousands.
-const MOST_INVOLVED: usize = 8;
-/// Number of the last operations on the key.
-const LAST: usize = 4;
-/// Number of the last writes with an unknown outcome. They may take effect at any later time.
-const UNKNOWN: usize = 3;
-/// Number of the last writes that failed. A node that is down refuses many.
-const FAILED: usize = 1;
 /// Most operations of all keys that a search looks back.
 const REACH: usize = 100_000;
+/// Most characters of a transaction.
+const LONGEST_TRANSACTION: usize = 300;
+/// Number of items that a long list shows at each end. The newest ones are at its end.
+const ITEMS: usize = 3;
 /// Most characters of an error.
 const LONGEST_ERROR: usize = 120;
 
@@ -32,6 +26,8 @@ pub(super) struct Pair {
     pub missed: Option<Involved>,
     /// True if a reader needs no other words: a register had an old value.
     pub says_all: bool,
+    /// Start of the newest write that such a register has missed.
+    pub written_ns: Option<u64>,
 }
 
 impl Pair {
@@ -54,23 +50,28 @@ impl Pair {
             wrong: wrong.cloned(),
             missed: None,
             says_all: false,
+            written_ns: None,
         };
         match (kind, wrong) {
             // Such a violation ends with the acknowledgement.
             (Kind::Gone { .. } | Kind::Undone(_), None) => {
                 pair.missed = completed_by(history, violation.prefix_end)
             }
-            (Kind::Gone { .. }, Some(_)) => {
-                pair.missed = focus::last_with_write(violation).cloned()
-            }
+            (Kind::Gone { .. }, Some(_)) => pair.missed = last_with_write(violation).cloned(),
             // The publish is the write, also if a delivery came later.
             (_, Some(_)) if violation.anomaly == AnomalyKind::LostMessage.name() => {
                 let publish = essential().find(|operation| operation.f == "publish");
                 pair.missed = publish.cloned();
             }
             (_, Some(wrong)) if is_old_value(violation, wrong) => {
-                pair.missed = newer_value(history, violation, wrong, promise);
-                pair.says_all = pair.missed.is_some();
+                if let Some((newest, last_read)) = newer_value(history, violation, wrong) {
+                    pair.says_all = true;
+                    pair.written_ns = is_write(&newest).then_some(newest.start_ns);
+                    // Under read-after-write, only an acknowledgement binds later reads.
+                    pair.missed = last_read
+                        .filter(|_| promise.is_linearizable())
+                        .or(Some(newest));
+                }
             }
             _ => {}
         }
@@ -88,13 +89,13 @@ impl Pair {
 fn is_old_value(violation: &Violation, wrong: &Involved) -> bool {
     let is_of_register =
         |operation: &Involved| ["read", "write", "cas"].contains(&operation.f.as_str());
-    let names = [
-        "stale read",
-        "lost write",
-        "compare-and-set that should have failed",
+    let kinds = [
+        AnomalyKind::StaleRead,
+        AnomalyKind::LostWrite,
+        AnomalyKind::CasShouldHaveFailed,
     ];
 
-    names.contains(&violation.anomaly.as_str())
+    violation.kind().is_some_and(|kind| kinds.contains(&kind))
         && violation.operations.iter().all(is_of_register)
         && value_before(wrong).is_some()
 }
@@ -117,13 +118,17 @@ fn value_after(operation: &Involved) -> Option<&Value> {
     }
 }
 
-/// Returns the last operation before `wrong` that showed a newer value. The proof may rest on a much earlier one.
+fn is_write(operation: &Involved) -> bool {
+    operation.f != "read" && operation.outcome == "ok"
+}
+
+/// Returns the operation that brought the last newer value before `wrong`, and the last read of that value. The proof may
+/// rest on much earlier ones.
 fn newer_value(
     history: &History,
     violation: &Violation,
     wrong: &Involved,
-    promise: Reads,
-) -> Option<Involved> {
+) -> Option<(Involved, Option<Involved>)> {
     let shows_newer = |operation: &Involved| {
         operation.complete.is_some_and(|end| end < wrong.invoke)
             && value_after(operation).is_some_and(|value| Some(value) != value_before(wrong))
@@ -140,7 +145,7 @@ fn newer_value(
     let mut reads: Vec<Involved> = Vec::new();
     let mut newest = proving.clone();
     for operation in later {
-        if operation.f != "read" && operation.outcome == "ok" {
+        if is_write(&operation) {
             newest = operation;
             break;
         }
@@ -150,12 +155,8 @@ fn newer_value(
     let confirms = |read: &Involved| {
         value_after(read) == value_after(&newest) && read.complete > newest.complete
     };
-    // Under read-after-write, only an acknowledgement binds later reads.
-    let last_read = reads
-        .into_iter()
-        .find(confirms)
-        .filter(|_| promise.is_linearizable());
-    Some(last_read.unwrap_or(newest))
+    let last_read = reads.into_iter().find(confirms);
+    Some((newest, last_read))
 }
 
 fn completed_by(history: &History, event: u64) -> Option<Involved> {
@@ -169,7 +170,7 @@ fn completed_by(history: &History, event: u64) -> Option<Involved> {
 
 /// Returns the numbers of the operations on a key that began before an event, the last one first. Final reads are left
 /// out, because they only repeat each other.
-fn on_key<'a>(
+pub(crate) fn on_key<'a>(
     history: &'a History,
     key: Option<&'a str>,
     before: u64,
@@ -188,71 +189,14 @@ fn on_key<'a>(
         .filter(move |number| !history.is_final(&all[*number]))
 }
 
-/// Returns the numbers of the last operations on a key before the event `until`, and of its last writes with an unknown
-/// outcome. The operation that began with the event `own` does not count.
-fn last_on_key(history: &History, key: Option<&str>, own: u64, until: u64) -> Vec<usize> {
-    let [mut recent, mut failed, mut unknown] = [const { Vec::new() }; 3];
-
-    for number in on_key(history, key, until) {
-        let operation = &history.operations()[number];
-        let (chosen, most) = match operation.outcome {
-            _ if operation.invoke() as u64 == own => continue,
-            checker::Outcome::Ok => (&mut recent, LAST),
-            // A read without a reply shows nothing.
-            _ if history.verb(operation) == "read" => continue,
-            checker::Outcome::Fail => (&mut failed, FAILED),
-            checker::Outcome::Info => (&mut unknown, UNKNOWN),
-        };
-        if chosen.len() < most {
-            chosen.push(number);
-        }
-    }
-    [recent, failed, unknown].concat()
-}
-
-/// Returns the operations of an incident's account, in the order of their starts.
-pub fn around(run: &Run, found: &Found<'_>) -> Vec<Operation> {
-    let incident = &found.incident;
-    let mut chosen: BTreeMap<u64, Operation> = BTreeMap::new();
-
-    if let Some(last) = incident.wrong.as_ref().or(incident.missed.as_ref()) {
-        let until = last.complete.unwrap_or(last.invoke);
-        for number in last_on_key(&run.history, incident.key.as_deref(), last.invoke, until) {
-            let other = describe(
-                run,
-                &Involved::new(&run.history, number, false),
-                Role::Context,
-            );
-            chosen.insert(other.invoke, other);
-        }
-    }
-
-    // If a client has met a loss earlier, the final read would only stretch the table.
-    let involved = found
-        .violation
-        .into_iter()
-        .flat_map(|violation| &violation.operations);
-    let involved = involved.filter(|operation| {
-        operation.essential && operation.start_ns <= incident.certain_ns.unwrap_or(u64::MAX)
-    });
-    let involved = involved.rev().take(MOST_INVOLVED);
-
-    let pair = [&incident.missed, &incident.wrong]
-        .into_iter()
-        .flatten()
-        .cloned();
-    for operation in involved
-        .map(|operation| describe(run, operation, Role::Involved))
-        .chain(pair)
-    {
-        chosen.insert(operation.invoke, operation);
-    }
-    chosen.into_values().collect()
-}
-
 /// Describes an operation in a bounded form.
-pub(super) fn describe(run: &Run, involved: &Involved, role: Role) -> Operation {
-    let (history, columns) = (&run.history, run.history.columns());
+pub(crate) fn describe(
+    history: &History,
+    names: &NodeNames,
+    involved: &Involved,
+    role: Role,
+) -> Operation {
+    let columns = history.columns();
     let number = (history.operations())
         .binary_search_by_key(&involved.invoke, |known| known.invoke() as u64);
     let stored = number.ok().map(|number| &history.operations()[number]);
@@ -271,18 +215,97 @@ pub(super) fn describe(run: &Run, involved: &Involved, role: Role) -> Operation 
     let error = stored.and_then(|stored| columns.error(stored.complete()?));
 
     Operation {
-        words: operation::words(involved),
+        words: words(involved),
         process: involved.process,
-        node: involved
-            .node
-            .as_deref()
-            .map(|node| run.names().of(node).into()),
+        node: involved.node.as_deref().map(|node| names.of(node).into()),
         outcome,
-        error: error.map(|error| units::shortened(error, LONGEST_ERROR)),
+        error: error.map(|error| shortened(error, LONGEST_ERROR)),
         invoke: involved.invoke,
         complete: involved.complete,
         start_ns: involved.start_ns,
         end_ns: involved.end_ns,
         role,
     }
+}
+
+/// Returns the time at which the contradiction was complete: the end of the shortest wrong prefix of
+/// the history, or else that of the last operation in the contradiction. From then on, clients could
+/// see the violation. `None` if clients could not see it.
+///
+/// For a lost write it returns the last time at which the database had it. The cause is near that, and not near the final
+/// read that proves the loss.
+pub fn moment_ns(history: &History, violation: &Violation) -> Option<u64> {
+    if let Some(last) = last_with_write(violation) {
+        return last.end_ns;
+    }
+    let at = usize::try_from(violation.last_event()?).ok()?;
+    let columns = history.columns();
+    (at < columns.len()).then(|| columns.time_ns(at))
+}
+
+/// Returns the read that last showed a lost write, or else that write. `None` for other violations.
+fn last_with_write(violation: &Violation) -> Option<&Involved> {
+    let operations = &violation.operations;
+    let before_final_read = operations.get(operations.len().saturating_sub(2));
+
+    before_final_read.filter(|_| violation.kind() == Some(AnomalyKind::AcknowledgedWriteLost))
+}
+
+/// Returns the verb, argument and result of an operation: `read → 3`, `write 5`,
+/// `cas 3 to 5, but found 4`.
+pub fn words(operation: &Involved) -> String {
+    if let Some(words) = &operation.words {
+        return shortened(words, LONGEST_TRANSACTION);
+    }
+    let f = operation.f.as_str();
+    let ended_ok = operation.outcome == "ok";
+    let arguments = match (&operation.value, f) {
+        (answer, "read") if ended_ok => format!("{f} → {}", value(answer)),
+        (_, "read") => f.to_string(),
+        (Value::Null, "consume") if ended_ok => format!("{f} → no message"),
+        (Value::Array(all), "txn") if all.iter().all(|step| step[0].is_string()) => {
+            steps(all, ended_ok)
+        }
+        (Value::Array(pair), "cas") if pair.len() == 2 => {
+            format!("{f} {} to {}", value(&pair[0]), value(&pair[1]))
+        }
+        (Value::Null, _) => f.to_string(),
+        (argument, _) => format!("{f} {}", value(argument)),
+    };
+    match &operation.current {
+        Some(found) => format!("{arguments}, but found {}", value(found)),
+        None => arguments,
+    }
+}
+
+/// Describes the steps of a transaction on lists or registers: `read k1 → [1, 2], append 3 to k2`.
+fn steps(steps: &[Value], is_answered: bool) -> String {
+    let describe = |step: &Value| {
+        let (key, argument) = (value(&step[1]), value(&step[2]));
+        match step[0].as_str().unwrap_or_default() {
+            "r" if is_answered => format!("read {key} → {argument}"),
+            "r" => format!("read {key}"),
+            "w" => format!("write {argument} to {key}"),
+            verb => format!("{verb} {argument} to {key}"),
+        }
+    };
+
+    let all = Vec::from_iter(steps.iter().map(describe));
+    shortened(&all.join(", "), LONGEST_TRANSACTION)
+}
+
+/// Formats a value. Text has no quotes, and long values are shortened.
+fn value(value: &Value) -> String {
+    const LONGEST: usize = 80;
+    let words = match value {
+        Value::Null => "no value".to_string(),
+        Value::String(text) => text.clone(),
+        Value::Array(items) if items.len() > 3 * ITEMS => {
+            let [first, last] = [&items[..ITEMS], &items[items.len() - ITEMS..]]
+                .map(|items| Vec::from_iter(items.iter().map(Value::to_string)).join(","));
+            format!("[{first},…,{last}] ({} items)", items.len())
+        }
+        other => other.to_string(),
+    };
+    shortened(&words, LONGEST)
 }

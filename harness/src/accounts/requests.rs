@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 
 use http_proxy::{AROUND, Exchange, Means};
 
+use crate::accounts::Run;
+use crate::accounts::blame;
 use crate::cluster::deployment::Capability;
 use crate::metrics::fault_windows::Window;
 use crate::nemesis::faults;
 use crate::network::addresses::{CLIENTS, NodeId};
-use crate::report::Run;
-use crate::report::account::blame;
 use crate::store::account::{Blame, FailedRequest, Incident, Request};
 use crate::store::observation::Observation;
 

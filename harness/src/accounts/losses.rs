@@ -2,10 +2,9 @@
 
 use sandbox::disk::{Change, Lost, LostChange};
 
+use crate::accounts::Run;
 use crate::network::addresses;
-use crate::report::Run;
-use crate::report::account::incidents::Found;
-use crate::store::account::{Kind, PowerLoss};
+use crate::store::account::{Incident, Kind, PowerLoss};
 use crate::store::observation::Observation;
 
 /// Most suspects, and most other power losses, of an account.
@@ -36,9 +35,9 @@ pub fn all(run: &Run) -> impl Iterator<Item = (&str, PowerLoss)> {
 }
 
 /// Returns the power losses of an account: the suspects, and then the last other ones before the failure was certain.
-pub(super) fn before(run: &Run, found: &Found<'_>) -> Vec<PowerLoss> {
-    let certain_ns = found.incident.certain_ns.unwrap_or(u64::MAX);
-    let mut losses = suspects(run, found);
+pub(super) fn before(run: &Run, incident: &Incident) -> Vec<PowerLoss> {
+    let certain_ns = incident.certain_ns.unwrap_or(u64::MAX);
+    let mut losses = suspects(run, incident);
 
     let others = recorded(run)
         .rev()
@@ -65,20 +64,20 @@ pub(super) fn before(run: &Run, found: &Found<'_>) -> Vec<PowerLoss> {
 ///
 /// A node that is down had them itself, and one whose file its log names comes before the last one. For a contradiction
 /// they lie between its operations, or after the write that is lost.
-pub fn suspects(run: &Run, found: &Found<'_>) -> Vec<PowerLoss> {
-    let incident = &found.incident;
+pub fn suspects(run: &Run, incident: &Incident) -> Vec<PowerLoss> {
     let at_ns = incident.at_ns.unwrap_or(u64::MAX);
 
     // A container that only runs the test sees the losses of the servers.
     let is_own_test = matches!(incident.kind, Kind::OwnTest(_));
-    let node = found.node.as_deref().and_then(addresses::node);
+    let node = incident.node_id.as_deref().and_then(addresses::node);
     let is_tester =
         is_own_test && node.is_some_and(|node| run.plan.layout().service_of(node).spared);
-    let own = recorded(run)
-        .filter(|(_, node, _)| is_tester || found.node.as_deref().is_none_or(|own| own == *node));
+    let own = recorded(run).filter(|(_, node, _)| {
+        is_tester || incident.node_id.as_deref().is_none_or(|own| own == *node)
+    });
 
-    let candidates = match found.violation {
-        Some(violation) if !is_own_test || found.node.is_none() => {
+    let candidates = match run.violation_of(incident) {
+        Some(violation) if !is_own_test || incident.node_id.is_none() => {
             let essential = violation
                 .operations
                 .iter()
@@ -99,7 +98,7 @@ pub fn suspects(run: &Run, found: &Found<'_>) -> Vec<PowerLoss> {
             }
             losses
         }
-        None if incident.kind == Kind::NoRecovery && found.node.is_some() => {
+        None if incident.kind == Kind::NoRecovery && incident.node_id.is_some() => {
             // The loss after its last answer silenced it. Later ones hit a node that was broken already.
             let (after, before): (Vec<_>, Vec<_>) =
                 own.partition(|(time_ns, ..)| *time_ns >= at_ns);

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use crate::accounts::Run;
 use crate::metrics::fault_windows::Window;
 use crate::nemesis::faults::{self, took_power};
-use crate::report::account::incidents::Found;
-use crate::report::{Run, units};
-use crate::store::account::{Blame, Fault, Kind};
+use crate::store::account::{Blame, Fault, Incident, Kind};
 use crate::store::injection::LEFT_OUT;
 use crate::store::observation::Observation;
+use crate::util::excerpt::shortened;
 
 /// Time that a slow database may need after a restart until it reads a damaged file.
 const STARTS_WITHIN_NS: u64 = 30_000_000_000;
@@ -50,26 +50,24 @@ pub(super) fn fault(window: &Window<'_>) -> Fault {
     Fault {
         name: injection.fault.clone(),
         words: injection.words(),
-        effect: (injection.effect.as_deref())
-            .map(|effect| units::shortened(effect, LONGEST_EFFECT)),
+        effect: (injection.effect.as_deref()).map(|effect| shortened(effect, LONGEST_EFFECT)),
         from_ns: window.from_ns,
         to_ns: injection.healed_ns.map(|_| window.to_ns),
     }
 }
 
 /// Returns how an incident relates to the faults.
-pub(super) fn of(found: &Found<'_>, windows: &[Window<'_>]) -> Blame {
-    let Some(began_ns) = found
-        .incident
+pub(super) fn of(incident: &Incident, windows: &[Window<'_>]) -> Blame {
+    let Some(began_ns) = incident
         .began_ns()
-        .filter(|_| found.incident.kind != Kind::FailedStart)
+        .filter(|_| incident.kind != Kind::FailedStart)
     else {
         return Blame::Unknown;
     };
     if windows.is_empty() {
         return Blame::NoFaults;
     }
-    let Some(closest) = closest(found, began_ns, windows) else {
+    let Some(closest) = closest(incident, began_ns, windows) else {
         return Blame::BeforeAnyFault;
     };
 
@@ -87,12 +85,11 @@ pub(super) fn of(found: &Found<'_>, windows: &[Window<'_>]) -> Blame {
 /// Returns a fault that acted, if possible on the incident's node. Otherwise the next one after a lost write or a last
 /// answer, or else the last one before.
 fn closest<'w>(
-    found: &Found<'_>,
+    incident: &Incident,
     from_ns: u64,
     windows: &'w [Window<'w>],
 ) -> Option<&'w Window<'w>> {
-    let incident = &found.incident;
-    let node = found.holder.as_ref().or(found.node.as_ref());
+    let node = incident.holder_id.as_ref().or(incident.node_id.as_ref());
     let hits =
         |window: &&Window<'_>| node.is_some_and(|node| window.injection.targets.contains(node));
 

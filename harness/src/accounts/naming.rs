@@ -1,12 +1,16 @@
 //! Puts the names of containers into the stored sentences of a run, before any of them is shown.
 
-use checker::{Valid, Verdict};
+use checker::{Valid, Verdict, terminal};
 
-use crate::checks::catalogue;
+use crate::accounts::Run;
+use crate::checks::{catalogue, plain};
 use crate::metrics::leaders::Leaders;
 use crate::nemesis::faults;
-use crate::report::Run;
+use crate::store::account::Kind;
 use crate::store::node_names::NodeNames;
+
+/// Most characters of a summary that explains an incident.
+const LONGEST: usize = 4_000;
 
 impl Run {
     /// Returns the names to show for its nodes.
@@ -41,6 +45,21 @@ impl Run {
                 }
             } else {
                 name_in_check(verdict, &names);
+            }
+        }
+
+        for incident in &mut self.incidents {
+            for text in incident.explanation.iter_mut().chain(&mut incident.notes) {
+                *text = match incident.kind {
+                    Kind::OwnTest(_) => names.in_users_failure(text),
+                    _ => names.in_sentence(text),
+                };
+            }
+
+            if incident.explanation.is_none() && incident.wrong.is_none() {
+                let verdict = self.verdicts.iter().find(|verdict| incident.is_of(verdict));
+                incident.explanation = verdict
+                    .map(|verdict| terminal::shortened(plain(&verdict.summary), LONGEST).into());
             }
         }
         self

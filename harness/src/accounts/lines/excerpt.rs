@@ -6,7 +6,7 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
 use std::iter::Peekable;
 use std::ops::Range;
 
-use crate::report::timeline::line;
+use crate::accounts::lines::line;
 use crate::store::logs::{Log, Stamp};
 
 /// Longest line that is kept whole, in bytes.

@@ -1,16 +1,15 @@
-//! Input of a report, collected from a run's folder.
+//! Input of accounts and reports, collected from a run's folder.
 
 use std::path::Path;
 
-use checker::whitebox::{Judgement, Violation as Breach};
+use checker::whitebox::Judgement;
 use checker::{History, Verdict, Violation};
 
-use super::focus;
-use crate::checks::{JudgedRun, catalogue};
-use crate::failures::RunFailure;
-use crate::store::account::NodeSetup;
-use crate::store::assertions::Counterexample;
-use crate::store::cause::LogLine;
+use crate::accounts::{blame, focus, requests};
+use crate::checks::JudgedRun;
+use crate::failures::{self, Records, RunFailure, operations};
+use crate::store::account::{Incident, NodeSetup};
+use crate::store::cause::{Kind, LogLine};
 use crate::store::injection::Injection;
 use crate::store::load::{self, StoredRun};
 use crate::store::logs::Log;
@@ -49,6 +48,10 @@ pub struct Run {
     pub verdict: RunVerdict,
     /// What went wrong, the gravest first.
     pub failures: Vec<RunFailure>,
+    /// Each thing that a check found, the simplest explanation first.
+    pub incidents: Vec<Incident>,
+    /// Lines of the logs that say why nodes did not recover.
+    pub recovery_lines: Vec<LogLine>,
     /// How the first node of each service starts.
     pub setups: Vec<NodeSetup>,
     /// Stacks of the nodes that hung or crashed.
@@ -60,9 +63,6 @@ pub struct Run {
     pub not_tested: Vec<String>,
     /// Result of the white-box check. `None` if the nodes left no evidence.
     pub judgement: Option<Judgement>,
-    /// Monotonic clock of the machine when the run began, in nanoseconds. The nodes' evidence uses
-    /// this clock. `None` if the run did not record it.
-    pub began_monotonic_ns: Option<u64>,
     /// Facts about the machine and the run for the last section, as pairs of label and value.
     pub environment: Vec<(String, String)>,
 }
@@ -73,9 +73,13 @@ impl Run {
     pub fn new(judged: JudgedRun, folder: &Path) -> Run {
         let JudgedRun {
             recorded,
-            file,
+            mut file,
             inside,
         } = judged;
+        failures::complete(&mut file, Records::of(folder, &recorded), &recorded.history);
+
+        let causes = recorded.ending.iter().flat_map(|ending| &ending.causes);
+        let unrecovered = causes.filter(|cause| cause.kind == Kind::FailedRecovery);
         let notes = notes(&recorded, folder, &file.evidence);
         let began_monotonic_ns = (recorded.ending.as_ref()).and_then(|e| e.began_monotonic_ns);
         let node_events = began_monotonic_ns.map(|began_ns| {
@@ -88,7 +92,9 @@ impl Run {
         });
         let judgement = inside.map(|judged| judged.judgement);
         Run {
-            failures: RunFailure::all_of(folder, &recorded.plan, &file),
+            failures: file.failures,
+            incidents: file.incidents,
+            recovery_lines: unrecovered.filter_map(|cause| cause.line.clone()).collect(),
             setups: (recorded.ending.as_ref()).map_or(Vec::new(), |ending| ending.setups.clone()),
             plan: recorded.plan,
             history: recorded.history,
@@ -104,12 +110,11 @@ impl Run {
             notes,
             not_tested: NotTested::lines(&file.not_tested),
             judgement: judgement.filter(|judgement| judgement.events > 0),
-            began_monotonic_ns,
             environment: (recorded.ending)
                 .map(|ending| ending.environment)
                 .unwrap_or_default(),
         }
-        .with_names()
+        .explained()
     }
 
     /// Collects the input from the folder of a run whose cluster did not start. It has a verdict,
@@ -122,7 +127,9 @@ impl Run {
         let plan = load::plan(folder)?;
 
         Ok(Run {
-            failures: RunFailure::all_of(folder, &plan, &file),
+            failures: file.failures,
+            incidents: file.incidents,
+            recovery_lines: Vec::new(),
             setups: Vec::new(),
             plan,
             history: History::default(),
@@ -138,10 +145,9 @@ impl Run {
             notes: Vec::new(),
             not_tested: Vec::new(),
             judgement: None,
-            began_monotonic_ns: None,
             environment: Vec::new(),
         }
-        .with_names())
+        .explained())
     }
 
     /// Returns the time at which a violation became visible, in nanoseconds since the run began.
@@ -150,44 +156,38 @@ impl Run {
     /// If clients saw the violation, this is the end of the shortest wrong prefix of the history.
     /// If the white-box check found it, this is the time of the node's event.
     pub fn moment_ns(&self, violation: &Violation) -> Option<u64> {
-        focus::moment_ns(&self.history, violation)
-            .or_else(|| Some(self.counterexample(violation)?.time_ns))
-            .or_else(|| {
-                let at_ns = self.breach(violation)?.place.at_ns;
-                Some(at_ns.saturating_sub(self.began_monotonic_ns?))
-            })
+        operations::moment_ns(&self.history, violation).or_else(|| {
+            let mut incidents = self.incidents.iter();
+            incidents
+                .find(|incident| self.violation_of(incident) == Some(violation))?
+                .at_ns
+        })
     }
 
-    /// Returns when a line was logged. `None` if the run did not record that.
-    pub fn logged_ns(&self, line: &LogLine) -> Option<u64> {
-        let log = self.logs.iter().find(|log| log.name() == line.log)?;
-        let stamp = log.stamps().find(|stamp| stamp.bytes > line.offset)?;
-        Some(stamp.time_ns)
+    /// Returns the result of the check that found an incident.
+    pub(crate) fn verdict_of(&self, incident: &Incident) -> Option<&Verdict> {
+        self.verdicts.iter().find(|verdict| incident.is_of(verdict))
     }
 
-    /// Returns the record behind a violation. `None` if it is no broken assertion.
-    pub fn counterexample(&self, violation: &Violation) -> Option<Counterexample> {
-        let verdict = self
-            .verdicts
-            .iter()
-            .find(|verdict| verdict.checker == catalogue::ASSERTIONS.name)?;
-        let at = verdict
+    /// Returns the proof of an incident, if its check has such.
+    pub(crate) fn violation_of(&self, incident: &Incident) -> Option<&Violation> {
+        self.verdict_of(incident)?
             .violations
-            .iter()
-            .position(|one| std::ptr::eq(one, violation))?;
-        let first = &verdict.details["assertions"][at]["failure"];
-        let further = verdict.details["further_causes"].get(at.to_string());
-        serde_json::from_value(further.unwrap_or(first).clone()).ok()
+            .get(incident.violation?)
     }
 
-    /// Returns the white-box check's record of a violation. `None` if another check found the
-    /// violation.
-    pub fn breach(&self, violation: &Violation) -> Option<&Breach> {
-        let mut verdicts = self.verdicts.iter();
-        let inside = verdicts.find(|verdict| verdict.checker == catalogue::WHITE_BOX.name)?;
-        let is = |reported: &Violation| std::ptr::eq(reported, violation);
-        let at = inside.violations.iter().position(is)?;
-        self.judgement.as_ref()?.violations.get(at)
+    /// Gives its sentences the names that readers know, and each incident its closest fault.
+    #[must_use]
+    pub fn explained(self) -> Run {
+        let mut run = self.with_names();
+        let mut incidents = std::mem::take(&mut run.incidents);
+
+        let windows = blame::windows(&run);
+        for incident in &mut incidents {
+            incident.blame = blame::of(incident, &windows);
+            requests::blame_suspect(&run, incident, &windows);
+        }
+        Run { incidents, ..run }
     }
 }
 

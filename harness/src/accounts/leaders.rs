@@ -1,8 +1,8 @@
 //! Finds the nodes that claimed to lead at the time of an incident.
 
+use crate::accounts::Run;
 use crate::metrics::leaders::{Leaders, Reign, Role};
 use crate::network::addresses;
-use crate::report::Run;
 use crate::store::account::{Incident, Kind, Leader};
 
 /// Most claims of an account.

@@ -1,0 +1,55 @@
+//! The tables and counts in the `details` of a check's result, as types. Only `store` reads them by their keys.
+
+use checker::Verdict;
+use checker::isolation::drawing::Drawn;
+use checker::promises::Promises;
+use serde::{Deserialize, Serialize};
+use workloads::allowances::Allowed;
+
+use crate::store::verdict::LostWrite;
+
+/// Details of the check `kept`.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Kept {
+    pub(crate) acknowledged: u64,
+    /// Number of writes whose fate is unknown. `None` if none was looked up.
+    pub(crate) undecided: Option<u64>,
+    pub(crate) lost: Vec<LostWrite>,
+}
+
+impl Kept {
+    /// They are empty for any other check.
+    pub(crate) fn of(verdict: &Verdict) -> Kept {
+        Kept::deserialize(&verdict.details).unwrap_or_default()
+    }
+}
+
+/// Returns the cycles of transactions that a check has drawn.
+pub(crate) fn cycles(verdict: &Verdict) -> Vec<Drawn> {
+    Vec::deserialize(&verdict.details["cycles"]).unwrap_or_default()
+}
+
+/// Returns the anomalies that a check has allowed.
+pub(crate) fn allowed(verdict: &Verdict) -> Vec<Allowed> {
+    Vec::deserialize(&verdict.details["allowed"]).unwrap_or_default()
+}
+
+/// Returns true if `--strict` would give another result.
+pub(crate) fn is_lenient(verdict: &Verdict) -> bool {
+    verdict.details.get("strict").is_some()
+}
+
+/// Returns true if the white-box check lacked some evidence.
+pub(crate) fn has_gaps(verdict: &Verdict) -> bool {
+    verdict.details["missing"].get(0).is_some()
+}
+
+/// Returns what the checker has found about the weaker guarantees of the registers, of which `key` is one.
+pub(crate) fn promises(verdict: &Verdict, key: Option<&str>) -> Promises {
+    // The workload `mix` has the details of each part under the name with which its keys begin.
+    let part = key.and_then(|key| key.split_once('-'));
+    let of_part = part.and_then(|(part, _)| verdict.details[part].get("details"));
+
+    Promises::deserialize(&of_part.unwrap_or(&verdict.details)["promises"]).unwrap_or_default()
+}
