@@ -9,6 +9,7 @@ use bytes::{Bytes, BytesMut};
 use hyper::body::{Body as _, Frame, Incoming};
 
 use crate::upstream::Progress;
+use crate::wire::Inserter;
 
 type Gate = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -23,6 +24,8 @@ pub(crate) struct Body {
     cut: Option<Cut>,
     /// Learns when the body has no more to give.
     pub(crate) progress: Option<Progress>,
+    /// Writes its trailers.
+    pub(crate) inserter: Option<Inserter>,
 }
 
 /// Place at which a body stalls for good.
@@ -129,11 +132,21 @@ impl hyper::body::Body for Body {
             self.progress.take().inspect(Progress::buffered);
             return Poll::Pending;
         }
+
+        if let Some(trailers) = next.as_ref().and_then(Frame::trailers_ref)
+            && let Some(inserter) = self.inserter.take()
+        {
+            self.rest = None;
+            self.gate = Some(Box::pin(inserter.trailers(trailers.clone())));
+            return self.poll_frame(context);
+        }
         Poll::Ready(next.map(|frame| Ok(self.shorten(frame))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.held.is_empty() && self.rest.as_ref().is_none_or(Incoming::is_end_stream)
+        self.gate.is_none()
+            && self.held.is_empty()
+            && self.rest.as_ref().is_none_or(Incoming::is_end_stream)
     }
 }
 

@@ -17,6 +17,7 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::ledger::Ledger;
 use crate::relay::relay;
 use crate::upstream::{MOST_HEADERS, Target, Upstream};
+use crate::wire::{Inserter, Wire};
 use crate::{Entrance, Way};
 
 /// Pause after a connection could not be accepted, or while its first bytes decide nothing.
@@ -39,6 +40,7 @@ pub(crate) struct Connection {
     pub(crate) ends: Ends,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) upstream: Upstream,
+    pub(crate) to_caller: Inserter,
     /// True while a request asks for another protocol, and after the server has agreed.
     pub(crate) upgrades: AtomicBool,
 }
@@ -155,11 +157,15 @@ async fn serve_http(
 ) -> io::Result<()> {
     let of_caller = TcpStream::from_std(duplicate(&caller)?)?;
     let of_server = duplicate(&server)?;
-    let (upstream, to_server) = Upstream::over(server).await.map_err(io::Error::other)?;
+    let (caller, to_caller) = Wire::over(caller, None);
+    let (upstream, to_server) = Upstream::over(server, Some(to_caller.clone()))
+        .await
+        .map_err(io::Error::other)?;
     let connection = Arc::new(Connection {
         ends,
         ledger,
         upstream,
+        to_caller,
         upgrades: AtomicBool::new(false),
     });
 

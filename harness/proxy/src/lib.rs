@@ -18,6 +18,7 @@ mod ledger;
 mod relay;
 mod trap;
 mod upstream;
+mod wire;
 
 use std::collections::BTreeMap;
 use std::io;

@@ -57,6 +57,15 @@ struct Call {
 }
 
 pub(crate) async fn relay(connection: Arc<Connection>, request: Request<Incoming>) -> Reply {
+    let reply = answer(&connection, request).await;
+    connection.to_caller.settled().await;
+
+    let mut reply = reply?;
+    reply.body_mut().inserter = Some(connection.to_caller.clone());
+    Ok(reply)
+}
+
+async fn answer(connection: &Connection, request: Request<Incoming>) -> Reply {
     let (head, body) = request.into_parts();
     let call = Call {
         entry: connection.ledger.open(&head, &connection.ends),
@@ -64,7 +73,7 @@ pub(crate) async fn relay(connection: Arc<Connection>, request: Request<Incoming
         head,
     };
     let Some(trap) = call.entry.trap.clone() else {
-        return pass(&connection, call).await;
+        return pass(connection, call).await;
     };
 
     let upstream = &connection.upstream;
@@ -73,7 +82,7 @@ pub(crate) async fn relay(connection: Arc<Connection>, request: Request<Incoming
         Means::ErrorAfter | Means::LoseReply | Means::KillAfter => {
             hide_reply(upstream, call, &trap).await
         }
-        Means::Late => delay(&connection, call, trap).await,
+        Means::Late => delay(connection, call, trap).await,
         Means::HangUpBefore | Means::HangUpAfter => hang_up(upstream, call, &trap).await,
         Means::KillBefore => {
             trap.await_kill().await;
@@ -166,7 +175,7 @@ async fn delay(connection: &Connection, mut call: Call, trap: Arc<Trap>) -> Repl
 /// Sends a request that nobody waits for, over a connection of its own.
 async fn deliver(target: Target, call: Call) -> Result<(), Closed> {
     let stream = target.dial().await.map_err(|_| Closed)?;
-    let (upstream, connection) = Upstream::over(stream).await?;
+    let (upstream, connection) = Upstream::over(stream, None).await?;
     let connection = tokio::spawn(connection);
 
     let (reply, _entry) = ask(&upstream, call).await?;

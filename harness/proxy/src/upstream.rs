@@ -1,23 +1,21 @@
 //! The proxy's connection to the real server.
 
-use std::io::{self, IoSlice};
+use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper::http::request::Parts;
 use hyper::{Request, Response, StatusCode, header};
 use hyper_util::rt::TokioIo;
 use sandbox::links::packets;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::{Mutex, Notify, watch};
 
 use crate::body::Body;
+use crate::wire::{Inserter, Wire};
 
 /// Most headers of a request or a reply. hyper's default of 100 is less than S3 allows for metadata.
 pub(crate) const MOST_HEADERS: usize = 1000;
@@ -63,7 +61,7 @@ impl Progress {
         self.0.send_replace(Stage::Buffered);
     }
 
-    fn flushed(&self) {
+    pub(crate) fn flushed(&self) {
         if *self.0.borrow() == Stage::Buffered {
             self.0.send_replace(Stage::Sent(Instant::now()));
         }
@@ -88,26 +86,32 @@ impl Progress {
 pub(crate) struct Upstream {
     sender: Mutex<SendRequest<Body>>,
     pub(crate) progress: Progress,
+    to_server: Inserter,
+    /// Gets the interim replies. `None` if no caller waits.
+    to_caller: Option<Inserter>,
 }
 
 impl Upstream {
     /// Also returns the future that serves the connection. Dropping that closes it.
     pub(crate) async fn over(
         stream: TcpStream,
+        to_caller: Option<Inserter>,
     ) -> hyper::Result<(Upstream, impl Future<Output = hyper::Result<()>>)> {
         let progress = Progress::default();
-        let wire = Wire {
-            stream,
-            progress: progress.clone(),
-        };
+        let (wire, to_server) = Wire::over(stream, Some(progress.clone()));
 
         let (sender, connection) = Builder::new()
             .preserve_header_case(true)
             .max_headers(MOST_HEADERS)
             .handshake(TokioIo::new(wire))
             .await?;
-        let sender = Mutex::new(sender);
-        Ok((Upstream { sender, progress }, connection.with_upgrades()))
+        let upstream = Upstream {
+            sender: Mutex::new(sender),
+            progress,
+            to_server,
+            to_caller,
+        };
+        Ok((upstream, connection.with_upgrades()))
     }
 
     /// Waits until the last request is over, and begins the next. Returns the future of its reply.
@@ -120,12 +124,11 @@ impl Upstream {
         self.progress.0.send_replace(Stage::Sending);
         sender.ready().await?;
         body.progress = Some(self.progress.clone());
+        body.inserter = Some(self.to_server.clone());
 
-        let waits = expects_continue(&head);
+        let waits = expects_continue(&head) && !body.is_end_stream();
         let mut request = Request::from_parts(head, body);
-        if waits {
-            await_continue(&mut request);
-        }
+        pass_interim_replies(&mut request, waits, self.to_caller.clone());
         Ok(sender.send_request(request))
     }
 }
@@ -135,65 +138,21 @@ pub(crate) fn expects_continue(head: &Parts) -> bool {
     expected.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue"))
 }
 
-/// Leaves it to the server whether the caller sends its body. hyper says `100 Continue` at the first read.
-fn await_continue(request: &mut Request<Body>) {
+/// A caller that `waits` gets its `100 Continue` from hyper, at the first read of its body. So that read waits for the server.
+fn pass_interim_replies(request: &mut Request<Body>, waits: bool, to_caller: Option<Inserter>) {
     let continues = Arc::new(Notify::new());
     let signal = continues.clone();
 
     hyper::ext::on_informational(request, move |reply| {
-        if reply.status() == StatusCode::CONTINUE {
+        if waits && reply.status() == StatusCode::CONTINUE {
             signal.notify_one();
+        } else if let Some(to_caller) = &to_caller {
+            to_caller.interim(reply.status(), reply.headers());
         }
     });
-    request.body_mut().gate = Some(Box::pin(async move {
-        let _ = tokio::time::timeout(CONTINUES_WITHIN, continues.notified()).await;
-    }));
-}
-
-/// Socket that notes when hyper has emptied its buffer.
-struct Wire {
-    stream: TcpStream,
-    progress: Progress,
-}
-
-impl AsyncRead for Wire {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, buffer)
-    }
-}
-
-impl AsyncWrite for Wire {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(Pin::new(&mut self.stream).poll_flush(context))?;
-        self.progress.flushed();
-        Poll::Ready(Ok(()))
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
+    if waits {
+        request.body_mut().gate = Some(Box::pin(async move {
+            let _ = tokio::time::timeout(CONTINUES_WITHIN, continues.notified()).await;
+        }));
     }
 }

@@ -57,6 +57,49 @@ async fn only_the_server_lets_a_caller_continue() {
 }
 
 #[tokio::test]
+async fn interim_replies_pass_at_once_and_in_order() {
+    let empty = "PUT /k HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 0\r\n\r\n";
+    let bench = Bench::new().await;
+    let (mut caller, mut server) = bench.connect().await;
+
+    for (request, interim) in [
+        (empty, "HTTP/1.1 100 Continue\r\n\r\n"),
+        (PUT, "HTTP/1.1 102 Processing\r\nstep: 1\r\n\r\n"),
+    ] {
+        pass(&mut caller, &mut server, request).await;
+        pass(&mut server, &mut caller, interim).await;
+        pass(&mut server, &mut caller, &format!("{interim}{OK}")).await;
+    }
+}
+
+#[tokio::test]
+async fn trailers_pass_although_nobody_asked_for_them() {
+    let bench = Bench::new().await;
+    let (mut caller, mut server) = bench.connect().await;
+
+    for declaration in ["Trailer: x-error\r\n", ""] {
+        // The data of this chunk looks like the end of a body.
+        for chunks in ["5\r\n0\r\n\r\n\r\n", ""] {
+            let rest = format!(
+                "{declaration}Transfer-Encoding: chunked\r\n\r\n{chunks}0\r\nx-error: late\r\n\r\n"
+            );
+            pass(
+                &mut caller,
+                &mut server,
+                &format!("PUT /k HTTP/1.1\r\n{rest}"),
+            )
+            .await;
+            pass(
+                &mut server,
+                &mut caller,
+                &format!("HTTP/1.1 200 OK\r\n{rest}"),
+            )
+            .await;
+        }
+    }
+}
+
+#[tokio::test]
 async fn the_end_of_one_connection_ends_the_other() {
     let bench = Bench::new().await;
 
