@@ -3,22 +3,19 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::Path;
-use std::sync::LazyLock;
 
 use checker::terminal;
-use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use crate::store::plan::Plan;
 use crate::store::promises::Reads;
 use crate::util::program::quoted;
+use crate::util::secrets::without_credentials;
 
 /// Most characters of a command or a file.
 const LONGEST: usize = 3_000;
 /// Most characters of all texts of one node.
 const ROOM: usize = 8_000;
-/// Stands for a value that may be a secret.
-const HIDDEN: &str = "******";
 
 /// What was tested.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,7 +100,7 @@ impl NodeSetup {
         let prefix = format!("{}/", directory.display());
         let mut room = ROOM;
         let mut share = |text: &str| {
-            let text = without_passwords(&text.replace(&prefix, ""));
+            let text = without_credentials(&text.replace(&prefix, ""));
             let text = terminal::shortened(&text, LONGEST).into_owned();
             room = room.checked_sub(text.chars().count())?;
             Some(text)
@@ -124,22 +121,6 @@ impl NodeSetup {
             ..self
         }
     }
-}
-
-/// Hides the value after each name such as `password`, and the password in a URL.
-fn without_passwords(text: &str) -> String {
-    static NAMED: LazyLock<Regex> = LazyLock::new(|| {
-        let name = r"pass(?:word|wd|phrase)|requirepass|masterauth|_pass\b|secret|token|credential|(?:access|api|private)[_.-]?key";
-        let pattern = format!(
-            r#"((?i-u:{name})[A-Za-z0-9_.-]*["']?(?: *[=:] *| +)["']?)[^ \t\n"'-][^ \t\n"']*"#
-        );
-        Regex::new(&pattern).expect("a test uses it")
-    });
-    static IN_URL: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"(://[^ \n:/@]*:)[^ \n/@]+@").expect("a test uses it"));
-
-    let text = NAMED.replace_all(text, format!("${{1}}{HIDDEN}"));
-    IN_URL.replace_all(&text, format!("${{1}}{HIDDEN}@")).into()
 }
 
 #[cfg(test)]

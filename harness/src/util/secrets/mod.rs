@@ -7,6 +7,7 @@
 //!
 //! Names stay as they are, because commands, paths and known entries need them.
 
+mod credentials;
 mod formats;
 mod spellings;
 #[cfg(test)]
@@ -21,6 +22,8 @@ use regex::bytes::Regex;
 
 use crate::util::pattern;
 use crate::util::sync::lock;
+
+pub(crate) use credentials::without_credentials;
 
 /// Shorter values, such as `1` or `debug`, are ordinary words of any log.
 pub const SHORTEST: usize = 6;
