@@ -52,6 +52,8 @@ pub(super) struct Open {
     pub(super) is_writable: bool,
     /// True if the program may change it through a memory map.
     pub(super) is_mappable: bool,
+    /// The flags of `open(2)`. The program may have changed some since.
+    pub(super) first_flags: i32,
     unsynced: Arc<Mutex<Unsynced>>,
     /// Bytes that each thread has written with `O_DSYNC`, and that the kernel is about to sync.
     to_sync: Mutex<HashMap<u32, Range<u64>>>,
@@ -372,6 +374,7 @@ impl Files {
             author,
             is_writable: flags & libc::O_ACCMODE != libc::O_RDONLY,
             is_mappable: flags & libc::O_ACCMODE == libc::O_RDWR,
+            first_flags: flags,
             unsynced: names.tree.unsynced(id)?.clone(),
             to_sync: Mutex::default(),
             entries: Mutex::default(),

@@ -619,7 +619,11 @@ impl Filesystem for Kernel {
             or_reply!(kernel.0.write(&opened, offset, data), reply);
             let (length, bytes) = (data.len() as u32, offset..offset + data.len() as u64);
             let has = |flag| mode & flag == flag;
-            if has(libc::O_DSYNC | libc::O_DIRECT) {
+
+            // A file keeps the direct path that `open` chose, even if `fcntl` clears `O_DIRECT` (`fuse_file_write_iter`).
+            let path = kernel.open_flags(opened.first_flags);
+            let is_direct = has(libc::O_DIRECT) || path.contains(FopenFlags::FOPEN_DIRECT_IO);
+            if has(libc::O_DSYNC) && is_direct {
                 // The kernel sends no sync after a direct write (`fuse_direct_write_iter`).
                 return kernel.sync(thread, opened, bytes, !has(libc::O_SYNC), move |synced| {
                     or_reply!(synced, reply);

@@ -71,8 +71,10 @@ pub(super) struct Tree {
     next: Id,
 }
 
-fn missing() -> io::Error {
-    io::Error::from_raw_os_error(libc::ENOENT)
+/// Error for a number from before a power loss. The kernel then looks up the path again (`retry_estale`), so a name that it
+/// has kept for too long hides no file.
+fn stale() -> io::Error {
+    io::Error::from_raw_os_error(libc::ESTALE)
 }
 
 impl Tree {
@@ -102,11 +104,11 @@ impl Tree {
     }
 
     fn node(&self, id: Id) -> io::Result<&Node> {
-        self.nodes.get(&id).ok_or_else(missing)
+        self.nodes.get(&id).ok_or_else(stale)
     }
 
     fn node_mut(&mut self, id: Id) -> io::Result<&mut Node> {
-        self.nodes.get_mut(&id).ok_or_else(missing)
+        self.nodes.get_mut(&id).ok_or_else(stale)
     }
 
     /// Returns a path of a file below the mount.

@@ -56,6 +56,23 @@ fn a_synchronous_write_makes_only_its_own_pages_durable() {
     }
 }
 
+#[test]
+fn a_synchronous_write_is_durable_after_o_direct_was_cleared() {
+    let Some((directory, disk)) = mounted() else {
+        return;
+    };
+    let path = directory.path().join("n1/wal");
+    write(&path, "old").sync_all().unwrap();
+
+    let file = open(&path, libc::O_DSYNC | libc::O_DIRECT);
+    rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::empty()).unwrap();
+    file.write_all_at(b"new", 0).unwrap();
+    drop(file);
+
+    disk.lose_power(Loss::All, 1).unwrap();
+    assert_eq!(fs::read(&path).unwrap(), b"new");
+}
+
 /// Writes the first pages of a file with one `io_submit(2)`, and waits for them.
 #[allow(unsafe_code)]
 fn submit(file: &File, pages: usize) {

@@ -190,3 +190,18 @@ fn no_cached_name_or_length_outlives_a_power_loss_or_an_edit() {
     });
     assert_eq!(lengths(), [Some(2), None]);
 }
+
+#[test]
+fn a_number_from_before_a_power_loss_is_stale_and_not_missing() {
+    let Some((directory, disk)) = mounted() else {
+        return;
+    };
+    let path = directory.path().join("n1/tables");
+    fs::create_dir(&path).unwrap();
+    let old = File::open(&path).unwrap();
+    old.sync_all().unwrap();
+
+    disk.lose_power(Loss::All, 1).unwrap();
+    let found = rustix::fs::statat(&old, "users", rustix::fs::AtFlags::empty());
+    assert_eq!(found.err(), Some(rustix::io::Errno::STALE));
+}
