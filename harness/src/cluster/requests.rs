@@ -36,7 +36,7 @@ impl Cluster {
 
         if self.addresses.way() == LinkBackend::Packets {
             self.divert_to(&proxy).map_err(|error| {
-                format!("the kernel diverts no port to the proxy, {error}: load its modules nft_socket and nft_tproxy, or use --links proxies")
+                format!("the kernel diverts no port to the proxy, {error}: load its modules nft_socket and nft_tproxy, or use --links proxies if no caller dials a fixed port")
             })?;
         } else {
             self.route_to(&proxy)

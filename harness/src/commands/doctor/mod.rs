@@ -11,11 +11,12 @@ use sandbox::clock::Clock;
 use sandbox::disk;
 use sandbox::failpoint::Failpoints;
 use sandbox::isolation::{self, Wanted};
-use sandbox::links::LinkBackend;
+use sandbox::links::{LinkBackend, Links, packets};
 use sandbox::process::{Limit, ProcessTree, Surroundings};
 use sandbox::seccomp;
 use sandbox::shim::Library;
 
+use crate::cluster::deployment::Capability;
 use crate::commands::list;
 use crate::nemesis::faults::FAULTS;
 use crate::nemesis::needs::{Facility, ways};
@@ -107,6 +108,10 @@ pub fn examine() -> Result<RunVerdict, Error> {
         let (name, systems) = (fault.name, list::those(&all, acts));
         if lacks || systems.is_empty() {
             print_line!("  -- {name}: needs {}, see above", fault.needs);
+        } else if fault.needs == Capability::Requests && missing(DIVERSION) {
+            print_line!(
+                "  -- {name}: only with --links proxies, which miss callers that dial a fixed port"
+            );
         } else {
             print_line!("  ok {name}: on {systems}");
         }
@@ -144,6 +149,7 @@ const CARGO: &str = "cargo";
 const INSTALLED: &str = "what lies beside the harness";
 const SANDBOX: &str = "a sandbox";
 const PACKETS: &str = "links of packets";
+const DIVERSION: &str = "diverting ports";
 const DISKS: &str = "disks of the harness";
 
 fn findings(folder: &Path, steps: &[steps::Step]) -> Vec<Finding> {
@@ -157,6 +163,10 @@ fn findings(folder: &Path, steps: &[steps::Step]) -> Vec<Finding> {
         None => problem,
     };
     let packets = support::problem_with_packets().map(or_sandbox);
+    let diversion = match packets {
+        None => isolation::problem_with(&problem_with_diversion),
+        Some(_) => Some(format!("there are no {PACKETS}")),
+    };
     let disks = disk::problem_in_sandbox().map(or_sandbox);
     let users = isolation::ids::want_root().map(String::from);
     let containers = match &boxed {
@@ -197,6 +207,7 @@ fn findings(folder: &Path, steps: &[steps::Step]) -> Vec<Finding> {
         },
         finding(SANDBOX, "no process outlives a run, however it ends", boxed),
         finding(PACKETS, "--links packets, for any system", packets),
+        finding(DIVERSION, "request-point with --links packets", diversion),
         finding(
             DISKS,
             "faults of disks, and kills that take the power, for any system",
@@ -209,6 +220,18 @@ fn findings(folder: &Path, steps: &[steps::Step]) -> Vec<Finding> {
             users,
         ),
     ]
+}
+
+/// Tries the rule that leads a server's port to the proxy for requests. Call it in a sandbox.
+fn problem_with_diversion() -> Option<String> {
+    let host = packets::address(1);
+    let diverted = Links::of_packets(&[host])
+        .and_then(|links| links.within(1, || packets::divert(host, &[80])));
+
+    let error = diverted.err()?;
+    Some(format!(
+        "{error}; load the kernel's modules nft_socket and nft_tproxy"
+    ))
 }
 
 /// Tries signals and resource limits on a child process, as faults use them on nodes. Returns the
