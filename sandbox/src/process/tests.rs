@@ -252,11 +252,7 @@ fn a_server() {
 
 /// Returns true if the kernel keeps the status of a process that another one has reaped.
 fn kernel_keeps_statuses() -> bool {
-    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
-    let numbers = release
-        .split(['.', '-'])
-        .map_while(|part| part.parse::<u32>().ok());
-    numbers.ge([6, 15])
+    !crate::util::kernel::Release::running().is_before(6, 15)
 }
 
 #[test]

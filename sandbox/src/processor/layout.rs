@@ -82,3 +82,17 @@ pub(crate) enum Jump {
     /// To the address that is stored at this position.
     Through(usize),
 }
+
+/// Returns the code of all functions. The stub of each processor puts these symbols around it.
+#[allow(unsafe_code)]
+pub(crate) fn code() -> &'static [u8] {
+    unsafe extern "C" {
+        static ordeal_clock_start: u8;
+        static ordeal_clock_end: u8;
+    }
+
+    let start = &raw const ordeal_clock_start;
+    let length = (&raw const ordeal_clock_end).addr() - start.addr();
+    // SAFETY: both symbols belong to the same section, and its bytes never change.
+    unsafe { std::slice::from_raw_parts(start, length) }
+}

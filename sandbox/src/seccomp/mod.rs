@@ -99,9 +99,10 @@ pub fn problem() -> Option<String> {
 /// # Errors
 /// Returns a clause with the reason if this machine does not allow that.
 pub(crate) fn try_out(interceptors: Vec<Arc<dyn Interceptor>>) -> Result<(), String> {
-    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    if is_too_old(&release) {
-        return Err(format!("Linux {} is older than 5.9", release.trim()));
+    // Before 5.9 a listener cannot pass a descriptor, and before 5.8 it does not learn of the last process's end.
+    let release = crate::util::kernel::Release::running();
+    if release.is_before(5, 9) {
+        return Err(format!("Linux {} is older than 5.9", release.0));
     }
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", ":"]).stdin(Stdio::null());
@@ -120,21 +121,5 @@ pub(crate) fn try_out(interceptors: Vec<Arc<dyn Interceptor>>) -> Result<(), Str
         Err(error) => Err(format!(
             "/bin/sh cannot start with a seccomp filter ({error})"
         )),
-    }
-}
-
-/// Before 5.9 a listener cannot pass a descriptor, and before 5.8 it does not learn of the last process's end.
-fn is_too_old(release: &str) -> bool {
-    let mut numbers = release.split(['.', '-']).map(str::parse::<u32>);
-    matches!((numbers.next(), numbers.next()), (Some(Ok(major)), Some(Ok(minor))) if (major, minor) < (5, 9))
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn releases_are_compared_as_numbers() {
-        let releases = ["4.18.0-553.el8", "5.4.0", "5.9-rc1", "5.15.0-91", "6.1", ""];
-        let old = [true, true, false, false, false, false];
-        assert_eq!(releases.map(super::is_too_old), old);
     }
 }

@@ -1,6 +1,7 @@
 //! Helpers that the harness uses too.
 
 pub mod files;
+pub(crate) mod kernel;
 pub mod lease;
 pub mod temporary;
 pub mod word;

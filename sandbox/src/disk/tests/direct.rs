@@ -20,11 +20,7 @@ fn open(path: &Path, flags: i32) -> File {
 
 /// Before Linux 6.6, a disk cannot bypass `fuse_cache_write_iter`, whose sync looks like the program's own.
 fn syncs_after_direct_write() -> bool {
-    let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
-    let numbers = release
-        .split(['.', '-'])
-        .map_while(|part| part.parse::<u32>().ok());
-    numbers.take(2).lt([6, 6])
+    crate::util::kernel::Release::running().is_before(6, 6)
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::arch::global_asm;
 use std::mem::offset_of;
 
 use super::code::LARGEST_PAGE;
+pub(crate) use crate::processor::layout::code;
 use crate::processor::layout::{self, Entries, Frame, Jump, Slot};
 
 global_asm!(
@@ -197,19 +198,10 @@ ordeal_clock_end:
 );
 
 unsafe extern "C" {
-    static ordeal_clock_start: u8;
     static ordeal_clock_gettime: u8;
     static ordeal_clock_gettimeofday: u8;
     static ordeal_clock_time: u8;
     static ordeal_clock_wait: u8;
-    static ordeal_clock_end: u8;
-}
-
-/// Returns the code of all functions.
-pub(crate) fn code() -> &'static [u8] {
-    let (start, end) = (&raw const ordeal_clock_start, &raw const ordeal_clock_end);
-    // SAFETY: both symbols belong to the same section, and its bytes never change.
-    unsafe { std::slice::from_raw_parts(start, end.addr() - start.addr()) }
 }
 
 pub(crate) fn entries() -> Entries {
