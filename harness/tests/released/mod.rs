@@ -41,6 +41,7 @@ release!(of_955184fc, "955184fc");
 release!(of_eacfe93f, "eacfe93f");
 release!(of_588d74c1, "588d74c1");
 release!(of_70b6890b, "70b6890b");
+release!(of_d3b2de4b, "d3b2de4b");
 
 /// This release documented no new calls of the libraries.
 #[test]
