@@ -239,6 +239,20 @@ fn a_command_that_cannot_start_is_refused_before_the_run() {
 }
 
 #[test]
+fn an_action_keeps_its_name_beside_a_newer_fault() {
+    let action = "[actions.healthy-core]\ncommand = ['echo', 'mine ran']";
+    let suite = Suite::new(action, &[("parallel_driver_a", "")]);
+
+    suite.run("--nemesis healthy-core --interval 0.2 --time 2", 0, &[]);
+    assert!(
+        suite
+            .read("injuries.jsonl")
+            .contains("the operator ran healthy-core")
+    );
+    suite.harness("check results/latest", 0, &[]);
+}
+
+#[test]
 fn own_checks_decide_by_their_exit_codes() {
     let checks = "[checks]
         fine.command = ['grep', '-c', 'singleton_driver_a', '{history}']

@@ -1,6 +1,7 @@
 //! Operator actions: what a system file says about them, and how they reach the database.
 
 mod members;
+pub(crate) mod names;
 mod perform;
 
 use std::collections::BTreeMap;

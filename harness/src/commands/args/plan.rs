@@ -10,6 +10,7 @@ use sandbox::links::LinkBackend;
 
 use super::flags::RunArgs;
 use super::{calls, load, swarm, usage};
+use crate::cluster::actions::names::is_reserved;
 use crate::databases::{Database, STORE};
 use crate::nemesis::faults::Move;
 use crate::nemesis::support::{self, Unsupported};
@@ -18,7 +19,6 @@ use crate::store::plan::{
     Cadence, Contract, CrashModel, FaultSpec, MaxDown, Origin, Plan, Stimulus, Target,
 };
 use crate::store::replication::Replication;
-use crate::store::upgrade;
 use crate::util::closest::no_such;
 use crate::util::exit::{self, Error};
 use crate::util::word::Word;
@@ -243,11 +243,7 @@ pub fn named<T: Copy>(what: &str, name: &str, known: &[(&str, T)]) -> Result<T, 
 
 /// Returns the names of the operator actions that are faults of the database.
 fn actions(system: &dyn Database) -> Result<Vec<&str>, Error> {
-    let is_taken = |name: &str| {
-        faults::find(name).is_some()
-            || ["none", "all", crate::nemesis::swarm::NAME, upgrade::NAME].contains(&name)
-    };
-    match (system.capabilities().actions.iter()).find(|(name, _)| is_taken(name)) {
+    match (system.capabilities().actions.iter()).find(|(name, _)| is_reserved(name)) {
         None => Ok(support::actions(system)),
         Some((name, _)) => Err(system.capabilities().places.refuse(
             &format!("actions.{name}"),

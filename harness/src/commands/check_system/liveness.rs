@@ -26,7 +26,7 @@ impl Trials<'_> {
     pub(super) fn liveness(&mut self, can: &Capabilities) -> Result<(), Error> {
         let has_core =
             FaultSpec::plain(HEALTHY_CORE.name).can_aim(&View::of(can, self.layout.size()));
-        if !has_core || self.args.no_liveness {
+        if !has_core || HEALTHY_CORE.is_hidden() || self.args.no_liveness {
             return Ok(());
         }
 

@@ -1,9 +1,10 @@
-//! Check of the tables `[actions.NAME]`.
+//! Checks the tables `[actions.NAME]`, and claims their names.
 
 use super::check::{self, Mistake, mistake};
 use super::config::{Config, Node};
 use crate::cluster::actions::{
     ADD_MEMBER, Action, Call, Effect, OF_MEMBERS, On, REMOVE_MEMBER, SET_VOTERS, TRANSFER_LEADER,
+    names,
 };
 
 /// Highest number of actions in a file.
@@ -53,6 +54,8 @@ pub fn check(config: &Config) -> Result<(), Mistake> {
             return Err(mistake(&field(part), problem));
         }
     }
+
+    names::claim(&config.actions);
     Ok(())
 }
 

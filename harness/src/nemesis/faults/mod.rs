@@ -17,7 +17,7 @@ mod values;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
-use crate::cluster::actions::{Actions, OF_MEMBERS};
+use crate::cluster::actions::{Actions, OF_MEMBERS, names};
 use crate::network::addresses::NodeId;
 use crate::network::layout::Layout;
 use crate::store::plan::TimeLimits;
@@ -213,9 +213,11 @@ pub static FAULTS: &[Fault] = &[
     spoiled::WIPE,
 ];
 
-/// Returns the fault with this name.
+/// Returns the fault with this name, unless an action hides it.
 pub fn find(name: &str) -> Option<&'static Fault> {
-    FAULTS.iter().find(|fault| fault.name == name)
+    FAULTS
+        .iter()
+        .find(|fault| fault.name == name && !fault.is_hidden())
 }
 
 /// Returns the record of a fault. Each name that is not in the table is that of an operator action.
@@ -244,7 +246,16 @@ pub fn check_name(name: &str, actions: &[&str]) -> Result<(), String> {
 
 /// Returns all faults under which a database can keep its promises.
 pub fn survivable() -> impl Iterator<Item = &'static Fault> {
-    FAULTS.iter().filter(|fault| fault.is_survivable)
+    FAULTS
+        .iter()
+        .filter(|fault| fault.is_survivable && !fault.is_hidden())
+}
+
+impl Fault {
+    /// Returns true if its name means a user's action.
+    pub(crate) fn is_hidden(&self) -> bool {
+        names::is_claimed(self.name)
+    }
 }
 
 /// Joins the names of nodes: `n1, n2 and n3`.

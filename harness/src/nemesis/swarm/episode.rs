@@ -83,7 +83,7 @@ pub(super) fn main_fault(theme: Theme) -> Option<&'static Fault> {
 
 impl Swarm {
     pub(super) fn has(&self, fault: &Fault) -> bool {
-        self.faults.iter().any(|name| name == fault.name)
+        !fault.is_hidden() && self.faults.iter().any(|name| name == fault.name)
     }
 
     fn view_of(&self, plan: &Plan) -> View {
