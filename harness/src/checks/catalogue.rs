@@ -10,6 +10,12 @@ use crate::failures::Class;
 use crate::store;
 use crate::util::exit::RunVerdict;
 
+/// The names that Ordeal had before any file could have a check. Never add one: a user's check may have it already.
+const RESERVED: &str = "workload assertions commands own-checks kept convergence revisions rollback promises enough recovery \
+    outages nodes faults upgrade availability white-box progress files service-level harness interrupted";
+/// Comes before the name of a check of Ordeal if a user's check has that name. Those have no colon.
+const QUALIFIER: &str = "ordeal:";
+
 /// Entry of the catalogue.
 #[derive(Clone, Copy, Debug)]
 pub struct Check {
@@ -154,6 +160,30 @@ pub fn is_users_own(verdict: &Verdict) -> bool {
 
 /// Finds a check by name. A name without a row counts as a check of the workload.
 pub fn named(name: &str) -> Check {
+    let name = name.strip_prefix(QUALIFIER).unwrap_or(name);
     let known = ALL.iter().copied().find(|check| check.name == name);
     known.unwrap_or(WORKLOAD)
+}
+
+/// Finds the check that gave a verdict, in a run whose user has the checks `own`.
+pub(super) fn of(verdict: &Verdict, own: &[String]) -> Check {
+    if own.contains(&verdict.checker) {
+        OWN
+    } else {
+        named(&verdict.checker)
+    }
+}
+
+/// Returns the name that a check of Ordeal has in a run whose user has the checks `own`.
+pub(super) fn name_beside(name: &str, own: &[String]) -> String {
+    if own.iter().any(|own| own == name) {
+        format!("{QUALIFIER}{name}")
+    } else {
+        name.into()
+    }
+}
+
+/// Returns true if no check of a user may have this name.
+pub(crate) fn is_reserved(name: &str) -> bool {
+    RESERVED.split(' ').any(|reserved| reserved == name)
 }

@@ -21,10 +21,10 @@ const NOTICED_WITHIN_NS: u64 = 1_000_000_000;
 /// out of file descriptors, failed liveness checks become unknown.
 ///
 /// Wrong replies to clients are still violations.
-pub(super) fn account_for(verdicts: &mut [Verdict], observations: &[Observation]) {
+pub(super) fn account_for(verdicts: &mut [Verdict], observations: &[Observation], own: &[String]) {
     if shortage(observations).is_some() {
         for verdict in verdicts.iter_mut() {
-            let worst = catalogue::named(&verdict.checker).worst_verdict();
+            let worst = catalogue::of(verdict, own).worst_verdict();
             if worst == RunVerdict::NotLive && verdict.valid == Valid::No {
                 verdict.valid = Valid::Unknown;
                 verdict.summary += "; but the harness itself had run out of file descriptors";
@@ -79,7 +79,7 @@ pub(super) fn excuse(verdicts: &mut [Verdict], run: &StoredRun) {
             .is_some_and(|(asserted, full)| asserted + NOTICED_WITHIN_NS < full);
         let is_own_check = ending.checks.contains_key(&verdict.checker);
 
-        let is_explained = match catalogue::named(&verdict.checker).worst_verdict() {
+        let is_explained = match catalogue::of(verdict, &run.plan.contract.checks).worst_verdict() {
             RunVerdict::NotLive => true,
             RunVerdict::NodeFailed => full_ns.is_some(),
             RunVerdict::Invalid => is_own_check || catalogue::is_users_own(verdict) && !came_before,
@@ -158,7 +158,7 @@ mod tests {
         };
         let seen = [at(1_000_000_000), at(3_500_000_000)];
         all.extend(shortage(&seen));
-        account_for(&mut all, &seen);
+        account_for(&mut all, &seen, &[]);
         let valid: Vec<Valid> = all.iter().map(|verdict| verdict.valid).collect();
         let unknown = Valid::Unknown;
         assert_eq!(valid, [Valid::No, unknown, unknown, unknown, unknown]);

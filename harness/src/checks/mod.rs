@@ -129,7 +129,11 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
     })?;
     let mut verdicts = checked.verdicts;
     machine::excuse(&mut verdicts, &recorded);
-    machine::account_for(&mut verdicts, &recorded.observations);
+    machine::account_for(
+        &mut verdicts,
+        &recorded.observations,
+        &recorded.plan.contract.checks,
+    );
     let (mut figures, _) = summary::measured(
         &recorded.history,
         &recorded.injections,
@@ -160,16 +164,11 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
     verdicts.sort_by_key(|verdict| {
         let is_loss = verdict.valid == Valid::No && verdict.checker == catalogue::KEPT.name;
         let leads = is_loss || verdict.checker == catalogue::PROMISES.name;
-        let row = catalogue::named(&verdict.checker).name;
-        let row = if recorded.plan.contract.checks.contains(&verdict.checker) {
-            catalogue::OWN.name
-        } else {
-            row
-        };
+        let row = catalogue::of(verdict, &recorded.plan.contract.checks).name;
         let position = catalogue::ALL.iter().position(|check| check.name == row);
         (
             Reverse(verdict.valid),
-            run_verdict(verdict).rank(),
+            run_verdict(verdict, &recorded.plan).rank(),
             !leads,
             position,
         )
@@ -233,7 +232,11 @@ pub fn failures_so_far(
     let gaps = Gaps::find(directory, &recorded, None);
     let mut checked = run_all(directory, &recorded, &gaps, 1, &|| None)?;
     machine::excuse(&mut checked.verdicts, &recorded);
-    machine::account_for(&mut checked.verdicts, &recorded.observations);
+    machine::account_for(
+        &mut checked.verdicts,
+        &recorded.observations,
+        &recorded.plan.contract.checks,
+    );
 
     let records = Records::of(directory, &recorded);
     let detections = output::standing(&checked.detections, &checked.verdicts, &[], records);
@@ -347,6 +350,9 @@ fn run_all(
             if verdict.checker.is_empty() {
                 verdict.checker = check.name.into();
             }
+            if check.name != catalogue::OWN.name {
+                verdict.checker = catalogue::name_beside(&verdict.checker, &plan.contract.checks);
+            }
             all_detections.extend(
                 detections
                     .into_iter()
@@ -381,11 +387,11 @@ fn verdict(valid: Valid, summary: String) -> Verdict {
 }
 
 /// Returns the verdict of a run that has only this check.
-fn run_verdict(verdict: &Verdict) -> RunVerdict {
+fn run_verdict(verdict: &Verdict, plan: &Plan) -> RunVerdict {
     match verdict.valid {
         Valid::Yes => RunVerdict::Valid,
         Valid::Unknown => RunVerdict::Unknown,
-        Valid::No => catalogue::named(&verdict.checker).worst_verdict(),
+        Valid::No => catalogue::of(verdict, &plan.contract.checks).worst_verdict(),
     }
 }
 

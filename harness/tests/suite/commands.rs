@@ -253,6 +253,15 @@ fn an_action_keeps_its_name_beside_a_newer_fault() {
 }
 
 #[test]
+fn a_check_keeps_its_name_and_its_exit_code_beside_a_newer_one() {
+    let check = "[checks.calm]\ncommand = ['sh', '-c', 'echo a storm; exit 1']";
+    let suite = Suite::new(check, &[("singleton_driver_a", "")]);
+
+    suite.run(CALM, 1, &["XX calm: a storm"]);
+    suite.harness("check results/latest", 1, &["XX calm"]);
+}
+
+#[test]
 fn own_checks_decide_by_their_exit_codes() {
     let checks = "[checks]
         fine.command = ['grep', '-c', 'singleton_driver_a', '{history}']

@@ -144,7 +144,7 @@ pub(super) fn decide(
         verdicts
             .iter()
             .filter(|verdict| verdict.valid == Valid::No)
-            .map(run_verdict),
+            .map(|verdict| run_verdict(verdict, &run.plan)),
     );
     let (valid, mut verdict) = if !failures.is_empty() {
         (Valid::No, RunVerdict::worst(failures))
@@ -195,7 +195,7 @@ fn of_check(run: &StoredRun, verdict: &Verdict) -> Option<Obligation> {
         _ if is_own => Subject::Check(verdict.checker.clone()),
         _ if row == catalogue::RECOVERY.name => Subject::Recovery,
         _ if row == catalogue::COMMANDS.name => Subject::Calls,
-        _ => Subject::Check(row.into()),
+        _ => Subject::Check(catalogue::name_beside(row, &run.plan.contract.checks)),
     };
 
     let summary = plain(&verdict.summary);

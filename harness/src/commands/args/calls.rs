@@ -111,21 +111,10 @@ pub fn skipped(args: &CallArgs, system: &dyn Database) -> Result<Vec<String>, Er
 /// Returns the names of the system's own checks.
 ///
 /// # Errors
-/// Ordeal has a check of the same name in this run: exit code 65.
+/// One has a reserved name: exit code 65.
 pub fn checks(system: &dyn Database) -> Result<Vec<String>, Error> {
     let can = system.capabilities();
-    let is_taken = |name: &&String| {
-        let of_workloads = can
-            .workloads()
-            .flat_map(|one| one.checkers())
-            .map(|one| one.name());
-        (catalogue::ALL
-            .iter()
-            .map(|check| check.name)
-            .chain(of_workloads))
-        .any(|taken| taken == *name)
-    };
-    match can.checks.iter().find(is_taken) {
+    match can.checks.iter().find(|name| catalogue::is_reserved(name)) {
         None => Ok(can.checks.clone()),
         Some(name) => Err(Error::new(
             exit::DAMAGED,
