@@ -9,8 +9,10 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fs, io};
+
+use tracing::debug;
 
 use crate::util::files;
 
@@ -37,8 +39,29 @@ impl Prepared {
         }
     }
 
+    /// Restores the earlier result, or else calls `set_up` and keeps its result. `written` has the files from before it.
+    pub(super) fn restore_or<E>(
+        &self,
+        written: &BTreeMap<PathBuf, String>,
+        set_up: impl FnOnce() -> Result<(), E>,
+        cannot_copy: impl FnOnce(io::Error) -> E,
+    ) -> Result<(), E> {
+        let data = self.data.display();
+        if self.restore().map_err(cannot_copy)? {
+            debug!("{data} gets the data directory that an earlier episode has set up");
+            return Ok(());
+        }
+
+        let began = Instant::now();
+        set_up()?;
+        if let Err(error) = self.keep(began.elapsed(), written) {
+            debug!("the setup of {data} cannot be kept, so later episodes repeat it: {error}");
+        }
+        Ok(())
+    }
+
     /// Copies the earlier result into the data directory. Returns false if there is none.
-    pub(super) fn restore(&self) -> io::Result<bool> {
+    fn restore(&self) -> io::Result<bool> {
         let exists = self.copy.is_dir();
         if exists {
             files::copy_all(&self.copy, &self.data)?;
@@ -48,11 +71,7 @@ impl Prepared {
 
     /// Keeps what a setup has made that `took` long. `written` has the files from before it, which each episode writes
     /// itself. Keeps nothing if the setup has changed one of these, or has stored the directory's path.
-    pub(super) fn keep(
-        &self,
-        took: Duration,
-        written: &BTreeMap<PathBuf, String>,
-    ) -> io::Result<()> {
+    fn keep(&self, took: Duration, written: &BTreeMap<PathBuf, String>) -> io::Result<()> {
         let is_same = |(path, text): (&PathBuf, &String)| {
             fs::read(path).is_ok_and(|now| now == text.as_bytes())
         };

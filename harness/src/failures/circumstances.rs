@@ -12,6 +12,7 @@ use crate::store::injection::Injection;
 use crate::store::observation::{Harm, Observation};
 use crate::store::verdict::Figures;
 use crate::store::{culprits, upgrade};
+use crate::util::system_name;
 
 /// This fault stops a node for milliseconds at a time, which nobody would call a pause.
 const SLOW_CPU: &str = "slow-cpu";
@@ -63,11 +64,11 @@ impl Circumstances {
     pub(super) fn of_system(system: &str) -> Circumstances {
         let path = Path::new(system);
         let name = path.file_stem().unwrap_or_default();
-        let extension = path.extension().and_then(|extension| extension.to_str());
+        let (_, variant) = system_name::split(system);
 
         Circumstances {
             system: name.to_string_lossy().into(),
-            variant: extension.map(|end| end.split_once(':').unwrap_or_default().1.into()),
+            variant: path.extension().map(|_| variant.unwrap_or_default().into()),
             ..Circumstances::default()
         }
     }

@@ -10,6 +10,7 @@ use crate::failures::versions::Range;
 use crate::failures::{Circumstances, Class, Needs, Report, RunFailure, Symptom, legacy, wording};
 use crate::util::pattern::Pattern;
 use crate::util::secrets;
+use crate::util::system_name;
 
 /// Description of a failure. Each field that it has narrows it.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -177,9 +178,10 @@ impl Entry {
     fn matches_name(&self, run: &Circumstances) -> bool {
         let full_name = run.full_system();
         let (name, variant) = match &run.variant {
-            Some(variant) => (run.system.as_str(), variant.as_str()),
-            None => full_name.split_once(':').unwrap_or((&full_name, "")),
+            Some(variant) => (run.system.as_str(), Some(variant.as_str())),
+            None => system_name::split(&full_name),
         };
+        let variant = variant.unwrap_or_default();
 
         let has_name = |system: &String| {
             *system == run.system

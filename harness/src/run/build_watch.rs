@@ -3,8 +3,7 @@
 //! The program that a system file names is often only a script, so the watch also looks at what the processes really run.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::io::Read as _;
+use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -18,6 +17,7 @@ use crate::run::images;
 use crate::run::options::RunOptions;
 use crate::store::build::{self, Build};
 use crate::store::{self, cannot_write};
+use crate::util::digest;
 use crate::util::exit::Error;
 use crate::util::sync::lock;
 
@@ -277,11 +277,5 @@ fn digest(path: &Path) -> Option<u32> {
         return None;
     }
 
-    let mut file = File::open(path).ok()?;
-    let mut buffer = vec![0; 1 << 16];
-    let mut digest = 0;
-    while let length @ 1.. = file.read(&mut buffer).ok()? {
-        digest = crc32c::crc32c_append(digest, &buffer[..length]);
-    }
-    Some(digest)
+    digest::with_file(0, path)
 }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::store;
 use crate::store::calls::CommandLoad;
 use crate::store::plan::{Origin, Plan, Stimulus};
+use crate::util::system_name;
 
 /// Name of the file in a run's directory.
 pub const FILE: &str = "build.json";
@@ -44,11 +45,8 @@ impl Build {
 
         let target = &mut choices.target;
         // The files count by their content, so of the name only the variant matters.
-        let variant = target.system.rsplit_once(':').map(|(_, variant)| variant);
-        target.system = variant
-            .filter(|name| !name.contains(['/', '.']))
-            .unwrap_or_default()
-            .into();
+        let (_, variant) = system_name::split(&target.system);
+        target.system = variant.unwrap_or_default().into();
         target.binary = None;
         target.upgrade_to = None;
         target.links = Default::default();

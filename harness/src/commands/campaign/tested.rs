@@ -3,18 +3,18 @@
 //! Otherwise the failures of a broken build would fail the job of its fix.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::databases;
 use crate::run::build_watch;
 use crate::series;
 use crate::store::plan::Plan;
+use crate::util::digest;
 
 /// Returns a digest of the labels of these plans, and of the programs that they, their system files and those scripts name.
 pub fn digest<'a>(plans: impl IntoIterator<Item = &'a Plan>) -> u32 {
-    let mut digest = crc32c::Crc32cWriter::new(io::sink());
+    let mut digest = 0;
     let mut systems = BTreeSet::new();
 
     for plan in plans {
@@ -22,13 +22,14 @@ pub fn digest<'a>(plans: impl IntoIterator<Item = &'a Plan>) -> u32 {
             continue;
         }
 
-        let _ = serde_json::to_writer(&mut digest, &plan.origin.labels);
+        let labels = serde_json::to_vec(&plan.origin.labels).unwrap_or_default();
+        digest = crc32c::crc32c_append(digest, &labels);
         for program in programs(plan).iter().filter(|path| path.is_file()) {
             // A run reports what it cannot read.
-            let _ = File::open(program).and_then(|mut file| io::copy(&mut file, &mut digest));
+            digest = digest::with_file(digest, program).unwrap_or(digest);
         }
     }
-    digest.crc32c()
+    digest
 }
 
 fn programs(plan: &Plan) -> BTreeSet<PathBuf> {

@@ -6,7 +6,6 @@ mod markdown;
 mod trial;
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -23,6 +22,8 @@ use crate::util::exit::{self, Error, RunVerdict};
 use crate::util::stdout::{self, print_line};
 use cells::Cell;
 use trial::{Measured, Trial};
+
+use crate::util::digest;
 
 /// Runs each fault that works with a database, each in its own process. Prints a row for each run
 /// and returns the worst verdict. When all runs have ended, also writes the table to a file. An
@@ -81,7 +82,7 @@ fn series(args: &TableArgs) -> String {
         .iter()
         .filter_map(|name| databases::file::path_in(name));
     let contents: Vec<u32> = files
-        .map(|file| crc32c::crc32c(&fs::read(file).unwrap_or_default()))
+        .map(|file| digest::with_file(0, file).unwrap_or_default())
         .collect();
     format!("{} {same:?} {contents:?}", env!("CARGO_PKG_VERSION"))
 }

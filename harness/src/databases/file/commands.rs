@@ -6,7 +6,6 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
 
 use images::{Image, Name};
 use sandbox::container::Entry;
@@ -514,18 +513,12 @@ impl Commands {
             own(&path)?;
             written.insert(path, text);
         }
-        let (prepared, began) = (self.prepared(node, &written), Instant::now());
-        if let Some(prepared) = &prepared
-            && prepared.restore().map_err(|error| cannot(&data, error))?
-        {
-            debug!("{node} gets the data directory that an earlier episode has set up");
-            return Ok(());
+
+        let set_up = || self.run_setup(node);
+        match self.prepared(node, &written) {
+            Some(prepared) => prepared.restore_or(&written, set_up, |error| cannot(&data, error)),
+            None => set_up(),
         }
-        self.run_setup(node)?;
-        if let Some(Err(error)) = prepared.map(|place| place.keep(began.elapsed(), &written)) {
-            debug!("the setup of {node} cannot be kept, so later episodes repeat it: {error}");
-        }
-        Ok(())
     }
 
     fn run_setup(&self, node: NodeId) -> Result<(), Error> {

@@ -2,6 +2,8 @@
 
 use toml::de::{DeTable, DeValue};
 
+use crate::util::system_name;
+
 /// Name of the table that has them.
 pub const FIELD: &str = "variants";
 /// Largest number of variants in one file. Each is checked whenever the file is read.
@@ -9,14 +11,10 @@ pub const MOST: usize = 64;
 
 /// Splits a value of `--system` into the name or path of a system, and its variant.
 pub fn split(system: &str) -> (&str, Option<&str>) {
-    match system.rsplit_once(':') {
-        // A path may have a colon too.
-        Some((name, variant))
-            if !variant.contains(['/', '.']) && !std::path::Path::new(system).is_file() =>
-        {
-            (name, Some(variant))
-        }
-        _ => (system, None),
+    if std::path::Path::new(system).is_file() {
+        (system, None)
+    } else {
+        system_name::split(system)
     }
 }
 

@@ -9,10 +9,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::time::Instant;
 
 use sandbox::links::LinkBackend;
-use tracing::debug;
 
 use crate::databases::prepared::Prepared;
 use crate::databases::server_user::ServerUser;
@@ -148,19 +146,8 @@ impl Install {
         let named = self.server_path(node).display().to_string();
         let prepared = Prepared::new(store, &data, named, &self.bin.display().to_string());
 
-        let is_restored = prepared
-            .restore()
-            .map_err(|error| format!("cannot make {}: {error}", data.display()))?;
-        if is_restored {
-            return Ok(());
-        }
-
-        let began = Instant::now();
-        self.initdb(node)?;
-        if let Err(error) = prepared.keep(began.elapsed(), &BTreeMap::new()) {
-            debug!("the result of initdb cannot be kept, so later episodes repeat it: {error}");
-        }
-        Ok(())
+        let cannot_copy = |error| format!("cannot make {}: {error}", data.display());
+        prepared.restore_or(&BTreeMap::new(), || self.initdb(node), cannot_copy)
     }
 
     /// Creates a database with its tables in the empty folder of a node.

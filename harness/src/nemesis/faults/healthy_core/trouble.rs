@@ -40,8 +40,18 @@ word_enum! {
 
 impl Trouble {
     pub(super) fn of(kind: Option<HalfWorking>) -> Trouble {
-        let named = kind.and_then(|kind| Trouble::named(kind.word()));
-        named.unwrap_or(Trouble::CleanCut)
+        match kind {
+            Some(HalfWorking::OneWayCut) => Trouble::OneWayCut,
+            Some(HalfWorking::PartialCut) => Trouble::PartialCut,
+            Some(HalfWorking::BadLink) => Trouble::BadLink,
+            Some(HalfWorking::Flapping) => Trouble::Flapping,
+            Some(HalfWorking::Restarts) => Trouble::Restarts,
+            Some(HalfWorking::StalledDisk) => Trouble::StalledDisk,
+            Some(HalfWorking::SlowDisk) => Trouble::SlowDisk,
+            Some(HalfWorking::FullDisk) => Trouble::FullDisk,
+            Some(HalfWorking::SlowCpu) => Trouble::SlowCpu,
+            None => Trouble::CleanCut,
+        }
     }
 
     /// Returns those that can act and void no promise, each with its weight in the random choice.
