@@ -1,4 +1,4 @@
-//! Bounds the configurations that may be in force while the members change.
+//! Learns which nodes vote, and bounds the configurations that may be in force while the members change.
 
 use std::time::{Duration, Instant};
 
@@ -6,6 +6,7 @@ use crate::cluster::MemberControl;
 use crate::cluster::deployment::Change;
 use crate::network::addresses::NodeId;
 use crate::store::cores::Voters;
+use crate::store::role::NodeRole;
 use crate::util::clock::nanos;
 use crate::util::sync::lock;
 
@@ -22,6 +23,10 @@ pub(super) struct Knowledge {
     voters: Option<Voters>,
     /// Last request for a change, unless a leader has listed the members since then.
     asked: Option<Instant>,
+    /// True once only requests change the voters: all nodes were listed as voters, or there was a request.
+    follows_requests: bool,
+    /// True once a node has listed the voters. Roles say less: a learner may call itself a follower.
+    is_listed: bool,
 }
 
 impl MemberControl<'_> {
@@ -30,11 +35,58 @@ impl MemberControl<'_> {
         lock(&self.0.voters).voters.clone()
     }
 
+    /// Finds the nodes that have no vote from the start. It goes on while there are some, because a database may promote them.
+    pub(crate) async fn discover_voters(self) {
+        let cluster = self.0;
+        if lock(&cluster.voters).follows_requests {
+            return;
+        }
+
+        let led = self.led();
+        let healthy = cluster
+            .cores
+            .nodes()
+            .into_iter()
+            .find(|node| led.contains(node));
+        let listed = match self.leader().or(healthy) {
+            Some(node) => cluster.deployment.members(node).await,
+            None => None,
+        };
+        let statuses = self.statuses_among(&led, cluster.began);
+
+        let mut known = lock(&cluster.voters);
+        if known.follows_requests {
+            return;
+        }
+
+        if let Some(members) =
+            listed.filter(|members| members.settled && !members.voters.is_empty())
+        {
+            known.follows_requests = members.voters.len() >= led.len();
+            known.voters = exactly(names(&members.voters), led.len());
+            known.is_listed = true;
+        } else if !known.is_listed {
+            let mut voting = known
+                .voters
+                .take()
+                .map_or_else(|| names(&led), |voters| voters.certain);
+            for (node, status) in statuses {
+                if status.role.lacks_vote() {
+                    voting.retain(|name| *name != node.to_string());
+                } else if matches!(status.role, NodeRole::Leader | NodeRole::Follower) {
+                    voting.push(node.to_string());
+                }
+            }
+            known.voters = exactly(voting, led.len());
+        }
+    }
+
     /// Widens the bounds for a request, which may take effect whatever its answer is.
     pub(super) fn may_change_voters(self, change: &Change) {
         let all = names(&self.led());
         let mut known = lock(&self.0.voters);
         known.asked = Some(Instant::now());
+        known.follows_requests = true;
 
         let voters = known.voters.get_or_insert_with(|| Voters {
             certain: all.clone(),
@@ -94,16 +146,21 @@ impl MemberControl<'_> {
 
         let mut known = lock(&cluster.voters);
         if members.settled && members.voters.iter().all(is_inside) && known.asked == Some(asked) {
-            let mut listed = names(&members.voters);
-            listed.sort();
-
             known.asked = None;
-            known.voters = (listed.len() < self.led().len()).then(|| Voters {
-                certain: listed.clone(),
-                possible: listed,
-            });
+            known.voters = exactly(names(&members.voters), self.led().len());
         }
     }
+}
+
+/// Returns the bounds of one configuration. `None` if all `nodes` vote.
+fn exactly(mut voters: Vec<String>, nodes: usize) -> Option<Voters> {
+    voters.sort();
+    voters.dedup();
+
+    (voters.len() < nodes).then(|| Voters {
+        certain: voters.clone(),
+        possible: voters,
+    })
 }
 
 fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<String> {

@@ -82,9 +82,10 @@ impl Nemesis {
         }
     }
 
-    /// Asks for the members after each change, until the future is dropped.
+    /// Asks for the members at the start and after each change, until the future is dropped.
     pub(super) async fn watch_voters(&self) {
         loop {
+            self.cluster.members().discover_voters().await;
             tokio::time::sleep(LOOK_AT_MEMBERS).await;
             self.cluster.members().confirm_voters().await;
         }

@@ -26,6 +26,11 @@ impl NodeRole {
         *self == NodeRole::Leader
     }
 
+    /// Returns true if the node says that it has no vote.
+    pub(crate) fn lacks_vote(&self) -> bool {
+        ["learner", "observer", "non-voter"].contains(&self.as_str())
+    }
+
     /// Returns the word, such as `pre-candidate`.
     pub fn as_str(&self) -> &str {
         match self {
