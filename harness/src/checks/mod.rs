@@ -362,10 +362,7 @@ fn run_all(
         }
     }
 
-    let coverage = input
-        .workload
-        .map(|_| obligations::Coverage::of_kinds(&run.history))
-        .unwrap_or_default();
+    let coverage = obligations::Coverage::of(run);
     Ok(Checked {
         answers: [obligations::answers(&input), coverage.obligations].concat(),
         not_tested: coverage.not_tested,

@@ -31,6 +31,13 @@ pub enum NotTested {
         /// The reason as a clause.
         reason: String,
     },
+    /// The database promises that a healthy core serves, and the run had no client.
+    Service,
+    /// After the first fault, reads or writes succeeded only once the load had ended.
+    UnderFaults {
+        /// `read` or `write`.
+        name: String,
+    },
     /// Ordeal has no way to ask a service whether it serves.
     Recovery {
         /// Its name.
@@ -111,6 +118,16 @@ impl NotTested {
                 "power losses and disk faults in ",
                 format!("{path} of {service}"),
                 reason,
+            ),
+            NotTested::Service => (
+                "the promise ",
+                "serves_through".into(),
+                "a run without a client does not show who was served",
+            ),
+            NotTested::UnderFaults { name } => (
+                "",
+                format!("{name}s after a fault"),
+                "in a run, none succeeded before the load had ended",
             ),
             NotTested::Recovery { service } => (
                 "the recovery of ",

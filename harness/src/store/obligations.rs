@@ -26,6 +26,8 @@ pub enum Subject {
     EntryPoint,
     /// Servers were up and work was done, between the faults or after them.
     LoadMetFaults,
+    /// Clients have judged the promise `serves_through`.
+    Service,
     /// Somebody looked whether the cluster recovered after the last heal.
     Recovery,
     /// The nodes answered the final reads.
@@ -50,6 +52,7 @@ impl fmt::Display for Subject {
             Subject::Drivers => f.write_str("a driver finished"),
             Subject::EntryPoint => f.write_str("the load did anything"),
             Subject::LoadMetFaults => f.write_str("the load met the faults"),
+            Subject::Service => f.write_str("a healthy core served"),
             Subject::Recovery => f.write_str("the cluster recovered"),
             Subject::FinalReads => f.write_str("the final reads were answered"),
             Subject::Calls => f.write_str("all calls ended"),

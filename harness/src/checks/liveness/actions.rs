@@ -60,8 +60,9 @@ fn fair_try<'a>(evidence: &Evidence<'a>, run: &'a ActionRun) -> Option<Try<'a>> 
     let periods = evidence.timeline.during(&(before_ns..run.time_ns));
     let first = periods.first()?;
 
-    let is_steady =
-        |period: &Period| period.connected == first.connected && period.voters.is_none();
+    let is_steady = |period: &Period| {
+        period.connected == first.connected && evidence.changed_voters(period).is_none()
+    };
     let mut involved = [&run.node].into_iter().chain(&run.successor);
     if !periods.iter().all(is_steady) || !involved.all(|node| first.connected.contains(node)) {
         return None;

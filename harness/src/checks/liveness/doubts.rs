@@ -9,6 +9,23 @@ use crate::metrics::operations::{Answer, Sample};
 use crate::store::cores::Span;
 use crate::store::observation::Observation;
 
+/// The reason for a standstill that ended before the clock had run out.
+pub(super) const RECOVERING: &str = "it was still within its time to recover";
+
+/// Returns a clause if the machine or the operator took so much of a gap that the rest is within the limit.
+pub(super) fn about_time(evidence: &Evidence<'_>, gap_ns: &Range<u64>) -> Option<&'static str> {
+    let starved_ns = evidence.starved.within_ns(gap_ns.start, gap_ns.end);
+    let operated_ns = evidence.operated.within_ns(gap_ns.start, gap_ns.end);
+
+    if evidence.own_time(gap_ns) > evidence.limit {
+        None
+    } else if starved_ns >= operated_ns {
+        Some("the machine was starved meanwhile")
+    } else {
+        Some("an operator's action ran meanwhile")
+    }
+}
+
 /// Returns a clause that says why the database may not have stood still, or not by its own fault.
 pub(super) fn about(
     evidence: &Evidence<'_>,
@@ -16,15 +33,8 @@ pub(super) fn about(
     gap_ns: &Range<u64>,
     service: Service,
 ) -> Option<&'static str> {
-    if evidence.own_time(gap_ns) <= evidence.limit {
-        let [starved_ns, operated_ns] = [&evidence.starved, &evidence.operated]
-            .map(|times| times.within_ns(gap_ns.start, gap_ns.end));
-
-        return Some(if starved_ns >= operated_ns {
-            "the machine was starved meanwhile"
-        } else {
-            "an operator's action ran meanwhile"
-        });
+    if let Some(reason) = about_time(evidence, gap_ns) {
+        return Some(reason);
     }
 
     let all = Vec::from_iter(evidence.samples.with_operations(gap_ns.start, gap_ns.end));

@@ -33,7 +33,9 @@ pub(super) fn stuck_nodes(evidence: &Evidence<'_>, span: &Span) -> Vec<Found> {
     }
 
     let periods = evidence.timeline.until_start_of(span);
-    let voters = periods.last().and_then(|period| period.voters.as_ref());
+    let voters = periods
+        .last()
+        .and_then(|period| evidence.changed_voters(period));
     let is_member = |node: &&String| voters.is_none_or(|voters| voters.certain.contains(node));
 
     // Arbiters and routers have no log.

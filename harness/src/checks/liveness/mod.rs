@@ -7,6 +7,7 @@ mod actions;
 mod doubts;
 mod laggards;
 mod leaders;
+mod partial;
 mod standstills;
 mod starvation;
 #[cfg(test)]
@@ -25,8 +26,8 @@ use crate::databases;
 use crate::failures::{Detection, Records};
 use crate::metrics::operations::Samples;
 use crate::metrics::pauses::Pauses;
-use crate::nemesis::backoff;
-use crate::store::cores::{Duty, Period, Span, Terms, Timeline};
+use crate::nemesis::{backoff, support};
+use crate::store::cores::{Duty, Period, Span, Terms, Timeline, Voters};
 use crate::store::half_working;
 use crate::store::liveness::{self, Breach, Liveness, Rule};
 use crate::store::observation::{self, ActionRun, NodeStatus, Observation};
@@ -43,6 +44,8 @@ struct Evidence<'a> {
     samples: Samples<'a>,
     timeline: Timeline<'a>,
     duty: Duty,
+    /// True if a fault has asked for other members.
+    changes_members: bool,
     /// Median of the run's failovers. `None` if it had none.
     failover: Option<Duration>,
     /// Time for which a core may serve nobody.
@@ -80,21 +83,16 @@ pub(super) fn outages(run: &StoredRun, records: Records<'_>) -> Option<Output> {
     let periods = periods(run);
     let evidence = Evidence::of(run, &periods)?;
 
-    let mut found = evidence.search(standstills::of_all_operations);
-    found.extend(evidence.search(standstills::of_writes));
+    let mut found = evidence.whole_standstills();
+    if let Some(fewest) = lacks_clients(run) {
+        for found in found.iter_mut().filter(|found| !found.is_in_doubt) {
+            found.doubt(&format!("the check needs --concurrency {fewest} or more"));
+        }
+    }
 
-    // With fewer clients, a node may have none of its own.
-    let fewest = 2 * usize::from(run.plan.layout().serving()) - 1;
-    if run.plan.stimulus.concurrency < fewest {
-        let longest = found
-            .iter()
-            .map(|found| &found.breach)
-            .max_by_key(|breach| breach.length_ns())?;
-        let summary = format!(
-            "{}; this is no failure, because the check needs --concurrency {fewest} or more",
-            longest.words
-        );
-        return Some(verdict(Valid::Yes, summary).into());
+    found.extend(evidence.search(partial::standstills));
+    if found.is_empty() && lacks_clients(run).is_some() {
+        return None;
     }
 
     let found = distinct(found);
@@ -122,6 +120,24 @@ pub(super) fn outages(run: &StoredRun, records: Records<'_>) -> Option<Output> {
     details["limit_ns"] = json!(nanos(evidence.limit));
     details[liveness::FIELD]["served_through"] = json!(served_through);
     Some(output)
+}
+
+/// Returns the number of clients that the check needs, if the run had fewer. A node may then have none of its own.
+fn lacks_clients(run: &StoredRun) -> Option<usize> {
+    let fewest = 2 * usize::from(run.plan.layout().serving()) - 1;
+    (run.plan.stimulus.concurrency < fewest).then_some(fewest)
+}
+
+/// Returns that number if only the lack of clients keeps a standstill from being a failure.
+pub(super) fn clients_wanted(run: &StoredRun) -> Option<usize> {
+    let fewest = lacks_clients(run)?;
+    let periods = periods(run);
+    let found = Evidence::of(run, &periods)?.whole_standstills();
+
+    found
+        .iter()
+        .any(|found| found.breach.is_promised)
+        .then_some(fewest)
 }
 
 /// Checks that every healthy core kept its leader, that its nodes caught up, and that actions worked in it. Returns `None`
@@ -234,8 +250,13 @@ impl<'a> Evidence<'a> {
 
         // The last period only marks the end of the one before.
         let end_ns = periods.last()?.time_ns;
+        let mut voters = periods.iter().filter_map(|period| period.voters.as_ref());
+        let changes_members = support::changes_members(&run.plan)
+            || voters.any(|voters| voters.certain != voters.possible);
+
         let mut evidence = Evidence {
             run,
+            changes_members,
             samples: Samples::new(&run.history),
             timeline: Timeline::new(periods, end_ns, limit),
             duty: Duty::of(&run.plan, recovery, backoff::cuts_ns(&run.injections)),
@@ -253,6 +274,17 @@ impl<'a> Evidence<'a> {
 
         evidence.starved = starvation::times(&evidence);
         Some(evidence)
+    }
+
+    /// Returns the voters of a period, unless all nodes vote or the cluster has had its learners from the start.
+    fn changed_voters<'p>(&self, period: &'p Period) -> Option<&'p Voters> {
+        period.voters.as_ref().filter(|_| self.changes_members)
+    }
+
+    fn whole_standstills(&self) -> Vec<Found> {
+        let mut found = self.search(standstills::of_all_operations);
+        found.extend(self.search(standstills::of_writes));
+        found
     }
 
     /// Applies a rule to all spans. Those with fewer kinds of faults come first: a long breach may have a part that is

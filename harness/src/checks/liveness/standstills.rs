@@ -71,7 +71,7 @@ pub(super) fn served_through(
             if timeline
                 .during(&time_ns)
                 .iter()
-                .any(|period| period.voters.is_some())
+                .any(|period| evidence.changed_voters(period).is_some())
             {
                 continue;
             }
@@ -121,24 +121,25 @@ fn find(evidence: &Evidence<'_>, span: &Span, service: Service) -> Vec<Found> {
     .filter(|(sample, _)| sample.answer.served());
     let served_ns = served.map(|(sample, _)| sample.end_ns).collect();
 
-    // A long recovery from clean faults is the business of other checks.
+    // A gap that is short without the time to recover stays whole, and gets a doubt.
     let clipped = |gap_ns: Range<u64>| {
         if gap_ns.end > owed_ns.saturating_add(limit_ns) {
-            return Some(gap_ns.start.max(owed_ns)..gap_ns.end);
+            gap_ns.start.max(owed_ns)..gap_ns.end
+        } else {
+            gap_ns
         }
-        (!evidence.timeline.terms_during(&gap_ns).kinds.is_empty()).then_some(gap_ns)
     };
 
     gaps(evidence, span.time_ns.clone(), served_ns)
         .iter()
         .flat_map(|gap_ns| while_asked(evidence, span, gap_ns, service))
-        .filter_map(clipped)
+        .map(clipped)
         .map(|gap_ns| describe(evidence, span, owed_ns, gap_ns, service))
         .collect()
 }
 
 /// Returns the time from which the core of a span owes its service. `None` if it never does.
-fn owed_from(evidence: &Evidence<'_>, span: &Span) -> Option<u64> {
+pub(super) fn owed_from(evidence: &Evidence<'_>, span: &Span) -> Option<u64> {
     let duty = &evidence.duty;
     let periods = evidence.timeline.until_start_of(span);
     let latest_ns = duty.owed_from(periods, &span.core)?;
@@ -286,7 +287,8 @@ fn describe(
     gap_ns: Range<u64>,
     service: Service,
 ) -> Found {
-    let stayed = leader_outside(evidence, span, &gap_ns);
+    let stayed = leader_outside(evidence, span, &gap_ns)
+        .filter(|leader| kept_answering(evidence, leader, &gap_ns));
     let deed = match service {
         Service::Anything => "served nobody",
         Service::Writes => "acknowledged no write",
@@ -327,7 +329,7 @@ fn describe(
     });
 
     let doubt = (gap_ns.start < owed_ns)
-        .then_some("it was still within its time to recover")
+        .then_some(doubts::RECOVERING)
         .or_else(|| doubts::about(evidence, span, &gap_ns, service));
 
     let mut found = Found {
@@ -341,7 +343,20 @@ fn describe(
     found
 }
 
-/// Returns the node outside the core that claimed to lead all through the second half of a gap, if no other node did.
+/// Returns true if a node answered in each third of a gap. A dead leader may answer once more as it comes back.
+fn kept_answering(evidence: &Evidence<'_>, node: &str, gap_ns: &Range<u64>) -> bool {
+    let third_ns = (gap_ns.end - gap_ns.start) / 3;
+
+    (0..3).all(|third| {
+        let from_ns = gap_ns.start + third * third_ns;
+        evidence
+            .answers(node, &(from_ns..from_ns + third_ns))
+            .next()
+            .is_some()
+    })
+}
+
+/// Returns the node outside the core that claimed to lead whenever it answered in the second half of a gap, if no other node did.
 fn leader_outside<'a>(
     evidence: &Evidence<'a>,
     span: &Span,

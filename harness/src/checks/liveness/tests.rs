@@ -32,6 +32,8 @@ struct Story {
     writes: fn(u64) -> bool,
     /// True if clients ask only the leader.
     asks_leader: bool,
+    /// Time that each answer takes beyond a tenth of a second.
+    delay_ns: u64,
     /// Limit of a recovery.
     recovery: u64,
     /// The leader and its term.
@@ -41,6 +43,14 @@ struct Story {
     /// Time between two answers of a node to the monitor.
     asked_every: usize,
     others: Vec<Observation>,
+}
+
+fn key_at(at: u64) -> &'static str {
+    ["a", "b", "c", "d", "e"][(at / 2 % 5) as usize]
+}
+
+fn node_at(at: u64) -> &'static str {
+    NODES[(at / 2 % 3) as usize]
 }
 
 fn period(at: u64, core: &[&str], kind: Option<HalfWorking>) -> Period {
@@ -74,6 +84,7 @@ impl Story {
             outcome: Box::new(|_, _| Kind::Ok),
             writes: |at| at % 4 == 0,
             asks_leader: false,
+            delay_ns: 0,
             recovery: 0,
             leader: |_| ("n1", 1),
             position: |at, _| at + 1,
@@ -100,6 +111,21 @@ impl Story {
         story
     }
 
+    /// Returns a run without faults that refuses some operations from 20 s to 40 s.
+    fn refusing(is_refused: fn(u64, &str) -> bool) -> Story {
+        let outcome = move |at, verb: &str| {
+            if (200..400).contains(&at) && is_refused(at, verb) {
+                Kind::Fail
+            } else {
+                Kind::Ok
+            }
+        };
+        Story {
+            outcome: Box::new(outcome),
+            ..Story::calm()
+        }
+    }
+
     fn history(&self) -> History {
         let mut events = Vec::new();
         for (number, at) in (0..).zip((0..END).step_by(2)) {
@@ -107,13 +133,13 @@ impl Story {
             let node = if self.asks_leader {
                 (self.leader)(at).0
             } else {
-                NODES[number as usize % 3]
+                node_at(at)
             };
 
             for (kind, at) in [(Kind::Invoke, at), ((self.outcome)(at, verb), at + 1)] {
                 events.push(Event {
-                    time: Duration::from_nanos(at * TENTH),
-                    key: Some("k".into()),
+                    time: Duration::from_nanos(at * TENTH + self.delay_ns * (at % 2)),
+                    key: Some(key_at(at).into()),
                     node: Some(node.into()),
                     ..Event::new(
                         events.len() as u64,
@@ -513,4 +539,152 @@ fn an_action_must_not_fail_again_and_again() {
     with_tries(&[true, false, false, false]).expect(
         "XX: the action switchover did not do what it says 3 times in a row from 9.0 s to 20.0 s, and worked in 1 of 4 tries",
     );
+}
+
+#[test]
+fn service_is_measured_for_each_node_key_and_kind() {
+    for (mut story, words) in [
+        (
+            Story::refusing(|_, verb| verb == "read"),
+            "the core served no read in 50 tries",
+        ),
+        (
+            Story::refusing(|at, _| node_at(at) == "n3"),
+            "n3 served no operation in",
+        ),
+        (
+            Story::refusing(|at, _| key_at(at) != "a"),
+            "the core served no operation on the key",
+        ),
+        (
+            Story::refusing(|at, verb| node_at(at) == "n3" && verb == "write"),
+            "n3 served no write in",
+        ),
+        (
+            Story::refusing(|at, verb| key_at(at) == "a" && verb == "read"),
+            "no read on the key a",
+        ),
+    ] {
+        story.expect("XX: a part of the service stood still");
+        assert!(story.said().contains(words), "{}", story.said());
+
+        story.serves_through = None;
+        story.expect("ok: a part of the service stood still");
+
+        story.delay_ns = TENTH / 2;
+        story.expect_doubt("the errors came late");
+    }
+}
+
+#[test]
+fn followers_may_refuse_by_design() {
+    for refused in [&["write"][..], &["read", "write"]] {
+        let mut story = Story::calm();
+        story.leader = |at| (NODES[(at / 200) as usize], at / 200 + 1);
+
+        let leader = story.leader;
+        story.outcome = Box::new(move |at, verb| {
+            if node_at(at) != leader(at).0 && refused.contains(&verb) {
+                Kind::Fail
+            } else {
+                Kind::Ok
+            }
+        });
+        story.expect("");
+    }
+}
+
+#[test]
+fn a_node_may_refuse_while_it_recovers_lacks_a_vote_or_misses_the_leader() {
+    let refusing = || Story::refusing(|at, _| node_at(at) == "n3");
+
+    let mut restarted = refusing();
+    restarted
+        .periods
+        .extend([period(150, &NODES[..2], None), period(200, &NODES, None)]);
+    restarted.expect("XX: a part");
+    restarted.recovery = 150;
+    restarted.expect_doubt(doubts::RECOVERING);
+
+    let mut behind = refusing();
+    behind.position = |at, node| if node == "n3" { at / 2 } else { at };
+    behind.expect_doubt("the node was catching up");
+
+    let mut learner = refusing();
+    let voters = vec!["n1".to_owned(), "n2".to_owned()];
+    learner.periods[0].voters = Some(Voters {
+        certain: voters.clone(),
+        possible: voters,
+    });
+    learner.expect("");
+
+    let mut cut = refusing();
+    cut.periods = Story::stuck_under(OneWayCut).periods;
+    cut.expect("ok: no healthy core stood still");
+    cut.leader = |_| ("n2", 1);
+    cut.expect("XX: a part");
+}
+
+#[test]
+fn random_errors_single_out_no_part() {
+    for seed in 0..100 {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let share = rng.random_range(0.3..0.99);
+        let fails: Vec<bool> = (0..END)
+            .map(|at| at > 150 && rng.random_bool(share))
+            .collect();
+
+        let mut story = Story::calm();
+        story.outcome = Box::new(move |at, _| {
+            if fails[at as usize] {
+                Kind::Fail
+            } else {
+                Kind::Ok
+            }
+        });
+        assert!(
+            !story.said().contains("a part"),
+            "seed {seed}: {}",
+            story.said()
+        );
+    }
+}
+
+#[test]
+fn a_standstill_soon_after_a_restart_is_named() {
+    let mut story = Story::refusing(|_, _| true);
+    story
+        .periods
+        .extend([period(150, &[], None), period(160, &NODES, None)]);
+    story.position = |_, _| 0;
+    story.recovery = 600;
+
+    story.expect_doubt(doubts::RECOVERING);
+}
+
+#[test]
+fn a_leader_that_answers_only_at_the_end_has_not_stayed() {
+    let mut run = Story::stuck_under(OneWayCut).run();
+    run.observations.retain(|seen| {
+        !matches!(seen, Observation::Status { node, time_ns, .. } if node == "n1" && *time_ns < 395 * TENTH)
+    });
+
+    let periods = periods(&run);
+    let found = Evidence::of(&run, &periods).unwrap().whole_standstills();
+    assert!(!found[0].breach.words.contains("claimed"));
+}
+
+#[test]
+fn a_standstill_with_too_few_clients_leaves_the_promise_unjudged() {
+    let unmet = |story: Story, clients| {
+        let mut run = story.run();
+        run.plan.stimulus.concurrency = clients;
+        crate::checks::obligations::Coverage::of(&run)
+            .obligations
+            .len()
+    };
+
+    assert_eq!(unmet(Story::stuck_under(OneWayCut), 4), 1);
+    assert_eq!(unmet(Story::stuck_under(OneWayCut), 5), 0);
+    assert_eq!(unmet(Story::calm(), 4), 0);
 }

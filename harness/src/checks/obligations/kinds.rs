@@ -3,13 +3,16 @@
 //! The checks say nothing about operations that always fail. A total count hides them behind those that work.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use checker::history::MISMATCH;
 use checker::{History, Operation, Outcome};
 use serde_json::Value;
 use workloads::NO_LEASE;
 
+use super::{load, service};
 use crate::store::injection::Injection;
+use crate::store::load::StoredRun;
 use crate::store::obligations::{NotTested, Obligation, Shortfall, Subject};
 use crate::util::counts::counted;
 
@@ -21,6 +24,8 @@ const EXPECTED_FOR_NOTE: f64 = 4.0;
 const MANY_REFUSALS: u64 = 50;
 /// Number of reads, or of writes, from which some must succeed under the faults.
 const ENOUGH_TRIES: usize = 3;
+/// Reads or writes have stopped working if so many in a row fail. Fewer may have lost to each other.
+const LAST_TRIES: usize = 30;
 /// With so many separate faults, one slow recovery no longer explains that nothing worked between them.
 const MANY_FAULTS: usize = 3;
 
@@ -79,6 +84,71 @@ pub struct Coverage {
 }
 
 impl Coverage {
+    /// Examines a run. If it has clients, its history must lack the calls of commands.
+    pub fn of(run: &StoredRun) -> Coverage {
+        let mut coverage = Coverage::default();
+        if run.plan.has_clients() {
+            coverage = Coverage::of_kinds(&run.history);
+            if let Some((since_ns, end_ns)) = load::first_effect_ns(run).zip(load::end_ns(run)) {
+                coverage.add_late(&run.history, &run.injections, since_ns..end_ns);
+            }
+        }
+
+        service::examine(run, &mut coverage);
+        coverage
+    }
+
+    /// Names reads or writes that succeeded only after `time_ns`, which lasts from the first fault to the end of the load.
+    fn add_late(&mut self, history: &History, injections: &[Injection], time_ns: Range<u64>) {
+        let columns = history.columns();
+        let start_ns = |operation: &Operation| columns.time_ns(operation.invoke());
+        let injected_ns = injections
+            .iter()
+            .filter_map(|fault| Some(fault.injected_ns?[0]))
+            .min();
+
+        for access in [Access::Write, Access::Read] {
+            let is_meant = |operation: &&Operation| access.is_done_by(history, operation);
+            let word = access.word();
+
+            let later =
+                of_main_phase(history).filter(|operation| start_ns(operation) >= time_ns.start);
+            let first = later
+                .filter(is_meant)
+                .find(|operation| operation.outcome == Outcome::Ok);
+            if first.is_none_or(|first| start_ns(first) < time_ns.end) {
+                continue;
+            }
+            self.not_tested
+                .push(NotTested::UnderFaults { name: word.into() });
+
+            // A fault that strikes working writes tests them, however slow the recovery is.
+            let is_earlier = |operation: &&Operation| {
+                operation
+                    .complete()
+                    .is_some_and(|event| Some(columns.time_ns(event)) < injected_ns)
+            };
+            let earlier = history
+                .operations()
+                .iter()
+                .rev()
+                .filter(is_earlier)
+                .filter(is_meant);
+            let last: Vec<_> = earlier.take(LAST_TRIES).collect();
+            if last.len() >= ENOUGH_TRIES
+                && last
+                    .iter()
+                    .all(|operation| operation.outcome != Outcome::Ok)
+            {
+                let reason = format!(
+                    "no {word} succeeded from before the first fault until the load had ended"
+                );
+                self.obligations
+                    .push(Subject::LoadMetFaults.unmet(Shortfall::Chance, reason));
+            }
+        }
+    }
+
     /// Examines each kind of operation in a history without calls of commands.
     pub fn of_kinds(history: &History) -> Coverage {
         let tallies = tallies(history);
@@ -276,6 +346,25 @@ mod tests {
     }
 
     #[test]
+    fn writes_after_the_load_have_not_met_the_faults() {
+        let faults = [Injection {
+            injected_ns: Some([50, 50]),
+            ..fixture::valid().injections[0].clone()
+        }];
+        let gaps = |refused: Range<u64>| {
+            let writes =
+                (0..100).map(|at| ("write", json!(at), refused.contains(&at).then_some("down")));
+            let mut coverage = Coverage::default();
+            coverage.add_late(&history(writes), &faults, 50..90);
+            (coverage.obligations.len(), coverage.not_tested.len())
+        };
+
+        assert_eq!(gaps(10..80), (0, 0));
+        assert_eq!(gaps(50..95), (0, 1));
+        assert_eq!(gaps(10..95), (1, 1));
+    }
+
+    #[test]
     fn writes_must_succeed_after_one_fault_and_between_many() {
         let example = fixture::valid().injections[0].clone();
         let fault = |at: u64| Injection {
@@ -284,7 +373,7 @@ mod tests {
             effect: Some("it acted".into()),
             ..example.clone()
         };
-        let is_met = |faults: &[u64], writes_fail: std::ops::Range<u64>| {
+        let is_met = |faults: &[u64], writes_fail: Range<u64>| {
             let history = history((0..100).map(|at| match at % 2 {
                 0 => ("txn", json!([["r", "k", null]]), None),
                 _ => (

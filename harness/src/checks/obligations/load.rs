@@ -10,11 +10,16 @@ use checker::{Operation, Outcome};
 use super::{commands, kinds};
 use crate::checks::Input;
 use crate::nemesis::faults;
+use crate::store::calls::Prefix;
 use crate::store::injection::Injection;
 use crate::store::load::StoredRun;
 use crate::store::obligations::{Obligation, Shortfall, Subject};
 use crate::store::observation::{Observation, time_ns};
+use crate::util::clock::nanos;
 use crate::util::counts::counted;
+
+/// Time after the last heal that still belongs to the load.
+const AFTER_HEAL_NS: u64 = 1_000_000_000;
 
 pub(super) fn met_faults(input: &Input<'_>) -> Option<Obligation> {
     let run = input.run;
@@ -42,6 +47,14 @@ pub(super) fn met_faults(input: &Input<'_>) -> Option<Obligation> {
             .map(|end| since_ns..end),
     );
     if calls.is_empty() {
+        let has_failed = |call: &Operation| {
+            call.outcome == Outcome::Fail
+                && Prefix::of(columns.verb(call.invoke())).is_some_and(Prefix::drives)
+                && after_fault(call).is_some()
+        };
+        if input.with_calls.operations().iter().any(has_failed) {
+            return unmet("each driver that finished after the first fault has failed");
+        }
         return unmet(
             "no driver finished after the first fault: let the load last longer, or the faults begin earlier",
         );
@@ -124,8 +137,20 @@ pub(super) fn follows_last_heal(input: &Input<'_>) -> bool {
         .any(|end| history.columns().time_ns(end) > healed_ns)
 }
 
+/// Returns the end of the load's planned time, or a moment after a later heal. Clients then only wait for the recovery.
+pub(super) fn end_ns(run: &StoredRun) -> Option<u64> {
+    let first = run.history.operations().first()?;
+    let planned_ns = run.history.columns().time_ns(first.invoke()) + nanos(run.plan.stimulus.time);
+
+    let heals = run.injections.iter().filter_map(|fault| fault.healed_ns);
+    let end_ns = heals
+        .map(|[_, end]| end + AFTER_HEAL_NS)
+        .fold(planned_ns, u64::max);
+    Some(end_ns.min(run.ending.as_ref()?.main_phase_ended_ns))
+}
+
 /// Returns the time from which a fault has acted.
-fn first_effect_ns(run: &StoredRun) -> Option<u64> {
+pub(super) fn first_effect_ns(run: &StoredRun) -> Option<u64> {
     let acted = run.injections.iter().filter(|fault| fault.effect.is_some());
     let began_ns = |fault: &Injection| {
         fault

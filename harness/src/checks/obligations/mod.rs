@@ -7,6 +7,7 @@ mod commands;
 mod effects;
 mod kinds;
 mod load;
+mod service;
 #[cfg(test)]
 mod tests;
 
