@@ -94,7 +94,6 @@ impl Source for OneFinding {
             return Err(Error::new(code, record.sentence));
         }
 
-        self.night.learn_from(&record);
         let answer = match self.finding().answer(&record) {
             Answer::Failed(..) => "it failed".into(),
             Answer::Passed => "it did not fail".into(),

@@ -140,7 +140,9 @@ impl Detection {
     #[must_use]
     pub fn at(mut self, place: &[String]) -> Detection {
         if !place.is_empty() {
-            self.report.former_symptom = Some(self.symptom.clone());
+            self.report
+                .former_symptom
+                .get_or_insert(self.symptom.clone());
             self.symptom.key += &in_place(place);
         }
         self
@@ -286,6 +288,18 @@ impl Detection {
             },
             ..Detection::of_violation(symptom, account::Kind::OwnTest, violation)
         }
+        .formerly(call_key(
+            &violation.anomaly,
+            &output::former_cause_in_output(output),
+        ))
+    }
+
+    /// Notes the key that earlier releases gave it.
+    fn formerly(mut self, key: String) -> Detection {
+        if key != self.symptom.key {
+            self.report.former_symptom = Some(Symptom::new(self.symptom.class, key));
+        }
+        self
     }
 
     /// Describes a failed command of the table `checks`.
@@ -297,6 +311,7 @@ impl Detection {
             source: Source::Command { cause, call: None },
             ..Detection::summarized(Class::Command, &key, summary)
         }
+        .formerly(with_cause(name, &output::former_cause_in_output(output)))
     }
 
     /// Describes why a node ended or did not recover. `None` if it still runs, and has logged no error.

@@ -167,7 +167,8 @@ impl Entry {
         self.class.is_none_or(|class| class == symptom.class)
             && (self.service.is_none() || self.service == symptom.service)
             && self.key().is_none_or(|key| {
-                key == symptom.key || wording::with_secrets_as_data(key) == symptom.key
+                wording::is_same_key(key, &symptom.key)
+                    || wording::with_secrets_as_data(key) == symptom.key
             })
             && self
                 .what_pattern

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::failures::{KeyPattern, RunFailure, Symptom};
+use crate::failures::{Class, KeyPattern, RunFailure, Symptom, wording};
 
 /// All by which a failure is recognized in another run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -21,7 +21,10 @@ impl Identity {
     pub(crate) fn matches(&self, failure: &RunFailure) -> bool {
         let own = &self.symptom;
         let other = &failure.symptom;
-        if other == own || self.is_former && failure.former_symptom() == Some(own) {
+
+        // A key that has only gained a place may stand for several bugs. One that has lost a line of source does not.
+        let is_reworded = own.class == Class::Command && !other.key.starts_with(&own.key);
+        if (self.is_former || is_reworded) && failure.former_symptom() == Some(own) {
             return true;
         }
         if self.in_driver.as_ref() == Some(other)
@@ -33,6 +36,7 @@ impl Identity {
         let fits = |pattern: &KeyPattern| pattern.matches(&other.key);
         own.class == other.class
             && own.service == other.service
-            && self.varying.as_ref().is_some_and(fits)
+            && (wording::is_same_key(&own.key, &other.key)
+                || self.varying.as_ref().is_some_and(fits))
     }
 }

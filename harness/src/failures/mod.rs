@@ -58,6 +58,7 @@ pub use offer::entry_for;
 pub use output::cause_in_details;
 pub use standing::Standing;
 pub use varying::KeyPattern;
+pub(crate) use wording::with_exception_names;
 
 /// The part of a test that has revealed a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

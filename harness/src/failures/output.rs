@@ -47,6 +47,35 @@ static TRACE: LazyLock<Regex> = LazyLock::new(|| {
 /// That is its last line that says anything, and the last errors. Neither is enough alone: a command may report progress
 /// after its error, and its last words need not look like an error.
 pub(super) fn cause_in_output(output: &str) -> String {
+    cause_beside(output, &source_lines(output))
+}
+
+/// Returns the cause as earlier releases saw it. They took a line of source with a word such as `missing` for an error.
+pub(super) fn former_cause_in_output(output: &str) -> String {
+    cause_beside(output, &BTreeSet::new())
+}
+
+/// Returns the source that Python quotes below each frame. A failed `assert` is left out, because it is its own message.
+fn source_lines(output: &str) -> BTreeSet<&str> {
+    let mut source = BTreeSet::new();
+    let mut frame_indent = None;
+
+    for line in output.lines() {
+        let text = line.trim_start_matches([' ', '|']);
+        let indent = line.len() - text.len();
+
+        if text.starts_with("File \"") {
+            frame_indent = Some(indent);
+        } else if frame_indent.is_some_and(|frame| indent > frame) && !text.starts_with("assert") {
+            source.insert(line.trim());
+        } else {
+            frame_indent = None;
+        }
+    }
+    source
+}
+
+fn cause_beside(output: &str, source: &BTreeSet<&str>) -> String {
     let mut lines = output
         .lines()
         .rev()
@@ -56,7 +85,8 @@ pub(super) fn cause_in_output(output: &str) -> String {
         return String::new();
     };
 
-    let is_error = |line: &&str| ERROR.is_match(line) && !SURVIVED.is_match(line);
+    let is_error =
+        |line: &&str| ERROR.is_match(line) && !SURVIVED.is_match(line) && !source.contains(line);
     let ends_with_error = is_error(&last);
     let errors = lines
         .skip_while(|line| !ends_with_error && !is_error(line))
@@ -136,6 +166,14 @@ mod tests {
     fn the_cause_in_an_output_ignores_progress_traces_and_summaries() {
         for (output, cause) in [
             ("", ""),
+            (
+                "  File \"a.py\", line 3\n    missing = scan()\nOSError: torn",
+                "OSError: torn",
+            ),
+            (
+                "  File \"a.py\", line 3\n    assert rows\nAssertionError",
+                "AssertionError; assert rows",
+            ),
             (
                 "checking table a\nerror: row 7 is gone",
                 "error: row N is gone",

@@ -1,6 +1,8 @@
 //! Keys in which some words are data, such as the name of a missing row.
 //!
-//! No rule can tell such a name from other words. Only repeats of one plan can, because they differ in it.
+//! No rule can tell such a name from other words. Only repeats of one plan can, because it never comes back in them.
+
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
@@ -108,6 +110,34 @@ impl KeyPattern {
             wider.messages.push(joined);
         }
         wider.matches(key).then_some(wider)
+    }
+
+    /// Returns true if two of these keys fit it, and have the same word where it has data.
+    pub(crate) fn has_recurring_word(&self, keys: &[String]) -> bool {
+        let mut first_seen = BTreeMap::new();
+
+        let fitting = keys.iter().filter(|key| self.matches(key));
+        fitting.enumerate().any(|(number, key)| {
+            let mut data = self.data_in(key).into_iter();
+            data.any(|datum| *first_seen.entry(datum).or_insert(number) != number)
+        })
+    }
+
+    /// Returns the data of a key, each with the positions of its message and its word.
+    fn data_in(&self, key: &str) -> Vec<(usize, usize, String)> {
+        let mut data = Vec::new();
+
+        for message in self.messages_of(key).unwrap_or_default() {
+            let Some(at) = self.messages.iter().position(|own| own.covers(&message)) else {
+                continue;
+            };
+            for (position, pair) in self.messages[at].0.iter().zip(message.0).enumerate() {
+                if let (Word::Data { .. }, Word::Fixed(text)) = pair {
+                    data.push((at, position, text));
+                }
+            }
+        }
+        data
     }
 
     /// Returns it as a regular expression for the field `what_pattern`.

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use regex::{Captures, NoExpand, Regex};
 
+use super::detection::IN_PLACE;
 use crate::util::secrets;
 
 /// Most characters of a log line that `what` keeps. Later ones are mostly data.
@@ -134,6 +135,46 @@ fn with_source_files(key: String, message: &str) -> String {
         let named = format!("{}:{NUMBER}", &place[1]);
         key.replacen(&without_data(&place[0]), &named, 1)
     })
+}
+
+/// Returns true if two keys are equal but for what a parser says about its input. That depends on the byte at which a file
+/// was cut. The place must be known, because it tells one file from another.
+pub(super) fn is_same_key(left: &str, right: &str) -> bool {
+    // Python's parsers, serde_json and V8. A key has `N` for a name with as many capitals as `JSONDecodeError`.
+    static COMPLAINT: LazyLock<Regex> = LazyLock::new(|| {
+        ascii(
+            r"(json\.\w+\.N: )[ -~]*?: line N column N \(char N\)|(toml\w+\.N: )[ -~]*?\(at [\w ,]+\)|(ParseError: )[ -~]*?: line N, column N|(EOF while parsing )an? \w+|(SyntaxError: )[ -~]*? JSON (?:input|at position N(?: \(line N column N\))?)",
+        )
+    });
+    let general = |key: &str| {
+        COMPLAINT
+            .replace_all(key, "${1}${2}${3}${4}${5}")
+            .into_owned()
+    };
+
+    left == right || left.contains(IN_PLACE) && general(left) == general(right)
+}
+
+/// Puts the names of exceptions from a message back into its key. The digit of `sqlite3.Error` is no data.
+pub(crate) fn with_exception_names(key: &str, message: &str) -> String {
+    static NAME: LazyLock<Regex> = LazyLock::new(|| {
+        ascii(
+            r"\b((?:[A-Za-z_]\w*(?:\.|::))*(?:[A-Z]\w*)?(?:Error|Exception)|\w+\.(?:errors|exceptions)\.[A-Z]\w+)\b(:? [!-~]+)?",
+        )
+    });
+
+    let message = without_secrets(message);
+    NAME.captures_iter(&message)
+        .fold(key.into(), |key: String, found| {
+            // The next word tells this `N` from others.
+            let stored = without_data(&found[0]);
+            match stored.strip_prefix(&without_data(&found[1])) {
+                Some(rest) if stored.len() > 1 => {
+                    key.replacen(&stored, &format!("{}{rest}", &found[1]), 1)
+                }
+                _ => key,
+            }
+        })
 }
 
 /// Returns a message up to the place at which its quote was cut.
@@ -358,6 +399,44 @@ mod tests {
         );
         assert_eq!(key("buf0dblwr.cc:3083"), key("/src/buf0dblwr.cc:12"));
         assert_ne!(key("buf0dblwr.cc:3083"), key("log0recv.cc:3083"));
+    }
+
+    #[test]
+    fn a_parser_may_complain_in_any_words_at_one_place() {
+        let key = |words, place| {
+            key(&format!(
+                "json.decoder.JSONDecodeError: {words}: line 1 column 8 (char 7){place}"
+            ))
+        };
+        let is_same = |left, right| {
+            is_same_key(
+                &key("Expecting value", left),
+                &key("Unterminated string", right),
+            )
+        };
+
+        assert!(is_same(", in load", ", in load"));
+        assert!(!is_same(", in load", ", in receive"));
+        assert!(!is_same("", ""));
+        assert!(!is_same_key(
+            "OSError: torn, in load",
+            "OSError: full, in load"
+        ));
+    }
+
+    #[test]
+    fn the_name_of_an_exception_gets_its_digits_back() {
+        for name in [
+            "sqlite3.OperationalError",
+            "psycopg2.errors.DiskFull",
+            "S3Error",
+        ] {
+            let message = format!("n1: {name}: no row k7");
+            assert_eq!(
+                with_exception_names(&key(&message), &message),
+                format!("N: {name}: no row N")
+            );
+        }
     }
 
     #[test]

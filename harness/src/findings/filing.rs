@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use crate::failures::{Known, RunFailure, Symptom};
+use crate::failures::{Known, Symptom};
 use crate::findings::control::Control;
 use crate::findings::experiment::Question;
 use crate::findings::finding::{Finding, Occurrence, State};
@@ -97,39 +97,61 @@ impl Night {
     }
 
     /// Learns which words of a key are data, if a run has repeated a plan, and has failed in almost the same words.
-    pub fn learn_from(&mut self, record: &Record) {
-        let is_settled = |failure: &&RunFailure| {
-            let mut all = self.findings.iter();
-            all.any(|finding| finding.has_stable_key() && finding.shows(failure))
-        };
-        let candidates = Vec::from_iter(
-            record
-                .failures
-                .iter()
-                .filter(|failure| !is_settled(failure)),
-        );
-        if candidates.is_empty() {
+    pub(super) fn learn_from(&mut self, record: &Record) {
+        let mut repeated = Vec::new();
+        for at in 0..self.findings.len() {
+            if !record.failures.is_empty() && self.is_repeat_of(&self.findings[at], record) {
+                self.findings[at].note_repeat(&record.failures);
+                repeated.push(self.findings[at].id.clone());
+            }
+        }
+
+        for id in repeated {
+            if let Some(at) = self.position_of(&id) {
+                self.part_if_word_recurs(at);
+                self.join_if_word_varies(at);
+            }
+        }
+    }
+
+    /// Takes back the pattern of a finding if its supposed data has come back. A few bugs took turns, then.
+    fn part_if_word_recurs(&mut self, at: usize) {
+        let finding = &mut self.findings[at];
+        if !finding
+            .varying
+            .as_ref()
+            .is_some_and(|pattern| finding.refutes(pattern))
+        {
             return;
         }
 
-        let repeated = self.findings.iter().filter(|finding| {
-            self.is_repeat_of(finding, record)
-                && !record.failures.iter().any(|failure| finding.shows(failure))
-        });
-        for id in Vec::from_iter(repeated.map(|finding| finding.id.clone())) {
-            let Some(at) = self.position_of(&id) else {
-                continue;
-            };
-
-            if candidates
-                .iter()
-                .any(|failure| self.findings[at].learn_from(failure))
-            {
-                self.join_twins(at, |finding, other| {
-                    !other.has_stable_key() && finding.shows(&other.failure)
-                });
-            }
+        finding.varying = None;
+        finding.former_ids.clear();
+        if let Some(first) = finding.occurrences.first() {
+            finding.failure = first.failure.clone().abridged();
         }
+
+        for occurrence in finding.take_unexplained() {
+            self.file(occurrence, None);
+        }
+    }
+
+    fn join_if_word_varies(&mut self, at: usize) {
+        let finding = &self.findings[at];
+        let Some(wider) = finding.wider_pattern() else {
+            return;
+        };
+        let refutes = |other: &Finding| other.system == finding.system && other.refutes(&wider);
+        if self.findings.iter().any(refutes) {
+            return;
+        }
+
+        let finding = &mut self.findings[at];
+        finding
+            .companions
+            .retain(|other| !wider.matches(&other.key));
+        finding.varying = Some(wider);
+        self.join_twins(at, |finding, other| finding.shows(&other.failure));
     }
 
     /// Returns true if a run had a plan with which the finding has failed.
@@ -184,6 +206,7 @@ impl Night {
     fn join_twins(&mut self, at: usize, is_twin: impl Fn(&Finding, &Finding) -> bool) {
         let finding = &self.findings[at];
         let varying = finding.varying.clone();
+        let near_misses = finding.near_misses.clone();
         let onset = finding.onset;
 
         let all = self.findings.iter().enumerate();
@@ -194,6 +217,7 @@ impl Night {
 
         let oldest = twins[0];
         self.findings[oldest].varying = varying;
+        self.findings[oldest].near_misses = near_misses;
         self.findings[oldest].onset = onset;
 
         for position in twins[1..].iter().rev() {

@@ -103,9 +103,9 @@ pub struct Finding {
     /// Its keys, once repeats have shown that some of their words are data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub varying: Option<KeyPattern>,
-    /// Keys of its repeats that differ from its own in a few words. One more like them shows that these are data.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub near_misses: BTreeSet<String>,
+    /// Its key, and those of its first repeats that have almost or quite the same words. They show which words are data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub near_misses: Vec<String>,
     /// Whether faults come before its failures.
     #[serde(default)]
     pub onset: Onset,
@@ -185,7 +185,7 @@ impl Finding {
             failure: failure.clone(),
             has_former_symptom: false,
             varying: None,
-            near_misses: BTreeSet::new(),
+            near_misses: Vec::new(),
             onset: Onset::of(failure),
             stated_needs: Needs::default(),
             audits: Audits::default(),

@@ -10,10 +10,12 @@ use crate::findings::finding::Finding;
 
 /// A key that so many repeats have given word for word has no data in it.
 const STABLE_AFTER: u32 = 4;
-/// Most words of data in a message. More than one need three different keys as evidence.
+/// Most words of data in a message.
 const MOST_DATA: usize = 3;
-/// Most keys that wait for such evidence.
-const MOST_NEAR_MISSES: usize = 5;
+/// Number of different words from which they count as data. Two may be two bugs.
+const FEWEST_VALUES: usize = 3;
+/// Number of keys that decide about data. Later, even a random word may come back.
+const MOST_NEAR_MISSES: usize = 8;
 
 /// Whether faults come before the failures of a finding.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,35 +125,43 @@ impl Finding {
         self.varying.is_none() && repeated.is_some_and(|case| case.rate.failed >= STABLE_AFTER)
     }
 
-    /// Takes a failure that a repeat of its plan has had in place of its own. Returns true if they differ only in data.
-    pub(super) fn learn_from(&mut self, failure: &RunFailure) -> bool {
+    /// Notes the key that a repeat of its plan has given, if that is close to its own.
+    pub(super) fn note_repeat(&mut self, failures: &[RunFailure]) {
+        let Some(exact) = KeyPattern::exact(&self.failure) else {
+            return;
+        };
+
         // Two failures of one run are two events, however alike their words are.
-        if self.has_stable_key() || !self.has_class_of(failure) || self.has_companion(failure) {
-            return false;
+        let is_close = |failure: &&RunFailure| {
+            self.has_class_of(failure)
+                && !self.has_companion(failure)
+                && exact.widened(&failure.symptom.key, MOST_DATA).is_some()
+        };
+        let own = failures.iter().find(|failure| self.shows(failure));
+        let Some(failure) = own.or_else(|| failures.iter().find(is_close)) else {
+            return;
+        };
+
+        if self.near_misses.is_empty() {
+            self.near_misses.push(self.symptom().key.clone());
         }
-        let Some(known) = (self.varying.clone()).or_else(|| KeyPattern::exact(&self.failure))
-        else {
-            return false;
-        };
-
-        let key = &failure.symptom.key;
-        let Some(wider) = known.widened(key, MOST_DATA) else {
-            return false;
-        };
-
-        let differs_alike = |other: &String| {
-            other != key && known.widened(other, MOST_DATA).as_ref() == Some(&wider)
-        };
-        if known.widened(key, 1).is_none() && !self.near_misses.iter().any(differs_alike) {
-            if self.near_misses.len() < MOST_NEAR_MISSES {
-                self.near_misses.insert(key.clone());
-            }
-            return false;
+        if self.near_misses.len() < MOST_NEAR_MISSES {
+            self.near_misses.push(failure.symptom.key.clone());
         }
+    }
 
-        self.companions.retain(|other| !wider.matches(&other.key));
-        self.near_misses.clear();
-        self.varying = Some(wider);
-        true
+    /// Returns a pattern with further words of data, if enough of its repeats fit one.
+    pub(super) fn wider_pattern(&self) -> Option<KeyPattern> {
+        let known = (self.varying.clone()).or_else(|| KeyPattern::exact(&self.failure))?;
+        let wider = known.widened(self.near_misses.last()?, MOST_DATA)?;
+        let fitting = self.near_misses.iter().filter(|key| wider.matches(key));
+
+        (fitting.count() >= FEWEST_VALUES && wider != known).then_some(wider)
+    }
+
+    /// Returns true if its repeats have given the same word again where a pattern has data.
+    pub(super) fn refutes(&self, pattern: &KeyPattern) -> bool {
+        pattern.has_recurring_word(&self.near_misses)
+            || self.has_stable_key() && pattern.matches(&self.symptom().key)
     }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use crate::failures::Needs;
+use crate::failures::with_exception_names;
 use crate::findings::control::Claim;
 use crate::findings::finding::{Finding, Sighting, State};
 use crate::findings::summary::Summary;
@@ -100,7 +101,7 @@ impl Finding {
         if let Some(pattern) = &self.varying {
             symptom.key = pattern.to_string();
         }
-        symptom.title()
+        with_exception_names(&symptom.title(), self.failure.evidence())
     }
 
     /// Returns its directory, relative to the campaign's.

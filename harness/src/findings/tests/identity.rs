@@ -146,6 +146,26 @@ fn words_that_differ_between_repeats_are_data() {
 }
 
 #[test]
+fn words_that_come_back_are_no_data() {
+    let parts = ["journal", "manifest", "index", "cache", "heap"];
+
+    for bugs in 2..=parts.len() {
+        let mut night = Night::default();
+        for (number, part) in parts[..bugs].iter().cycle().take(20).enumerate() {
+            night.add(crash(&stimulus(), &format!("the {part} is corrupt")));
+            assert!(
+                number < bugs || night.findings.len() == bugs,
+                "{bugs}, {number}"
+            );
+        }
+
+        let known = pasted((0..bugs).map(|position| offered(&night, position)));
+        assert!(night.records.iter().all(|run| known.excuses(&run.failures)));
+        assert!(!known.excuses(&failed(Class::Crash, "the snapshot is corrupt").failures));
+    }
+}
+
+#[test]
 fn a_key_that_always_repeats_has_no_data() {
     let mut night = Night::default().with([crash(&stimulus(), "the index is torn")]);
     follow_up(&mut night, &Known::default(), |stimulus| {

@@ -32,13 +32,12 @@ pub fn bug_report(finding: &Finding) -> String {
     let failure = finding.example();
     let account = failure.account.as_deref();
 
-    let has_placeholder = (failure
-        .symptom
-        .key
+    let has_placeholder = (finding
+        .title()
         .split(|letter: char| !letter.is_alphanumeric()))
     .any(|word| word == "N");
     let legend = if has_placeholder {
-        "In the title, N stands for a number or a name that differs between runs.\n"
+        "In the title, N stands for a number or a name that may differ between runs.\n"
     } else {
         ""
     };

@@ -31,7 +31,8 @@ word_enum! {
         Stuck = "stuck",
         /// The cluster did not recover in time. The key is an error in a log, or else what was missing.
         NoRecovery = "no-recovery",
-        /// A healthy core served nobody for too long. All have one key, unless a half-working leader has stayed.
+        /// A healthy core served nobody for too long. All have one key, unless a half-working leader has stayed, or only
+        /// a part of the service stood still.
         Outage = "outage",
         /// A healthy core did not stay calm. The key is the rule that it broke.
         Calm = "calm",
@@ -134,7 +135,7 @@ impl Symptom {
             Class::Outage if self.class.only_key() == Some(key) => {
                 "a connected majority serves nobody".into()
             }
-            Class::Outage => format!("a connected majority serves nobody: {key}"),
+            Class::Outage => format!("the service stands still: {key}"),
             Class::Calm => format!("a healthy core is not calm: {key}"),
             Class::ServiceLevel => format!("the service level is missed: {key}"),
         }
