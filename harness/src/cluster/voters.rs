@@ -66,18 +66,10 @@ impl MemberControl<'_> {
             known.voters = exactly(names(&members.voters), led.len());
             known.is_listed = true;
         } else if !known.is_listed {
-            let mut voting = known
-                .voters
-                .take()
-                .map_or_else(|| names(&led), |voters| voters.certain);
-            for (node, status) in statuses {
-                if status.role.lacks_vote() {
-                    voting.retain(|name| *name != node.to_string());
-                } else if matches!(status.role, NodeRole::Leader | NodeRole::Follower) {
-                    voting.push(node.to_string());
-                }
-            }
-            known.voters = exactly(voting, led.len());
+            let roles = statuses
+                .into_iter()
+                .map(|(node, status)| (node, status.role));
+            known.voters = by_roles(known.voters.take(), &led, roles);
         }
     }
 
@@ -152,6 +144,24 @@ impl MemberControl<'_> {
     }
 }
 
+/// Updates the voters by the roles that some nodes report. A node that is silent or starting stays what it was.
+fn by_roles(
+    before: Option<Voters>,
+    nodes: &[NodeId],
+    roles: impl IntoIterator<Item = (NodeId, NodeRole)>,
+) -> Option<Voters> {
+    let mut voting = before.map_or_else(|| names(nodes), |voters| voters.certain);
+
+    for (node, role) in roles {
+        if role.lacks_vote() {
+            voting.retain(|name| *name != node.to_string());
+        } else if matches!(role, NodeRole::Leader | NodeRole::Follower) {
+            voting.push(node.to_string());
+        }
+    }
+    exactly(voting, nodes.len())
+}
+
 /// Returns the bounds of one configuration. `None` if all `nodes` vote.
 fn exactly(mut voters: Vec<String>, nodes: usize) -> Option<Voters> {
     voters.sort();
@@ -165,4 +175,20 @@ fn exactly(mut voters: Vec<String>, nodes: usize) -> Option<Voters> {
 
 fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<String> {
     nodes.into_iter().map(ToString::to_string).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_learner_has_no_vote_until_it_follows_or_leads() {
+        let nodes = [1, 2, 3].map(NodeId);
+        let after = |before, role: &str| by_roles(before, &nodes, [(nodes[2], role.into())]);
+
+        let two = after(None, "learner");
+        assert_eq!(two.as_ref().unwrap().possible, ["n1", "n2"]);
+        assert_eq!(after(two.clone(), "starting"), two);
+        assert_eq!(after(two, "follower"), None);
+    }
 }

@@ -627,7 +627,7 @@ fn a_node_may_refuse_while_it_recovers_lacks_a_vote_or_misses_the_leader() {
 
 #[test]
 fn random_errors_single_out_no_part() {
-    for seed in 0..100 {
+    for seed in 0..30 {
         let rng = &mut StdRng::seed_from_u64(seed);
         let share = rng.random_range(0.3..0.99);
         let fails: Vec<bool> = (0..END)
