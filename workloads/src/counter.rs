@@ -9,6 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 use smol_str::{SmolStr, format_smolstr};
 
+use crate::conditions::FalseConditions;
 use crate::draw::{self, Keys};
 use crate::generator::{Context, Generator, Next, Request, read_everywhere};
 use crate::op::Op;
@@ -50,6 +51,7 @@ impl Workload for Counter {
             reads: draw::reads(settings, 0.2),
             rng: StdRng::seed_from_u64(settings.seed),
             fresh: settings.values_above,
+            false_conditions: FalseConditions::default(),
             known: BTreeMap::new(),
         })
     }
@@ -96,30 +98,42 @@ struct Additions {
     reads: f64,
     rng: StdRng,
     fresh: i64,
+    false_conditions: FalseConditions,
     /// Value of each counter as clients last saw it. A missing entry has to be read first.
     known: BTreeMap<SmolStr, Option<i64>>,
 }
 
+impl Additions {
+    fn add_one(&mut self, key: SmolStr, old: Option<i64>) -> Op {
+        self.fresh += 1;
+        let sum = old.map_or(0, |old| old / UNIQUE) + 1;
+        Op::Cas {
+            key,
+            old,
+            new: sum * UNIQUE + self.fresh,
+        }
+    }
+}
+
 impl Generator for Additions {
     fn next(&mut self, _context: &Context) -> Next {
+        if let Some((key, old)) = self.false_conditions.due() {
+            let op = self.add_one(key, old);
+            return Next::Invoke(Request { op, node: None });
+        }
+
         let key = key(self.keys.draw(&mut self.rng));
         let only_reads = self.rng.random_bool(self.reads);
         let op = match self.known.get(&key) {
-            Some(old) if !only_reads => {
-                self.fresh += 1;
-                let sum = old.map_or(0, |old| old / UNIQUE) + 1;
-                Op::Cas {
-                    key,
-                    old: *old,
-                    new: sum * UNIQUE + self.fresh,
-                }
-            }
+            Some(old) if !only_reads => self.add_one(key, *old),
             _ => Op::Read { key },
         };
         Next::Invoke(Request { op, node: None })
     }
 
     fn update(&mut self, event: &Event) {
+        self.false_conditions.update(event);
+
         if let Some(key) = &event.key {
             match now(event) {
                 Now::Is(value) => {

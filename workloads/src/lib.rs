@@ -23,6 +23,7 @@
 pub mod allowances;
 pub mod append;
 pub mod bank;
+pub mod conditions;
 pub mod counter;
 pub mod delete;
 mod draw;
@@ -137,6 +138,8 @@ macro_rules! follows_load {
 use follows_load;
 
 /// All verbs that a workload can need. The client protocol has the same names.
+///
+/// The length is part of the type, so a later verb needs a list of its own.
 pub const VERBS: [&str; 17] = [
     "read",
     "write",

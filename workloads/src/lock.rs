@@ -15,6 +15,7 @@ use rand::rngs::StdRng;
 use serde_json::{Value, json};
 use smol_str::{SmolStr, format_smolstr};
 
+use crate::conditions::FalseConditions;
 use crate::counter::{Now, UNIQUE, now};
 use crate::draw::Keys;
 use crate::generator::{Context, Generator, Next, Open, Request, read_everywhere};
@@ -76,6 +77,7 @@ impl Workload for Lock {
             keys: Keys::new(settings),
             rng: StdRng::seed_from_u64(settings.seed),
             fresh: settings.values_above,
+            false_conditions: FalseConditions::default(),
             locks: BTreeMap::new(),
             holders: BTreeMap::new(),
             open: Open::default(),
@@ -150,6 +152,7 @@ struct Clients {
     keys: Keys,
     rng: StdRng,
     fresh: i64,
+    false_conditions: FalseConditions,
     /// Last known value of each lock, and when it was first seen.
     locks: BTreeMap<SmolStr, (Option<i64>, Duration)>,
     /// Holders by the number of their worker.
@@ -187,6 +190,11 @@ impl Clients {
 
     /// Tries to take a lock, or looks at it if somebody else has it.
     fn ask(&mut self, now: Duration) -> (Op, Option<Holder>) {
+        if let Some((key, old)) = self.false_conditions.due() {
+            let new = self.after(old, 1);
+            return (Op::Cas { key, old, new }, None);
+        }
+
         let number = self.keys.draw(&mut self.rng);
         let key = lock(number);
         let known = self.locks.get(&key).copied();
@@ -238,6 +246,8 @@ impl Generator for Clients {
     }
 
     fn update(&mut self, event: &Event) {
+        self.false_conditions.update(event);
+
         if event.kind != Kind::Invoke
             && let Some(key) = event.key.as_ref().filter(|key| key.ends_with("-lock"))
         {

@@ -13,6 +13,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 use smol_str::{SmolStr, format_smolstr};
 
+use crate::conditions::FalseConditions;
 use crate::counter::UNIQUE;
 use crate::draw::Keys;
 use crate::generator::{Context, Generator, Next, Request, read_everywhere};
@@ -63,6 +64,7 @@ impl Workload for Queue {
             keys: Keys::new(settings),
             rng: StdRng::seed_from_u64(settings.seed),
             fresh: settings.values_above,
+            false_conditions: FalseConditions::default(),
             queues: (0..settings.keys).map(|_| Known::default()).collect(),
         })
     }
@@ -163,6 +165,7 @@ struct Clients {
     keys: Keys,
     rng: StdRng,
     fresh: i64,
+    false_conditions: FalseConditions,
     queues: Vec<Known>,
 }
 
@@ -176,6 +179,12 @@ impl Clients {
 
 impl Generator for Clients {
     fn next(&mut self, _context: &Context) -> Next {
+        if let Some((key, old)) = self.false_conditions.due() {
+            let new = self.fresh(old.is_some());
+            let op = Op::Cas { key, old, new };
+            return Next::Invoke(Request { op, node: None });
+        }
+
         let queue = self.keys.draw(&mut self.rng);
         let puts = self.rng.random_bool(0.5);
         let known = &self.queues[queue];
@@ -200,6 +209,8 @@ impl Generator for Clients {
     }
 
     fn update(&mut self, event: &Event) {
+        self.false_conditions.update(event);
+
         let place = event.key.as_ref().and_then(|key| place(key));
         let Some((queue, slot)) = place else { return };
         let queue = queue

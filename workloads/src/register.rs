@@ -9,6 +9,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use smol_str::{SmolStr, format_smolstr};
 
+use crate::conditions::FalseConditions;
 use crate::draw::{self, Keys};
 use crate::generator::{Context, Generator, Next, Request, read_everywhere};
 use crate::op::Op;
@@ -16,6 +17,9 @@ use crate::{Load, Workload};
 
 /// Workload in which each key must behave like a linearizable register.
 pub struct Register;
+
+/// Most tries to create a key with "only if absent". Once plain writes have created all keys, that is never true again.
+const CREATIONS: u32 = 20;
 
 /// Returns the name of the key with this number.
 fn key(number: usize) -> SmolStr {
@@ -45,7 +49,9 @@ impl Workload for Register {
             has_cas: settings.verbs.is_empty() || settings.speaks("cas"),
             rng: StdRng::seed_from_u64(settings.seed),
             fresh: settings.values_above,
+            false_conditions: FalseConditions::default(),
             seen: BTreeMap::new(),
+            creations_left: CREATIONS,
         })
     }
 
@@ -63,7 +69,7 @@ impl Workload for Register {
 }
 
 /// Generator of 50 % reads, 30 % writes and 20 % compare-and-sets. A compare-and-set expects the
-/// value that the generator last saw. A database without compare-and-set gets writes instead.
+/// value that the generator last saw, or now and then a wrong one. A database without compare-and-set gets writes instead.
 ///
 /// No value is written twice, so the value of a read identifies the write. This makes the check
 /// fast and counterexamples short.
@@ -73,7 +79,9 @@ struct Mix {
     has_cas: bool,
     rng: StdRng,
     fresh: i64,
+    false_conditions: FalseConditions,
     seen: BTreeMap<SmolStr, i64>,
+    creations_left: u32,
 }
 
 impl Mix {
@@ -81,28 +89,49 @@ impl Mix {
         self.fresh += 1;
         self.fresh
     }
+
+    fn draw(&mut self) -> Op {
+        if self.has_cas
+            && let Some((key, old)) = self.false_conditions.due()
+        {
+            return Op::Cas {
+                key,
+                old,
+                new: self.fresh(),
+            };
+        }
+
+        let key = key(self.keys.draw(&mut self.rng));
+        if self.rng.random_bool(self.reads) {
+            return Op::Read { key };
+        }
+
+        let old = self.seen.get(&key).copied();
+        let new = self.fresh();
+        let creates = old.is_none() && self.creations_left > 0;
+        self.creations_left -= u32::from(creates);
+
+        // Three of five changes are writes.
+        if self.has_cas && (creates || self.rng.random_range(0..5) >= 3) {
+            Op::Cas { key, old, new }
+        } else {
+            Op::Write { key, value: new }
+        }
+    }
 }
 
 impl Generator for Mix {
     fn next(&mut self, _context: &Context) -> Next {
-        let key = key(self.keys.draw(&mut self.rng));
-        let op = match self.rng.random_bool(self.reads) {
-            true => Op::Read { key },
-            // Three of five changes are writes.
-            false if !self.has_cas || self.rng.random_range(0..5) < 3 => Op::Write {
-                key,
-                value: self.fresh(),
-            },
-            false => Op::Cas {
-                old: self.seen.get(&key).copied(),
-                new: self.fresh(),
-                key,
-            },
-        };
+        let op = self.draw();
         Next::Invoke(Request { op, node: None })
     }
 
     fn update(&mut self, event: &Event) {
+        self.false_conditions.update(event);
+        if event.kind == Kind::Ok && event.f == "cas" {
+            self.creations_left = 0;
+        }
+
         let Some(key) = &event.key else { return };
         let value = match (event.kind, event.f.as_str()) {
             (Kind::Ok, "read" | "write") => event.value.as_i64(),

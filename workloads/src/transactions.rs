@@ -95,7 +95,7 @@ impl Workload for Transactions {
 /// - Usually 30 % only read. Of seven others:
 /// - three set two keys and read a third;
 /// - three set keys on the condition that one or two keys have not changed since the generator last
-///   saw them;
+///   saw them. One condition in five is false on purpose;
 /// - one deletes a key, and every second time sets another.
 ///
 /// No value is written twice, and every reply contains revisions. This makes the check fast and
@@ -143,6 +143,15 @@ impl Mix {
 
     fn compare(&mut self, key: &SmolStr) -> Compare {
         let seen = self.seen.get(key).copied().flatten();
+
+        // Under a light load no race makes a condition false.
+        let seen = match self.rng.random_range(0..10) {
+            0 => None,
+            1 => {
+                seen.map(|(value, revision)| (value.saturating_sub(1), revision.saturating_sub(1)))
+            }
+            _ => seen,
+        };
         match self.rng.random_bool(0.5) {
             true => Compare::Value(key.clone(), seen.map(|(value, _)| value)),
             false => Compare::Revision(key.clone(), seen.map_or(0, |(_, revision)| revision)),
@@ -278,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn compares_ask_for_what_answers_have_told() {
+    fn compares_expect_the_last_answer_or_a_false_value() {
         let mut mix = Mix::new(&Load {
             keys: 1,
             ..SETTINGS
@@ -291,12 +300,16 @@ mod tests {
         let event = |kind, value| Event::new(0, Process::Client(4), kind, "txn", value);
         mix.update(&event(Kind::Invoke, ConditionalTxn(asked.clone()).value()));
         mix.update(&event(Kind::Ok, asked.answer(true, 9, &[Some((41, 8))])));
-        let compares: BTreeSet<String> = (0..20)
+        let compares: BTreeSet<String> = (0..200)
             .map(|_| format!("{:?}", mix.compare(&"k0".into())))
             .collect();
         let reported = [
             Compare::Revision("k0".into(), 8),
             Compare::Value("k0".into(), Some(41)),
+            Compare::Revision("k0".into(), 7),
+            Compare::Value("k0".into(), Some(40)),
+            Compare::Revision("k0".into(), 0),
+            Compare::Value("k0".into(), None),
         ];
         assert_eq!(
             compares,

@@ -1,4 +1,4 @@
-//! Judges stores that promise read-after-write. The oracle tries every order of the writes, for each read by itself.
+//! Judges stores that promise read-after-write. The oracle tries every order of the writes, for the reads of each write by themselves.
 
 use std::time::Duration;
 
@@ -164,7 +164,19 @@ fn is_regular(all: &[Access]) -> bool {
         .filter(|access| !access.is_read && access.outcome != Kind::Fail);
     let mut reads = all.iter().filter(|access| access.is_read);
 
-    reads.all(|read| is_linearizable(None, &Vec::from_iter(writes.clone().chain([read]).copied())))
+    // Two reads of one number have seen the same write, which takes effect once.
+    reads.all(|read| {
+        let same = all
+            .iter()
+            .filter(|other| other.is_read && other.value.is_some() && other.value == read.value);
+        let together: Vec<Access> = writes
+            .clone()
+            .chain(same)
+            .chain(read.value.is_none().then_some(read))
+            .copied()
+            .collect();
+        is_linearizable(None, &together)
+    })
 }
 
 #[test]
@@ -284,15 +296,16 @@ fn a_listing_must_have_only_the_acknowledged_elements() {
 }
 
 #[test]
-fn an_unacknowledged_write_that_was_read_may_still_replace_a_later_one() {
+fn an_unacknowledged_write_that_was_read_cannot_replace_a_later_one() {
     let history = interrupted()
         .then(Kind::Ok, "read", json!(2))
         .then(Kind::Ok, "write", json!(3))
         .final_reads("read", &[json!(2)]);
 
-    for (reads, lost) in [(Reads::Linearizable, 1), (Reads::ReadAfterWrite, 0)] {
+    for reads in [Reads::Linearizable, Reads::ReadAfterWrite] {
         let audit = Ledger::allowing(&allowances(reads)).with(&history).audit();
-        assert_eq!(audit.lost.len(), lost);
+        assert_eq!(audit.lost.len(), 1);
+        assert_eq!(judge("register", &history, reads).valid, Valid::No);
     }
 }
 

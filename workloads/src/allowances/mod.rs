@@ -70,6 +70,8 @@ impl Reads {
 }
 
 /// Anomalies that one run may have. The default allows none.
+///
+/// Released programs name all its fields, so it must get no new one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Allowances {
     /// When an acknowledged write or message may be lost.

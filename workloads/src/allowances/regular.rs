@@ -5,7 +5,8 @@
 //! all writes.
 //!
 //! So a read may return the value of a write that began before the read ended, unless an acknowledged write lies
-//! wholly between the two. A write with an unknown outcome never ends. A delete writes "absent", and so does the start.
+//! wholly between the two. A write with an unknown outcome may come and go, but once a read has found it, a later
+//! write replaces it for good. A delete writes "absent", and so does the start.
 
 use std::collections::HashMap;
 
@@ -14,6 +15,7 @@ use checker::{History, Operation, Outcome};
 use serde_json::Value;
 use smol_str::SmolStr;
 
+use crate::conditions::is_mismatch;
 use crate::ledger::Effect;
 use crate::ledger::access::{self, Route};
 
@@ -62,14 +64,64 @@ impl Maximum {
     }
 }
 
+/// The end of a write, and its value.
+type Ending = (usize, Option<i64>);
+
+/// For the start of each write: of the writes so far the one that ends last, and the last end of one with another value.
+struct Candidates(Vec<(usize, Ending, Option<usize>)>);
+
+impl Candidates {
+    /// Takes the start, the end and the value of each write, in the order of their starts.
+    fn of(writes: impl Iterator<Item = (usize, usize, Option<i64>)>) -> Candidates {
+        let mut last: Ending = (0, None);
+        let mut other_end = None;
+        let mut entries = vec![(0, last, other_end)];
+
+        for (start, end, value) in writes {
+            if value != last.1 {
+                other_end = other_end.max(Some(end.min(last.0)));
+            }
+            last = last.max((end, value));
+            entries.push((start, last, other_end));
+        }
+        Candidates(entries)
+    }
+
+    /// Returns the last end of the writes of other values that began before `time`.
+    fn last_end_of_other(&self, value: Option<i64>, time: usize) -> Option<usize> {
+        let count = self.0.partition_point(|(start, ..)| *start < time);
+        let (_, (end, last_value), other_end) = *self.0[..count].last()?;
+
+        if last_value == value {
+            other_end
+        } else {
+            Some(end)
+        }
+    }
+}
+
 /// The operations of one key.
 #[derive(Default)]
 struct Register {
     writes: Vec<(Period, Option<i64>)>,
     /// Each with the number of its operation.
     reads: Vec<(Period, Option<i64>, usize)>,
+    /// Mismatches that name no value, each with the value that it expected.
+    mismatches: Vec<(Period, Option<i64>, usize)>,
     /// True if a lease or a transaction changes the key. The promise says nothing about those.
     is_special: bool,
+}
+
+impl Register {
+    /// Returns for each value the end and the number of the first read that found it.
+    fn first_sightings(&self) -> HashMap<Option<i64>, (usize, usize)> {
+        let mut sightings = HashMap::new();
+        for (read, value, number) in &self.reads {
+            let first = sightings.entry(*value).or_insert((read.end, *number));
+            *first = (read.end, *number).min(*first);
+        }
+        sightings
+    }
 }
 
 /// The reads of a history that regular registers can give.
@@ -82,7 +134,7 @@ pub(super) struct RegularReads {
 }
 
 impl RegularReads {
-    /// Judges each read, and each refused compare-and-set that names the value that it found. O(n log n).
+    /// Judges each read, and each mismatch. O(n log n).
     pub(super) fn of(history: &History) -> RegularReads {
         let mut found = RegularReads {
             regular: vec![false; history.operations().len()],
@@ -108,6 +160,13 @@ impl RegularReads {
             periods.push((write.start, write.end));
         }
 
+        // A read identifies a write only if no other one has that value.
+        let mut sightings = register.first_sightings();
+        sightings.retain(|value, _| by_value.get(value).is_some_and(|writes| writes.len() == 1));
+        let taken_effect_by = |value: &Option<i64>, end: usize| {
+            sightings.get(value).map_or(end, |(seen, _)| end.min(*seen))
+        };
+
         // Of the writes that can have given a value, the one that ended last is the hardest to overwrite.
         let last_end: HashMap<_, _> = by_value
             .iter()
@@ -116,6 +175,18 @@ impl RegularReads {
         let by_end = register.writes.iter();
         let last_start = Maximum::of(by_end.map(|(write, _)| (write.end, write.start)).collect());
 
+        let writes = register
+            .writes
+            .iter()
+            .map(|(write, value)| (write.start, write.end, *value));
+        let candidates = Candidates::of(writes);
+        for (call, expected, number) in &register.mismatches {
+            let source_end = candidates.last_end_of_other(*expected, call.end);
+            self.regular[*number] =
+                source_end.is_some() && last_start.before(call.start) <= source_end;
+        }
+
+        let mut witnesses = Vec::new();
         let mut shown = Vec::new();
         let mut sources = Vec::new();
         for (read, value, number) in register.reads {
@@ -127,10 +198,20 @@ impl RegularReads {
                 continue;
             }
 
+            if last_start.before(read.start) > Some(taken_effect_by(&value, source_end)) {
+                witnesses.push(sightings[&value].1);
+                continue;
+            }
+
             self.regular[number] = true;
             sources.push((read.start, source_end));
             // The writes are in the order of their starts, so the first one claims the least.
             shown.push((read.end, by_value[&value][0].0));
+        }
+
+        // Only together with the first sighting does the return of a value contradict the writes.
+        for witness in witnesses {
+            self.regular[witness] = false;
         }
 
         let newest_shown = Maximum::of(shown);
@@ -150,6 +231,11 @@ fn registers(history: &History) -> HashMap<SmolStr, Register> {
             let register = registers.entry(key.clone()).or_default();
             register.reads.push((period, value, number));
         }
+        if let Some((key, expected)) = history.key(operation).zip(value_missed(history, operation))
+        {
+            let register = registers.entry(key.clone()).or_default();
+            register.mismatches.push((period, expected, number));
+        }
         if operation.outcome == Outcome::Fail {
             continue;
         }
@@ -165,6 +251,14 @@ fn registers(history: &History) -> HashMap<SmolStr, Register> {
         }
     }
     registers
+}
+
+/// Returns the value that a mismatch expected, if it does not say what it found.
+fn value_missed(history: &History, operation: &Operation) -> Option<Option<i64>> {
+    let names_no_value = history.columns().current(operation.complete()?).is_none();
+    let [expected, _] = history.argument(operation).pair()?;
+
+    (is_mismatch(history, operation) && names_no_value).then(|| expected.as_i64())
 }
 
 /// Returns what an operation found that changed nothing: a number, or `Some(None)` for an absent key.

@@ -15,7 +15,7 @@ use checker::{Event, History, Kind, Process};
 use serde_json::Value;
 use smol_str::SmolStr;
 
-use crate::allowances::{Allowances, Reads as Guarantee};
+use crate::allowances::Allowances;
 use crate::native_queue::Tally;
 use crate::op::Op;
 pub use access::Effect;
@@ -37,8 +37,8 @@ pub struct Ledger {
     numbers: HashMap<SmolStr, usize>,
     /// Invocations of the open operations.
     open: HashMap<Process, Event>,
-    /// Writes of unknown outcome that no read has seen, by key and value.
-    unseen: HashMap<(usize, i64), usize>,
+    /// Writes of unknown outcome, by key and value.
+    unknown: HashMap<(usize, i64), usize>,
     /// Nodes at which a final read succeeded. [`Reads::nodes`] has a bit for each position.
     nodes: Vec<SmolStr>,
     /// Number of times that an acknowledged write went missing or turned up.
@@ -50,7 +50,6 @@ pub struct Ledger {
     /// Nodes that answered final reads, as for `nodes`. A node may pass a read on.
     answering: Vec<SmolStr>,
     /// As in [`Allowances`].
-    guarantee: Guarantee,
     partial_writes: bool,
 }
 
@@ -132,7 +131,6 @@ impl Ledger {
     /// Returns an empty ledger for a database with these allowances. Only those for unacknowledged writes count.
     pub fn allowing(allowances: &Allowances) -> Ledger {
         Ledger {
-            guarantee: allowances.reads,
             partial_writes: allowances.partial_writes,
             ..Ledger::default()
         }
@@ -176,8 +174,7 @@ impl Ledger {
                 self.final_read(key, found, position(&invocation), [node, by]);
                 self.compare(key, found, node, [&invocation, event].map(position));
             }
-        } else if invocation.f == "read" && self.guarantee.is_linearizable() && !self.partial_writes
-        {
+        } else if invocation.f == "read" {
             // Reads in transactions do not count: at weak levels they see writes that commit later.
             self.read(event);
         }
@@ -198,8 +195,8 @@ impl Ledger {
         let (key, is_acknowledged) = (&mut self.keys[number], end.kind == Kind::Ok);
         key.may_be_deleted |= !is_acknowledged && effect == Effect::Delete;
         if !is_acknowledged && (key.route == Route::Plain || self.partial_writes) {
-            let unseen = |value| ((number, value), key.writes.len());
-            self.unseen.extend(effect.value().map(unseen));
+            let unknown = |value| ((number, value), key.writes.len());
+            self.unknown.extend(effect.value().map(unknown));
         }
         key.writes.push(Write {
             effect,
@@ -218,9 +215,10 @@ impl Ledger {
     fn read(&mut self, end: &Event) {
         let number = end.key.as_ref().and_then(|key| self.numbers.get(key));
         if let Some(seen) = number.copied().zip(end.value.as_i64())
-            && let Some(at) = self.unseen.remove(&seen)
+            && let Some(&at) = self.unknown.get(&seen)
         {
-            self.keys[seen.0].writes[at].ended = position(end);
+            let write = &mut self.keys[seen.0].writes[at];
+            write.ended = write.ended.min(position(end));
         }
     }
 
@@ -230,7 +228,7 @@ impl Ledger {
             return self.copies.read(name, found, node, events);
         };
         let is_partial = |value: &Value| match value.as_i64() {
-            Some(value) => self.unseen.contains_key(&(number, value)),
+            Some(value) => self.unknown.contains_key(&(number, value)),
             None => value.is_null() && self.keys[number].may_be_deleted,
         };
 
