@@ -6,9 +6,9 @@ use crate::Step;
 
 /// Fields that an answer may have, by the verbs that use them.
 pub const FIELDS: &[&[&str]] = &[
-    &["id", "type", "node", "error", "revision", "restart"],
+    &["id", "type", "node", "error", "revision", "restart", "path"],
     &["value", "current", "txn", "succeeded", "got", "changes"],
-    &["lease", "ttl_ms", "token"],
+    &["lease", "ttl_ms", "token", "held"],
     &["role", "term", "position", "leader", "commit", "applied"],
     &["disk_full", "voters", "learners", "settled", "ids"],
 ];

@@ -52,6 +52,12 @@ pub trait Driver: Sized {
         None
     }
 
+    /// Returns the path that the last request took, if a verb has several, such as `multipart upload`. The verdict names
+    /// each path on which no request succeeded.
+    fn path_taken(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Returns the name of the node that the last request was for, also if it failed. `None` stands for
     /// the node of the greeting.
     fn sent_to(&self) -> Option<&str> {
@@ -149,6 +155,7 @@ async fn talk<D: Driver>() -> Result<(), String> {
         };
         let node = client.sent_to().unwrap_or(&greeting.node).to_owned();
         let revision = client.revision().filter(|_| result.is_ok());
+        let path = client.path_taken();
         let failed = result.is_err() && !D::HANDLES_FAILURES;
         if failed && matches!(result, Err(Failure::Unknown(_))) {
             driver = None;
@@ -158,6 +165,9 @@ async fn talk<D: Driver>() -> Result<(), String> {
         answer["node"] = json!(node);
         if D::LEAKS_AT_TIMEOUTS && failed && began.elapsed() >= greeting.connect_limit() {
             answer["restart"] = json!(true);
+        }
+        if let Some(path) = path {
+            answer["path"] = json!(path);
         }
         if let Some(revision) = revision {
             answer["revision"] = json!(revision);

@@ -106,9 +106,11 @@ impl Driver for ZooKeeper {
                     return Ok(Answer::Mismatch(Some(None)));
                 };
                 let current = number(&text)?;
-                if current != *old {
-                    return Ok(Answer::Mismatch(Some(Some(current))));
-                }
+
+                // The server must refuse a false condition, or only races would test that. No key gets so many versions.
+                let other = (current != *old).then_some(Some(current));
+                let version = if other.is_some() { i32::MAX } else { version };
+
                 let data = new.to_string();
                 let set = self
                     .session()
@@ -116,7 +118,7 @@ impl Driver for ZooKeeper {
                 match set.await {
                     Ok(_) => Ok(Answer::Done),
                     // No workload writes a value twice, so another version is another value.
-                    Err(Error::BadVersion) => Ok(Answer::Mismatch(None)),
+                    Err(Error::BadVersion) => Ok(Answer::Mismatch(other)),
                     Err(error) => Err(failure(error)),
                 }
             }

@@ -9,7 +9,7 @@ use crate::api::{Api, NO_CONSUMER, body};
 
 pub const STREAM: &str = "ordeal";
 
-/// Time in nanoseconds after which a message comes again. The default of 30 s is longer than the drain waits.
+/// Time in nanoseconds after which a message comes again. The default of 30 s would slow the drain down.
 const ACK_WAIT_NS: u64 = 5_000_000_000;
 
 /// Returns the stream's own part of its configuration.
@@ -19,8 +19,17 @@ pub fn config() -> Value {
 
 /// Returns true if the consumer exists. Fails if it has no leader.
 pub async fn has_consumer(api: &Api) -> Result<bool, Failure> {
+    Ok(consumer(api).await?.is_some())
+}
+
+async fn consumer(api: &Api) -> Result<Option<Value>, Failure> {
     let info = format!("$JS.API.CONSUMER.INFO.{STREAM}.clients");
-    Ok(api.ask(&info, body(""), &[NO_CONSUMER]).await?.is_some())
+    api.ask(&info, body(""), &[NO_CONSUMER]).await
+}
+
+/// Returns the number of messages that were delivered and wait for their acknowledgement.
+async fn unacknowledged(api: &Api) -> Option<u64> {
+    consumer(api).await.ok()??["num_ack_pending"].as_u64()
 }
 
 /// Creates the consumer that all clients share.
@@ -61,7 +70,10 @@ pub async fn act(
                     return Err(Failure::Unknown(format!("status {code} {words}")));
                 }
             };
-            Ok(Answer::Value(held.as_ref().map(|(message, _)| *message)))
+            Ok(match held {
+                Some((message, _)) => Answer::Value(Some(*message)),
+                None => Answer::Fields(json!({ "value": null, "held": unacknowledged(api).await })),
+            })
         }
         Request::Ack { value, .. } => {
             let Some((_, subject)) = held.take_if(|(held, _)| *held == value) else {

@@ -11,7 +11,7 @@ use crate::store::{Condition, NOT_IMPLEMENTED, Store, Upload, Written};
 /// Object that the setup writes to, and that holds the result in the end.
 const OBJECT: &str = "ordeal-conditions";
 /// ETag that no object has.
-const WRONG_ETAG: &str = "\"00000000000000000000000000000000\"";
+pub const WRONG_ETAG: &str = "\"00000000000000000000000000000000\"";
 
 /// The writes whose conditions a server evaluates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -22,7 +22,7 @@ use drivers::{Answer, Driver, Failure, Greeting, Request, serve};
 use protocol::TORN;
 use serde_json::{Value, json};
 
-use crate::conditions::Support;
+use crate::conditions::{Support, WRONG_ETAG};
 use crate::content::{Shape, Sizes};
 use crate::store::{Condition, Store, Written};
 
@@ -84,7 +84,13 @@ impl Driver for S3 {
         vec!["pads_values"]
     }
 
+    fn path_taken(&self) -> Option<&'static str> {
+        self.store.path
+    }
+
     async fn act(&mut self, request: &Request) -> Result<Answer, Failure> {
+        self.store.path = None;
+
         match request {
             Request::Read { key } => {
                 let name = if key == PROBE { &self.probe } else { key };
@@ -106,7 +112,12 @@ impl Driver for S3 {
                 self.write(&name, *value, Shape::SMALLEST, None).await
             }
             Request::List { key } => self.list(key).await,
-            Request::Setup => self.set_up().await.map(|()| Answer::Done),
+            Request::Setup => {
+                let result = self.set_up().await;
+                // Its uploads are meant to be refused, so they show no working path.
+                self.store.path = None;
+                result.map(|()| Answer::Done)
+            }
             _ => Err(Failure::unsupported()),
         }
     }
@@ -166,7 +177,15 @@ impl S3 {
                     let no_etag = || Failure::NotDone("the server sent no ETag".into());
                     Condition::Unchanged(etag.ok_or_else(no_etag)?)
                 }
-                other => return Ok(Answer::Mismatch(Some(other.map(|found| found.value)))),
+                // The server must refuse it, or only races would test a false If-Match.
+                Some(Found { value, .. }) => {
+                    let wrong = Condition::Unchanged(WRONG_ETAG.into());
+                    return Ok(match self.write(key, new, shape, Some(&wrong)).await? {
+                        Answer::Mismatch(_) => Answer::Mismatch(Some(Some(value))),
+                        accepted => accepted,
+                    });
+                }
+                None => return Ok(Answer::Mismatch(Some(None))),
             },
         };
         self.write(key, new, shape, Some(&condition)).await

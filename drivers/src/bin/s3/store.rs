@@ -67,6 +67,8 @@ pub struct Store {
     http: Http,
     bucket: Bucket,
     credentials: Credentials,
+    /// The last rare path that a request took. A store that always fails on it still serves most requests.
+    pub path: Option<&'static str>,
 }
 
 impl Store {
@@ -86,6 +88,7 @@ impl Store {
         let bucket = endpoint.and_then(|url| Bucket::new(url, UrlStyle::Path, name, region).ok());
 
         Ok(Store {
+            path: None,
             http: Http::new(address, greeting.connect_limit()),
             bucket: bucket.ok_or_else(|| format!("'{address}' is no address"))?,
             credentials: Credentials::new(
@@ -135,6 +138,17 @@ impl Store {
         upload: Upload,
         condition: Option<&Condition>,
     ) -> Result<Written, Failure> {
+        self.path = match (upload, bytes.len()) {
+            (Upload::Multipart, size) if size > PART => Some("multipart upload of two parts"),
+            (Upload::Multipart, _) if condition.is_some() => {
+                Some("multipart upload with a condition")
+            }
+            (Upload::Multipart, _) => Some("multipart upload"),
+            (Upload::Single, size) if size > 1 << 20 => Some("upload of over 1 MiB"),
+            (Upload::Single, size) if size > 1 << 16 => Some("upload of over 64 KiB"),
+            (Upload::Single, _) => None,
+        };
+
         let reply = match upload {
             Upload::Single => {
                 let put = self.bucket.put_object(Some(&self.credentials), key);
@@ -220,6 +234,7 @@ impl Store {
             list.with_prefix(prefix);
             list.with_max_keys(PAGE);
             if let Some(token) = token {
+                self.path = Some("listing of several pages");
                 list.with_continuation_token(token);
             }
 
