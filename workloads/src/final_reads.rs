@@ -280,6 +280,26 @@ impl FinalReads {
         self.late.until.is_some() || self.ledger.queue.waits()
     }
 
+    /// Lets the drain of a queue wait for missing messages until the queue has been empty for this time.
+    pub fn wait_for_messages(&mut self, wait: Duration) {
+        self.ledger.queue.longer_wait = wait;
+    }
+
+    /// Returns true during that wait.
+    pub fn waits_for_messages(&self) -> bool {
+        self.ledger.queue.waits()
+    }
+
+    /// Returns the number of confirmed messages that have not come within that wait. 0 until it is over.
+    pub fn missing_messages(&self) -> usize {
+        let queue = &self.ledger.queue;
+        if queue.is_drained() {
+            queue.owed().count()
+        } else {
+            0
+        }
+    }
+
     /// Returns the number of reads that have begun.
     pub fn begun(&self) -> u64 {
         self.begun

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use checker::availability::Availability;
 use checker::{Checker, History, Involved, Valid, Verdict};
+use workloads::{conditions, native_queue};
 
-use crate::checks::{Input, MAX_BUDGET, catalogue, failed_operations, kept, vanished};
+use crate::checks::{Input, MAX_BUDGET, catalogue, failed_operations, kept, redelivery, vanished};
 use crate::util::counts::counted;
 
 pub(super) fn workload(input: &Input<'_>) -> Vec<Verdict> {
     let (history, budget) = (&input.run.history, input.budget);
     let mut verdicts = Vec::new();
-    for checker in input.run.plan.checkers(input.allowances) {
+    for checker in checkers(input) {
         let check = |history: &History| checker.check_with_budget(history, budget);
         let verdict = failed_operations::point_out(check(history), history, check);
         verdicts.push(input.losses.adjust(with_budget_hint(verdict, budget)));
@@ -22,6 +23,22 @@ pub(super) fn workload(input: &Input<'_>) -> Vec<Verdict> {
         vanished::point_out(verdict, input);
     }
     verdicts
+}
+
+fn checkers(input: &Input<'_>) -> Vec<Box<dyn Checker>> {
+    let plan = &input.run.plan;
+    if plan.stimulus.workload == native_queue::NAME {
+        return vec![native_queue::checker(
+            input.allowances,
+            redelivery::lost_after(input.run),
+        )];
+    }
+
+    let spurious = plan.promised().spurious_mismatches;
+    let checkers = plan.checkers(input.allowances).into_iter();
+    checkers
+        .map(|checker| conditions::with_mismatches(checker, spurious, input.allowances))
+        .collect()
 }
 
 /// Says what the number means with which a client reports damaged bytes.

@@ -22,6 +22,7 @@ mod losses;
 mod machine;
 mod output;
 mod promises;
+mod redelivery;
 pub mod revisions;
 mod rollback;
 #[cfg(test)]
@@ -362,7 +363,7 @@ fn run_all(
         }
     }
 
-    let coverage = obligations::Coverage::of(run);
+    let coverage = obligations::Coverage::of(run).with_conditions(run);
     Ok(Checked {
         answers: [obligations::answers(&input), coverage.obligations].concat(),
         not_tested: coverage.not_tested,

@@ -5,7 +5,7 @@
 
 use checker::{Valid, Verdict};
 use serde_json::json;
-use workloads::allowances::{Allowances, Allowed};
+use workloads::allowances::{Allowances, Allowed, When};
 
 use crate::checks::{Input, StoredRun, failovers, verdict};
 use crate::store::details::{self, Kept};
@@ -58,6 +58,12 @@ pub(super) fn count(input: &Input<'_>) -> Option<Verdict> {
         format!("{} allowed {}", same[0].promise, counts.join(" and "))
     });
     let mut clauses: Vec<String> = clauses.collect();
+    let spurious = run.plan.promised().spurious_mismatches;
+    if spurious != When::Never {
+        clauses.push(format!(
+            "spurious_mismatches = \"{spurious}\" lets the database refuse a true condition"
+        ));
+    }
     if clauses.is_empty() {
         clauses.push("no anomaly was counted as allowed".into());
     }

@@ -183,6 +183,10 @@ pub trait Deployment: Send + Sync {
     fn not_tested(&self) -> Vec<NotTested> {
         Vec::new()
     }
+    /// Returns the number of messages that the queue still had when it last delivered none. `None` if clients do not say.
+    fn held_messages(&self) -> Option<u64> {
+        None
+    }
     /// Returns the means to do operator actions. `None` if the database has no actions.
     fn operator(&self) -> Option<&dyn Operator> {
         None

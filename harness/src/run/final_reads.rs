@@ -28,6 +28,7 @@ use checker::isolation::Model;
 use workloads::allowances::When;
 use workloads::final_reads::{FinalReads, Unreadable};
 use workloads::ledger::Ledger;
+use workloads::native_queue::REDELIVERED_WITHIN;
 use workloads::{Context, Generator, Next};
 
 use crate::cluster::Cluster;
@@ -40,6 +41,8 @@ use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use crate::store::cause::{Obstacle, Unrecovered};
 use crate::store::plan::Plan;
+use crate::store::run_end::Drain;
+use crate::util::clock::nanos;
 use crate::util::counts::counted;
 use crate::util::sync::lock;
 
@@ -126,8 +129,9 @@ pub(super) fn comparing(reads: FinalReads, cluster: &Cluster, plan: &Plan) -> Fi
 /// Result of all rounds.
 pub(super) struct Done {
     pub(super) reads: u64,
-    /// `None` unless keys stayed unreadable for their whole time.
+    /// `None` unless keys stayed unreadable, or messages were held back, for their whole time.
     pub(super) problem: Option<Problem>,
+    pub(super) drain: Drain,
 }
 
 fn problem(Unreadable { keys, error }: Unreadable) -> Problem {
@@ -144,6 +148,40 @@ fn problem(Unreadable { keys, error }: Unreadable) -> Problem {
     }
 }
 
+/// Returns how long an empty queue gets to deliver missing messages.
+fn drain(cluster: &Cluster) -> Drain {
+    let held_messages = cluster.deployment().held_messages();
+    let wait = match held_messages {
+        Some(0) => REDELIVERED_WITHIN,
+        _ => REDELIVERED_WITHIN.max(cluster.deployment().recovers_within()),
+    };
+
+    Drain {
+        wait_ns: nanos(wait),
+        held_messages,
+    }
+}
+
+/// Returns a problem if the queue still has at least as many messages as are missing. They are then late, not lost.
+fn held_back(missing: usize, drain: Drain) -> Option<Problem> {
+    let held = drain
+        .held_messages
+        .filter(|held| (1..=*held).contains(&(missing as u64)))?;
+    let obstacle = Obstacle {
+        state: Unrecovered::HeldBack,
+        node: None,
+        error: None,
+    };
+
+    Some(Problem {
+        obstacles: vec![obstacle],
+        words: format!(
+            "the queue says that it has {}, but delivers none",
+            counted(held, "message")
+        ),
+    })
+}
+
 /// Lets `work` do all rounds of `reads`.
 pub(super) async fn run(
     reads: FinalReads,
@@ -155,24 +193,32 @@ pub(super) async fn run(
     let mut interrupted = None;
     loop {
         work(Box::new(Shared(reads.clone()))).await;
+
+        let drain = drain(cluster);
+        lock(&reads).wait_for_messages(Duration::from_nanos(drain.wait_ns));
+
         let pause = lock(&reads).next_round(cluster.began().elapsed());
         let unreadable = lock(&reads).unreadable();
         let reads_begun = lock(&reads).begun();
         let Some(pause) = pause else {
             return Done {
                 reads: reads_begun,
-                problem: unreadable.map(problem),
+                problem: unreadable
+                    .map(problem)
+                    .or_else(|| held_back(lock(&reads).missing_messages(), drain)),
+                drain,
             };
         };
 
         // An interrupted run must end soon, but a key may only have been read at the wrong node so far.
-        if unreadable.is_some()
+        if (unreadable.is_some() || lock(&reads).waits_for_messages())
             && stop.by_user()
             && interrupted.get_or_insert_with(Instant::now).elapsed() > SHORT_WAIT
         {
             return Done {
                 reads: reads_begun,
                 problem: None,
+                drain,
             };
         }
 

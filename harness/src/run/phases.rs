@@ -699,6 +699,8 @@ impl<'a> Phases<'a> {
 
         let began = Instant::now();
         let done = read(ledger).await;
+        ending.drain = (workload.name() == native_queue::NAME).then_some(done.drain);
+
         // A probe and one write do not reach every shard.
         if let Some(problem) = done.problem.filter(|_| has_recovered) {
             let failed = FailedRecovery::of(problem, self.cluster, began).await;
@@ -714,6 +716,7 @@ impl<'a> Phases<'a> {
         }
         ending.final_reads_expected = reads;
         ending.reads_every_key = true;
+        ending.sends_false_conditions = true;
     }
 }
 

@@ -128,6 +128,8 @@ word_enum! {
         NoWrites = "writes fail",
         /// Reads of some keys fail, as when one shard stays away.
         Unreadable = "some keys cannot be read",
+        /// A queue says that it has messages, but does not deliver them.
+        HeldBack = "messages are held back",
     }
 }
 

@@ -48,10 +48,17 @@ pub enum NotTested {
         /// Its name.
         service: String,
     },
-    /// Clients tried a kind of operation often, and it never succeeded.
+    /// Clients tried a kind of operation, and it never succeeded.
     Operation {
-        /// Its verb.
+        /// Its verb, or the name that the client gives to one of its paths.
         name: String,
+    },
+    /// The database never accepted a form of condition, or never refused it.
+    Condition {
+        /// The form, such as `only if absent`.
+        form: String,
+        /// True if it never accepted one.
+        is_true: bool,
     },
     /// No call of a command ended by itself.
     Command {
@@ -142,6 +149,22 @@ impl NotTested {
             NotTested::Operation { name } => {
                 ("the operation ", name.clone(), "none succeeded in a run")
             }
+            NotTested::Condition {
+                form,
+                is_true: true,
+            } => (
+                "a true condition ",
+                format!("'{form}'"),
+                "none was accepted in a run",
+            ),
+            NotTested::Condition {
+                form,
+                is_true: false,
+            } => (
+                "a false condition ",
+                format!("'{form}'"),
+                "none was refused in a run",
+            ),
             NotTested::Command { name, reason } => {
                 let reason = match reason {
                     Omission::NoTurn => "never got a turn",

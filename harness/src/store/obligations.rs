@@ -18,6 +18,8 @@ pub enum Subject {
     Operations,
     /// An operation with this verb succeeded.
     Operation(String),
+    /// The database accepted a condition, and refused one.
+    Conditions,
     /// Some fault had a measured effect.
     AnyEffect,
     /// A driver finished.
@@ -48,6 +50,7 @@ impl fmt::Display for Subject {
             Subject::Effect(fault) => write!(f, "{fault} had an effect"),
             Subject::Operations => f.write_str("enough operations succeeded"),
             Subject::Operation(verb) => write!(f, "a {verb} succeeded"),
+            Subject::Conditions => f.write_str("a condition was accepted, and one refused"),
             Subject::AnyEffect => f.write_str("a fault had an effect"),
             Subject::Drivers => f.write_str("a driver finished"),
             Subject::EntryPoint => f.write_str("the load did anything"),

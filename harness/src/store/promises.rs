@@ -38,6 +38,9 @@ pub struct Promises {
     /// True if a write that was never acknowledged may stay on some replicas only.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub partial_writes: bool,
+    /// When a compare-and-set may get a mismatch although its condition is true.
+    #[serde(skip_serializing_if = "is_never")]
+    pub spurious_mismatches: When,
     /// When a queue may deliver a message again.
     pub duplicates: When,
     /// When two consumers may acknowledge a message that both got before either had done so.
@@ -133,10 +136,11 @@ impl Promises {
         [
             self.lost_writes,
             self.stale_reads,
+            self.spurious_mismatches,
             self.duplicates,
             self.double_acks,
             self.reordering,
-        ] != [When::Never; 5]
+        ] != [When::Never; 6]
     }
 
     /// Returns the anomalies that they allow, for a run without failovers.
@@ -162,6 +166,10 @@ impl Promises {
     pub fn margin(&self) -> Duration {
         self.failover_margin.map_or(USUAL_MARGIN, |time| time.0)
     }
+}
+
+fn is_never(when: &When) -> bool {
+    *when == When::Never
 }
 
 /// A database that may lose any write at any time leaves nothing to check.

@@ -64,6 +64,12 @@ pub struct RunEnd {
     /// True if the final reads asked for every key that was written. Old versions asked only for some.
     #[serde(default)]
     pub reads_every_key: bool,
+    /// True if a load with conditions has sent some false ones on purpose. Earlier releases did not.
+    #[serde(default)]
+    pub sends_false_conditions: bool,
+    /// `None` unless clients drained a queue. Files of earlier releases lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain: Option<Drain>,
     /// Nodes that ended by themselves, each with a description of how.
     pub node_failures: Vec<String>,
     /// Causes of the crashes, and of a failed recovery.
@@ -191,4 +197,13 @@ pub struct AppliedLog {
     pub applied: String,
     /// First entry of each term, in order.
     pub terms: Vec<String>,
+}
+
+/// End of the drain of a queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Drain {
+    /// Time in nanoseconds that an empty queue got to deliver missing messages.
+    pub wait_ns: u64,
+    /// Number of messages that the queue still had, if its client says so.
+    pub held_messages: Option<u64>,
 }

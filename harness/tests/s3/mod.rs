@@ -59,3 +59,23 @@ fn an_object_with_a_piece_of_another_is_invalid() {
 fn a_listing_that_skips_a_name_between_its_pages_is_invalid() {
     expect("skips-between-pages", "set", (1, "INVALID"));
 }
+
+#[test]
+#[ignore = "needs python3, and builds the driver"]
+fn a_server_that_refuses_every_if_match_is_invalid() {
+    expect(
+        "refuses-if-match",
+        "register",
+        (1, "its condition was true"),
+    );
+}
+
+#[test]
+#[ignore = "needs python3, and builds the driver"]
+fn uploads_that_always_fail_are_named() {
+    expect(
+        "fails-uploads",
+        "register",
+        (0, "not tested: the operation multipart upload"),
+    );
+}

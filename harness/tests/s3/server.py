@@ -47,6 +47,8 @@ class Handler(BaseHTTPRequestHandler):
             return True
         if "If-None-Match" in self.headers:
             return key not in objects
+        if FLAW == "refuses-if-match":
+            return "If-Match" not in self.headers
         return "If-Match" not in self.headers or key in objects and self.headers["If-Match"] == etag(objects[key])
 
     def store(self, key: str, content: bytes, result: bytes) -> None:
@@ -101,7 +103,9 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         key, query, _ = self.parse()
-        if "uploads" in query:
+        if FLAW == "fails-uploads":
+            self.reply(500)
+        elif "uploads" in query:
             name = uuid.uuid4().hex
             uploads[name] = []
             self.reply(200, xml("InitiateMultipartUploadResult", f"<UploadId>{name}</UploadId>"))

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use checker::{AnomalyKind, Checker, History, Involved, Operation, Outcome, Valid, Verdict};
 use serde_json::json;
 
-use super::{QUEUE, REDELIVERED_WITHIN};
+use super::QUEUE;
 use crate::allowances::{Allowances, Allowed, When};
 use crate::ledger::Ledger;
 use crate::violation::violation;
@@ -24,7 +25,10 @@ pub const REORDERED: &str = AnomalyKind::ReorderedMessage.name();
 const EXPLAINED: usize = 10;
 
 /// Checker of the workload.
-pub(super) struct Deliveries(pub(super) Allowances);
+pub(super) struct Deliveries {
+    pub(super) allowances: Allowances,
+    pub(super) lost_after: Duration,
+}
 
 /// Numbers of the operations on one message, each list in the order of invocations.
 #[derive(Default)]
@@ -89,7 +93,7 @@ impl<'a> Queue<'a> {
         deliveries.min_by_key(|number| self.end(*number))
     }
 
-    fn lost(&self, value: i64) -> Option<Finding> {
+    fn lost(&self, value: i64, waited: Duration) -> Option<Finding> {
         let message = self.messages.get(&value)?;
         let what = match message.deliveries.is_empty() {
             true => "was confirmed, but never delivered",
@@ -99,7 +103,7 @@ impl<'a> Queue<'a> {
         let proof = proof.chain(&self.last_empty).copied().collect();
 
         // A database may only have put the delivery off, so the words say how long the drain has waited.
-        let waited_s = REDELIVERED_WITHIN.as_secs();
+        let waited_s = waited.as_secs();
         let what = format!("{what}, and the queue is empty and has been so for {waited_s} s");
         Some((value, what, proof))
     }
@@ -194,13 +198,18 @@ impl Checker for Deliveries {
     }
 
     fn check(&self, history: &History) -> Verdict {
-        let (queue, ledger) = (Queue::of(history), Ledger::of(history));
+        let queue = Queue::of(history);
+        let mut ledger = Ledger::of(history);
+        ledger.queue.longer_wait = self.lost_after;
+
         let is_drained = ledger.queue.is_drained();
         let mut owed: Vec<i64> = ledger.queue.owed().collect();
         owed.sort_unstable();
         let lost = owed.iter().filter(|_| is_drained);
-        let lost = lost.filter_map(|value| queue.lost(*value)).collect();
-        let promised = &self.0;
+        let lost = lost
+            .filter_map(|value| queue.lost(*value, ledger.queue.wait()))
+            .collect();
+        let promised = &self.allowances;
         let [unexpected, duplicated] =
             [Queue::unexpected, Queue::duplicate].map(|find| queue.each(find));
         // A timeout alone can give a message to two consumers. Only a forgotten acknowledgement brings it back later.
@@ -278,6 +287,12 @@ impl Checker for Deliveries {
         if !is_drained {
             let owed = owed.len();
             counts.push(format!("the drain is incomplete, with {owed} missing"));
+            if let Some(time) = ledger.queue.empty_for() {
+                counts.push(format!(
+                    "after {} s of an empty queue they may only be late",
+                    time.as_secs()
+                ));
+            }
         } else if owed.is_empty() {
             counts.insert(0, "none lost".into());
         }

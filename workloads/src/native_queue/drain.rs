@@ -8,8 +8,8 @@ use checker::{Event, Kind};
 use super::{QueueAct, REDELIVERED_WITHIN, Tally};
 use crate::generator::{Context, Next, Open};
 
-/// Time without a new message after which the drain gives up.
-const PATIENCE: Duration = REDELIVERED_WITHIN.saturating_mul(3);
+/// Time without a new message after which the drain gives up, beyond the wait for redeliveries.
+const PATIENCE: Duration = REDELIVERED_WITHIN.saturating_mul(2);
 /// Pause between two rounds.
 const PAUSE: Duration = Duration::from_millis(250);
 
@@ -27,6 +27,8 @@ pub(crate) struct Drain {
     seen: HashSet<i64>,
     /// Time of the last new message. `None` before the first operation.
     progressed: Option<Duration>,
+    /// The wait for redeliveries, as of the last round.
+    wait: Duration,
 }
 
 impl Drain {
@@ -40,11 +42,13 @@ impl Drain {
             is_round_over: false,
             seen: HashSet::new(),
             progressed: None,
+            wait: REDELIVERED_WITHIN,
         }
     }
 
     fn has_given_up(&self, now: Duration) -> bool {
-        self.progressed.is_some_and(|at| now > at + PATIENCE)
+        self.progressed
+            .is_some_and(|at| now.saturating_sub(at + PATIENCE) > self.wait)
     }
 
     pub(crate) fn next(&mut self, context: &Context) -> Next {
@@ -87,6 +91,7 @@ impl Drain {
     /// Returns the pause before the next round, or `None` if the drain is over.
     pub(crate) fn next_round(&mut self, tally: &Tally, now: Duration) -> Option<Duration> {
         self.is_round_over = false;
+        self.wait = tally.wait();
         (!tally.is_drained() && !self.has_given_up(now)).then_some(PAUSE)
     }
 }

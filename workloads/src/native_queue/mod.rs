@@ -7,6 +7,7 @@ mod drain;
 mod tally;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use checker::{Checker, Event, Kind};
 use rand::rngs::StdRng;
@@ -111,8 +112,16 @@ impl Workload for NativeQueue {
     }
 
     fn checkers_allowing(&self, _: &Terms, allowances: &Allowances) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(check::Deliveries(allowances.clone()))]
+        vec![checker(allowances, REDELIVERED_WITHIN)]
     }
+}
+
+/// Returns a checker that calls a missing message lost only once the queue has been empty for `lost_after`.
+pub fn checker(allowances: &Allowances, lost_after: Duration) -> Box<dyn Checker> {
+    Box::new(check::Deliveries {
+        allowances: allowances.clone(),
+        lost_after,
+    })
 }
 
 struct Clients {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use checker::{Event, Kind};
 
-/// Time within which a healthy queue must offer a message again that a consumer took and did not acknowledge.
+/// Shortest time that a queue gets to offer a message again that a consumer took and did not acknowledge.
 pub const REDELIVERED_WITHIN: Duration = Duration::from_secs(15);
 
 /// State of the queue, as far as clients know it.
@@ -13,6 +13,8 @@ pub const REDELIVERED_WITHIN: Duration = Duration::from_secs(15);
 pub(crate) struct Tally {
     messages: HashMap<i64, Message>,
     is_used: bool,
+    /// Replaces [`REDELIVERED_WITHIN`] if it is longer.
+    pub(crate) longer_wait: Duration,
     /// Last event after which a message may be with a consumer, from whom it can come back.
     stirred: u64,
     /// Start of the first and of the last final consume since then that found nothing.
@@ -60,20 +62,29 @@ impl Tally {
     }
 
     /// Returns the confirmed messages that no consumer has kept, in any order. O(messages).
-    pub(super) fn owed(&self) -> impl Iterator<Item = i64> {
+    pub(crate) fn owed(&self) -> impl Iterator<Item = i64> {
         let messages = self.messages.iter();
         let owed = messages.filter(|(_, message)| message.is_confirmed && message.taken <= 0);
         owed.map(|(value, _)| *value)
     }
 
+    /// Returns the time for which the queue must be empty before a message is lost.
+    pub(super) fn wait(&self) -> Duration {
+        self.longer_wait.max(REDELIVERED_WITHIN)
+    }
+
+    /// Returns how long the queue has been empty. `None` if it is not.
+    pub(super) fn empty_for(&self) -> Option<Duration> {
+        self.empty.map(|[first, last]| last - first)
+    }
+
     /// Returns true if the queue is empty, but what it owes may still come back from a consumer.
     pub(crate) fn waits(&self) -> bool {
-        let is_early = |[first, last]: [Duration; 2]| last - first < REDELIVERED_WITHIN;
-        self.empty.is_some_and(is_early) && self.owed().next().is_some()
+        self.empty_for().is_some_and(|time| time < self.wait()) && self.owed().next().is_some()
     }
 
     /// Returns true if the queue is empty, and all that it still owes is lost.
-    pub(super) fn is_drained(&self) -> bool {
+    pub(crate) fn is_drained(&self) -> bool {
         self.empty.is_some() && !self.waits()
     }
 }

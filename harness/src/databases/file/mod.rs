@@ -30,6 +30,7 @@ mod ports;
 mod program;
 mod programs;
 mod reader;
+mod remarks;
 mod roles;
 mod services;
 mod settings;

@@ -3,7 +3,7 @@
 //!
 //! The first line each way names the version of the protocol. `docs/reference/client-protocol.md` describes it.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use protocol::Request;
@@ -12,13 +12,16 @@ use tokio::task::JoinHandle;
 use workloads::{Op, Reply};
 
 use super::child::{GREETING, NoGreeting, Running, Silence, Start};
+use super::remarks::Remarks;
 use crate::cluster::deployment::{BoxFuture, Client, Error};
 use crate::databases::messages::{self, Hello};
 use crate::network::addresses::{self, NodeId};
+use crate::util::sync::lock;
 
 /// Client of one worker.
 pub struct Program {
     start: Arc<Start>,
+    remarks: Arc<Mutex<Remarks>>,
     /// Node that the program asks first.
     node: NodeId,
     /// Node that the last answer named.
@@ -69,6 +72,7 @@ impl Program {
         Program {
             process: begin(&start),
             start,
+            remarks: Arc::default(),
             node,
             named: None,
             timeout,
@@ -76,6 +80,13 @@ impl Program {
             revision: None,
             broken: None,
         }
+    }
+
+    /// Adds its remarks to those of other clients.
+    #[must_use]
+    pub fn sharing(mut self, remarks: Arc<Mutex<Remarks>>) -> Program {
+        self.remarks = remarks;
+        self
     }
 
     /// Returns the program's mistake in the last request, with its last errors. `None` if it made none.
@@ -117,12 +128,12 @@ impl Program {
     /// The outcome is certain only if nothing was sent.
     pub async fn ask(&mut self, request: &Request) -> Result<Value, Error> {
         let mut request = json!(request);
-        let verb = request["f"].as_str().unwrap_or_default();
+        let verb = request["f"].as_str().unwrap_or_default().to_owned();
         (self.broken, self.named) = (None, None);
         self.last_id += 1;
         let (id, timeout) = (self.last_id, self.timeout);
         let running = self.ready(timeout).await?;
-        if !running.hello.verbs.iter().any(|known| known == verb) {
+        if !running.hello.verbs.contains(&verb) {
             let text = format!("the client program does not support {verb}");
             return Err(Error::Definite(text));
         }
@@ -130,6 +141,7 @@ impl Program {
         // The program has the same time limit. A little more lets it say why it failed.
         let answer = match running.exchange(&request, timeout * 5 / 4).await {
             Ok(answer) => messages::checked(&answer, id)
+                .and_then(|()| lock(&self.remarks).record(&verb, &answer))
                 .map(|()| answer)
                 .map_err(Silence::Broken),
             Err(silence) => Err(silence),

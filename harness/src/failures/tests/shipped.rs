@@ -232,8 +232,7 @@ const BUGS: &[Bug] = &[
         .damaging("db/#ib_16384_0.dblwr"),
 
     bug("nats:safe-stream", ["2.10.27", "2.11.0"], "partition", Shows::Symptom(Class::LostWrite, "native-queue", "lost message")),
-    bug("nats:safe-stream", NATS, "clock-skew", Shows::Explained(
-        Class::LostWrite, LOST_WRITE, "Message 81 was delivered and certainly not acknowledged, but never came again")),
+    bug("nats:safe-stream", NATS, "clock-skew", Shows::Symptom(Class::NoRecovery, "recovery", "messages are held back")),
     bug("nats:safe-stream", NATS, "disk-error", Shows::Symptom(
         Class::Assertion, "assertions", "Raft encountered write error: sync N.blk: input/output error")),
     bug("nats:safe-stream", NATS, "partition", Shows::Line(

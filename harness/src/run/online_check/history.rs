@@ -10,6 +10,7 @@ use checker::linearizable::{Limits, Linearizable};
 use checker::models::ModelKind;
 use checker::online::Online;
 use checker::{Checker, Valid, Verdict};
+use workloads::native_queue;
 
 use super::Violations;
 use crate::checks::revisions;
@@ -120,6 +121,8 @@ fn checkers(plan: &Plan) -> Vec<Box<dyn Checker>> {
             limits,
             minimum,
         })],
+        // Only the end of the drain shows whether a missing message is lost or late.
+        native_queue::NAME => vec![native_queue::checker(&Default::default(), Duration::MAX)],
         _ if plan.stimulus.load.lasting_writes => plan.checkers(&Default::default()),
         name => {
             workloads::find(name).map_or_else(Vec::new, |one| one.checkers_under(&plan.terms()))

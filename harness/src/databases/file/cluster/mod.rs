@@ -26,6 +26,7 @@ use workloads::native_lock::LockAct;
 use workloads::native_queue::QueueAct;
 use workloads::{Op, Reply};
 
+use super::remarks::Remarks;
 use crate::cluster;
 use crate::cluster::actions::Operator;
 use crate::cluster::deployment::{
@@ -86,6 +87,7 @@ pub struct Cluster {
     failed_start: Arc<OnceLock<String>>,
     /// When the client program began to fail, and its last mistake.
     mistake: Arc<Mutex<Option<(Instant, String)>>>,
+    remarks: Arc<Mutex<Remarks>>,
 }
 
 /// State of the checks of one node.
@@ -185,6 +187,7 @@ impl Cluster {
             hosts: Arc::default(),
             failed_start: Arc::default(),
             mistake: Arc::default(),
+            remarks: Arc::default(),
         };
         let needs_roles = |field| {
             (
@@ -312,7 +315,9 @@ impl Cluster {
             log: addresses.folder().join("nodes/clients.log"),
             greeting,
         };
-        Connection::Program(Box::new(Program::new(start, node, timeout)))
+        Connection::Program(Box::new(
+            Program::new(start, node, timeout).sharing(self.remarks.clone()),
+        ))
     }
 
     /// Notes whether the client program works.
@@ -479,9 +484,16 @@ impl Deployment for Cluster {
     }
 
     fn not_tested(&self) -> Vec<NotTested> {
-        self.hosts()
-            .map(|hosts| hosts.disks().not_tested())
-            .unwrap_or_default()
+        let of_disks = self.hosts().map(|hosts| hosts.disks().not_tested());
+        [
+            of_disks.unwrap_or_default(),
+            lock(&self.remarks).not_tested(),
+        ]
+        .concat()
+    }
+
+    fn held_messages(&self) -> Option<u64> {
+        lock(&self.remarks).held_messages
     }
 
     fn host_name(&self, node: NodeId) -> Option<String> {

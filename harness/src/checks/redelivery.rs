@@ -1,0 +1,45 @@
+//! Decides how long a queue must have been empty before a missing message is lost, and not late.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use workloads::native_queue::REDELIVERED_WITHIN;
+
+use crate::store::cause::Unrecovered;
+use crate::store::injection::Injection;
+use crate::store::load::StoredRun;
+
+pub(super) fn lost_after(run: &StoredRun) -> Duration {
+    let ending = run.ending.as_ref();
+    let Some((ending, drain)) = ending.zip(ending.and_then(|ending| ending.drain)) else {
+        return REDELIVERED_WITHIN;
+    };
+    let wait = Duration::from_nanos(drain.wait_ns);
+
+    if ending
+        .obstacles
+        .iter()
+        .any(|obstacle| obstacle.state == Unrecovered::HeldBack)
+    {
+        return Duration::MAX;
+    }
+    if drain.held_messages.is_some() {
+        return wait;
+    }
+
+    // A broker may date a delivery by its wall clock, and repeat it only when that time has come.
+    let ahead = run.injections.iter().filter_map(clock_ahead).max();
+    wait.max(REDELIVERED_WITHIN.saturating_add(ahead.unwrap_or_default()))
+}
+
+/// Returns how far a fault has set a wall clock forward.
+fn clock_ahead(fault: &Injection) -> Option<Duration> {
+    fault.effect.as_ref()?;
+
+    let skews = fault.parameters["offsets_ms"].as_object();
+    let offsets = skews.into_iter().flat_map(|skews| skews.values());
+    let offsets_ms = offsets
+        .chain([&fault.parameters["by_ms"]])
+        .filter_map(Value::as_f64);
+    Duration::try_from_secs_f64(offsets_ms.reduce(f64::max)? / 1e3).ok()
+}
