@@ -359,9 +359,12 @@ pub(super) fn has_name(
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum StoredFailure {
-    Current(#[serde(deserialize_with = "RunFailure::deserialize")] RunFailure),
-    Signature(Signature),
+    Current(Box<Current>),
+    Signature(Box<Signature>),
 }
+
+#[derive(Deserialize)]
+struct Current(#[serde(deserialize_with = "RunFailure::deserialize")] RunFailure);
 
 /// What one check said in an earlier release.
 #[derive(Default, Deserialize)]
@@ -378,7 +381,7 @@ pub(super) struct Signature {
 impl<'de> Deserialize<'de> for RunFailure {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<RunFailure, D::Error> {
         let mut failure = match StoredFailure::deserialize(from)? {
-            StoredFailure::Current(failure) => failure,
+            StoredFailure::Current(current) => current.0,
             StoredFailure::Signature(signature) => signature.into_failure(),
         };
 

@@ -63,7 +63,11 @@ fn each_cause_is_one_failure_whichever_driver_meets_it() {
 
 #[test]
 fn circumstances_say_what_a_fault_did() {
-    let suite = Suite::new("", &[("parallel_driver_a", "exit 1")]);
+    // Only the faults before a failure count.
+    let suite = Suite::new(
+        "",
+        &[("parallel_driver_a", "true"), ("finally_b", "exit 1")],
+    );
     suite.run(
         "--nemesis rolling-restart:how=term --interval 0.3 --time 3",
         1,
