@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use harness::store::load;
 use harness::store::stacks::{self, Dump, Occasion};
@@ -72,10 +73,10 @@ fn an_experiment_ends_at_its_crash_and_has_the_stack() {
     };
     assert_eq!(code, 4, "{said}");
     let original = directory.path().join("results/latest");
-    assert_eq!(
-        stacks::read(&original),
-        [],
-        "an ordinary run traces nothing"
+    assert!(
+        only_dump(&original)
+            .to_string()
+            .contains("store::Store::show_flaws")
     );
 
     // Only the symptom may end the experiments.
@@ -105,6 +106,76 @@ fn an_experiment_ends_at_its_crash_and_has_the_stack() {
         dump.to_string().contains("store::Store::show_flaws"),
         "{dump}"
     );
+}
+
+/// Runs a server in C whose `main` ends with `body`. Returns the exit code and the output.
+fn run_c(directory: &Path, body: &str, argument: &str) -> (i32, String) {
+    let source = format!(
+        "#include <stdio.h>\n#include <unistd.h>\nint *volatile page;\nint main(int count, char **words) {{ usleep(500000); {body} }}"
+    );
+    fs::write(directory.join("db.c"), source).expect("a file");
+    let script = "cc db.c -o db && mkdir -p tests && cp /bin/true tests/parallel_driver_write && touch known.toml";
+    let built = Command::new("sh")
+        .args(["-c", script])
+        .current_dir(directory)
+        .status();
+    assert!(built.expect("a shell").success());
+
+    let system = format!(
+        "format = 1\nnode.command = ['./db', '{argument}']\ncommands.directory = 'tests'\nlog.never = ['differs']\n\
+ cluster = {{ nodes = 1, max_nodes = 1, recovers_within = 1 }}"
+    );
+    fs::write(directory.join("db.toml"), system).expect("a file");
+    run_in(
+        directory,
+        "--system db.toml --nemesis none --time 1 --rate 20 --known known.toml",
+    )
+}
+
+fn accept_offer(directory: &Path, said: &str) {
+    let offer = said
+        .split_once("[[known]]")
+        .and_then(|(_, rest)| rest.split_once("reason = "));
+    let entry = format!("[[known]]{}reason = 'accepted'", offer.expect(said).0);
+    fs::write(directory.join("known.toml"), entry).expect("a file");
+}
+
+#[test]
+fn an_entry_for_a_silent_crash_excuses_another_line_only_in_another_build() {
+    if let Some(problem) = Failpoints::problem() {
+        return left_out(&problem);
+    }
+    let directory = tempfile::tempdir().expect("a directory");
+    let directory = directory.path();
+    let body = "if (words[1][0] == 'a') *page = 1; else *page = 2;";
+
+    let (_, said) = run_c(directory, body, "a");
+    assert!(
+        said.contains("(SIGSEGV), in main") && said.contains("is broad"),
+        "{said}"
+    );
+    accept_offer(directory, &said);
+
+    let (code, said) = run_c(directory, body, "b");
+    assert_eq!(code, 4, "{said}");
+    let (code, said) = run_c(directory, &format!("getpid(); {body}"), "a");
+    assert!(code != 4 && said.contains("accepted"), "{said}");
+}
+
+#[test]
+fn a_forbidden_line_fails_the_run_until_an_entry_excuses_it() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let body = r#"fprintf(stderr, "WARN digest %s differs\n", words[1]); for (;;) pause();"#;
+
+    let (code, said) = run_c(directory.path(), body, "7");
+    assert!(
+        code == 4 && said.contains("digest 7 differs (nodes/n1.log:1)"),
+        "{said}"
+    );
+    accept_offer(directory.path(), &said);
+
+    let (code, said) = run_c(directory.path(), body, "8");
+    assert!(code != 4 && said.contains("accepted"), "{said}");
 }
 
 mod real {

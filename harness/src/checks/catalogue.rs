@@ -3,8 +3,8 @@
 use checker::Verdict;
 
 use crate::checks::{
-    Input, Output, assertions, calls, clients, convergence, faults, kept, liveness, machine,
-    promises, revisions, rollback, run_end, slo, upgrade,
+    Input, Output, assertions, calls, clients, convergence, faults, forbidden_lines, kept,
+    liveness, machine, promises, revisions, rollback, run_end, slo, upgrade,
 };
 use crate::failures::Class;
 use crate::store;
@@ -84,6 +84,8 @@ checks! {
     CALM = "calm", Some(Class::Calm), [HISTORY, OBSERVATIONS, ENDING], |on| liveness::calm(on.run, on.records).filter(|_| on.gap.is_none());
     /// Checks that no node ended by itself.
     NODES = "nodes", Some(Class::Crash), [ENDING], |on| run_end::nodes(on.records);
+    /// Checks that no node logged the report of a sanitizer, or a line of `[log] never`. It appears only if one did.
+    LOG_LINES = "log-lines", Some(Class::Logged), [], |on| forbidden_lines::check(on.records);
     /// Checks that all faults were injected and healed as planned.
     FAULTS = "faults", None, [INJECTIONS, ENDING], |on| faults::check(&on.run.plan, &on.run.injections);
     /// Checks that the upgrade of `--upgrade-to` reached every node.

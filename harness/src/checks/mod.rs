@@ -15,6 +15,7 @@ mod failed_calls;
 mod failed_operations;
 mod failovers;
 mod faults;
+mod forbidden_lines;
 mod gaps;
 mod kept;
 mod liveness;

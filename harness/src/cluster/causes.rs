@@ -11,7 +11,7 @@ use crate::cluster::log_search::{self, Answer, Log, Question, Reach, Span};
 use crate::cluster::programs::End;
 use crate::cluster::{Crash, Diagnosis};
 use crate::network::addresses::NodeId;
-use crate::store::cause::{Cause, Kind, Sign, Status};
+use crate::store::cause::{Cause, Kind, Sign, Site, Status};
 use crate::store::logs;
 use crate::store::run_end::Clue;
 use crate::util::sync::lock;
@@ -136,11 +136,19 @@ impl Diagnosis<'_> {
     /// Returns the line of a span that explains an end.
     pub(super) fn why_ended(self, node: NodeId, end: &End, span: Span, reach: Reach) -> Answer {
         let log = self.log_of(node, end.program.name.as_deref());
-        self.why_ended_in(&log, end, span, reach)
+        let has_client = self.0.deployment.witness(node) == Witness::Client;
+        self.why_ended_in(&log, end, span, reach, has_client)
     }
 
     /// Does the same for any log in the run's directory.
-    pub(super) fn why_ended_in(self, log: &Path, end: &End, span: Span, reach: Reach) -> Answer {
+    pub(super) fn why_ended_in(
+        self,
+        log: &Path,
+        end: &End,
+        span: Span,
+        reach: Reach,
+        has_client: bool,
+    ) -> Answer {
         // A program has no last words for SIGKILL, and a clean end needs none.
         let least = match end.exit.signal() {
             Some(signal) if signal == Signal::SIGKILL as i32 => Sign::Fatal,
@@ -150,7 +158,7 @@ impl Diagnosis<'_> {
 
         let code = Status::Code(end.exit.code().unwrap_or_default());
         let status = end.exit.signal().map_or(code, Status::Signal);
-        let answer = self.search(log, span, Question::about(status), reach, false);
+        let answer = self.search(log, span, Question::about(status), reach, has_client);
         answer.filter(|sign| sign >= least)
     }
 
@@ -180,6 +188,7 @@ impl Diagnosis<'_> {
         Answer {
             line: lines.max_by_key(|line| line.sign).cloned(),
             former: former.and_then(|answer| answer.former.clone()),
+            ..Answer::default()
         }
     }
 
@@ -231,7 +240,8 @@ impl Diagnosis<'_> {
             } else {
                 Question::Malfunction
             };
-            let Answer { line, former } = self.why_not_working(node, question).filter(is_telling);
+            let Answer { line, former, .. } =
+                self.why_not_working(node, question).filter(is_telling);
             if waits_for.is_some() || line.is_some() {
                 causes.push(Cause {
                     kind,
@@ -242,6 +252,8 @@ impl Diagnosis<'_> {
                     waits_for: waits_for.map(|(_, step)| step.clone()),
                     line,
                     former,
+                    probed: None,
+                    site: Site::default(),
                 });
             }
         }

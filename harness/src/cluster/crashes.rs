@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use sandbox::stacks::Stack;
+
 use crate::cluster::Diagnosis;
 use crate::cluster::deployment::Restart;
 use crate::cluster::log_search::{Reach, Span};
@@ -27,6 +29,8 @@ pub struct Crash {
     was_asked: bool,
     /// Output of the process that ended.
     span: Span,
+    /// Stack of the thread that crashed.
+    stack: Option<Stack>,
     /// Description of the end as a clause, after a quick look at the log.
     pub how: String,
     at: Instant,
@@ -58,12 +62,13 @@ impl Diagnosis<'_> {
         if self.is_crashed(node) {
             return;
         }
-        self.save_crash_stacks(node, &exit);
+        let stack = self.save_crash_stack(node, &exit);
 
         let how = asked(was_asked, &self.describe_end(node, &exit));
         lock(&self.0.crashes).push(Crash {
             node,
             span: self.span(node, exit.program.name.as_deref()),
+            stack,
             exit,
             was_asked,
             how: how.clone(),
@@ -127,7 +132,10 @@ impl Diagnosis<'_> {
     }
 
     pub(super) fn cause_of(self, crash: &Crash, kind: Kind) -> Cause {
-        let answer = self.why_ended(crash.node, &crash.exit, crash.span, Reach::Full);
+        let mut answer = self.why_ended(crash.node, &crash.exit, crash.span, Reach::Full);
+        if let Some(stack) = &crash.stack {
+            answer.place.complete(stack, answer.line.as_ref());
+        }
 
         Cause {
             kind,
@@ -138,6 +146,8 @@ impl Diagnosis<'_> {
             waits_for: None,
             line: answer.line,
             former: answer.former,
+            probed: answer.probed,
+            site: self.site(crash.node, answer.place),
         }
     }
 

@@ -88,6 +88,7 @@ impl ProcessControl<'_> {
     /// Kills all nodes.
     pub fn end(self) {
         for node in self.0.nodes() {
+            self.failpoints(node).wait_for_crash();
             let mut member = self.0.member(node);
             self.notice_end(node, &mut member);
             member.down_on_purpose = true;
@@ -196,6 +197,7 @@ impl ProcessControl<'_> {
     /// # Errors
     /// The signal could not be sent.
     pub fn kill(self, owner: u64, node: NodeId) -> Result<bool, String> {
+        self.failpoints(node).wait_for_crash();
         let mut member = self.0.member(node);
         self.notice_end(node, &mut member);
         member.down_by.insert(owner);
@@ -335,6 +337,7 @@ impl ProcessControl<'_> {
         self.0.happened(node, "ended", how);
         match exit {
             Some(exit) if may_end || exit.is_by_signal(true) => Ok(true),
+            Some(exit) if self.0.diagnosis().only_recalls_race(node, &exit) => Ok(true),
             Some(exit) => {
                 self.0.diagnosis().crashed(node, exit, true);
                 Ok(true)
@@ -349,6 +352,7 @@ impl ProcessControl<'_> {
     /// # Errors
     /// The process cannot be started.
     pub fn revive(self, owner: u64, node: NodeId) -> Result<(), String> {
+        self.failpoints(node).wait_for_crash();
         {
             let mut member = self.0.member(node);
             self.notice_end(node, &mut member);

@@ -107,6 +107,7 @@ impl ProcessControl<'_> {
         member.expected.take_if(is_direct);
         let surroundings = Surroundings {
             lookout: member.expected.clone(),
+            gate: self.watch_for_crash(node),
             ..self.surroundings(node)
         };
         debug!("{node} command: {}", debug_log::command_line(&command));
@@ -117,7 +118,6 @@ impl ProcessControl<'_> {
             &self.0.diagnosis().log_of(node, name),
         )
         .map_err(|error| format!("cannot start {node}: {error}"))?;
-        self.watch_for_crash(node, &tree);
         if let Some(name) = name {
             self.0.happened(node, &format!("started {name}"), None);
         }

@@ -325,18 +325,13 @@ impl Detection {
             .line
             .as_ref()
             .filter(|line| is_reason(line, end.as_ref()));
-        let place = cause.line.as_ref().map_or(&[][..], |line| &line.place);
+        let symptom = placed_symptom(end.as_ref(), cause.line.as_ref(), &cause.site.functions)?;
 
-        let message = line.map(|line| {
-            (
-                line.sign,
-                wording::key_of_cause(&line.message, !place.is_empty()),
-            )
-        });
-        let mut symptom = node_symptom(end.as_ref(), message)?;
-        if !place.is_empty() {
-            symptom.key += &in_place(place);
-        }
+        let probed_line = cause
+            .probed
+            .as_ref()
+            .map_or(&cause.line, |probed| &probed.line);
+        let probed_symptom = placed_symptom(end.as_ref(), probed_line.as_ref(), &[]);
 
         // Entries without a class have the words of the line that earlier releases quoted.
         let former = legacy::FormerCause::of(cause, end.as_ref());
@@ -367,6 +362,8 @@ impl Detection {
             former: former_name.filter(|former| *former != what),
             former_symptom: former.symptom.filter(|former| *former != symptom),
             has_survived_former: former.is_survived,
+            probed_symptom: probed_symptom.filter(|probed| *probed != symptom),
+            site: Some(cause.site.clone()),
             what,
             exit: cause.exit.clone(),
             shown: end
@@ -392,6 +389,17 @@ impl Detection {
                 Source::Other
             },
         })
+    }
+
+    /// Describes a line that fails a run although its node went on.
+    pub(crate) fn forbidden_line(cause: &Cause, directory: &Path) -> Option<Detection> {
+        let mut detection = Detection::cause(cause, directory)?;
+        detection.symptom.class = Class::Logged;
+
+        // No earlier release has reported it.
+        detection.report.former = None;
+        detection.report.former_symptom = None;
+        Some(detection)
     }
 
     /// Describes a failed recovery: by the errors in the logs, or else by the state of the cluster.
@@ -550,6 +558,32 @@ pub(super) fn with_cause(name: &str, cause: &str) -> String {
 
 fn in_place(place: &[String]) -> String {
     format!("{IN_PLACE}{}", place.join(", called by "))
+}
+
+/// Returns the symptom of a node with its place: these `functions`, or else those in the trace of its line.
+fn placed_symptom(
+    end: Option<&End>,
+    line: Option<&LogLine>,
+    functions: &[String],
+) -> Option<Symptom> {
+    let traced = line.map_or(&[][..], |line| &line.place);
+    let reason = line.filter(|line| is_reason(line, end)).map(|line| {
+        (
+            line.sign,
+            wording::key_of_cause(&line.message, !traced.is_empty()),
+        )
+    });
+    let mut symptom = node_symptom(end, reason)?;
+
+    let place = if functions.is_empty() {
+        traced
+    } else {
+        functions
+    };
+    if !place.is_empty() {
+        symptom.key += &in_place(place);
+    }
+    Some(symptom)
 }
 
 /// Returns true if a line says why a node has ended, or why it does not work.

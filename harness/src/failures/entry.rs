@@ -45,6 +45,9 @@ pub struct Entry {
     check: Option<String>,
     line: Option<Pattern>,
     exit: Option<String>,
+    /// Source lines, which count only in the build with the digest `build`.
+    source: BTreeSet<String>,
+    build: Option<String>,
 
     /// Why the failure is accepted, or a link.
     pub reason: String,
@@ -106,6 +109,15 @@ impl Entry {
             )
             && self.line.as_ref().is_none_or(has_line)
             && self.exit.as_ref().is_none_or(has_exit)
+            && self.matches_source(report)
+    }
+
+    fn matches_source(&self, report: &Report) -> bool {
+        let source = report.site.as_ref().and_then(|site| site.source.as_ref());
+
+        source.is_none_or(|source| {
+            self.build.as_ref() != Some(&source.build) || self.source.contains(&source.line)
+        })
     }
 
     /// Returns the needs that it states for a failure in these circumstances.
@@ -259,6 +271,8 @@ impl Entry {
     pub fn mistake(&self) -> Option<&'static str> {
         if self.class.is_none() && self.check.is_none() {
             Some("this entry names no failure: add class or check")
+        } else if self.source.is_empty() != self.build.is_none() {
+            Some("source and build belong together: copy both from the offered entry, or drop both")
         } else if self.needs.as_ref().is_some_and(BTreeSet::is_empty) {
             Some("needs is empty: name the faults that can cause this failure, or drop it")
         } else if (self.needs.as_ref()).is_some_and(|needs| needs.is_subset(&self.unless)) {

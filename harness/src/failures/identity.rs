@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::failures::{Class, KeyPattern, RunFailure, Symptom, wording};
+use crate::store::cause::Site;
 
 /// All by which a failure is recognized in another run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -14,11 +15,17 @@ pub struct Identity {
     pub(crate) is_former: bool,
     /// Its keys, if some of their words are data.
     pub(crate) varying: Option<KeyPattern>,
+    /// Where its node has failed. `None` if an earlier release has found it.
+    pub(crate) site: Option<Site>,
 }
 
 impl Identity {
     /// Returns true if this is the same failure.
     pub(crate) fn matches(&self, failure: &RunFailure) -> bool {
+        if self.is_at_other_line(failure) {
+            return false;
+        }
+
         let own = &self.symptom;
         let other = &failure.symptom;
 
@@ -33,10 +40,22 @@ impl Identity {
             return true;
         }
 
-        let fits = |pattern: &KeyPattern| pattern.matches(&other.key);
-        own.class == other.class
-            && own.service == other.service
-            && (wording::is_same_key(&own.key, &other.key)
-                || self.varying.as_ref().is_some_and(fits))
+        let probed = failure.probed_symptoms().filter(|_| self.site.is_none());
+        probed.chain([other]).any(|other| {
+            let fits = |pattern: &KeyPattern| pattern.matches(&other.key);
+            own.class == other.class
+                && own.service == other.service
+                && (wording::is_same_key(&own.key, &other.key)
+                    || self.varying.as_ref().is_some_and(fits))
+        })
+    }
+
+    /// Returns true if the first occurrence of a failure has another source line in the same build.
+    pub(crate) fn is_at_other_line(&self, failure: &RunFailure) -> bool {
+        let own = self.site.as_ref().and_then(|site| site.source.as_ref());
+        let other = failure.sites().next().and_then(|site| site.source.as_ref());
+
+        own.zip(other)
+            .is_some_and(|(own, other)| own.differs_from(other))
     }
 }

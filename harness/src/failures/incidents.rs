@@ -46,6 +46,7 @@ pub(super) fn of_cause(cause: &Cause) -> Incident {
     Incident {
         kind: match cause.kind {
             cause::Kind::FailedStart => Kind::FailedStart,
+            cause::Kind::ForbiddenLine => Kind::Logged,
             _ => Kind::Crash,
         },
         node_id: Some(cause.node.clone()),
@@ -335,7 +336,7 @@ fn simplicity(detection: &Detection) -> Simplicity {
     let anomaly = violation.and_then(|violation| violation.kind());
 
     match detection.incident.kind {
-        Kind::Crash | Kind::FailedStart | Kind::NoRecovery => Simplicity::Named,
+        Kind::Crash | Kind::FailedStart | Kind::NoRecovery | Kind::Logged => Simplicity::Named,
         Kind::Other => Simplicity::Summarized,
         Kind::Gone { .. } => Simplicity::GoneAtTheEnd,
         _ if matches!(detection.source, Source::Assertion { .. }) => Simplicity::Assertion,

@@ -141,7 +141,7 @@ impl Detection {
                 };
                 vec![Detection::summarized(class, key, summary)]
             }
-            Class::Crash => cause::of(verdict)
+            Class::Crash | Class::Logged => cause::of(verdict)
                 .iter()
                 .map(|cause| Detection::failed_start(cause, summary, run.directory))
                 .collect(),
@@ -196,6 +196,7 @@ pub(super) fn class_of_check(check: &str) -> Class {
         "white-box" => Class::Invariant,
         "files" => Class::Damage,
         "nodes" => Class::Crash,
+        "log-lines" => Class::Logged,
         "progress" => Class::Stuck,
         "recovery" => Class::NoRecovery,
         "outages" => Class::Outage,
@@ -455,7 +456,9 @@ impl Signature {
             Class::NoRecovery => wording::key(what),
             Class::Outage => return Symptom::only(class),
             Class::ServiceLevel => what.trim_end_matches(" beyond the limit").into(),
-            Class::Invariant | Class::Damage | Class::Stuck | Class::Calm => what.clone(),
+            Class::Invariant | Class::Damage | Class::Stuck | Class::Calm | Class::Logged => {
+                what.clone()
+            }
         };
         Symptom::new(class, key)
     }

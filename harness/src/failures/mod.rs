@@ -36,6 +36,7 @@ use crate::failures::detection::Source;
 use crate::store::account::{self, Incident};
 use crate::store::assertions::Assertion;
 use crate::store::calls::Prefix;
+use crate::store::cause::Site;
 use crate::store::failure::Report;
 use crate::store::injection::Injection;
 use crate::store::load::StoredRun;
@@ -262,7 +263,22 @@ impl RunFailure {
             .filter(|report| !report.has_survived_former);
         let former = reports.filter_map(|report| report.former_symptom.as_ref());
 
-        [&self.symptom].into_iter().chain(former)
+        [&self.symptom]
+            .into_iter()
+            .chain(former)
+            .chain(self.probed_symptoms())
+    }
+
+    /// Returns the symptoms that the first release with places gave it, if they differ.
+    fn probed_symptoms(&self) -> impl Iterator<Item = &Symptom> {
+        self.direct_reports()
+            .filter_map(|report| report.probed_symptom.as_ref())
+    }
+
+    /// Returns where its occurrences were. Failures of earlier releases have none.
+    pub(crate) fn sites(&self) -> impl Iterator<Item = &Site> {
+        self.direct_reports()
+            .filter_map(|report| report.site.as_ref())
     }
 
     /// Returns the explanation or the log line.
@@ -305,6 +321,7 @@ impl RunFailure {
             // The checks for these may say nothing if they find nothing.
             Class::Damage
             | Class::Crash
+            | Class::Logged
             | Class::Stuck
             | Class::NoRecovery
             | Class::Outage

@@ -48,7 +48,8 @@ impl fmt::Display for Offer<'_> {
             ..
         } = failure;
 
-        let faults = if needs.faults.is_empty() && !quotes_cause(failure) {
+        let says_little = !quotes_cause(failure) || has_only_status(failure);
+        let faults = if needs.faults.is_empty() && says_little {
             &circumstances.faults
         } else {
             &needs.faults
@@ -59,8 +60,14 @@ impl fmt::Display for Offer<'_> {
         files.remove("*");
 
         let line = self.replaces.and_then(Entry::line);
-        let says_little = !quotes_cause(failure) || has_only_status(failure);
         let is_broad = says_little && files.is_empty() && clues.is_none() && line.is_none();
+
+        let sources: Vec<_> = failure
+            .sites()
+            .filter_map(|site| site.source.as_ref())
+            .collect();
+        let build = sources.first().map(|source| quoted(&source.build));
+        let sources = sources.iter().map(|source| source.line.clone()).collect();
 
         // A version that changes with each build would make the failure new each night, so the user decides.
         let versions = circumstances
@@ -80,6 +87,8 @@ impl fmt::Display for Offer<'_> {
             ("service", symptom.service.as_deref().map(quoted)),
             what,
             ("exit", common_status(failure).map(quoted)),
+            ("source", list(&sources)),
+            ("build", build),
             ("nodes", needs.nodes.map(|nodes| nodes.to_string())),
             ("needs", list(faults)),
             ("unless", list(&self.unless)),
@@ -95,6 +104,8 @@ impl fmt::Display for Offer<'_> {
         f.write_str("[[known]]")?;
         if is_broad {
             f.write_str("\n# This entry is broad: it names no cause, so it also excuses other bugs with this symptom.")?;
+        } else if failure.sites().any(|site| site.is_uncertain) {
+            f.write_str("\n# This entry is broad: the function that failed may be inlined or have no name, so it can excuse other bugs nearby.")?;
         }
         for (name, value) in fields {
             if let Some(value) = value {

@@ -71,7 +71,7 @@ impl Scope {
             .iter()
             .filter(|detection| !detection.report.follows);
 
-        if symptom.class == Class::Crash {
+        if matches!(symptom.class, Class::Crash | Class::Logged) {
             // The first crash shows what the bug needs. Later ones may only follow from it.
             let crashes = own
                 .filter_map(|crash| Some((*crash.time_ns.as_ref()?.start(), crash.node.clone()?)));

@@ -66,6 +66,8 @@ mod tests {
             }),
             waits_for: None,
             former: None,
+            probed: None,
+            site: Default::default(),
             line: Some(LogLine {
                 log: "nodes/n1.log".into(),
                 offset: 0,

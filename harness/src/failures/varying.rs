@@ -57,7 +57,7 @@ impl KeyPattern {
                     has_crashed,
                 )
             }
-            (Class::Crash, _) => (Vec::new(), true),
+            (Class::Crash | Class::Logged, _) => (Vec::new(), true),
             (Class::Stuck | Class::NoRecovery, _) if quotes_log => (Vec::new(), true),
             _ => return None,
         };

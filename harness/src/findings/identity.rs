@@ -51,6 +51,7 @@ impl Finding {
             in_driver: self.failure.symptom_in_driver(),
             is_former: self.has_former_symptom,
             varying: self.varying.clone(),
+            site: self.failure.sites().next().cloned(),
         }
     }
 
@@ -135,6 +136,7 @@ impl Finding {
         let is_close = |failure: &&RunFailure| {
             self.has_class_of(failure)
                 && !self.has_companion(failure)
+                && !self.identity().is_at_other_line(failure)
                 && exact.widened(&failure.symptom.key, MOST_DATA).is_some()
         };
         let own = failures.iter().find(|failure| self.shows(failure));

@@ -46,6 +46,7 @@ use crate::cluster::deployment::Capability;
 use crate::cluster::disks::Disks;
 use crate::cluster::sdk::Sdk;
 use crate::databases;
+use crate::failures::Class;
 use crate::nemesis::support;
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::os::free_space;
@@ -274,6 +275,7 @@ fn run_in_sandbox(
             environment: host_info::facts(version(&binaries.system)),
         });
         let observations = Arc::new(Lines::create(folder.join(store::OBSERVATIONS))?);
+        let seeks_crash = options.sought.as_ref().is_some_and(|sought| sought.identity.symptom.class == Class::Crash);
         let cluster = Arc::new(
             Cluster::new(
                 addresses,
@@ -285,7 +287,8 @@ fn run_in_sandbox(
             .with_clocks(support::needs(plan, Capability::Clocks))?
             .with_http_proxy(support::needs(plan, Capability::Requests))
             .with_restarts(plan.stimulus.restart_crashed)
-            .with_crash_stacks(options.sought.as_ref().is_some_and(|sought| sought.identity.symptom.is_bare_crash()))
+            // The watch would take the stacks of calls on files one by one.
+            .with_crash_stacks(plan.stimulus.traced_files.is_none() || seeks_crash)
             .with_sdk(sdk)
             .after_episodes(earlier.kinds),
         );

@@ -225,6 +225,7 @@ impl<'a> Phases<'a> {
         let (causes, clauses) = self.cluster.diagnosis().causes_of_crashes();
         ending.causes.extend(causes);
         ending.node_failures = clauses;
+        ending.forbidden_lines = self.cluster.diagnosis().forbidden_lines();
         ending.set_clues(self.cluster.diagnosis().clues());
         ending.unnoticed = self.cluster.disks().unnoticed();
         watchers.finish().await?;

@@ -30,6 +30,46 @@ pub struct Cause {
     /// The choice of earlier releases, if that differs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former: Option<FormerLine>,
+    /// The choice by the probes alone, if that differs. The first release with places made its keys of that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probed: Option<FormerLine>,
+    /// Where the program failed. Files of earlier releases have only the place of the line.
+    #[serde(default, skip_serializing_if = "Site::is_unknown")]
+    pub site: Site,
+}
+
+/// Where in its code a program has failed, by its log or by the stack of its dying thread.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Site {
+    /// The first functions of the program, the innermost first.
+    pub functions: Vec<String>,
+    /// The exact spot.
+    pub source: Option<SourceLine>,
+    /// True if other bugs may have the same message and functions, as when the compiler has inlined theirs.
+    pub is_uncertain: bool,
+}
+
+impl Site {
+    fn is_unknown(&self) -> bool {
+        *self == Site::default()
+    }
+}
+
+/// A line of source. It identifies a place only within one build.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceLine {
+    /// `wal.rs:90`, or else an address such as `db+0x1139`.
+    pub line: String,
+    /// Digest of the script, or of the node's programs.
+    pub build: String,
+}
+
+impl SourceLine {
+    /// Returns true if the two are certainly different places.
+    pub(crate) fn differs_from(&self, other: &SourceLine) -> bool {
+        self.build == other.build && self.line != other.line
+    }
 }
 
 /// Line that earlier releases took for a cause. Entries of known failures and journals have the keys that it gave.
@@ -100,6 +140,8 @@ pub enum Kind {
     FailedStart,
     /// The cluster did not recover after the last heal.
     FailedRecovery,
+    /// The node logged the report of a sanitizer, or a line of `[log] never`.
+    ForbiddenLine,
 }
 
 /// What kept a group of nodes from recovering.
@@ -195,6 +237,9 @@ impl fmt::Display for Cause {
             }
             (Some(exit), Some(line)) => write!(f, "{node} {exit}: {line}")?,
             (Some(exit), None) => write!(f, "{node} {exit}, and its log names no cause")?,
+            (None, Some(line)) if self.kind == Kind::ForbiddenLine => {
+                write!(f, "{node} logged: {line}")?
+            }
             (None, Some(line)) => write!(f, "{node} still runs, and logged: {line}")?,
             (None, None) => write!(f, "{node} still runs, and its log names no cause")?,
         }

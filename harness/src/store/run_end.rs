@@ -75,6 +75,9 @@ pub struct RunEnd {
     /// Causes of the crashes, and of a failed recovery.
     #[serde(default)]
     pub causes: Vec<Cause>,
+    /// Reports of sanitizers and lines of `[log] never`: the first of each kind in each log.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub forbidden_lines: Vec<Cause>,
     /// Names of the system file's clues that a node has logged.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub clues: BTreeSet<String>,

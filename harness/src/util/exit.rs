@@ -53,7 +53,7 @@ codes! {
         Unknown = 2;
         /// The cluster did not recover after the last heal, or it broke a service level.
         NotLive = 3;
-        /// A node panicked, ended by itself or did not start.
+        /// A node panicked, ended by itself, reported a bug or did not start.
         NodeFailed = 4;
     }
     errors {

@@ -39,6 +39,12 @@ impl Pattern {
         self.0.is_match(line)
     }
 
+    /// Returns the part of a line that the group with this name matches.
+    pub fn group(&self, line: &[u8], name: &str) -> Option<String> {
+        let part = self.0.captures(line)?.name(name)?;
+        Some(String::from_utf8_lossy(part.as_bytes()).into())
+    }
+
     /// Returns the expression as the user wrote it.
     pub fn as_str(&self) -> &str {
         self.0.as_str()

@@ -59,10 +59,8 @@ impl Breakpoints {
 
     /// Reads the code that a process has now.
     pub(super) fn survey(&mut self, process: Pid) -> Points {
-        match self.scope {
-            Scope::RefusedMemory => return Points::SystemCalls,
-            Scope::Nothing => return Points::Functions(Vec::new()),
-            _ => {}
+        if matches!(self.scope, Scope::RefusedMemory) {
+            return Points::SystemCalls;
         }
         let link = format!("/proc/{process}/exe");
         let program = fs::read_link(&link).unwrap_or_default();
@@ -100,7 +98,7 @@ impl Breakpoints {
             let is_chosen = match &self.scope {
                 Scope::Program => function.is_own,
                 Scope::Libraries => true,
-                Scope::RefusedMemory | Scope::Nothing => false,
+                Scope::RefusedMemory => false,
                 Scope::Named(matches) => matches(function.name()),
             };
             (is_chosen && at + HEAD as u64 <= mapping.addresses.end).then_some((at, index))

@@ -4,22 +4,26 @@
 //! acts once. The failpoint then reports the function's name, and holds the thread or lets it go on. The functions of a
 //! virtual machine say nothing about its program, so system calls stand in for them.
 //!
-//! Nothing is traced before [`Failpoints::arm`], or after the failpoint's end.
+//! Before [`Failpoints::arm`] and after the failpoint's end, only a [`Watch`] for crashes may trace the host.
 
 pub mod address;
 mod binary;
 mod breakpoints;
 mod calls;
+mod crashes;
+mod executable;
 mod process;
 mod runtimes;
 mod signals;
 #[cfg(test)]
 mod tests;
 mod tracer;
+mod watch;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::thread::{self, JoinHandle};
 
@@ -28,9 +32,12 @@ use nix::unistd::Pid;
 
 use crate::clock::Clock;
 use crate::process::ProcessTree;
-use crate::stacks::{self, Stacks};
+use crate::stacks::Stacks;
 use crate::trace::{Memory, Turns};
 use crate::util::sync::lock;
+
+pub use crashes::Crash;
+pub use watch::Watch;
 
 /// A question about the name of a function.
 pub type ByName = Arc<dyn Fn(&str) -> bool + Send + Sync>;
@@ -46,8 +53,6 @@ pub enum Scope {
     Named(ByName),
     /// No function, but the end of each system call to which the kernel refuses memory.
     RefusedMemory,
-    /// No function. The threads are traced only for [`Failpoints::take_crashes`].
-    Nothing,
 }
 
 /// The failpoints of one host. They take turns.
@@ -55,7 +60,12 @@ pub enum Scope {
 pub struct Failpoints {
     turns: Arc<Turns>,
     stacks: Stacks,
-    crashes: Arc<Mutex<Vec<(i32, stacks::Process)>>>,
+    crashes: Arc<crashes::Crashes>,
+    /// Digests of the programs that the watch has seen.
+    programs: Arc<Mutex<BTreeSet<u32>>>,
+    /// Number of failpoints that have the turn, or wait for it.
+    armed: Arc<AtomicUsize>,
+    has_clock: bool,
 }
 
 impl Failpoints {
@@ -67,6 +77,9 @@ impl Failpoints {
             stacks: Stacks::new(turns.clone()),
             turns,
             crashes: Arc::default(),
+            programs: Arc::default(),
+            armed: Arc::default(),
+            has_clock: clock.is_some(),
         }
     }
 
@@ -75,10 +88,30 @@ impl Failpoints {
         self.stacks.clone()
     }
 
-    /// Returns the first processes that a fatal signal has ended since the last call, under [`Scope::Nothing`]. Each
-    /// has its signal, and only the thread that got it.
-    pub fn take_crashes(&self) -> Vec<(i32, stacks::Process)> {
-        std::mem::take(&mut lock(&self.crashes))
+    /// Begins to watch for crashes. The watch gives way to each failpoint, which then takes the stacks.
+    ///
+    /// # Errors
+    /// The harness is out of threads.
+    pub fn watch(&self) -> io::Result<Watch> {
+        Watch::start(self.clone())
+    }
+
+    /// Returns the latest crashes of traced processes since the last call, the oldest first.
+    pub fn take_crashes(&self) -> Vec<Crash> {
+        self.crashes.take()
+    }
+
+    /// Waits while a stack delays the end of a process. A kill in that time would hide its crash.
+    pub fn wait_for_crash(&self) {
+        self.crashes.wait();
+    }
+
+    /// Returns a digest of the programs that the watch has seen. `None` if all were small tools of the system.
+    pub fn digest_of_programs(&self) -> Option<u32> {
+        lock(&self.programs)
+            .iter()
+            .copied()
+            .reduce(u32::wrapping_add)
     }
 
     /// Returns the reason why this machine allows no failpoints. `None` if it does.

@@ -37,6 +37,11 @@ pub(super) fn is_virtual_machine(file: &str) -> bool {
     has(MACHINES, stem(file))
 }
 
+/// Returns true for a virtual machine that gets signals in its normal work, and reports its crashes itself.
+pub(super) fn uses_signals(file: &str) -> bool {
+    has("java dotnet mono", stem(file))
+}
+
 /// Returns a test for the functions of a file that are left out. Only names of Rust are demangled.
 pub(super) fn left_out_of(file: &str, is_go: bool) -> impl Fn(&str) -> bool + use<> {
     let is_runtime = has(LIBRARIES, stem(file));

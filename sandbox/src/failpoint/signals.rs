@@ -163,13 +163,21 @@ pub(super) fn is_from_instruction(thread: Pid) -> bool {
     ptrace::getsiginfo(thread).is_ok_and(|signal| signal.si_code > 0)
 }
 
-/// Returns true if a thread is about to get the signal of a crash, and has no handler for it. Java and Go handle such
-/// signals in their normal work.
+/// Returns true if a thread is about to get the signal of a crash, and has caused or raised it. The signal of `kill` reaches
+/// any thread at any instruction.
+pub(super) fn is_own_crash(thread: Pid, signal: i32) -> bool {
+    use libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
+
+    matches!(
+        signal,
+        SIGABRT | SIGBUS | SIGFPE | SIGILL | SIGSEGV | SIGSYS | SIGTRAP
+    ) && ptrace::getsiginfo(thread)
+        .is_ok_and(|signal| signal.si_code > 0 || signal.si_code == libc::SI_TKILL)
+}
+
+/// Returns true if a thread neither handles nor ignores a signal.
 pub(super) fn is_fatal(thread: Pid, signal: i32) -> bool {
-    use Signal::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
-    let Ok(signal @ (SIGABRT | SIGBUS | SIGFPE | SIGILL | SIGSEGV | SIGSYS | SIGTRAP)) =
-        Signal::try_from(signal)
-    else {
+    let Ok(signal) = Signal::try_from(signal) else {
         return false;
     };
 

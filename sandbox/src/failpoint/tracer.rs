@@ -12,7 +12,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
-use nix::sys::ptrace::{self, Options};
+use nix::sys::ptrace;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 
@@ -25,25 +25,20 @@ use crate::process::state::{has_signal, threads};
 use crate::processor::Registers;
 use crate::processor::code::{BREAKPOINT_CODE, PAST_BREAKPOINT};
 use crate::trace::{self, Resume, Stop, Turn, has_ended};
-use crate::util::sync::lock;
 
 /// Pause while there is no thread to wait for.
-const IDLE: Duration = Duration::from_millis(1);
+pub(super) const IDLE: Duration = Duration::from_millis(1);
 /// Each page with a breakpoint is copied. So of the processes with the same title, such as a server's workers, only
 /// [`ALIKE`] get more breakpoints than this.
 const MANY: usize = 500;
 const ALIKE: usize = 2;
 /// Time without a stop after which a tracer leaves threads that have ended, but whose process lives on.
-const LAST_STOP: Duration = Duration::from_millis(500);
+pub(super) const LAST_STOP: Duration = Duration::from_millis(500);
 /// Time for which a program's own SIGTRAP waits, if the breakpoint of another thread has just reset its handler.
 const RESTORED_WITHIN: Duration = Duration::from_millis(50);
-/// Most crashes of a host whose stacks are kept.
-const MOST_CRASHES: usize = 8;
 
 struct Tracer<'a> {
     host: &'a Failpoints,
-    /// False under a fault. A stack delays the signal, and the fault's kill could then hide the crash.
-    takes_stacks: bool,
     breakpoints: Breakpoints,
     holds: ByName,
     progress: &'a Progress,
@@ -76,7 +71,6 @@ pub(super) fn run(
 ) {
     let mut tracer = Tracer {
         host,
-        takes_stacks: matches!(scope, Scope::Nothing),
         breakpoints: Breakpoints::new(scope),
         holds,
         progress,
@@ -91,6 +85,10 @@ pub(super) fn run(
         held: None,
         is_over: false,
     };
+
+    host.armed.fetch_add(1, Relaxed);
+    host.turns.wake();
+
     let mut turn = None;
     while tracer.obeys(orders) && progress.error.get().is_none() {
         let worked = match &turn {
@@ -98,7 +96,7 @@ pub(super) fn run(
             None => {
                 sleep(IDLE);
                 host.turns
-                    .try_take()
+                    .try_take(trace::TICK)
                     .map(|taken| turn = taken)
                     .map_err(|error| format!("cannot start a tracer: {error}"))
             }
@@ -110,9 +108,10 @@ pub(super) fn run(
     if let Some(turn) = turn {
         tracer.let_all_go(&turn);
     }
+    host.armed.fetch_sub(1, Relaxed);
 }
 
-fn processes_below(keeper: u32) -> impl Iterator<Item = Pid> {
+pub(super) fn processes_below(keeper: u32) -> impl Iterator<Item = Pid> {
     descendants::of(keeper)
         .into_iter()
         .map(|one| Pid::from_raw(one.pid as i32))
@@ -163,11 +162,6 @@ impl Tracer<'_> {
         if !self.seized.is_empty() {
             return Ok(false);
         }
-        let options = Options::PTRACE_O_TRACESYSGOOD
-            | Options::PTRACE_O_TRACECLONE
-            | Options::PTRACE_O_TRACEFORK
-            | Options::PTRACE_O_TRACEVFORK
-            | Options::PTRACE_O_TRACEEXEC;
         for (keeper, is_whole) in self.keepers.iter_mut().filter(|(_, is_whole)| !**is_whole) {
             *is_whole = true;
             let all = processes_below(*keeper).flat_map(|process| threads(process.as_raw() as u32));
@@ -175,7 +169,7 @@ impl Tracer<'_> {
                 .map(|id| Pid::from_raw(id as i32))
                 .filter(|thread| !self.threads.contains_key(thread))
             {
-                match ptrace::seize(thread, options) {
+                match ptrace::seize(thread, trace::FOLLOW) {
                     Ok(()) => {
                         let _ = ptrace::interrupt(thread);
                         self.seized.insert(thread);
@@ -359,14 +353,7 @@ impl Tracer<'_> {
     }
 
     fn resume(&mut self, thread: Pid, stop: Stop) {
-        if let Stop::Signal(signal) = stop
-            && self.takes_stacks
-            && signals::is_fatal(thread, signal)
-            && lock(&self.host.crashes).len() < MOST_CRASHES
-        {
-            let process = crate::stacks::of_stopped(thread);
-            lock(&self.host.crashes).push((signal, process));
-        }
+        self.host.crashes.observe(thread, stop);
 
         let is_searching = self.held.is_none();
         let stops_at_calls = self.process(thread).is_some_and(|process| {

@@ -4,6 +4,7 @@
 mod backoff;
 pub(crate) mod descendants;
 mod exit;
+pub(crate) mod gate;
 mod keeper;
 mod limits;
 mod lookout;
@@ -31,6 +32,7 @@ use crate::process::pidfd::PidFd;
 use crate::util::sync::lock;
 
 pub use crate::process::exit::{Exit, last_lines};
+pub use crate::process::gate::Gate;
 pub use crate::process::limits::Limit;
 pub use crate::process::lookout::Lookout;
 pub use crate::process::part::Part;

@@ -39,6 +39,8 @@ pub struct Surroundings {
     pub disk: Option<Syncs>,
     /// Lookout that sees each `exec`, on the same condition.
     pub lookout: Option<Arc<super::Lookout>>,
+    /// Gate at which the process waits for a tracer. It needs a keeper, as a clock does.
+    pub gate: Option<super::Gate>,
 }
 
 /// Starts the command in a new session. However the harness ends, the kernel then kills the process
@@ -79,7 +81,7 @@ pub(super) fn spawn(
         .collect();
     let (answer, answered) = mpsc::channel();
     let job = move || {
-        let here = || spawn_here(command, keeper, interceptors);
+        let here = || spawn_here(command, keeper, surroundings.gate, interceptors);
         let here = || as_host(surroundings.host_name.as_deref(), here);
         let spawned = match &surroundings.network {
             Some(network) => within(network, here),
@@ -106,6 +108,7 @@ fn within(network: &OwnedFd, spawn: impl FnOnce() -> io::Result<Spawned>) -> io:
 fn spawn_here(
     mut command: Command,
     keeper: Option<OwnedFd>,
+    gate: Option<super::Gate>,
     interceptors: Vec<Arc<dyn Interceptor>>,
 ) -> io::Result<Spawned> {
     let harness = std::process::id();
@@ -142,6 +145,9 @@ fn spawn_here(
     }
     if let Some(reports) = &keeper {
         keeper::insert(&mut command, reports);
+    }
+    if let Some(gate) = gate {
+        gate.insert(&mut command);
     }
     if !interceptors.is_empty() {
         seccomp::intercept(&mut command, interceptors)?;

@@ -236,15 +236,25 @@ impl Stacks {
     }
 }
 
-/// Returns the stack of a thread that the caller traces and has stopped.
-pub(crate) fn of_stopped(thread: Pid) -> Process {
+/// Returns the stack at the first signal of a thread that the caller traces and has stopped, and whether the thread is in a handler.
+pub(crate) fn of_crash(thread: Pid) -> (Process, bool) {
     let id = trace::relative(thread, "Tgid:").unwrap_or(thread);
     let mut process = describe(id, &[thread]);
 
+    let unwound =
+        Registers::of(thread).and_then(|registers| Space::of(thread)?.unwind_handlers(registers));
+    let is_in_handler = matches!(unwound, Ok((_, 1..)));
+
     process.threads[0].sleeps_in = None;
-    process.threads[0].stack =
-        Registers::of(thread).and_then(|registers| Space::of(thread)?.unwind(registers));
-    process
+    process.threads[0].stack = unwound.and_then(|(mut stack, of_handlers)| {
+        stack.frames.drain(..of_handlers);
+        if stack.frames.is_empty() {
+            Err(Missing::UnknownCode)
+        } else {
+            Ok(stack)
+        }
+    });
+    (process, is_in_handler)
 }
 
 /// Starts work that may hang with the process that it looks at.

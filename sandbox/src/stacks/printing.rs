@@ -17,14 +17,20 @@ pub fn ends_by_printing(process: &Process) -> bool {
     program.is_ok_and(|program| Elf::parse(&program).is_ok_and(|elf| go::is_go(&elf)))
 }
 
-/// Sends SIGQUIT to a process of Go or Java, and returns true. Leaves any other process alone.
+/// Sends a signal to a process of Go or Java, and returns true. Leaves any other process alone.
 ///
 /// The caller must be ready for the end of a process that [`ends_by_printing`].
 pub fn ask_to_print(process: &Process) -> bool {
     let id = Pid::from_raw(process.id as i32);
-    let is_java = || trace::proc_file(id, "maps").contains("/libjvm.so");
 
-    has_signal(&trace::proc_file(id, "status"), "SigCgt:", Signal::SIGQUIT)
-        && (is_java() || ends_by_printing(process))
-        && kill(id, Signal::SIGQUIT).is_ok()
+    // Many servers in Go take SIGQUIT for a request to shut down. The runtime prints the same on SIGABRT.
+    let signal = if ends_by_printing(process) {
+        Signal::SIGABRT
+    } else if trace::proc_file(id, "maps").contains("/libjvm.so") {
+        Signal::SIGQUIT
+    } else {
+        return false;
+    };
+
+    has_signal(&trace::proc_file(id, "status"), "SigCgt:", signal) && kill(id, signal).is_ok()
 }

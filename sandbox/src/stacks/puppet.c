@@ -4,10 +4,16 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #define FRAME __attribute__((noinline))
+
+#ifdef TRACES
+#include <sys/ptrace.h>
+void *tracer = ptrace;
+#endif
 
 static const char *mode;
 static int is(const char *name) { return strcmp(mode, name) == 0; }
@@ -17,7 +23,16 @@ FRAME void handler(int signal) {
     while (mode) pause();
 }
 
+FRAME void on_crash(int number) {
+    if (is("exits")) _exit(7);
+    if (is("aborts")) abort();
+}
+
 FRAME void inner(char *buffer) {
+    if (is("exits") || is("aborts") || is("survives") || is("busy")) signal(SIGSEGV, on_crash);
+    if (is("survives") && write(1, "ready\n", 6) && raise(SIGSEGV) == 0) _exit(7);
+    if ((is("exits") || is("aborts") || is("silent")) && write(1, "ready\n", 6)) *(volatile int *)8 = 1;
+    if (is("busy") && write(1, "ready\n", 6)) while (mode) raise(SIGSEGV);
     if (is("signal")) raise(SIGUSR1);
     if (is("vfork") && vfork() == 0) handler(0);
     write(1, "ready\n", 6);

@@ -43,7 +43,16 @@ impl Space {
     }
 
     /// Returns the stack of a stopped thread with these registers.
-    pub(super) fn unwind(&mut self, mut registers: Registers) -> Result<Stack, Missing> {
+    pub(super) fn unwind(&mut self, registers: Registers) -> Result<Stack, Missing> {
+        self.unwind_handlers(registers).map(|(stack, _)| stack)
+    }
+
+    /// Also returns how many of its first frames belong to handlers of signals.
+    pub(super) fn unwind_handlers(
+        &mut self,
+        mut registers: Registers,
+    ) -> Result<(Stack, usize), Missing> {
+        let mut of_handlers = 0;
         let mut stack = Stack {
             frames: Vec::new(),
             is_complete: false,
@@ -69,6 +78,9 @@ impl Space {
 
             stack.frames.push(binary.frame(address));
             stack.is_complete = matches!(caller, Some(Caller::Nothing));
+            if matches!(caller, Some(Caller::Signal(_))) {
+                of_handlers = stack.frames.len();
+            }
             (registers, has_called) = match caller {
                 Some(Caller::Function(registers)) => (registers, true),
                 Some(Caller::Signal(registers)) => (registers, false),
@@ -79,7 +91,7 @@ impl Space {
         if stack.frames.is_empty() {
             return Err(Missing::UnknownCode);
         }
-        Ok(stack)
+        Ok((stack, of_handlers))
     }
 
     /// Returns the registers of the code that a signal has interrupted, if its handler returns to this address.

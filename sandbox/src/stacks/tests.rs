@@ -6,7 +6,7 @@ use std::thread::sleep;
 
 use super::*;
 use crate::disk::{Disk, DiskModel, Rule, Trouble};
-use crate::failpoint::{Failpoint, Failpoints, Scope};
+use crate::failpoint::{Failpoint, Failpoints, Scope, Watch};
 use crate::process::Surroundings;
 use crate::util::left_out;
 
@@ -21,6 +21,10 @@ struct Puppet {
 impl Puppet {
     /// Compiles and starts the program, and waits until it is in `inner`. `None` without ptrace.
     fn start(flags: &str, mode: &str) -> Option<Puppet> {
+        Puppet::under(None, flags, mode)
+    }
+
+    fn under(watch: Option<&Watch>, flags: &str, mode: &str) -> Option<Puppet> {
         if let Some(problem) = Failpoints::problem() {
             left_out(&problem);
             return None;
@@ -38,13 +42,22 @@ impl Puppet {
 
         let mut command = Command::new(program);
         command.arg(mode);
-        Some(Puppet::run(command, directory, "ready"))
+        Some(Puppet::run(watch, command, directory, "ready"))
     }
 
-    fn run(mut command: Command, directory: tempfile::TempDir, ready: &str) -> Puppet {
+    fn run(
+        watch: Option<&Watch>,
+        mut command: Command,
+        directory: tempfile::TempDir,
+        ready: &str,
+    ) -> Puppet {
         command.current_dir(&directory);
         let log = directory.path().join("log");
-        let tree = ProcessTree::spawn(Surroundings::default(), command, &log).unwrap();
+        let surroundings = Surroundings {
+            gate: watch.map(|watch| watch.gate().unwrap()),
+            ..Surroundings::default()
+        };
+        let tree = ProcessTree::spawn(surroundings, command, &log).unwrap();
 
         let puppet = Puppet { tree, directory };
         until(|| puppet.log().contains(ready));
@@ -53,6 +66,11 @@ impl Puppet {
 
     fn log(&self) -> String {
         fs::read_to_string(self.directory.path().join("log")).unwrap()
+    }
+
+    fn is_traced(&self) -> bool {
+        let first = descendants::of(self.tree.keeper().unwrap())[0].pid;
+        trace::relative(Pid::from_raw(first as i32), "TracerPid:") != Some(Pid::from_raw(0))
     }
 
     fn go(&self) {
@@ -68,7 +86,9 @@ impl Puppet {
     }
 
     fn trace(&self, failpoints: &Failpoints) -> Failpoint {
-        let failpoint = failpoints.arm(Scope::Nothing, Arc::new(|_| false)).unwrap();
+        let failpoint = failpoints
+            .arm(Scope::Named(Arc::new(|_| false)), Arc::new(|_| false))
+            .unwrap();
         failpoint.follow(&self.tree);
         until(|| failpoint.is_set().unwrap());
         failpoint
@@ -226,26 +246,70 @@ fn a_thread_of_another_tracer_is_refused() {
     assert_eq!(process.threads[0].stack, Err(Missing::Refused));
 }
 
-#[test]
-fn a_tracer_keeps_the_stack_at_a_fatal_signal() {
-    let Some(puppet) = Puppet::start("", "crash") else {
-        return;
-    };
-    let failpoints = Failpoints::new(None);
-    let _failpoint = puppet.trace(&failpoints);
-    puppet.go();
+#[track_caller]
+fn assert_crashes(puppet: &Puppet, host: &Failpoints, count: usize) {
     until(|| puppet.tree.exit().unwrap().is_some());
+    let exit = puppet.tree.exit().unwrap().unwrap();
 
-    assert_eq!(
-        puppet.tree.exit().unwrap().unwrap().signal(),
-        Some(libc::SIGSEGV)
-    );
-    let crashes = failpoints.take_crashes();
-    let [(signal, process)] = &crashes[..] else {
-        panic!("{crashes:?}");
-    };
-    assert_eq!(*signal, libc::SIGSEGV);
-    assert!(names(process.threads[0].stack.as_ref().unwrap()).starts_with(CALLS));
+    let crashes = host.take_crashes();
+    assert_eq!(crashes.len(), count, "{crashes:?}");
+    for crash in crashes {
+        assert_eq!(crash.status.code(), exit.code());
+        assert!(
+            names(crash.process.threads[0].stack.as_ref().unwrap()).starts_with(CALLS),
+            "{crash:?}"
+        );
+    }
+}
+
+#[test]
+fn a_crash_at_the_start_has_its_stack_whatever_its_handler_does() {
+    let host = Failpoints::new(None);
+    let watch = host.watch().unwrap();
+
+    for (mode, count) in [("silent", 1), ("exits", 1), ("aborts", 1), ("survives", 0)] {
+        let Some(puppet) = Puppet::under(Some(&watch), "", mode) else {
+            return;
+        };
+        assert_crashes(&puppet, &host, count);
+    }
+}
+
+#[test]
+fn a_crash_has_its_stack_during_and_after_a_failpoint() {
+    for is_after in [false, true] {
+        let host = Failpoints::new(None);
+        let watch = host.watch().unwrap();
+        let Some(puppet) = Puppet::under(Some(&watch), "", "crash") else {
+            return;
+        };
+        assert_has(&puppet.main_stack(&host.stacks()), CALLS);
+
+        puppet.tree.pause(1).unwrap();
+        let failpoint = puppet.trace(&host);
+        if is_after {
+            until(|| failpoint.end());
+            until(|| puppet.is_traced());
+        }
+
+        puppet.go();
+        sleep(Duration::from_millis(50));
+        assert_eq!(puppet.tree.exit().unwrap(), None, "it is still paused");
+        puppet.tree.resume(1);
+        assert_crashes(&puppet, &host, 1);
+    }
+}
+
+#[test]
+fn the_watch_leaves_a_program_that_traces_or_gets_many_signals() {
+    let watch = Failpoints::new(None).watch().unwrap();
+
+    for (flags, mode) in [("-DTRACES", "wait"), ("", "busy")] {
+        let Some(puppet) = Puppet::under(Some(&watch), flags, mode) else {
+            return;
+        };
+        until(|| !puppet.is_traced());
+    }
 }
 
 #[test]
@@ -306,7 +370,7 @@ mod real {
             "--advertise-client-urls=unix://client:1",
         ]);
         etcd.arg("--listen-peer-urls=unix://peer:1");
-        let puppet = Puppet::run(etcd, tempfile::tempdir().unwrap(), "ready to serve");
+        let puppet = Puppet::run(None, etcd, tempfile::tempdir().unwrap(), "ready to serve");
 
         let process = puppet.first_process(&Stacks::default());
         let stacks = Vec::from_iter(process.threads.iter().flat_map(|thread| &thread.stack));

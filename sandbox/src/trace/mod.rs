@@ -1,7 +1,7 @@
 //! The use of ptrace(2) that clocks, failpoints and stacks share.
 //!
 //! A thread can have only one tracer. A clock traces it for a moment, and a failpoint for as long as it has breakpoints.
-//! Meanwhile the failpoint's tracer does the clock's jobs: see [`Turns`].
+//! At other times the watch for crashes may trace it. Either of the two then does the clock's jobs: see [`Turns`].
 // nix cannot pass on real-time signals.
 #![allow(unsafe_code)]
 
@@ -13,11 +13,18 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use nix::errno::Errno;
-use nix::sys::ptrace;
+use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
 
 pub(crate) use memory::Memory;
-pub(crate) use turns::{Turn, Turns};
+pub(crate) use turns::{TICK, Turn, Turns};
+
+/// Options of a tracer that follows all new threads, processes and programs.
+pub(crate) const FOLLOW: Options = Options::PTRACE_O_TRACESYSGOOD
+    .union(Options::PTRACE_O_TRACECLONE)
+    .union(Options::PTRACE_O_TRACEFORK)
+    .union(Options::PTRACE_O_TRACEVFORK)
+    .union(Options::PTRACE_O_TRACEEXEC);
 
 /// Why a traced thread no longer runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +41,8 @@ pub(crate) enum Stop {
     Cloned,
     /// It has executed a program. Before that it had this ID.
     Executed(Pid),
+    /// It is about to end, and still has its memory.
+    Exiting,
     Ended,
 }
 
@@ -72,6 +81,7 @@ fn wait_for(which: i32, flags: i32) -> Result<(Pid, Stop), Errno> {
         (libc::PTRACE_EVENT_EXEC, _) => {
             Stop::Executed(ptrace::getevent(thread).map_or(thread, |id| Pid::from_raw(id as i32)))
         }
+        (libc::PTRACE_EVENT_EXIT, _) => Stop::Exiting,
         _ => Stop::Cloned,
     };
     Ok((thread, stop))

@@ -18,7 +18,7 @@ use crate::seccomp::Job;
 /// No descriptor reports the stops of a tracee, so only a signal can wake a tracer for other work.
 const WAKE: Signal = Signal::SIGURG;
 /// Longest time for which a tracer waits.
-const TICK: Duration = Duration::from_millis(2);
+pub(crate) const TICK: Duration = Duration::from_millis(2);
 const LOOK_EVERY: Duration = Duration::from_micros(50);
 
 /// The thread that traces all processes of a host at the moment, if one does.
@@ -52,21 +52,23 @@ impl Turns {
             None => run(job),
             Some((tracer, jobs)) => {
                 let _ = jobs.send(job);
-                // SAFETY: a system call without pointers. The lock keeps the thread from ending.
-                unsafe {
-                    libc::syscall(
-                        libc::SYS_tgkill,
-                        std::process::id(),
-                        tracer.as_raw(),
-                        WAKE as i32,
-                    )
-                };
+                interrupt_wait(*tracer);
             }
         }
     }
 
+    /// Makes [`Turn::next`] return early.
+    pub(crate) fn wake(&self) {
+        if let Ok(turn) = self.0.try_read()
+            && let Some((tracer, jobs)) = &*turn
+        {
+            let _ = jobs.send(Box::new(|| {}));
+            interrupt_wait(*tracer);
+        }
+    }
+
     /// Makes it the turn of the calling thread. `None` while a job or another turn goes on.
-    pub(crate) fn try_take(&self) -> Result<Option<Turn<'_>>, Errno> {
+    pub(crate) fn try_take(&self, tick: Duration) -> Result<Option<Turn<'_>>, Errno> {
         extern "C" fn wake(_: i32) {}
         let Some(mut tracer) = self.0.try_write().ok().filter(|tracer| tracer.is_none()) else {
             return Ok(None);
@@ -86,7 +88,7 @@ impl Turns {
         };
         let mut ticks = Timer::new(ClockId::CLOCK_MONOTONIC, SigEvent::new(here))?;
         ticks.set(
-            Expiration::Interval(TICK.into()),
+            Expiration::Interval(tick.into()),
             TimerSetTimeFlags::empty(),
         )?;
         let (sender, jobs) = mpsc::channel();
@@ -97,6 +99,19 @@ impl Turns {
             _ticks: ticks,
         }))
     }
+}
+
+/// The caller must hold the lock of the turns, which keeps the tracer from ending.
+fn interrupt_wait(tracer: Pid) {
+    // SAFETY: a system call without pointers.
+    unsafe {
+        libc::syscall(
+            libc::SYS_tgkill,
+            std::process::id(),
+            tracer.as_raw(),
+            WAKE as i32,
+        )
+    };
 }
 
 /// Runs a job on a new thread, and returns when the kernel has released all that this thread traced.

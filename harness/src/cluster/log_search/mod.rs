@@ -4,7 +4,9 @@
 //! looks like a cause, then chooses one that the program did not survive, and quotes it.
 
 mod choice;
+mod forbidden;
 mod former_place;
+mod last_words;
 mod of_command;
 mod place;
 mod quote;
@@ -22,7 +24,9 @@ use crate::cluster::log_search::choice::Candidates;
 use crate::store::cause::{FormerLine, LogLine, Sign, Status};
 use crate::util::pattern::Pattern;
 
+pub use crate::cluster::log_search::forbidden::forbidden_lines;
 pub use crate::cluster::log_search::of_command::take_place;
+pub use crate::cluster::log_search::place::Place;
 pub use crate::cluster::log_search::signs::Patterns;
 
 /// Number of bytes of a line that count. JSON lines with a stack trace are long.
@@ -84,14 +88,20 @@ pub struct Answer {
     pub line: Option<LogLine>,
     /// The choice of earlier releases, if that differs.
     pub former: Option<FormerLine>,
+    /// The choice by the probes alone, if that differs.
+    pub probed: Option<FormerLine>,
+    /// Place of an end.
+    pub place: Place,
 }
 
 impl Answer {
     /// Keeps only lines with such a sign.
     #[must_use]
     pub fn filter(mut self, is_telling: impl Fn(Sign) -> bool) -> Answer {
-        self.line.take_if(|line| !is_telling(line.sign));
-        if let Some(former) = &mut self.former {
+        if self.line.take_if(|line| !is_telling(line.sign)).is_some() {
+            self.place = Place::default();
+        }
+        for former in self.former.iter_mut().chain(&mut self.probed) {
             former.line.take_if(|line| !is_telling(line.sign));
         }
         self
@@ -158,7 +168,113 @@ pub fn search(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Ans
         line: former_choice.and_then(quoted),
         is_survived,
     });
-    Answer { line, former }
+
+    let mut answer = Answer {
+        line,
+        former,
+        ..Answer::default()
+    };
+    if question.is_about_end() {
+        read_last_words(&mut answer, log, span, question, reach);
+    }
+    answer
+}
+
+/// Corrects the choice for a program that has ended, and so has printed all. Also finds the place.
+fn read_last_words(
+    answer: &mut Answer,
+    log: Log<'_>,
+    span: Span,
+    question: Question,
+    reach: Reach,
+) -> Option<()> {
+    let chosen = answer.line.as_ref();
+    let (offset, sign) = last_words::find(log, span, question, reach, chosen)
+        .or(chosen.map(|line| (line.offset, line.sign)))?;
+    let (mut line, mut place) = quote_with_place(log, span, reach, offset, sign)?;
+
+    if reach == Reach::Full
+        && let Some(offset) = last_words::first_panic(log, span, &line)
+    {
+        (line, place) = quote_with_place(log, span, reach, offset, Sign::Panic)?;
+    }
+    if line.sign < Sign::Error {
+        // After a sanitizer's trace the program may have gone on.
+        let mut lines = tail(log, span.begin, span.end);
+        if lines
+            .iter()
+            .any(|line| signs::is_sanitizers_report(line.as_bytes()))
+        {
+            lines.clear();
+        }
+
+        let last = place::of_handler(&lines);
+        if !last.functions.is_empty() {
+            place = last;
+        }
+        line.place.clone_from(&place.functions);
+    }
+
+    answer.place = place;
+    if chosen != Some(&line) {
+        let probed = FormerLine {
+            line: answer.line.replace(line),
+            is_survived: false,
+        };
+        answer.former.get_or_insert_with(|| probed.clone());
+        answer.probed = Some(probed);
+    }
+    Some(())
+}
+
+/// Quotes the first line of a report that is complete.
+fn quote_with_place(
+    log: Log<'_>,
+    span: Span,
+    reach: Reach,
+    offset: u64,
+    sign: Sign,
+) -> Option<(LogLine, Place)> {
+    let mut line = quote_at(log, span, reach, offset, sign)?;
+
+    let mut lines = Lines::open(log.path, span.end).ok()?;
+    lines.go_to(offset).ok()?;
+    let most = if sign >= Sign::Complaint {
+        place::MOST_LINES
+    } else {
+        1
+    };
+    let mut following: Vec<String> = lines.texts().take(most).collect();
+
+    // A kill can cut a report off, and the trace of the next one is not its own.
+    let next = following
+        .iter()
+        .skip(1)
+        .position(|line| signs::is_sanitizers_report(line.as_bytes()));
+    if let Some(next) = next.filter(|_| signs::is_sanitizers_report(line.text.as_bytes())) {
+        following.truncate(next + 1);
+    }
+
+    if let Some(traceback) = place::first_of_group(&following) {
+        line.text = quote::cut(traceback.last()?);
+        line.message.clone_from(&line.text);
+        following = traceback;
+    }
+
+    let place = place::of_report(&line.text, sign, &following);
+    line.place.clone_from(&place.functions);
+    Some((line, place))
+}
+
+/// Returns the last lines between two offsets.
+fn tail(log: Log<'_>, begin: u64, end: u64) -> Vec<String> {
+    let read = |mut lines: Lines| {
+        lines.go_to(end.saturating_sub(LONGEST_LINE).max(begin))?;
+        Ok(lines.texts().collect())
+    };
+    Lines::open(log.path, end)
+        .and_then(read)
+        .unwrap_or_default()
 }
 
 fn read(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Option<Candidates<'_>> {
@@ -194,7 +310,7 @@ fn quote_at(log: Log<'_>, span: Span, reach: Reach, offset: u64, sign: Sign) -> 
     lines.go_to(offset).ok()?;
     let following = Vec::from_iter(lines.texts().take(place::MOST_LINES));
     let place = if sign >= Sign::Complaint {
-        place::of_message(&text, sign, &following)
+        place::of_message(&text, sign, &following).functions
     } else {
         Vec::new()
     };
@@ -222,18 +338,9 @@ fn add_last_trace(line: &mut LogLine, log: Log<'_>, span: Span) {
         return;
     }
 
-    let from = span
-        .end
-        .saturating_sub(LONGEST_LINE)
-        .max(span.begin)
-        .max(span.recent);
-    if let Ok(mut lines) = Lines::open(log.path, span.end)
-        && lines.go_to(from).is_ok()
-    {
-        let place = place::of_last_trace(&Vec::from_iter(lines.texts()));
-        if !place.is_empty() {
-            line.place = place;
-        }
+    let place = place::of_last_trace(&tail(log, span.begin.max(span.recent), span.end));
+    if !place.functions.is_empty() {
+        line.place = place.functions;
     }
 
     // The outermost frame is no message.
@@ -280,6 +387,8 @@ struct Lines {
     offset: u64,
     end: u64,
     line: Vec<u8>,
+    /// Number of whole lines that it has read.
+    passed: u64,
 }
 
 impl Lines {
@@ -289,6 +398,7 @@ impl Lines {
             offset: 0,
             end,
             line: Vec::new(),
+            passed: 0,
         })
     }
 
@@ -310,6 +420,7 @@ impl Lines {
         let mut rest = (&mut self.file).take(most);
         let read = rest.read_until(b'\n', &mut self.line).ok()?;
         self.offset += read as u64;
+        self.passed += u64::from(self.line.ends_with(b"\n"));
         (read > 0).then_some((offset, self.line.trim_ascii_end()))
     }
 }

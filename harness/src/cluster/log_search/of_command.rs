@@ -34,7 +34,7 @@ pub fn take_place(lines: &mut Vec<String>) -> Vec<String> {
     else {
         return Vec::new();
     };
-    let place = place::of_message(&lines[first], Sign::Panic, &lines[first..]);
+    let place = place::of_message(&lines[first], Sign::Panic, &lines[first..]).functions;
 
     let crash = lines.split_off(first);
     lines.extend(

@@ -159,15 +159,18 @@ pub(super) fn joins_tracebacks(line: &[u8]) -> bool {
         || line.starts_with(b"The above exception was")
 }
 
+/// Other threads log during a traceback. Their lines begin with a time or a level, and an exception with its name.
+pub(super) fn may_be_exception(line: &str) -> bool {
+    let name = line.split([':', ' ']).next().unwrap_or_default();
+
+    name.starts_with(|letter: char| letter.is_alphabetic() || letter == '_')
+        && signs::level(name.as_bytes()).is_none()
+        && line != TRACEBACK
+}
+
 /// Returns the exception that ends a Python traceback. Of a chain it returns the last and the first.
 fn of_traceback(lines: impl Iterator<Item = String>) -> Option<String> {
-    // Other threads log in between. Their lines begin with a time or a level, and an exception with its name.
-    let mut lines = lines.filter(|line| {
-        let name = line.split([':', ' ']).next().unwrap_or_default();
-        name.starts_with(|letter: char| letter.is_alphabetic() || letter == '_')
-            && signs::level(name.as_bytes()).is_none()
-            && line != TRACEBACK
-    });
+    let mut lines = lines.filter(|line| may_be_exception(line));
     let first = lines.next()?;
     let mut last = None;
     while lines

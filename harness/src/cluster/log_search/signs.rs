@@ -22,6 +22,16 @@ pub struct Patterns {
     pub needs_restart: Vec<Pattern>,
     /// Named patterns. A known entry can require that a node has logged them.
     pub clues: BTreeMap<String, Pattern>,
+    /// Lines that fail a run.
+    pub never: Vec<Pattern>,
+    /// False if the nodes must not be traced for the stacks of crashes.
+    pub crash_stacks: Option<bool>,
+}
+
+impl Patterns {
+    pub(super) fn is_harmless(&self, line: &[u8]) -> bool {
+        self.harmless.iter().any(|pattern| pattern.is_match(line))
+    }
 }
 
 /// Compiles alternatives into one expression.
@@ -222,7 +232,7 @@ pub(super) enum Meaning {
 /// Returns the meaning of a line without colours.
 pub(super) fn meaning(line: &[u8], patterns: &Patterns) -> Meaning {
     let matches = |list: &[Pattern]| list.iter().any(|pattern| pattern.is_match(line));
-    if matches(&patterns.harmless) {
+    if patterns.is_harmless(line) {
         return Meaning::Nothing;
     }
     if matches(&patterns.causes) {
@@ -266,6 +276,24 @@ pub(super) fn is_sanitizers_warning(line: &[u8]) -> bool {
     static WARNING: LazyLock<Regex> =
         LazyLock::new(|| any(&[r"^(?:==\d+==)?WARNING: \w+Sanitizer: "]));
     WARNING.is_match(line)
+}
+
+/// Returns true for the first line with which a sanitizer or Go's race detector reports a bug.
+pub(super) fn is_sanitizers_report(line: &[u8]) -> bool {
+    static REPORT: LazyLock<Regex> = LazyLock::new(|| {
+        any(&[
+            r"(?:WARNING|ERROR): \w+Sanitizer: |WARNING: DATA RACE$",
+            r"(?:\.(?:c|cc|cpp|cxx|h|hh|hpp|hxx|ic|inc|inl|ipp|tcc):\d+(?::\d+)?|^\S+:\d+:\d+|^<unknown>): runtime error: ",
+        ])
+    });
+    // A fault may take the memory, or make a program abort.
+    static NO_BUG: LazyLock<Regex> = LazyLock::new(|| {
+        any(&[
+            r"Sanitizer: (?:ABRT|failed to|unexpected memory mapping|memory layout|.*out.of.memory|.*(?i:rss.limit))",
+        ])
+    });
+
+    REPORT.is_match(line) && !NO_BUG.is_match(line)
 }
 
 /// Returns true for the first line of what Python prints at a fatal signal, if it is asked to.

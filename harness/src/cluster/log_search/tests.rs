@@ -532,3 +532,171 @@ fn a_warning_explains_a_silence_if_the_program_gave_up_or_said_no_more() {
     assert_eq!(quoted("WARN cannot elect a leader\nINFO elected\n"), None);
     assert_eq!(quoted("WARN cannot dial: connection refused\n"), None);
 }
+
+/// Reports that end a program, each with its message, its place and its source.
+const REPORTS: &[(&str, &str, &str, &str)] = &[
+    (
+        "db.cc:12:7: runtime error: division by zero\n    #0 0x56 in db::Next() /src/db.cc:12\n    #1 0x57 in main /src/db.cc:30\n",
+        "division by zero",
+        "db::Next",
+        "db.cc:12",
+    ),
+    (
+        "Traceback (most recent call last):\n  File \"/db.py\", line 4, in load\nKeyError: 7\n\nDuring handling of the above exception, another exception occurred:\n\n\
+ Traceback (most recent call last):\n  File \"/db.py\", line 9, in serve\nOSError: torn\n",
+        "OSError: torn; caused by KeyError: 7",
+        "db.load",
+        "/db.py:4",
+    ),
+    (
+        "  + Exception Group Traceback (most recent call last):\n  |   File \"/db.py\", line 9, in serve\n  | ExceptionGroup: tasks (1 sub-exception)\n  \
+ +-+---- 1 ----\n    | Traceback (most recent call last):\n    |   File \"/db.py\", line 4, in load\n    | OSError: torn\n    +----\n",
+        "OSError: torn",
+        "db.load",
+        "/db.py:4",
+    ),
+    (
+        "/db.js:3\n  throw error\n  ^\n\nTypeError: torn\n    at JSON.parse (<anonymous>)\n    at Timeout.load [as _onTimeout] (/db.js:3:9)\n    \
+ at listOnTimeout (node:internal/timers:5:1)\n\nNode.js v20.1.0\n",
+        "TypeError: torn",
+        "db.load",
+        "/db.js:3",
+    ),
+    (
+        "/db.rb:3:in `read': torn (IOError)\n\tfrom /db.rb:3:in `block in load'\n\tfrom /db.rb:5:in `<main>'\n",
+        "torn (IOError)",
+        "db.load",
+        "/db.rb:3",
+    ),
+    (
+        "lua: /db.lua:3: torn\nstack traceback:\n\t[C]: in function 'error'\n\t/db.lua:3: in local 'load'\n",
+        "torn",
+        "db.load",
+        "/db.lua:3",
+    ),
+    (
+        "PHP Fatal error:  Uncaught Exception: torn in /db.php:3\nStack trace:\n#0 /db.php(5): Wal->load()\n#1 {main}\n  thrown in /db.php on line 3\n",
+        "torn in /db.php:3",
+        "Wal::load",
+        "/db.php:3",
+    ),
+    (
+        "thread 'a' panicked at db.rs:3:9:\ntorn\nstack backtrace:\n   0: db::load\nINFO 1\nINFO 2\nINFO 3\n\
+ thread 'main' panicked at db.rs:9:1:\ncalled `Result::unwrap()` on an `Err` value: PoisonError { .. }\nstack backtrace:\n   0: db::save\n",
+        "torn",
+        "db::load",
+        "db.rs:3",
+    ),
+];
+
+#[test]
+fn a_last_report_has_one_message_and_place_wherever_the_probes_fall() {
+    for (report, message, function, source) in REPORTS {
+        let lines: Vec<&str> = report.split_inclusive('\n').collect();
+
+        for at in 0..=lines.len() {
+            for marks in [
+                "<answered>\n",
+                "<answered>\n<late>\n",
+                "<recent>\n<answered>\n<late>\n",
+            ] {
+                let log = format!(
+                    "INFO ready to serve\n{}{marks}{}",
+                    lines[..at].concat(),
+                    lines[at..].concat()
+                );
+                let Answer { line, place, .. } =
+                    answer(&log, Question::End, &Patterns::default(), false);
+
+                assert!(
+                    line.is_some_and(
+                        |line| line.message.ends_with(message) && line.sign >= Sign::Fatal
+                    ),
+                    "{log}"
+                );
+                assert_eq!(place.functions, [*function], "{log}");
+                assert_eq!(place.source.as_deref(), Some(*source), "{log}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_report_before_further_work_or_a_sudden_end_is_no_cause() {
+    for (report, ..) in REPORTS {
+        for (work, question) in [(3, Question::End), (1, Question::Signal)] {
+            let log = format!(
+                "{report}{}<recent>\n<answered>\n<late>\n",
+                "INFO serving\n".repeat(work)
+            );
+            let answer = answer(&log, question, &Patterns::default(), false);
+
+            assert_eq!(answer.line.unwrap().sign, Sign::Routine, "{log}");
+            assert!(answer.place.functions.is_empty(), "{log}");
+        }
+    }
+}
+
+#[test]
+fn each_kind_of_forbidden_line_is_found_once_in_any_mixture() {
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
+    // Pieces of a log, in which `%` stands for a number. Those that fail a run have their place.
+    let pieces = [
+        (
+            "WARNING: ThreadSanitizer: data race (pid=%)\n    #0 save /db.c:4 (db+0x1)\n\n    #0 load /db.c:9 (db+0x2)\n\n",
+            Some("load and save"),
+        ),
+        (
+            "WARNING: ThreadSanitizer: data race (pid=%)\n    #0 sync /db.c:5 (db+0x3)\n\n    #0 sync /db.c:5 (db+0x3)\n\n",
+            Some("sync"),
+        ),
+        (
+            "WARNING: DATA RACE\nRead at 0x% by goroutine 7:\n  main.load()\n      /db.go:4 +0x1\n\nPrevious write at 0x% by goroutine 8:\n  main.save()\n      /db.go:9 +0x2\n\n",
+            Some("main.load and main.save"),
+        ),
+        (
+            "db.c:3:1: runtime error: shift exponent % is too large\n    #0 0x1 in grow /db.c:3\n\n",
+            Some("grow"),
+        ),
+        ("WARN digest % differs\nINFO on we go\n", Some("")),
+        ("INFO built with ThreadSanitizer: digest % is equal\n", None),
+        ("ERROR db.go:%: runtime error: index out of range\n", None),
+        ("==%==ERROR: AddressSanitizer: out of memory\n", None),
+        ("==%==ERROR: LeakSanitizer: detected memory leaks\n", None),
+    ];
+    let patterns =
+        &toml::from_str("never = ['digest \\d+ differs']\nharmless = ['LeakSanitizer']").unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let path = &directory.path().join("n1.log");
+    let log = Log {
+        folder: directory.path(),
+        path,
+        patterns,
+        has_client: false,
+    };
+
+    for seed in 0..50 {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut text = String::new();
+        let mut expected: Vec<(u64, String)> = Vec::new();
+        for number in 0..rng.random_range(0..12) {
+            let (piece, place) = pieces[rng.random_range(0..pieces.len())];
+            if let Some(place) =
+                place.filter(|place| expected.iter().all(|(_, known)| known != place))
+            {
+                expected.push((text.lines().count() as u64 + 1, place.into()));
+            }
+            text += &piece.replace('%', &number.to_string());
+        }
+        std::fs::write(path, &text).unwrap();
+
+        let lines = forbidden_lines(log, std::slice::from_ref(&(0..text.len() as u64)));
+        let found: Vec<_> = lines
+            .iter()
+            .map(|(line, _)| (line.number, line.place.concat()))
+            .collect();
+        assert_eq!(found, expected, "{text}");
+    }
+}

@@ -306,7 +306,7 @@ impl Starts<'_> {
         };
         let diagnosis = self.cluster.diagnosis();
         let line = diagnosis
-            .why_ended_in(log, &self.crash.exit, whole, Reach::Full)
+            .why_ended_in(log, &self.crash.exit, whole, Reach::Full, false)
             .line;
         Ok(line.is_some_and(|line| gist(&line.message) == gist(&expected.message)))
     }

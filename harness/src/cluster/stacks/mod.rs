@@ -9,19 +9,21 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use sandbox::failpoint::{Failpoint, Failpoints, Scope};
-use sandbox::process::{Part, ProcessTree};
-use sandbox::stacks::{self, Missing, Process, Stacks, Thread};
+use sandbox::failpoint::{Crash, Failpoints, Watch};
+use sandbox::process::{Gate, Part, ProcessTree};
+use sandbox::stacks::{self, Missing, Process, Stack, Stacks, Thread};
 use tracing::debug;
 
 use crate::cluster::causes::length;
 use crate::cluster::programs::{End, Program};
 use crate::cluster::{Cluster, Diagnosis, ProcessControl, SUPERVISOR};
 use crate::network::addresses::NodeId;
+use crate::store::cause::Status;
 use crate::store::stacks::{Dump, Group, Occasion};
 use crate::util::sync::lock;
 
@@ -53,16 +55,14 @@ pub(super) struct Tracing {
     watches_crashes: bool,
     /// Number of dumps so far.
     saved: Mutex<usize>,
-    /// Parts of logs that nodes have printed because of SIGQUIT.
+    /// Parts of logs that nodes have printed because they were asked for their stacks.
     printed: Mutex<Vec<(PathBuf, Range<u64>)>>,
 }
 
 struct Host {
     failpoints: Failpoints,
     /// The tracer that waits for crashes.
-    watch: Option<Failpoint>,
-    /// True once a fault needs the node's only tracer.
-    is_taken: bool,
+    watch: Option<Watch>,
 }
 
 /// Processes of one program, and their stacks.
@@ -73,9 +73,10 @@ struct Subject {
 }
 
 impl Cluster {
-    /// Traces all nodes, if `wanted`, so that a fatal signal leaves a stack. That slows signals and new threads down.
+    /// Traces all nodes, if `wanted`, so that a fatal signal leaves a stack. A system file may decline.
     pub fn with_crash_stacks(mut self, wanted: bool) -> Cluster {
-        self.tracing.watches_crashes = wanted;
+        self.tracing.watches_crashes =
+            wanted && self.deployment.log_patterns().crash_stacks != Some(false);
         self
     }
 
@@ -83,20 +84,15 @@ impl Cluster {
         let new = || Host {
             failpoints: Failpoints::new(self.clocks.0.get(&node).map(Arc::as_ref)),
             watch: None,
-            is_taken: false,
         };
         work(lock(&self.tracing.hosts).entry(node).or_insert_with(new))
     }
 }
 
 impl ProcessControl<'_> {
-    /// Returns the failpoints of a node, for a fault. From now on a crash leaves a stack only while one is armed.
+    /// Returns the failpoints of a node.
     pub fn failpoints(self, node: NodeId) -> Failpoints {
-        self.0.with_host(node, |host| {
-            host.watch = None;
-            host.is_taken = true;
-            host.failpoints.clone()
-        })
+        self.0.with_host(node, |host| host.failpoints.clone())
     }
 
     /// Returns the means to take the stacks of a node's threads.
@@ -104,44 +100,49 @@ impl ProcessControl<'_> {
         self.0.with_host(node, |host| host.failpoints.stacks())
     }
 
-    /// Traces a program that has just started, if the run wants the stacks of crashes.
-    pub(super) fn watch_for_crash(self, node: NodeId, tree: &ProcessTree) {
+    /// Returns the gate for a program that is about to start, if the run wants the stacks of crashes.
+    pub(super) fn watch_for_crash(self, node: NodeId) -> Option<Gate> {
+        let is_wanted = self.0.tracing.watches_crashes && Failpoints::problem().is_none();
+
         self.0.with_host(node, |host| {
             // They must not pass for those of a later end.
             host.failpoints.take_crashes();
 
-            let is_wanted = self.0.tracing.watches_crashes && !host.is_taken;
-            if is_wanted && host.watch.is_none() && Failpoints::problem().is_none() {
-                host.watch = host
-                    .failpoints
-                    .arm(Scope::Nothing, Arc::new(|_| false))
-                    .ok();
+            if is_wanted && host.watch.is_none() {
+                host.watch = host.failpoints.watch().ok();
             }
-            if let Some(watch) = &host.watch {
-                watch.follow(tree);
-            }
-        });
+            host.watch.as_ref()?.gate().ok()
+        })
     }
 }
 
 impl Diagnosis<'_> {
-    /// Saves the stacks at the fatal signals since a node's last start, which has ended with a crash.
-    pub(super) fn save_crash_stacks(self, node: NodeId, end: &End) {
-        let (mut crashes, is_refused) = self.0.with_host(node, |host| {
-            let is_traced = (host.watch.as_ref()).is_some_and(|watch| watch.is_set().is_ok());
-            let is_refused = self.0.tracing.watches_crashes && !host.is_taken && !is_traced;
-            (host.failpoints.take_crashes(), is_refused)
-        });
-        if is_refused && let Some(signal) = end.exit.signal() {
-            crashes.push((signal, untraced(node)));
+    /// Saves and returns the stack of the thread whose crash has ended a node.
+    pub(super) fn save_crash_stack(self, node: NodeId, end: &End) -> Option<Stack> {
+        if !self.0.tracing.watches_crashes {
+            return None;
         }
+        let code = Status::Code(end.exit.code().unwrap_or_default());
+        let signal = end
+            .exit
+            .signal()
+            .or(code.signal().map(|signal| signal as i32));
 
-        for (signal, process) in crashes {
-            if self.has_room() {
-                let groups = groups::of_process(&process).collect();
-                self.save(node, Occasion::Crash(signal), self.0.now_ns(), groups);
-            }
+        // The node may have survived the crash of a helper.
+        let has_ended_node = |crash: &Crash| {
+            crash.status == end.exit.status || signal.is_some() && crash.status.signal() == signal
+        };
+        let crashes = self.0.processes().failpoints(node).take_crashes();
+        let mut process = match crashes.into_iter().rfind(has_ended_node) {
+            Some(crash) => crash.process,
+            None => Failpoints::problem().map(|_| untraced(node))?,
+        };
+
+        if let Some(signal) = signal.filter(|_| self.has_room()) {
+            let groups = groups::of_process(&process).collect();
+            self.save(node, Occasion::Crash(signal), self.0.now_ns(), groups);
         }
+        process.threads.pop()?.stack.ok()
     }
 
     /// Saves the stacks of a node, or of one program, that does not shut down. The caller must then kill it.

@@ -1,4 +1,4 @@
-//! Reads the stacks that Go and Java print on SIGQUIT.
+//! Reads the stacks that Go and Java print when a signal asks for them.
 
 use sandbox::stacks::MOST_FRAMES;
 

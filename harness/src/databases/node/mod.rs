@@ -23,6 +23,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::cluster::deployment::{BoxFuture, Capability, Change, Client, Deployment, Members};
+use crate::cluster::log_search::Patterns;
 use crate::cluster::white_box::WhiteBox;
 use crate::databases::http::http;
 use crate::databases::messages;
@@ -220,6 +221,14 @@ impl Cluster {
 }
 
 impl Deployment for Cluster {
+    fn log_patterns(&self) -> Patterns {
+        // Each of its panics prints a trace.
+        Patterns {
+            crash_stacks: Some(false),
+            ..Patterns::default()
+        }
+    }
+
     fn command(&self, node: NodeId) -> Command {
         let addresses = &self.addresses;
         let upgraded = lock(&self.upgraded).get(&node).cloned();

@@ -104,7 +104,12 @@ fn name_services(detections: &mut [Detection], run: Records<'_>) {
             .filter(|detection| detection.node == node)
         {
             detection.symptom.service = Some(name.into());
-            if let Some(former) = &mut detection.report.former_symptom {
+            let report = &mut detection.report;
+            for former in report
+                .former_symptom
+                .iter_mut()
+                .chain(&mut report.probed_symptom)
+            {
                 former.service = Some(name.into());
             }
         }

@@ -282,6 +282,21 @@ fn log_line(message: &str, sign: &str, place: &[&str]) -> Value {
 }
 
 #[test]
+fn an_entry_for_the_line_that_the_probes_chose_still_matches() {
+    let poisoned = log_line("the lock is poisoned", "panic", &["save"]);
+    let probed = json!({ "line": poisoned, "is_survived": false });
+    let first = |message| {
+        crashed(
+            101,
+            &json!({ "line": log_line(message, "panic", &["load"]), "probed": probed, "former": probed }),
+        )
+    };
+
+    assert!(pasted(&crashed(101, &json!({ "line": poisoned }))).excuses(&first("torn")));
+    assert!(!pasted(&first("short")).excuses(&first("torn")));
+}
+
+#[test]
 fn an_entry_without_a_place_matches_every_place_and_a_pasted_one_only_its_own() {
     let at = |function| {
         crashed(

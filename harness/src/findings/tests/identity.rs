@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::failures::RunFailure;
+use crate::store::cause::{Site, SourceLine};
 use crate::store::plan::Stimulus;
 
 /// Does all follow-ups of a night, one after another.
@@ -59,6 +60,33 @@ fn crash(stimulus: &Stimulus, key: &str) -> Record {
     Record {
         reproducer: scripted::loss(stimulus).reproducer,
         ..failed(Class::Crash, key)
+    }
+}
+
+#[test]
+fn two_lines_are_two_findings_only_within_one_build() {
+    let released = || failed(Class::Crash, "killed");
+    let at = |line: &str, build: &str| {
+        let mut record = failed(Class::Crash, "killed, in main");
+        let report = &mut record.failures[0].reports[0];
+        report.probed_symptom = Some(released().failures[0].symptom.clone());
+        report.site = Some(Site {
+            source: Some(SourceLine {
+                line: line.into(),
+                build: build.into(),
+            }),
+            ..Site::default()
+        });
+        record
+    };
+
+    for (last, count) in [
+        (at("db.c:1", "a"), 1),
+        (at("db.c:2", "b"), 1),
+        (at("db.c:2", "a"), 2),
+    ] {
+        let night = Night::default().with([released(), at("db.c:1", "a"), last]);
+        assert_eq!(night.findings.len(), count);
     }
 }
 

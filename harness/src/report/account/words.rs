@@ -42,6 +42,7 @@ pub fn name(incident: &Incident) -> String {
         ) => name.clone(),
         (Kind::NoOrder, _) => "a reply that fits no order".into(),
         (Kind::Crash, _) => format!("{} crashed", node.unwrap_or("a node")),
+        (Kind::Logged, _) => format!("{} reported a bug", node.unwrap_or("a node")),
         (Kind::FailedStart, _) => format!("{} did not start", node.unwrap_or("the cluster")),
         (Kind::NoRecovery, Some(node)) => format!("{node} answered for the last time"),
         (Kind::NoRecovery, None) => "the wait for the recovery began".into(),
@@ -58,7 +59,7 @@ pub fn clause(incident: &Incident) -> String {
     };
 
     let shown = match (&incident.kind, &incident.node) {
-        (Kind::Crash | Kind::FailedStart | Kind::NoRecovery, _) | (_, None) => {
+        (Kind::Crash | Kind::Logged | Kind::FailedStart | Kind::NoRecovery, _) | (_, None) => {
             format!("{name} at {}{key}", moment(at_ns))
         }
         (_, Some(node)) => format!("{name} at {} on {node}{key}", moment(at_ns)),

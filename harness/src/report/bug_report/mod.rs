@@ -127,6 +127,7 @@ fn expectation(failure: &RunFailure) -> &'static str {
         Class::Command => "The command succeeds.",
         Class::Invariant => "The nodes keep the invariants of their protocol.",
         Class::Damage => "The nodes keep their files intact, and notice damage.",
+        Class::Logged => "No node logs such a report.",
         Class::Crash => "No node ends by itself, and a node that was stopped starts again.",
         Class::Stuck | Class::NoRecovery => {
             "Once all faults have ended, the cluster serves clients again."

@@ -8,12 +8,12 @@ use crate::report::html::text;
 use crate::report::units;
 use crate::store::account::{Incident, Kind};
 
-/// Returns an article for each node that is down, or for a cluster that did not recover.
+/// Returns an article for each node that is down or has reported a bug, or for a cluster that did not recover.
 pub fn articles(data: &Data<'_>) -> String {
     let is_down = |incident: &&Incident| {
         matches!(
             incident.kind,
-            Kind::Crash | Kind::FailedStart | Kind::NoRecovery
+            Kind::Crash | Kind::Logged | Kind::FailedStart | Kind::NoRecovery
         )
     };
     let article = |incident: &Incident| {

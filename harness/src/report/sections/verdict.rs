@@ -204,9 +204,9 @@ fn beyond(verdict: RunVerdict) -> Option<&'static str> {
         RunVerdict::NotLive => {
             Some("Exit code 3: the cluster did not recover, or missed a service level.")
         }
-        RunVerdict::NodeFailed => {
-            Some("Exit code 4: a node panicked, or refused to start; its log says why.")
-        }
+        RunVerdict::NodeFailed => Some(
+            "Exit code 4: a node panicked, reported a bug, or refused to start; its log says why.",
+        ),
         RunVerdict::Aborted(exit::INTERNAL) => {
             Some("Exit code 70: the harness itself failed; see the configuration section.")
         }

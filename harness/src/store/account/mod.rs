@@ -127,6 +127,8 @@ pub enum Kind {
     OwnTest(String),
     /// A node ended by itself.
     Crash,
+    /// A node reported a bug in its log, and went on.
+    Logged,
     /// The cluster did not start.
     FailedStart,
     /// A node, or the cluster, did not come back after the last heal.

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::store::account::Account;
+use crate::store::cause::Site;
 
 pub use symptom::{Class, Symptom};
 
@@ -54,6 +55,12 @@ pub(crate) struct Report {
     /// True if that symptom quotes a line that the node has survived. An entry for it is about another failure.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_survived_former: bool,
+    /// Symptom that the first release with places gave it, if that differs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) probed_symptom: Option<Symptom>,
+    /// Where a node has failed. Files of that release and earlier ones lack it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) site: Option<Site>,
     /// End of the node that crashed, such as `exited with 2`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) exit: Option<String>,

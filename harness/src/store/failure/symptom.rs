@@ -27,6 +27,8 @@ word_enum! {
         Damage = "damage",
         /// A node ended by itself. The key is the cause in its log, or else its exit status.
         Crash = "crash",
+        /// A node went on after the report of a sanitizer, or a line of `[log] never`. The key is that line.
+        Logged = "logged",
         /// The cluster cannot go on. The key is a fatal error of a node that still runs, or a broken rule of progress.
         Stuck = "stuck",
         /// The cluster did not recover in time. The key is an error in a log, or else what was missing.
@@ -59,7 +61,7 @@ impl Class {
             | Class::Command
             | Class::Invariant
             | Class::Damage => RunVerdict::Invalid,
-            Class::Crash => RunVerdict::NodeFailed,
+            Class::Crash | Class::Logged => RunVerdict::NodeFailed,
             Class::Stuck
             | Class::NoRecovery
             | Class::Outage
@@ -104,13 +106,6 @@ impl Symptom {
         Symptom::new(class, class.only_key().unwrap_or_default())
     }
 
-    /// Returns true for a crash of which the log says at most how the process ended. Only a stack can say where.
-    pub fn is_bare_crash(&self) -> bool {
-        const ENDS: [&str; 3] = ["by signal", "exited with", "Segmentation fault"];
-
-        self.class == Class::Crash && ENDS.iter().any(|end| self.key.contains(end))
-    }
-
     /// Describes it in a line: `an acknowledged write is lost`.
     pub fn title(&self) -> String {
         let key = &self.key;
@@ -130,6 +125,7 @@ impl Symptom {
             Class::Invariant => format!("an invariant is broken: {key}"),
             Class::Damage => format!("files are damaged: {key}"),
             Class::Crash => format!("{node} crashes: {key}"),
+            Class::Logged => format!("{node} reports a bug: {key}"),
             Class::Stuck => format!("{cluster} is stuck: {key}"),
             Class::NoRecovery => format!("{cluster} does not recover: {key}"),
             Class::Outage if self.class.only_key() == Some(key) => {

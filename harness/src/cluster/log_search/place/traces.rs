@@ -50,7 +50,7 @@ pub(super) fn read(lines: &[&str], lead: usize, sign: Sign) -> Vec<Frame> {
 }
 
 /// Returns the groups of the first match. One that took no part is empty.
-fn groups<'a, const N: usize>(regex: &Regex, line: &'a str) -> Option<[&'a str; N]> {
+pub(super) fn groups<'a, const N: usize>(regex: &Regex, line: &'a str) -> Option<[&'a str; N]> {
     let found = regex.captures(line.as_bytes())?;
     let text = |number: usize| line.get(found.get(number + 1)?.range());
 
@@ -59,7 +59,7 @@ fn groups<'a, const N: usize>(regex: &Regex, line: &'a str) -> Option<[&'a str; 
     }))
 }
 
-fn frame(function: String, is_runtime: bool, is_library: bool) -> Frame {
+pub(super) fn frame(function: String, is_runtime: bool, is_library: bool) -> Frame {
     let origin = if is_runtime || function.is_empty() {
         Origin::Runtime
     } else if is_library {
@@ -67,7 +67,12 @@ fn frame(function: String, is_runtime: bool, is_library: bool) -> Frame {
     } else {
         Origin::Own
     };
-    Frame { function, origin }
+    Frame {
+        is_nameless: function.is_empty() && !is_runtime,
+        function,
+        origin,
+        source: None,
+    }
 }
 
 fn is_in_package(path: &str) -> bool {
@@ -80,7 +85,7 @@ fn has_level(line: &str) -> bool {
 
 fn rust(lines: &[&str]) -> Option<Vec<Frame>> {
     static FRAME: LazyLock<Regex> =
-        LazyLock::new(|| any(&[r#"(?:^|") {1,3}(\d+): +(?:0x[0-9a-f]+ - )?([\w<].*)$"#]));
+        LazyLock::new(|| any(&[r#"(?:^|") {1,3}(\d+): +(?:0x[0-9a-f]+ - )?([\w<{].*)$"#]));
 
     // The causes of an error are numbered too, but are sentences.
     groups(&FRAME, lines[0])
@@ -141,6 +146,7 @@ fn go(lines: &[&str], at: usize) -> Option<Vec<Frame>> {
             is_among(package, GO_PACKAGES),
             is_in_package(pair[1]),
         )
+        .at(pair[1])
     };
     Some(pairs.filter(|pair| is_frame(pair)).map(of_pair).collect())
 }
@@ -174,7 +180,7 @@ fn java(lines: &[&str]) -> Option<Vec<Frame>> {
 /// Reads the first traceback of a chain, which is the root cause, or else the report about a fatal signal.
 fn python(lines: &[&str]) -> Option<Vec<Frame>> {
     static FRAME: LazyLock<Regex> =
-        LazyLock::new(|| any(&[r#"^ +File "(.*)", line \d+,? in (\S+)"#]));
+        LazyLock::new(|| any(&[r#"^ +File "(.*)", line (\d+),? in (\S+)"#]));
 
     let is_fatal = lines.first()?.starts_with("Fatal Python error: ");
     let heading = if is_fatal {
@@ -194,17 +200,20 @@ fn python(lines: &[&str]) -> Option<Vec<Frame>> {
         !line.is_empty() && (!name.starts_with(char::is_alphabetic) || has_level(name))
     };
     let of_line = |line: &&str| {
-        let [path, name] = groups(&FRAME, line)?;
+        let [path, number, name] = groups(&FRAME, line)?;
         let module = path.rsplit('/').next()?.trim_end_matches(".py");
         let is_library = path.contains("-packages/");
         let is_standard = path.starts_with("<frozen") || path.contains("/python3") && !is_library;
         let is_nameless = name.starts_with('<') && name != "<module>";
 
-        Some(frame(
-            format!("{module}.{name}"),
-            is_standard || is_nameless,
-            is_library,
-        ))
+        Some(
+            frame(
+                format!("{module}.{name}"),
+                is_standard || is_nameless,
+                is_library,
+            )
+            .at(&format!("{path}:{number}")),
+        )
     };
 
     let mut frames = Vec::from_iter(
@@ -280,7 +289,7 @@ fn is_of_runtime(path: &str) -> bool {
         .any(|part| path.contains(part))
 }
 
-fn native_frame(name: &str, path: &str) -> Frame {
+pub(super) fn native_frame(name: &str, path: &str) -> Frame {
     let function = names::of_native(name);
     let is_runtime = is_of_runtime(path)
         || names::is_standard(&function)
@@ -288,11 +297,24 @@ fn native_frame(name: &str, path: &str) -> Frame {
         || is_among(&function, "_start ??")
         || is_among(&function, INTERCEPTED);
 
-    frame(function, is_runtime, is_in_package(path))
+    frame(function, is_runtime, is_in_package(path)).at(path)
 }
 
 /// Returns the traces of both accesses, if the lines report a data race.
 pub(super) fn of_race(lines: &[&str]) -> Option<Vec<Vec<Frame>>> {
+    static ACCESS: LazyLock<Regex> =
+        LazyLock::new(|| any(&[r"(?i)^(?:previous )?(?:atomic )?(?:read|write) at 0x"]));
+
+    if lines.first()?.ends_with("WARNING: DATA RACE") {
+        let headings = (0..lines.len()).filter(|at| ACCESS.is_match(lines[*at].as_bytes()));
+        return Some(
+            headings
+                .take(2)
+                .filter_map(|at| go(lines, at + 1))
+                .collect(),
+        );
+    }
+
     lines
         .first()
         .filter(|line| line.contains("Sanitizer: data race"))?;

@@ -11,7 +11,7 @@ use super::*;
 use crate::cluster::log_search::{self, Log, Patterns, Question, Reach, Span};
 use crate::failures::Detection;
 use crate::os::environment::BACKTRACES;
-use crate::store::cause::{Cause, End, Kind, Status};
+use crate::store::cause::{Cause, End, Kind, Site, Status};
 
 struct Program<'a> {
     file: &'a str,
@@ -106,6 +106,8 @@ fn explain(path: &Path, status: Status) -> Cause {
         waits_for: None,
         line: answer.line,
         former: answer.former,
+        probed: answer.probed,
+        site: Site::default(),
     }
 }
 
@@ -461,6 +463,23 @@ fn reports_of_erlang_have_their_place() {
 }
 
 #[test]
+fn a_frame_without_a_name_makes_a_place_uncertain() {
+    let message = "thread 'a' panicked at db.rs:2:1: called `Option::unwrap()` on a `None` value";
+
+    for (name, is_uncertain) in [("{async_fn#0}", true), ("replay", false)] {
+        let log = format!(
+            "{message}\n   0: __rustc::rust_begin_unwind\n   1: {name}\n      at ./db.rs:2:1\n   2: poll\n      at ./db.rs:5:1"
+        );
+        let lines: Vec<String> = log.lines().map(String::from).collect();
+
+        assert_eq!(
+            of_report(message, Sign::Panic, &lines).is_uncertain,
+            is_uncertain
+        );
+    }
+}
+
+#[test]
 fn traces_of_loggers_and_packages_give_the_place_of_their_user() {
     for (sign, log, place) in [
         (
@@ -505,7 +524,7 @@ fn traces_of_loggers_and_packages_give_the_place_of_their_user() {
     ] {
         let lines = Vec::from_iter(log.lines().map(String::from));
         assert_eq!(
-            of_message(&lines[0], sign, &lines).join(" "),
+            of_message(&lines[0], sign, &lines).functions.join(" "),
             place,
             "{log}"
         );
