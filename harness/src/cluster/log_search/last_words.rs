@@ -119,7 +119,7 @@ fn last_report(log: Log<'_>, span: Span, reach: Reach) -> Option<Report> {
         if let Some(report) = &mut last
             && report.takes(line, before, meaning, form, span)
         {
-            report.add(offset, line, meaning);
+            report.add(offset, line, meaning, span);
             continue;
         }
 
@@ -179,12 +179,13 @@ impl Report {
             }
     }
 
-    fn add(&mut self, offset: u64, line: &str, meaning: Meaning) {
+    fn add(&mut self, offset: u64, line: &str, meaning: Meaning, span: Span) {
         let is_exception = self.lacks_exception && quote::may_be_exception(line);
         let is_frame = line.starts_with("  ") || line.starts_with(['\t', '#']);
 
-        // Other threads log while a trace is printed.
-        if is_exception || is_frame && (self.lacks_exception || self.work < WENT_ON) {
+        // Other threads log while a trace is printed. But a frame long after a panic belongs to another report.
+        let is_stale = self.form == Form::Panic && self.work > 0 && self.last < span.recent;
+        if is_exception || is_frame && !is_stale && (self.lacks_exception || self.work < WENT_ON) {
             self.last = offset;
             self.work = 0;
             self.lacks_exception &= !is_exception;
