@@ -14,7 +14,7 @@ use crate::store::cause::{LogLine, Sign};
 /// Number of bytes at the end of a log in which that report must begin.
 const TAIL: u64 = 1 << 20;
 /// A program that logs this many lines of work after a report has survived it.
-const WENT_ON: usize = 3;
+pub(super) const WENT_ON: usize = 3;
 
 /// Errors of Rust that only say that another thread has panicked.
 static CONSEQUENCE: LazyLock<Regex> = LazyLock::new(|| {
@@ -201,6 +201,62 @@ impl Report {
                 usize::from(is_plain_work || matches!(meaning, Meaning::Routine | Meaning::Ready));
         }
     }
+}
+
+/// Returns true for a data race or undefined behaviour. By default a program goes on after these reports.
+pub(super) fn is_survivable(line: &LogLine) -> bool {
+    let kinds = [
+        "ThreadSanitizer: data race",
+        "DATA RACE",
+        ": runtime error: ",
+    ];
+
+    signs::is_sanitizers_report(line.text.as_bytes())
+        && kinds.iter().any(|kind| line.text.contains(kind))
+}
+
+/// Returns what the program itself has printed after such a report and all later ones, and the number of those lines.
+pub(super) fn after_survivable(log: Log<'_>, span: Span, line: &LogLine) -> Option<(Span, usize)> {
+    static INSIDE: LazyLock<Regex> = LazyLock::new(|| {
+        any(&[r"^  |^={18}$|^SUMMARY: |: note: |^ [0-9a-f]{2} |^ \^|^<memory cannot"])
+    });
+    static TOTAL: LazyLock<Regex> = LazyLock::new(|| {
+        any(&[r"^ThreadSanitizer: reported \d|^Found \d+ data race|(?:^|\d )Aborted\b"])
+    });
+
+    if !is_survivable(line) {
+        return None;
+    }
+    let mut lines = Lines::open(log.path, span.end).ok()?;
+    lines.go_to(line.offset).ok()?;
+    lines.next()?;
+
+    let mut begin = None;
+    let mut end = span.end;
+    let mut count = 0;
+    while let Some((offset, raw)) = lines.next() {
+        let raw = &*signs::without_colours(raw);
+        if TOTAL.is_match(raw) {
+            end = offset;
+            break;
+        }
+
+        if INSIDE.is_match(raw) || signs::is_sanitizers_report(raw) {
+            begin = None;
+            count = 0;
+        } else if !raw.is_empty() {
+            begin = begin.or(Some(offset));
+            count += 1;
+        }
+    }
+
+    let rest = Span {
+        begin: begin?,
+        recent: span.recent.min(end),
+        end,
+        ..span
+    };
+    Some((rest, count))
 }
 
 /// Returns the offset of the panic from which a line follows, such as the one that has poisoned its lock.

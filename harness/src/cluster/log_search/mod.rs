@@ -176,6 +176,19 @@ pub fn search(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Ans
     };
     if question.is_about_end() {
         read_last_words(&mut answer, log, span, question, reach);
+
+        if let Some(line) = &answer.line
+            && let Some((rest, lines)) = last_words::after_survivable(log, span, line)
+        {
+            let later = search(log, rest, question, reach);
+            let has_reason = later
+                .line
+                .as_ref()
+                .is_some_and(|line| line.sign >= Sign::LastLine);
+            if has_reason || lines >= last_words::WENT_ON {
+                return later;
+            }
+        }
     }
     answer
 }

@@ -638,6 +638,18 @@ fn a_report_before_further_work_or_a_sudden_end_is_no_cause() {
 }
 
 #[test]
+fn a_race_is_no_cause_if_the_program_gives_another() {
+    let race = "WARNING: ThreadSanitizer: data race (pid=7)\n    #0 save /db.c:4 (db+0x1)\n==================\n";
+    let total = "ThreadSanitizer: reported 1 warnings\n";
+
+    assert!(of_end(&format!("{race}{total}")).contains("data race"));
+    assert_eq!(
+        of_end(&format!("{race}cannot replay\n{total}")),
+        "cannot replay"
+    );
+}
+
+#[test]
 fn each_kind_of_forbidden_line_is_found_once_in_any_mixture() {
     use rand::rngs::StdRng;
     use rand::{RngExt as _, SeedableRng as _};
