@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use nix::sys::signal::Signal;
 use sandbox::stacks::Stack;
 
 use crate::cluster::Diagnosis;
 use crate::cluster::deployment::Restart;
-use crate::cluster::log_search::{Reach, Span};
+use crate::cluster::log_search::{Answer, Reach, Span};
 use crate::cluster::programs::End;
 use crate::network::addresses::NodeId;
 use crate::store::cause::{self, Cause, Kind, Status};
@@ -134,6 +135,10 @@ impl Diagnosis<'_> {
     pub(super) fn cause_of(self, crash: &Crash, kind: Kind) -> Cause {
         let mut answer = self.why_ended(crash.node, &crash.exit, crash.span, Reach::Full);
         if let Some(stack) = &crash.stack {
+            let has_aborted = crash.exit.exit.signal() == Some(Signal::SIGABRT as i32);
+            if has_aborted && answer.is_refuted_by(stack) {
+                answer = Answer::default();
+            }
             answer.place.complete(stack, answer.line.as_ref());
         }
 

@@ -19,6 +19,7 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
 use nix::sys::signal::Signal;
+use sandbox::stacks::{Frame, Stack};
 
 use crate::cluster::log_search::choice::Candidates;
 use crate::store::cause::{FormerLine, LogLine, Sign, Status};
@@ -105,6 +106,20 @@ impl Answer {
             former.line.take_if(|line| !is_telling(line.sign));
         }
         self
+    }
+
+    /// Returns true if its line is a report that may be survived, and no sanitizer has a part in the stack of an abort.
+    pub fn is_refuted_by(&self, abort: &Stack) -> bool {
+        let may_be_sanitizers = |frame: &Frame| match &frame.function {
+            Some(function) => ["__sanitizer", "__ubsan", "__tsan"]
+                .iter()
+                .any(|name| function.contains(name)),
+            None => !frame.file.starts_with("libc.so"),
+        };
+
+        self.line.as_ref().is_some_and(last_words::is_survivable)
+            && abort.is_complete
+            && !abort.frames.iter().any(may_be_sanitizers)
     }
 
     /// Returns the line that earlier releases chose.
