@@ -5,13 +5,13 @@ use serde_json::json;
 
 use crate::checks::{Output, verdict};
 use crate::failures::{Detection, Records};
-use crate::store::cause::{self, Cause};
+use crate::store::cause::{self, Cause, Sign};
 
 /// Returns no verdict if the logs have none. Most builds cannot print such a line, so that shows little.
 pub(super) fn check(run: Records<'_>) -> Option<Output> {
     let ending = run.ending?;
 
-    // A line with which its node has ended is that crash.
+    // An error with which its node has ended is that crash. A milder line may be missing from the key of the crash.
     let position = |cause: &Cause| {
         cause
             .line
@@ -22,6 +22,12 @@ pub(super) fn check(run: Records<'_>) -> Option<Output> {
         .causes
         .iter()
         .filter(|cause| cause.exit.is_some())
+        .filter(|cause| {
+            cause
+                .line
+                .as_ref()
+                .is_some_and(|line| line.sign >= Sign::Error)
+        })
         .map(position)
         .collect();
     let mut lines = ending.forbidden_lines.clone();
