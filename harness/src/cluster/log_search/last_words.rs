@@ -262,6 +262,7 @@ pub(super) fn after_survivable(log: Log<'_>, span: Span, line: &LogLine) -> Opti
 /// Returns the offset of the panic from which a line follows, such as the one that has poisoned its lock.
 pub(super) fn first_panic(log: Log<'_>, span: Span, line: &LogLine) -> Option<u64> {
     static PANIC: LazyLock<Regex> = LazyLock::new(|| any(&[r"\bpanicked at "]));
+    static POISON: LazyLock<Regex> = LazyLock::new(|| any(&[r"(?i)poison"]));
 
     if !CONSEQUENCE.is_match(line.text.as_bytes()) {
         return None;
@@ -269,20 +270,21 @@ pub(super) fn first_panic(log: Log<'_>, span: Span, line: &LogLine) -> Option<u6
     let mut lines = Lines::open(log.path, line.offset).ok()?;
     lines.go_to(span.begin).ok()?;
 
-    // The program may have survived others long before, so the last one before any consequence counts.
+    // The program may have survived others long before, with their failed joins and closed channels. Only poison lasts.
     let mut first = None;
     while let Some((offset, heading)) = lines.next() {
         if !PANIC.is_match(heading) || log.patterns.is_harmless(heading) {
             continue;
         }
 
-        let follows = CONSEQUENCE.is_match(heading)
-            || lines
-                .next()
-                .is_some_and(|(_, message)| CONSEQUENCE.is_match(message));
-        if !follows {
+        let message = if CONSEQUENCE.is_match(heading) {
+            heading
+        } else {
+            lines.next().map_or(&[][..], |(_, message)| message)
+        };
+        if !CONSEQUENCE.is_match(message) {
             first = Some(offset);
-        } else if first.is_some() {
+        } else if first.is_some() && POISON.is_match(message) {
             break;
         }
     }

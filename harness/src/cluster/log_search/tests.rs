@@ -650,6 +650,15 @@ fn a_race_is_no_cause_if_the_program_gives_another() {
 }
 
 #[test]
+fn a_survived_panic_and_its_closed_channel_do_not_explain_later_poison() {
+    let panic = |message: &str| format!("thread 'a' panicked at db.rs:3:9:\n{message}\n");
+    let panics = ["bad request", "RecvError", "torn", "PoisonError { .. }"].map(panic);
+    let work = "INFO 1\nINFO 2\nINFO 3\n<recent>\n<answered>\n<late>\n";
+
+    assert!(of_end(&panics.join(work)).ends_with("torn"));
+}
+
+#[test]
 fn each_kind_of_forbidden_line_is_found_once_in_any_mixture() {
     use rand::rngs::StdRng;
     use rand::{RngExt as _, SeedableRng as _};
