@@ -50,6 +50,8 @@ struct Report {
     is_ending: bool,
     /// True until the exception below a traceback has come.
     lacks_exception: bool,
+    /// True until the first frame below a message of several lines has come.
+    lacks_trace: bool,
     names_signal: bool,
 }
 
@@ -132,6 +134,7 @@ fn last_report(log: Log<'_>, span: Span, reach: Reach) -> Option<Report> {
             work: 0,
             is_ending: false,
             lacks_exception: form == Form::Traceback,
+            lacks_trace: form == Form::Script && place::begins_long_message(line),
             names_signal: NAMES_SIGNAL.is_match(line.as_bytes()),
         });
     }
@@ -166,7 +169,7 @@ impl Report {
         let is_inside = is_chained || self.lacks_exception && !line.ends_with(TRACEBACK);
         let is_grave =
             form.is_some() || matches!(meaning, Meaning::Cause(sign) if sign >= Sign::Error);
-        if is_inside || !is_grave {
+        if is_inside || self.lacks_trace || !is_grave {
             return true;
         }
 
@@ -180,6 +183,11 @@ impl Report {
     }
 
     fn add(&mut self, offset: u64, line: &str, meaning: Meaning, span: Span) {
+        if self.lacks_trace && !line.starts_with("    at ") {
+            return;
+        }
+        self.lacks_trace = false;
+
         let is_exception = self.lacks_exception && quote::may_be_exception(line);
         let is_frame = line.starts_with("  ") || line.starts_with(['\t', '#']);
 

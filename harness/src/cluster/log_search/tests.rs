@@ -563,6 +563,12 @@ const REPORTS: &[(&str, &str, &str, &str)] = &[
         "/db.js:3",
     ),
     (
+        "AssertionError [ERR_ASSERTION]: Expected values to be strictly equal:\n\n1 !== 2\n\n    at load (/db.js:3:9)\n",
+        "1 !== 2",
+        "db.load",
+        "/db.js:3",
+    ),
+    (
         "/db.rb:3:in `read': torn (IOError)\n\tfrom /db.rb:3:in `block in load'\n\tfrom /db.rb:5:in `<main>'\n",
         "torn (IOError)",
         "db.load",

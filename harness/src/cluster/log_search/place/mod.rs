@@ -17,7 +17,7 @@ use sandbox::stacks::Stack;
 use crate::cluster::log_search::signs::{self, any};
 use crate::store::cause::{LogLine, Sign};
 
-pub(super) use self::scripts::{begins_script_error, first_of_group};
+pub(super) use self::scripts::{begins_long_message, begins_script_error, first_of_group};
 pub(super) use self::traces::is_native_frame;
 
 /// Number of lines from a message on that are read for its stack trace.

@@ -9,6 +9,8 @@ use crate::cluster::log_search::place::traces::{frame, groups};
 use crate::cluster::log_search::signs::{TRACEBACK, any};
 
 const GROUP: &str = "  + Exception Group Traceback";
+/// Most lines of a message.
+const LONGEST_MESSAGE: usize = 100;
 /// Directories of the packages that a script uses.
 const PACKAGES: [&str; 3] = ["/node_modules/", "/gems/", "/vendor/"];
 
@@ -29,6 +31,11 @@ pub(in crate::cluster::log_search) fn begins_script_error(lines: &[String]) -> b
     lines.first().is_some_and(|line| line.starts_with(GROUP)) || reader(lines).is_some()
 }
 
+/// Returns true for a failed assertion of Node.js, which prints the values between this line and its trace.
+pub(in crate::cluster::log_search) fn begins_long_message(line: &str) -> bool {
+    line.starts_with("AssertionError [ERR_ASSERTION]")
+}
+
 type Reader = fn(&str) -> Option<Frame>;
 
 fn reader(lines: &[String]) -> Option<Reader> {
@@ -37,8 +44,17 @@ fn reader(lines: &[String]) -> Option<Reader> {
         .filter(|line| !line.starts_with(char::is_whitespace))?;
     let second = lines.get(1).map_or("", String::as_str);
 
+    let trace = if begins_long_message(first) {
+        lines
+            .iter()
+            .take(LONGEST_MESSAGE)
+            .position(|line| line.starts_with("    at "))?
+    } else {
+        1
+    };
+
     // The innermost frames may be built in, and have no source.
-    let mut calls = lines[1..]
+    let mut calls = lines[trace..]
         .iter()
         .take_while(|line| line.starts_with("    at "));
     if calls.any(|line| JAVASCRIPT.is_match(line.as_bytes())) {
