@@ -24,6 +24,13 @@ static LOST_SERVER: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
+/// Words for data that a call has read and found wrong. A file can have an unexpected EOF too.
+static WRONG_DATA: LazyLock<Regex> = LazyLock::new(|| {
+    wording::ascii(
+        r"(?i)corrupt|checksum|mismatch|inconsisten|duplicate|negative|violat|stale read|lost (?:update|write)|add up",
+    )
+});
+
 /// Returns true if a crash kept a call from getting its answer. `cause` is what the call printed.
 pub(super) fn explains(crash: &Detection, call: &Detection, cause: &str, run: Records<'_>) -> bool {
     let (Some(node), Some(crash_ns), Some(call_ns)) = (&crash.node, &crash.time_ns, &call.time_ns)
@@ -35,7 +42,8 @@ pub(super) fn explains(crash: &Detection, call: &Detection, cause: &str, run: Re
     // A check may read files, and a driver may have found wrong data. But a driver with no error of its own has lost its server.
     let is_driver = Prefix::of(&call.report.what).is_some_and(Prefix::drives);
     let has_lost_server = LOST_SERVER.is_match(cause) || is_driver && !is_telling(cause);
-    if !has_lost_server {
+    let has_wrong_data = WRONG_DATA.is_match(cause) && !output::is_connection_error(cause);
+    if !has_lost_server || has_wrong_data {
         return false;
     }
     if is_cut_off(node, crash_ns, call_ns, run) {

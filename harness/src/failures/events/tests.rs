@@ -175,6 +175,8 @@ fn a_crash_explains_complaints_but_no_other_cause() {
         (call(40, "the accounts do not add up"), 2),
         (call(45, "the accounts do not add up"), 2),
         (driver(45, "no luck"), 1),
+        (driver(45, "checksum mismatch"), 2),
+        (call(45, "the backup is corrupt: unexpected EOF"), 2),
         (driver(45, "the accounts do not add up"), 2),
         (call(38, "a row is missing"), 2),
         (call(70, "a row is missing"), 2),
