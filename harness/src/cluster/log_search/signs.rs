@@ -283,7 +283,7 @@ pub(super) fn is_sanitizers_report(line: &[u8]) -> bool {
     static REPORT: LazyLock<Regex> = LazyLock::new(|| {
         any(&[
             r"(?:WARNING|ERROR): \w+Sanitizer: |WARNING: DATA RACE$",
-            r"(?:\.(?:c|cc|cpp|cxx|h|hh|hpp|hxx|ic|inc|inl|ipp|tcc):\d+(?::\d+)?|^\S+:\d+:\d+|^<unknown>): runtime error: ",
+            r"(?:\.(?:c|cc|cpp|cxx|h|hh|hpp|hxx|ic|inc|inl|ipp|tcc):\d+(?::\d+)?|^\S*[./][A-Za-z_][\w+-]*:\d+:\d+|^<unknown>): runtime error: ",
         ])
     });
     // A fault may take the memory, or make a program abort.

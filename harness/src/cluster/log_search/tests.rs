@@ -689,6 +689,7 @@ fn each_kind_of_forbidden_line_is_found_once_in_any_mixture() {
         ),
         ("WARN digest % differs\nINFO on we go\n", Some("")),
         ("INFO built with ThreadSanitizer: digest % is equal\n", None),
+        ("2027-01-01T03:30:%: runtime error: no peer\n", None),
         ("ERROR db.go:%: runtime error: index out of range\n", None),
         ("==%==ERROR: AddressSanitizer: out of memory\n", None),
         ("==%==ERROR: LeakSanitizer: detected memory leaks\n", None),
