@@ -44,13 +44,11 @@ impl Remarks {
         })?;
 
         // A mismatch is a proper answer, but has stored nothing.
-        if answer["type"] != "mismatch" {
-            *self.paths.entry(name.into()).or_default() |= has_succeeded;
-        }
+        *self.paths.entry(name.into()).or_default() |= has_succeeded;
         Ok(())
     }
 
-    /// Returns the paths on which every request failed.
+    /// Returns the paths on which no request succeeded.
     pub fn not_tested(&self) -> Vec<NotTested> {
         let failed = self
             .paths
