@@ -6,7 +6,6 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use crate::failures::detection::is_telling;
 use crate::failures::events::NOTICED_WITHIN_NS;
 use crate::failures::{Detection, Records, output, wording};
 use crate::store::calls::Prefix;
@@ -41,7 +40,7 @@ pub(super) fn explains(crash: &Detection, call: &Detection, cause: &str, run: Re
 
     // A check may read files, and a driver may have found wrong data. But a driver with no error of its own has lost its server.
     let is_driver = Prefix::of(&call.report.what).is_some_and(Prefix::drives);
-    let has_lost_server = LOST_SERVER.is_match(cause) || is_driver && !is_telling(cause);
+    let has_lost_server = LOST_SERVER.is_match(cause) || is_driver && cause.is_empty();
     let has_wrong_data = WRONG_DATA.is_match(cause) && !output::is_connection_error(cause);
     if !has_lost_server || has_wrong_data {
         return false;
