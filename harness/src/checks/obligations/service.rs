@@ -3,7 +3,7 @@
 use super::Coverage;
 use crate::checks::liveness;
 use crate::databases;
-use crate::nemesis::faults::HEALTHY_CORE;
+use crate::nemesis::faults;
 use crate::store::load::StoredRun;
 use crate::store::obligations::{NotTested, Shortfall, Subject};
 
@@ -25,7 +25,7 @@ pub(super) fn examine(run: &StoredRun, coverage: &mut Coverage) {
             .stimulus
             .nemesis
             .iter()
-            .any(|name| name == HEALTHY_CORE.name);
+            .any(|name| faults::record(name).tests_service);
         (has_core && !plan.is_aimed()).then(|| {
             "nothing has judged the promise serves_through, because commands do not show who was served: run a workload with a [client]".into()
         })

@@ -48,6 +48,8 @@ pub struct Fault {
     pub trace: Trace,
     /// Whether it begins only after all other faults, and may then outlast the run's time.
     pub comes_last: bool,
+    /// Whether its purpose is to test the promise `serves_through`.
+    pub tests_service: bool,
     /// Whether it can stop a node at a step of its disk, for which the disks must learn the kinds of steps.
     pub sets_traps: bool,
     /// What it means, as a clause, that the heal measured no effect.
@@ -92,6 +94,7 @@ impl Fault {
             changes_members: false,
             trace: Trace::Unknown,
             comes_last: false,
+            tests_service: false,
             sets_traps: false,
             without_effect: None,
             scenarios: &[],

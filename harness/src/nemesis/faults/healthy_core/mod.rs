@@ -46,6 +46,7 @@ pub const HEALTHY_CORE: Fault = Fault {
     least_nodes: (3, "with fewer than three nodes, a quorum needs all"),
     trace: Trace::Clean,
     comes_last: true,
+tests_service: true,
     scenarios: Trouble::WORDS,
     admits,
     without_effect: Some("no quorum was healthy, or the nodes outside it did nothing"),
