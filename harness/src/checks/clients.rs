@@ -20,6 +20,7 @@ pub(super) fn workload(input: &Input<'_>) -> Vec<Verdict> {
     kept::name_old_values(&mut verdicts, input);
     for verdict in &mut verdicts {
         explain_torn_values(verdict);
+        redelivery::point_out_held(verdict, input.run);
         vanished::point_out(verdict, input);
     }
     verdicts

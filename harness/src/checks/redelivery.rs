@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use checker::{AnomalyKind, Verdict};
 use serde_json::Value;
 use workloads::native_queue::REDELIVERED_WITHIN;
 
 use crate::store::cause::Unrecovered;
 use crate::store::injection::Injection;
 use crate::store::load::StoredRun;
+use crate::util::counts::counted;
 
 pub(super) fn lost_after(run: &StoredRun) -> Duration {
     let ending = run.ending.as_ref();
@@ -30,6 +32,26 @@ pub(super) fn lost_after(run: &StoredRun) -> Duration {
     // A broker may date a delivery by its wall clock, and repeat it only when that time has come.
     let ahead = run.injections.iter().filter_map(clock_ahead).max();
     wait.max(REDELIVERED_WITHIN.saturating_add(ahead.unwrap_or_default()))
+}
+
+/// Says that some of the lost messages may be late. The queue gives only their number.
+pub(super) fn point_out_held(verdict: &mut Verdict, run: &StoredRun) {
+    let held = run
+        .ending
+        .as_ref()
+        .and_then(|ending| ending.drain?.held_messages);
+    let Some(held @ 1..) = held else {
+        return;
+    };
+
+    for violation in &mut verdict.violations {
+        if violation.kind() == Some(AnomalyKind::LostMessage) {
+            violation.explanation += &format!(
+                " The queue still has {}, fewer than are missing. So this one may be late, but not all are.",
+                counted(held, "message")
+            );
+        }
+    }
 }
 
 /// Returns how far a fault has set a wall clock forward.
