@@ -310,6 +310,19 @@ fn an_unacknowledged_write_that_was_read_cannot_replace_a_later_one() {
 }
 
 #[test]
+fn an_accepted_false_condition_shows_a_loss_only_after_a_read_of_the_old_value() {
+    for (found, lost) in [(json!(1), 0), (Value::Null, 1)] {
+        let history = Script::default()
+            .then(Kind::Ok, "write", json!(1))
+            .then(Kind::Ok, "read", found)
+            .then(Kind::Ok, "cas", json!([null, 2]))
+            .final_reads("read", &[json!(2)]);
+
+        assert_eq!(Ledger::of(&history).audit().lost.len(), lost);
+    }
+}
+
+#[test]
 fn replicas_may_differ_only_by_unacknowledged_writes() {
     let registers = |found: [Value; 2]| interrupted().final_reads("read", &found);
     let sets = |found: [&[i64]; 2]| interrupted_addition().final_reads("txn", &found.map(listing));

@@ -62,6 +62,34 @@ struct Key {
     reads: Option<Reads>,
     /// True if a delete has an unknown outcome.
     may_be_deleted: bool,
+    /// True if a reply has named a value that was already replaced.
+    went_back: bool,
+}
+
+impl Key {
+    /// Number of writes to look back. A condition that is false on purpose expects a recent value.
+    const RECENT: usize = 32;
+
+    /// Returns true if a recent write had certainly replaced this value before an event.
+    fn had_replaced(&self, value: Option<i64>, event: u32) -> bool {
+        let recent = self.writes.iter().rev().take(Key::RECENT);
+        let mut done = recent.filter(|write| write.is_acknowledged && write.ended < event);
+
+        done.any(|write| {
+            value.is_none()
+                || matches!(write.effect, Effect::Swap { old, .. } if Some(old) == value)
+        })
+    }
+
+    /// A store that accepts a false condition may have ignored it. Only a read shows that the old value was back.
+    fn without_false_condition(&self, effect: Effect, began: u32) -> Effect {
+        match effect {
+            _ if self.went_back => effect,
+            Effect::Create(new) if self.had_replaced(None, began) => Effect::Set(new),
+            Effect::Swap { old, new } if self.had_replaced(Some(old), began) => Effect::Set(new),
+            _ => effect,
+        }
+    }
 }
 
 /// The answered final reads of a key.
@@ -153,6 +181,7 @@ impl Ledger {
             return;
         };
         self.queue.record(&invocation, event);
+        self.note_old_value(&invocation, event);
         let writes = access::writes(&invocation, event);
         self.writers.record(&invocation, event, !writes.is_empty());
         for (key, effect) in writes.into_iter().filter(|_| event.kind != Kind::Fail) {
@@ -190,6 +219,7 @@ impl Ledger {
                 writes: Vec::with_capacity(2),
                 reads: None,
                 may_be_deleted: false,
+                went_back: false,
             });
         }
         let (key, is_acknowledged) = (&mut self.keys[number], end.kind == Kind::Ok);
@@ -199,7 +229,7 @@ impl Ledger {
             self.unknown.extend(effect.value().map(unknown));
         }
         key.writes.push(Write {
-            effect,
+            effect: key.without_false_condition(effect, position(invocation)),
             began: position(invocation),
             ended: if is_acknowledged {
                 position(end)
@@ -209,6 +239,18 @@ impl Ledger {
             is_acknowledged,
             seen: Seen::default(),
         });
+    }
+
+    fn note_old_value(&mut self, invocation: &Event, end: &Event) {
+        let is_read = end.kind == Kind::Ok && end.f == "read";
+        let found = end.current.as_ref().or(is_read.then_some(&end.value));
+
+        if let Some((found, name)) = found.zip(end.key.as_ref())
+            && let Some(&number) = self.numbers.get(name)
+        {
+            let key = &mut self.keys[number];
+            key.went_back |= key.had_replaced(found.as_i64(), position(invocation));
+        }
     }
 
     /// Notes that a write of unknown outcome has taken effect, if this read saw one.
