@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checker::history::{MISMATCH, Operation, Outcome};
-use checker::{History, Involved, Kind, Process, Valid, Verdict, Violation};
+use checker::{AnomalyKind, History, Involved, Kind, Process, Valid, Verdict, Violation};
 
 use crate::store::verdict::DOUBT;
 
@@ -33,6 +33,10 @@ pub(super) fn point_out(
         doubted.retain(|number| error(history, *number) != MISMATCH);
         if doubted.is_empty() && place == 0 {
             doubted = by_trial(history, violation, &check).unwrap_or_default();
+        }
+        // Any refusal goes away if its outcome is unknown, so that says nothing about the client.
+        if violation.kind() == Some(AnomalyKind::CasShouldHaveSucceeded) {
+            doubted.retain(|number| error(history, *number) != MISMATCH);
         }
         if !doubted.is_empty() {
             violation.explanation += &format!("\n{}", sentence(history, &doubted));

@@ -108,23 +108,22 @@ fn first_without_place(part: &Part, factor: u32) -> Option<Step> {
     mismatches.get(placed).copied()
 }
 
-/// Shows a wrong refusal between the nearest operations that left or found the expected value.
+/// Shows a wrong refusal after the last operation that left or found the expected value.
 fn refusal(history: &History, part: &Part, refused: Step) -> Violation {
     let is_expected = |value: Option<Interned>| value.map(Action::Differs) == Some(refused.action);
-    let certain = || part.steps.iter().filter(|step| step.must);
+    let mut certain = part.steps.iter().filter(|step| step.must);
 
-    let before = certain().rfind(|step| {
+    let before = certain.rfind(|step| {
         step.end < refused.start && is_expected(step.action.installs().or(step.action.needs()))
     });
-    let after = certain().find(|step| step.start > refused.end && is_expected(step.action.needs()));
-    let proof = before.into_iter().chain([&refused]).chain(after);
+    let proof = before.into_iter().chain([&refused]);
 
     let argument = history.argument(&history.operations()[refused.operation as usize]);
     let expected = argument.to_value()[0].as_i64();
     let expected = expected.map_or("no value".into(), |value| value.to_string());
     let explanation = format!(
         "a compare-and-set expected {expected} and got a mismatch, but no order of the operations gives the key another value during that call.\n\
-         If the database documents such refusals, set promises.spurious_mismatches in its system file."
+         If the database documents such refusals, set promises.spurious_mismatches in its system file. After a mere conflict, a client must answer fail."
     );
 
     violation(
