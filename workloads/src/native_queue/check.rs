@@ -104,7 +104,7 @@ impl<'a> Queue<'a> {
 
         // A database may only have put the delivery off, so the words say how long the drain has waited.
         let waited_s = waited.as_secs();
-        let what = format!("{what}, and the queue is empty and has been so for {waited_s} s");
+        let what = format!("{what}, and the queue has delivered nothing for {waited_s} s");
         Some((value, what, proof))
     }
 

@@ -35,13 +35,18 @@ impl Remarks {
         }
 
         let fits = |name: &&str| {
-            name.chars().count() <= LONGEST_NAME
+            (1..=LONGEST_NAME).contains(&name.chars().count())
                 && !name.contains(char::is_control)
                 && (self.paths.len() < MOST_PATHS || self.paths.contains_key(*name))
         };
-        let name = answer["path"].as_str().filter(fits).ok_or_else(|| {
-            format!("the client program gave a wrong path: use at most {MOST_PATHS} names, each one line of up to {LONGEST_NAME} characters")
-        })?;
+        let Some(name) = answer["path"].as_str().filter(fits) else {
+            let rule = format!(
+                "use at most {MOST_PATHS} names, each one line of 1 to {LONGEST_NAME} characters"
+            );
+            self.paths
+                .insert(format!("with a wrong path: {rule}"), false);
+            return Err(format!("the client program gave a wrong path: {rule}"));
+        };
 
         // A mismatch is a proper answer, but has stored nothing.
         *self.paths.entry(name.into()).or_default() |= has_succeeded;
@@ -73,11 +78,19 @@ fn a_path_is_named_unless_one_request_on_it_succeeded() {
     for (path, outcome) in [("small", "ok"), ("small", "fail"), ("large", "info")] {
         record(path, outcome).unwrap();
     }
-    assert!(record("two\nlines", "fail").is_err());
     assert_eq!(
         remarks.not_tested(),
         [NotTested::Operation {
             name: "large".into()
         }]
     );
+}
+
+#[test]
+fn a_wrong_path_is_refused_and_named() {
+    let mut remarks = Remarks::default();
+    let answer = serde_json::json!({ "path": "two\nlines", "type": "ok" });
+
+    assert!(remarks.record("write", &answer).is_err());
+    assert!(remarks.not_tested()[0].to_string().contains("wrong path"));
 }
