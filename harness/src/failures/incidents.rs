@@ -55,7 +55,8 @@ pub(super) fn of_cause(cause: &Cause) -> Incident {
         explanation: cause
             .exit
             .as_ref()
-            .map(|exit| format!("{} {exit}.", cause.node)),
+            .map(|exit| format!("{} {exit}.", cause.node))
+            .or_else(|| (cause.kind == cause::Kind::ForbiddenLine).then(|| format!("{cause}."))),
         line: cause.line.clone(),
         ..Incident::default()
     }

@@ -263,7 +263,12 @@ const DESCRIBED: usize = 3;
 pub fn explained(mut message: String, causes: &[Cause]) -> String {
     fn gist(cause: &Cause) -> impl PartialEq {
         let message = cause.line.as_ref().map(|line| &line.message);
-        (&cause.exit, &cause.waits_for, message)
+        (
+            &cause.exit,
+            &cause.waits_for,
+            message,
+            &cause.site.functions,
+        )
     }
     let mut groups: Vec<(&Cause, Vec<&str>)> = Vec::new();
     for cause in causes {
