@@ -155,7 +155,7 @@ fn a_call_that_dies_with_its_node_is_no_violation_but_one_that_kills_itself_is()
 
 #[test]
 fn a_calm_heals_the_faults_and_holds_the_next_ones_back() {
-    let driver = r#"is_paused() { grep -q '^State:.T' /proc/$(cat "$DATA/../pid")/status; }
+    let driver = r#"is_paused() { grep -q '^State:.[Tt]' /proc/$(cat "$DATA/../pid")/status; }
         until is_paused; do sleep 0.05; done
         "$ANTITHESIS_STOP_FAULTS" 600
         for _ in {1..20}; do is_paused && exit 1; sleep 0.1; done"#;
