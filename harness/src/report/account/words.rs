@@ -456,7 +456,7 @@ pub fn leaders(account: &Account) -> Vec<String> {
 pub fn held(account: &Account) -> Option<String> {
     account.held.iter().find_map(|held| match held {
         Held::ReadAfterWrite(reads) => Some(format!(
-            "no checked read returned an acknowledged value after it was overwritten ({})",
+            "no checked read returned an acknowledged value after it was overwritten ({}), so none was stale by time",
             counted(*reads, "read")
         )),
         Held::ReadYourWrites => Some(
