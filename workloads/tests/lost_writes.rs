@@ -7,6 +7,8 @@ use checker::{History, Valid};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use workloads::Workload;
+use workloads::allowances::When;
+use workloads::conditions::with_mismatches;
 use workloads::ledger::{Audit, Ledger};
 
 fn named(name: &str) -> &'static dyn Workload {
@@ -84,12 +86,32 @@ fn one_dropped_write_is_found_and_no_other_is_accused() {
                 "lease" => false,
                 _ => !is_written_since && value.is_some() && !overlaps(&history, &key, value),
             };
-            assert!(!must_show || !audit.lost.is_empty(), "{run}");
+            if must_show && audit.lost.is_empty() {
+                // No read came in between, so the database may as well have ignored the condition.
+                assert!(accepts_a_condition_twice(&history, &key), "{run}");
+                let checker = with_mismatches(
+                    workload.checkers().remove(0),
+                    When::Never,
+                    &Default::default(),
+                );
+                assert_eq!(checker.check(&history).valid, Valid::No, "{run}");
+            }
             let is_refused = || workload.checkers()[0].check(&history).valid == Valid::No;
             found += u64::from(!audit.lost.is_empty() || part == "lease" && is_refused());
         }
         assert!(found >= 3, "{}: found {found}", workload.name());
     }
+}
+
+fn accepts_a_condition_twice(history: &History, key: &str) -> bool {
+    let on_key = history
+        .operations()
+        .iter()
+        .filter(|operation| history.key(operation).is_some_and(|own| own == key));
+    let mut accepted = on_key.filter_map(|operation| history.answer(operation)?.pair());
+
+    let mut expected = std::collections::BTreeSet::new();
+    accepted.any(|[old, _]| !expected.insert(old.as_i64()))
 }
 
 /// Returns true if the write of `value` ran beside another change of its key, which may then have come last. A delete
