@@ -2,7 +2,7 @@
 //! same histories with a few changed bytes. `scripts/fuzz histories` starts from the same files,
 //! and coverage guides it.
 
-#[path = "../../fuzz/checks/histories.rs"]
+#[path = "../../crates/fuzz/checks/histories.rs"]
 mod histories;
 
 use std::fs;

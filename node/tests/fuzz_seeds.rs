@@ -1,9 +1,9 @@
 //! The fuzz checks without a fuzzer. The inputs are the fuzzer's seeds, and the same seeds with a
 //! few changes. `scripts/fuzz` starts from these seeds too, but is guided by coverage.
 
-#[path = "../../fuzz/checks/frames.rs"]
+#[path = "../../crates/fuzz/checks/frames.rs"]
 mod frames;
-#[path = "../../fuzz/checks/http.rs"]
+#[path = "../../crates/fuzz/checks/http.rs"]
 mod http;
 
 use std::fs;

@@ -179,7 +179,7 @@ fn the_raft_core_and_the_replica_do_no_io() {
     refuse("node/src/replica", &words, &[]);
     // The simulator must do no I/O either, because one seed must always give the same run. Only its
     // command measures how long it took.
-    refuse("simulator/src", &words, &["campaign.rs", "table.rs"]);
+    refuse("crates/simulator/src", &words, &["campaign.rs", "table.rs"]);
 }
 
 #[test]
@@ -187,16 +187,16 @@ fn the_judge_shares_no_code_with_the_database_under_test() {
     for (package, strangers) in [
         // Its program `ordeal-node` needs `node`. The next test looks at all other files.
         ("harness", ["simulator"].as_slice()),
-        ("harness/library", &["node", "simulator"]),
-        ("harness/clients", &["node", "simulator"]),
+        ("crates/harness-library", &["node", "simulator"]),
+        ("crates/clients", &["node", "simulator"]),
         ("checker", &["node", "simulator", "harness", "workloads"]),
         ("workloads", &["node", "simulator", "harness"]),
         ("node", &["checker", "simulator", "harness", "workloads"]),
         (
-            "sandbox",
+            "crates/sandbox",
             &["checker", "workloads", "harness", "node", "protocol"],
         ),
-        ("simulator", &["harness", "workloads"]),
+        ("crates/simulator", &["harness", "workloads"]),
     ] {
         for line in dependencies(package).lines() {
             let name = line.split(['.', '=', ' ']).next().unwrap_or_default();
@@ -284,7 +284,7 @@ fn programs_of_a_run_begin_with_its_environment() {
 #[test]
 fn the_sandbox_knows_no_database_workload_or_verdict() {
     refuse(
-        "sandbox/src",
+        "crates/sandbox/src",
         &["atabase", "orkload", "erdict", "emesis", "vote"],
         &[],
     );
@@ -308,12 +308,12 @@ fn every_module_says_what_it_is_in_its_first_line() {
         "checker/src",
         "workloads/src",
         "harness/src",
-        "sandbox/src",
-        "sandbox/shim/src",
-        "harness/proxy/src",
-        "harness/spill/src",
+        "crates/sandbox/src",
+        "crates/shim/src",
+        "crates/http-proxy/src",
+        "crates/spill/src",
         "node/src",
-        "simulator/src",
+        "crates/simulator/src",
     ] {
         for (path, text) in sources(folder) {
             assert!(

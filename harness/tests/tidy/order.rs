@@ -17,7 +17,7 @@ struct Layers {
 
 const LAYERS: &[Layers] = &[
     Layers {
-        folder: "sandbox/src",
+        folder: "crates/sandbox/src",
         prefix: "crate::",
         order: &[
             "util",

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 static TABLE: LazyLock<BTreeMap<&'static str, Vec<u64>>> = LazyLock::new(|| {
-    let rows = include_str!("../../node/swarm.csv").lines().skip(1);
+    let rows = include_str!("../../../node/swarm.csv").lines().skip(1);
     let rows = rows.filter_map(|row| row.split_once('|'));
     rows.map(|(name, values)| {
         let values = values.split(' ').map(|value| value.trim_end_matches('%'));
@@ -34,7 +34,7 @@ mod tests {
 
     #[test]
     fn every_value_is_a_number() {
-        let rows = include_str!("../../node/swarm.csv").lines().skip(1);
+        let rows = include_str!("../../../node/swarm.csv").lines().skip(1);
         for row in rows {
             let (name, all) = row.split_once('|').unwrap();
             assert_eq!(values(name).len(), all.split(' ').count(), "{row}");

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 fn main() -> ExitCode {
-    println!("cargo::rerun-if-changed=shim");
+    println!("cargo::rerun-if-changed=../shim");
     match library().map(|path| path.display().to_string()) {
         Ok(path) => println!("cargo::rustc-env=SHIM_LIBRARY={path}"),
         Err(problem) => {
@@ -27,7 +27,7 @@ fn library() -> Result<PathBuf, String> {
     let mut cargo = Command::new(variable("CARGO")?);
     cargo
         .args(["build", "--quiet", "--release", "--target", &system])
-        .args(["--manifest-path", "shim/Cargo.toml", "--target-dir"])
+        .args(["--manifest-path", "../shim/Cargo.toml", "--target-dir"])
         .arg(&folder)
         .env("CARGO_PROFILE_RELEASE_DEBUG", "false")
         .env("CARGO_PROFILE_RELEASE_STRIP", "symbols")

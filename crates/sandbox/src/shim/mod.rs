@@ -2,11 +2,11 @@
 //! The harness writes the wanted faults to it at any time, and reads their effects from it.
 //!
 //! The page contains the wanted state, not commands. It is healthy at first, and a restarted
-//! program finds the current state. `sandbox/shim/src/lib.rs` describes the library and its limits.
+//! program finds the current state. `crates/shim/src/lib.rs` describes the library and its limits.
 // Mapping a file that another process writes to has no safe wrapper.
 #![allow(unsafe_code)]
 
-#[path = "../../shim/src/page.rs"]
+#[path = "../../../shim/src/page.rs"]
 mod page;
 #[cfg(test)]
 mod tests;
