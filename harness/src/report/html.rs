@@ -2,6 +2,8 @@
 
 use std::fmt::{self, Display, Write};
 
+use maud::{Markup, PreEscaped, Render};
+
 /// Finished markup. [`text`] creates it from any text, and [`Html::raw`] from markup that this
 /// program wrote.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +26,35 @@ impl Display for Html {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
+}
+
+impl Render for Html {
+    fn render_to(&self, buffer: &mut String) {
+        buffer.push_str(&self.0);
+    }
+}
+
+impl From<Markup> for Html {
+    fn from(markup: Markup) -> Html {
+        Html(markup.into_string())
+    }
+}
+
+impl From<Html> for Markup {
+    fn from(html: Html) -> Markup {
+        PreEscaped(html.0)
+    }
+}
+
+/// Returns the text of a whole page or picture. Maud escapes markup, but keeps the characters that
+/// XML forbids, and those that could disguise a line by changing its direction.
+pub fn finish(document: Markup) -> String {
+    let is_unsafe = |letter: char| match letter {
+        '\n' | '\t' => false,
+        '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{fffe}' | '\u{ffff}' => true,
+        _ => letter.is_control(),
+    };
+    document.into_string().replace(is_unsafe, "\u{fffd}")
 }
 
 /// Escapes text, so that it is safe as content and in quoted attributes.
@@ -89,6 +120,17 @@ impl Table {
         self.classed("", cells);
     }
 
+    /// Adds a row of texts, numbers or markup. The first cell is its heading.
+    pub fn push(&mut self, cells: &[&dyn Render]) {
+        self.push_with_class("", cells);
+    }
+
+    /// Adds a row with a CSS class.
+    pub fn push_with_class(&mut self, class: &str, cells: &[&dyn Render]) {
+        let cells = cells.iter().map(|cell| Html::from(cell.render()));
+        self.classed(class, cells.collect());
+    }
+
     /// Adds a row with a CSS class. The class is not escaped, so it must not come from outside the
     /// program.
     pub fn classed(&mut self, class: &str, cells: Vec<Html>) {
@@ -135,6 +177,12 @@ impl Display for Table {
             "</tr></thead>\n<tbody>\n{}</tbody></table></div>\n",
             self.body
         )
+    }
+}
+
+impl Render for Table {
+    fn render_to(&self, buffer: &mut String) {
+        buffer.push_str(&self.to_string());
     }
 }
 
