@@ -87,7 +87,7 @@ fn swarm_on_stuck_store(known_line: &str, recovers_within_s: u32) -> (i32, Strin
 
     run(
         &[("db.toml", &system), ("known.toml", &known)],
-        "--system db.toml --known known.toml --nemesis swarm --nodes 1 --crash-model process --time 2 --seed 13 --stop-on-violation",
+        "--system db.toml --known known.toml --nemesis swarm --nodes 1 --crash-model process --time 2 --seed 13 --stop-on-violation --json-lines",
     )
 }
 

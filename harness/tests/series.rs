@@ -275,3 +275,38 @@ fn each_episode_of_a_swarm_is_a_run_that_its_command_repeats() {
     let third = all.iter().find(|run| *run != first && *run != second);
     assert_eq!(plan(third.expect("a new run")), plan(first));
 }
+
+#[test]
+fn a_swarm_prints_a_short_line_for_each_episode_and_the_rest_if_verbose() {
+    let out = tempfile::tempdir().expect("a folder");
+    let swarm = |flags: &str| {
+        let arguments = format!(
+            "--nemesis swarm --nodes 3 --rate 100 --seed 3 --time 1 --episode 1 --jobs 1{flags}"
+        );
+        said(&harness(&arguments, out.path()).output().expect("it starts"))
+    };
+
+    let [result, progress] = swarm("");
+    let lines: Vec<&str> = progress
+        .lines()
+        .filter(|line| line.contains("episode 1"))
+        .collect();
+    assert!(
+        matches!(lines[..], [line] if line.chars().count() <= 100),
+        "{progress}"
+    );
+    assert!(
+        !progress.contains(['\r', '\x1b']),
+        "a log gets no bar: {progress}"
+    );
+    assert!(result.contains("more on the page"), "{result}");
+
+    let [result, progress] = swarm(" --verbose");
+    assert!(progress.contains("operations a second"), "{progress}");
+
+    let names = result
+        .lines()
+        .find_map(|line| line.strip_prefix("never had an effect, because never injected: "));
+    let page = fs::read_to_string(out.path().join("index.html")).expect("a page");
+    assert!(page.contains(names.expect("a list")), "{result}");
+}

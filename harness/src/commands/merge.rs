@@ -93,7 +93,7 @@ pub fn merge(args: &MergeArgs) -> Result<RunVerdict, Error> {
         counted(parts.len(), "part")
     );
     print_results(&state, &summary);
-    print_gaps(&summary, []);
+    print_gaps(&summary);
 
     let code = publish(&mut morning, &summary, &state, gaps.is_empty(), &ci)?;
     nights::save(&earlier, &whole, &night, out)?;

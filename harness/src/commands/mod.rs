@@ -22,6 +22,7 @@ pub mod repeat;
 pub mod shrink;
 pub mod stored_runs;
 pub mod swarm;
+mod swarm_progress;
 pub mod tour;
 pub mod verify;
 

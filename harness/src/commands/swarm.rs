@@ -6,22 +6,27 @@ use serde_json::json;
 
 use crate::commands::ci::{Ci, Ending};
 use crate::commands::morning::Morning;
+use crate::commands::swarm_progress::SwarmProgress;
 use crate::databases;
 use crate::failures::Known;
 use crate::findings::{Avoidance, Night, Summary, Tolerance};
 use crate::nemesis::swarm::{self, Swarm};
-use crate::report::{self, CiRun, counted};
+use crate::report::{self, CiRun, IdleFaults, counted};
 use crate::run;
 use crate::run::binaries;
 use crate::run::options::RunOptions;
-use crate::run::progress::{Progress, Style};
+use crate::run::progress::Style;
 use crate::scheduler::{Limits, Outcome, Scheduler};
 use crate::series::{self, Break, Episodes, Job, Observer};
 use crate::store::plan::{FaultSpec, Plan};
 use crate::store::record::Record;
 use crate::store::repeats;
+use crate::util::debug_log;
 use crate::util::exit::{Error, RunVerdict};
 use crate::util::stdout::{self, print_line};
+
+/// Most faults without an effect that the summary names, if a page has them all.
+const MOST_NAMED: usize = 3;
 
 /// Does all episodes. Returns the worst verdict. The first violation ends the swarm if the user asked for that.
 ///
@@ -43,7 +48,7 @@ pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<RunVerdic
 
     let time = options.plan.stimulus.time;
     let results = Results {
-        progress: Progress::new(options.shown.style),
+        progress: SwarmProgress::new(options.shown.style),
         known: &ci.known,
         count: swarm.split(time).map(|(count, _)| count),
         night: Night::default(),
@@ -54,12 +59,13 @@ pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<RunVerdic
 
     let mut scheduler = Scheduler::new(Limits::for_source(swarm.at_once()))?;
     let broken = series::run(&mut episodes, None, &mut scheduler, Duration::ZERO)?;
+    episodes.observer.progress.finish();
     conclude(&episodes, broken, ci)
 }
 
 /// Collects and prints the results of the episodes.
 struct Results<'a> {
-    progress: Progress,
+    progress: SwarmProgress,
     known: &'a Known,
     /// Number of all episodes, if that is known beforehand.
     count: Option<u32>,
@@ -71,7 +77,7 @@ impl Observer for Results<'_> {
     fn begins(&mut self, job: &mut Job) {
         let [drawn, node_flags] = in_words(&job.options.plan);
 
-        self.note(&match self.count {
+        self.progress.detail(&match self.count {
             Some(count) => format!("{} of {count}: {drawn}", job.name),
             None => format!(
                 "{}, {} s: {drawn}",
@@ -80,13 +86,14 @@ impl Observer for Results<'_> {
             ),
         });
         if !node_flags.is_empty() {
-            self.note(&format!("  {node_flags}"));
+            self.progress.detail(&format!("  {node_flags}"));
         }
     }
 
     fn ended(&mut self, job: &Job, mut record: Record, _: &Outcome) -> Result<(), Error> {
         self.night.judge_start(&mut record);
-        self.note(&format!("{}: {}", job.name, record.result()));
+        self.progress
+            .ended(&job.name, &job.options.plan, &record, self.known);
 
         let has_failed = record.standing(self.known).verdict().blames_database();
         self.is_satisfied |= has_failed && job.options.plan.stimulus.stop_on_violation;
@@ -100,6 +107,10 @@ impl Observer for Results<'_> {
 
     fn note(&self, line: &str) {
         self.progress.say(line);
+    }
+
+    fn tick(&self, worked: Duration, planned: Duration) {
+        self.progress.tick(worked, planned, &self.night.records);
     }
 
     fn is_satisfied(&self) -> bool {
@@ -157,6 +168,7 @@ fn conclude(
 
     let mut morning = Morning::new(&options.out, swarm::NAME, &[]);
     morning.expect(options);
+    morning.idle = idle_faults(&summary, &options.swarm);
     if morning.has_other_page() {
         episodes
             .observer
@@ -217,18 +229,24 @@ fn conclude(
     if leader_changes > 0 {
         note += &format!(", and had {}", counted(leader_changes, "leader change"));
     }
-    episodes.observer.note(&note);
+    episodes.observer.progress.detail(&note);
     print_line!("{state}");
-    print_gaps(&summary, &options.swarm);
+    print_gaps(&summary);
+    print_idle(&morning.idle, has_page);
 
     if let Some((record, run)) = deciding.zip(first) {
-        print_line!(
-            "first {}: {}, seed {}: {}",
+        let mut line = format!(
+            "first {}: {}, seed {}",
             verdict.word(),
             summary.combination(record),
-            record.seed,
-            run.sentence
+            record.seed
         );
+        // The findings have said each failure already.
+        if !run.has_findings || !verdict.blames_database() {
+            line += &format!(": {}", run.sentence);
+        }
+
+        print_line!("{line}");
         if let Some(report) = &run.report {
             print_line!("  report: {}", report.display());
         }
@@ -240,9 +258,8 @@ fn conclude(
     Ok(verdict)
 }
 
-/// Prints the work of many runs, the breaches that are no failures, and what they have not tested. That includes the faults of
-/// their swarms that never had an effect.
-pub fn print_gaps<'a>(summary: &Summary<'_>, swarms: impl IntoIterator<Item = &'a Swarm>) {
+/// Prints the work of many runs, the breaches that are no failures, and what they have not tested.
+pub fn print_gaps(summary: &Summary<'_>) {
     if let Some(work) = report::work(&summary.runs) {
         print_line!("this rests on {work}");
     }
@@ -252,7 +269,29 @@ pub fn print_gaps<'a>(summary: &Summary<'_>, swarms: impl IntoIterator<Item = &'
     for line in summary.not_tested() {
         print_line!("not tested: {line}");
     }
+}
 
+/// Prints the faults that never had an effect.
+pub(crate) fn print_idle(idle: &[IdleFaults], has_page: bool) {
+    for IdleFaults { why, names } in idle {
+        let list = if has_page && !debug_log::is_on() && names.len() > MOST_NAMED + 1 {
+            format!(
+                "{}, and {} more on the page",
+                names[..MOST_NAMED].join(", "),
+                names.len() - MOST_NAMED
+            )
+        } else {
+            names.join(", ")
+        };
+        print_line!("never had an effect, {why}: {list}");
+    }
+}
+
+/// Returns the faults of these swarms that had an effect in no run.
+pub(crate) fn idle_faults<'a>(
+    summary: &Summary<'_>,
+    swarms: impl IntoIterator<Item = &'a Swarm>,
+) -> Vec<IdleFaults> {
     // A resumed swarm has not seen the earlier runs, and a failure may name a part of another fault.
     let records = || summary.night.records.iter();
     let kinds = records()
@@ -268,6 +307,7 @@ pub fn print_gaps<'a>(summary: &Summary<'_>, swarms: impl IntoIterator<Item = &'
             .chain(parts),
     );
 
+    let mut all = Vec::new();
     for (idle, untried) in swarms.into_iter().map(Swarm::without_effect) {
         for (mut names, why) in [
             (idle, "although injected"),
@@ -275,10 +315,11 @@ pub fn print_gaps<'a>(summary: &Summary<'_>, swarms: impl IntoIterator<Item = &'
         ] {
             names.retain(|name| !effective.contains(&name));
             if !names.is_empty() {
-                print_line!("never had an effect, {why}: {}", names.join(", "));
+                all.push(IdleFaults { why, names });
             }
         }
     }
+    all
 }
 
 /// Describes what the swarm drew, in two lines: the run, and the flags of the nodes.

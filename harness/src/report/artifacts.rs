@@ -2,9 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use maud::{Render, html};
+
 use crate::findings::Finding;
 use crate::report::ci_job::CiRun;
-use crate::report::html::{Html, Table, code, text};
+use crate::report::html::{Table, finish};
 use crate::report::small_page::{small_page, verdict};
 use crate::report::units::counted;
 
@@ -14,11 +16,11 @@ pub fn artifacts(runs: &[(&CiRun, Option<PathBuf>)], limit_mb: u64) -> String {
     let heads = ["Run", "Result", "What happened", "Repeat it"];
     let mut table = Table::new("The result leads to the report of the run.", &heads);
     for (run, folder) in runs {
-        table.row(vec![
-            run.title().into(),
-            verdict(run.verdict, folder.as_deref()),
-            Html::from(run.sentence.as_str()),
-            code(&run.command),
+        table.push(&[
+            &run.title(),
+            &verdict(run.verdict, folder.as_deref()),
+            &run.sentence,
+            &html! { code { (run.command) } },
         ]);
     }
     let missing = runs.iter().filter(|(_, folder)| folder.is_none()).count();
@@ -30,19 +32,14 @@ pub fn artifacts(runs: &[(&CiRun, Option<PathBuf>)], limit_mb: u64) -> String {
         ),
     };
     let heading = counted(runs.len() as u64, "run");
-    small_page(
-        "Ordeal",
-        &heading,
-        &text(about).to_string(),
-        &table.to_string(),
-    )
+    small_page("Ordeal", &heading, &about, table.render())
 }
 
 /// Returns the page of the campaign in `out` with commands that work in the page's own directory.
 pub fn with_local_commands(page: &str, findings: &[&Finding], out: &Path) -> String {
     findings.iter().fold(page.to_owned(), |page, finding| {
         let [distant, local] =
-            [out, Path::new("")].map(|directory| text(finding.command(directory)).to_string());
+            [out, Path::new("")].map(|directory| finish(finding.command(directory).render()));
         page.replace(&distant, &local)
     })
 }

@@ -3,7 +3,7 @@
 //! The colour shows the fault's family. No two faults have the same colour and pattern, and readers
 //! with red-green colour blindness can tell all of them apart.
 
-use std::fmt::Write;
+use maud::{Markup, html};
 
 use crate::nemesis::faults::{FAULTS, Family, Hatch};
 use crate::report::palette::Colour;
@@ -60,29 +60,29 @@ pub fn id(number: usize) -> String {
 
 /// Returns the patterns of these kinds of faults as SVG definitions. The page shows drawings at
 /// half their size, so the tiles are scaled up by two.
-pub fn definitions(kinds: &[&str]) -> String {
+pub fn definitions(kinds: &[&str]) -> Markup {
     let mut numbers: Vec<usize> = kinds.iter().map(|kind| number(kind)).collect();
     numbers.sort_unstable();
     numbers.dedup();
-    numbers.into_iter().fold(String::new(), |mut out, number| {
-        let (kind, _) = look(number);
-let pattern = pattern(kind);
-        let _ = writeln!(
-            out,
-            "<pattern id=\"{}\" width=\"8\" height=\"8\" patternUnits=\"userSpaceOnUse\" patternTransform=\"scale(2)\"><rect width=\"8\" height=\"8\" fill=\"{}\"/><path class=\"pattern\" d=\"{pattern}\"/></pattern>",
-            id(number),
-            Colour::fault(kind).css(),
-        );
-        out
-    })
+
+    html! {
+        @for number in numbers {
+            @let (kind, _) = look(number);
+            pattern id=(id(number)) width="8" height="8" patternUnits="userSpaceOnUse" patternTransform="scale(2)" {
+                rect width="8" height="8" fill=(Colour::fault(kind).css()) {}
+                path.pattern d=(pattern(kind)) {}
+            }
+        }
+    }
 }
 
 /// Returns a small square in the style of a fault, for legends and tables.
-pub fn swatch(kind: &str) -> String {
-    format!(
-        "<svg class=\"swatch\" viewBox=\"0 0 32 28\" aria-hidden=\"true\"><rect width=\"32\" height=\"28\" rx=\"5\" fill=\"{}\"/></svg>",
-        Colour::fault_fill(kind).css()
-    )
+pub fn swatch(kind: &str) -> Markup {
+    html! {
+        svg.swatch viewBox="0 0 32 28" aria-hidden="true" {
+            rect width="32" height="28" rx="5" fill=(Colour::fault_fill(kind).css()) {}
+        }
+    }
 }
 
 #[cfg(test)]

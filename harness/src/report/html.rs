@@ -125,6 +125,18 @@ impl Table {
         self.push_with_class("", cells);
     }
 
+    /// Adds a row whose length depends on the data.
+    pub fn push_series(&mut self, heading: impl Render, cells: impl IntoIterator<Item: Render>) {
+        let cells = cells.into_iter().map(|cell| cell.render());
+        self.row(
+            [heading.render()]
+                .into_iter()
+                .chain(cells)
+                .map(Html::from)
+                .collect(),
+        );
+    }
+
     /// Adds a row with a CSS class.
     pub fn push_with_class(&mut self, class: &str, cells: &[&dyn Render]) {
         let cells = cells.iter().map(|cell| Html::from(cell.render()));

@@ -4,13 +4,12 @@
 //! the findings. Known failures are marked as skipped. In a run with an unknown verdict, all cases that did not
 //! fail are marked as skipped.
 
-use std::fmt::Write as _;
-
 use checker::{Valid, Verdict};
+use maud::{Markup, PreEscaped, html};
 
 use crate::checks;
 use crate::report::ci_job::{CiFinding, CiJob, CiRun};
-use crate::report::html::text;
+use crate::report::html::finish;
 use crate::store::assertions::Unreached;
 use crate::util::exit::RunVerdict;
 
@@ -25,24 +24,24 @@ enum Case {
 
 /// Returns the whole file. An unknown run has no passed cases: a CI system would show them as a success.
 pub fn junit(job: &CiJob<'_>) -> String {
-    let mut suites = String::new();
+    let mut suites = Vec::new();
 
     if let Some(headline) = job.headline.as_ref().filter(|_| !job.is_single) {
-        suites += &suite(
+        suites.push(suite(
             headline,
             "failures",
             0.0,
             job.findings.iter().map(case_of_finding).collect(),
-        );
+        ));
     }
     if let Some(why) = &job.why_unknown {
         let case = Case::Failed(why.clone(), String::new());
-        suites += &suite(
+        suites.push(suite(
             "the job is unknown",
             "evidence",
             0.0,
             vec![("evidence".into(), case)],
-        );
+        ));
     }
 
     if let Some(Unreached { heading, all }) = &job.unreached {
@@ -57,20 +56,27 @@ pub fn junit(job: &CiJob<'_>) -> String {
                 },
             )
         };
-        suites += &suite(heading, "assertions", 0.0, all.iter().map(case).collect());
+        suites.push(suite(
+            heading,
+            "assertions",
+            0.0,
+            all.iter().map(case).collect(),
+        ));
     }
 
     for run in &job.runs {
-        suites += &suite(
+        suites.push(suite(
             &run.title(),
             &run.name.replace(' ', "."),
             run.seconds,
             cases_of_run(run),
-        );
+        ));
     }
-    format!(
-        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"ordeal\">\n{suites}</testsuites>\n"
-    )
+
+    finish(html! {
+        (PreEscaped(r#"<?xml version="1.0" encoding="UTF-8"?>"#)) "\n"
+        testsuites name="ordeal" { "\n" @for suite in &suites { (suite) "\n" } } "\n"
+    })
 }
 
 /// The name of the case stays the same, so CI can follow it over nights.
@@ -126,35 +132,30 @@ fn cases_of_run(run: &CiRun) -> Vec<(String, Case)> {
     cases
 }
 
-fn suite(name: &str, class: &str, seconds: f64, cases: Vec<(String, Case)>) -> String {
-    let (mut lines, mut failed, mut skipped) = (String::new(), 0, 0);
-    for (name, case) in &cases {
-        let inside = match case {
-            Case::Passed => String::new(),
-            Case::Skipped(why) => {
-                skipped += 1;
-                format!("<skipped message=\"{}\"/>", text(why))
+fn suite(name: &str, class: &str, seconds: f64, cases: Vec<(String, Case)>) -> Markup {
+    let results = || cases.iter().map(|(_, case)| case);
+    let failed = results()
+        .filter(|case| matches!(case, Case::Failed(..)))
+        .count();
+    let skipped = results()
+        .filter(|case| matches!(case, Case::Skipped(_)))
+        .count();
+
+    html! {
+        testsuite name=(name) tests=(cases.len()) failures=(failed) errors="0" skipped=(skipped) time=(format!("{seconds:.3}")) {
+            "\n"
+            @for (name, case) in &cases {
+                testcase name=(name) classname=(class) {
+                    @match case {
+                        Case::Passed => {}
+                        Case::Skipped(why) => { skipped message=(why) {} }
+                        Case::Failed(why, more) => { failure message=(why) { (more) } }
+                    }
+                }
+                "\n"
             }
-            Case::Failed(why, more) => {
-                failed += 1;
-                format!(
-                    "<failure message=\"{}\">{}</failure>",
-                    text(why),
-                    text(more)
-                )
-            }
-        };
-        let (name, class) = (text(name), text(class));
-        let _ = writeln!(
-            lines,
-            "<testcase name=\"{name}\" classname=\"{class}\">{inside}</testcase>"
-        );
+        }
     }
-    format!(
-        "<testsuite name=\"{}\" tests=\"{}\" failures=\"{failed}\" errors=\"0\" skipped=\"{skipped}\" time=\"{seconds:.3}\">\n{lines}</testsuite>\n",
-        text(name),
-        cases.len(),
-    )
 }
 
 /// Returns what helps to understand a failure.
@@ -223,7 +224,7 @@ mod tests {
         );
         let killed = junit([run(RunVerdict::Unknown, &[])]);
         assert!(
-            killed.contains("<skipped message=\"it was killed\"/>"),
+            killed.contains("<skipped message=\"it was killed\">"),
             "{killed}"
         );
         let crashed = junit([run(RunVerdict::Aborted(exit::INTERNAL), &[])]);

@@ -11,6 +11,7 @@ mod campaign;
 mod ci_job;
 mod data;
 mod embed;
+mod fault_groups;
 mod html;
 mod junit;
 mod modes;
@@ -41,12 +42,12 @@ pub use crate::accounts::Run;
 pub use account::words::headline;
 pub use artifacts::{artifacts, with_local_commands};
 pub use bug_report::bug_report;
-pub use campaign::{CampaignPage, campaign, failure_rate, tally, unpromised, work};
+pub use campaign::{CampaignPage, IdleFaults, campaign, failure_rate, tally, unpromised, work};
 pub use ci_job::{CiFinding, CiJob, CiRun};
 pub use junit::junit;
 pub use modes::modes;
 pub use sections::planted;
-pub use units::{counted, duration};
+pub use units::{counted, duration, round};
 
 /// Returns the whole page. It loads nothing, and it can be read without JavaScript. The script only
 /// adds interactive plots and copy buttons.

@@ -1,6 +1,8 @@
 //! The page that compares replication modes: one table, then the lost writes of each mode.
 
-use crate::report::html::{Html, Table, code, text};
+use maud::{Markup, html};
+
+use crate::report::html::Table;
 use crate::report::sections::lost_writes;
 use crate::report::small_page::small_page;
 use crate::report::units;
@@ -16,30 +18,29 @@ pub fn modes(comparison: &Comparison) -> String {
     let about = format!(
         "The same plan in every mode: {} of {}, {}, {} for {}, faults: {}, seed {}.",
         units::counted(plan.stimulus.nodes, "node"),
-        text(&plan.target.system),
-        text(&plan.stimulus.workload),
+        plan.target.system,
+        plan.stimulus.workload,
         units::counted(plan.stimulus.concurrency as u64, "client"),
         units::duration(u64::try_from(plan.stimulus.time.as_nanos()).unwrap_or(u64::MAX)),
-        text(faults),
+        faults,
         plan.stimulus.seed,
     );
-    let mut out = table(&comparison.rows);
-    for row in &comparison.rows {
-        out.push_str(&lost(row));
-        for strict in &row.strict {
-            out.push_str(&format!("<p>{}: {}</p>\n", row.replication, text(strict)));
+    let body = html! {
+        (table(&comparison.rows))
+        @for row in &comparison.rows {
+            (lost(row))
+            @for strict in &row.strict { p { (row.replication) ": " (strict) } }
         }
-    }
-    out.push_str(&format!(
-        "<h2>Repeat it</h2>\n<pre tabindex=\"0\">{}</pre>\n",
-        code(&comparison.command)
-    ));
+        h2 { "Repeat it" }
+        pre tabindex="0" { code { (comparison.command) } }
+    };
+
     let heading = "What each replication mode costs, and what it loses";
-    small_page("Replication modes", heading, &about, &out)
+    small_page("Replication modes", heading, &about, body)
 }
 
 /// Returns the table. It has a column for each mode, so that it fits on a narrow screen.
-fn table(rows: &[Row]) -> String {
+fn table(rows: &[Row]) -> Table {
     let names: Vec<String> = (rows.iter())
         .map(|row| format!("#{}", row.replication.name()))
         .collect();
@@ -49,19 +50,13 @@ fn table(rows: &[Row]) -> String {
         "Times of served operations. An outage is a time of at least 100 ms in which clients waited and none was served.",
         &heads,
     );
-    let time = |ns: Option<u64>| Html::from(ns.map_or("–".into(), units::duration));
-    let mut line = |name: &str, value: &dyn Fn(&Row) -> Html| {
-        table.row(
-            std::iter::once(name.into())
-                .chain(rows.iter().map(value))
-                .collect(),
-        );
+    let time = |ns: Option<u64>| ns.map_or("–".into(), units::duration);
+    let mut line = |name: &str, value: &dyn Fn(&Row) -> String| {
+        table.push_series(name, rows.iter().map(value))
     };
     line("Verdict", &|row| word(row.verdict).into());
-    line("Acknowledged writes", &|row| {
-        units::count(row.acknowledged).into()
-    });
-    line("Of these lost", &|row| lost_in_words(row).into());
+    line("Acknowledged writes", &|row| units::count(row.acknowledged));
+    line("Of these lost", &lost_in_words);
     line("Writes, median", &|row| time(row.writes.p50_ns));
     line("Writes, p99", &|row| time(row.writes.p99_ns));
     line("Writes, all outages", &|row| {
@@ -78,18 +73,20 @@ fn table(rows: &[Row]) -> String {
     line("Reads, longest outage", &|row| {
         time(Some(row.reads.longest_outage_ns))
     });
-    table.to_string()
+    table
 }
 
-fn lost(row: &Row) -> String {
+fn lost(row: &Row) -> Markup {
     let lost = row.lost.as_deref().unwrap_or_default();
     if lost.is_empty() {
-        return String::new();
+        return Markup::default();
     }
     let caption = format!(
         "Acknowledged in {} and lost, by key and index",
         row.replication
     );
-    let all = "<p>modes.json has them all.</p>\n";
-    format!("{}{all}", lost_writes(&caption, lost))
+    html! {
+        (lost_writes(&caption, lost))
+        p { "modes.json has them all." }
+    }
 }

@@ -1,8 +1,8 @@
 //! Descriptions of operations.
 
 use checker::Involved;
+use maud::{Markup, html};
 
-use crate::report::html::{Html, text};
 use crate::report::units;
 use crate::store::node_names::NodeNames;
 
@@ -26,14 +26,11 @@ pub fn actor(operation: &Involved, names: &NodeNames) -> String {
 }
 
 /// Returns an outcome in its colour.
-pub fn outcome(outcome: &str) -> Html {
+pub fn outcome(outcome: &str) -> Markup {
     let class = match outcome {
         "ok" => "ok",
         "fail" => "fail",
         _ => "info",
     };
-    Html::raw(format!(
-        "<span class=\"outcome {class}\">{}</span>",
-        text(outcome)
-    ))
+    html! { span class={ "outcome " (class) } { (outcome) } }
 }

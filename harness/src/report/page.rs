@@ -1,10 +1,11 @@
 //! Assembly of the report's page from head, sections and footer.
 
 use checker::Valid;
+use maud::{Markup, PreEscaped, html};
 
 use crate::report::data::Data;
-use crate::report::html::{Html, text};
-use crate::report::{embed, palette, plots, sections, timeline};
+use crate::report::small_page::frame;
+use crate::report::{embed, plots, sections, timeline};
 
 /// Size that the page stays below, in bytes. The logs get what the other parts leave.
 const LIMIT: usize = 8_000_000;
@@ -41,7 +42,7 @@ pub fn page(data: &Data<'_>) -> String {
 
 /// Joins the parts. `embedded` returns the element with the data, and sentences about what it leaves
 /// out.
-fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Html, Vec<String>)) -> String {
+fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Markup, Vec<String>)) -> String {
     let mut left_out = Vec::new();
     let tone = match data.valid() {
         Valid::Yes => "valid",
@@ -52,9 +53,13 @@ fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Html, Vec<String>)) -> 
         false => "What is wrong",
         true => "What was checked",
     };
-    let verdict = sections::verdict(data);
-    let mut named: Vec<(&str, &str, Html)> = [
-        ("anomaly", wrong, sections::anomaly(data, &mut left_out)),
+    let verdict = Markup::from(sections::verdict(data));
+    let mut named: Vec<(&str, &str, Markup)> = [
+        (
+            "anomaly",
+            wrong,
+            sections::anomaly(data, &mut left_out).map(Markup::from),
+        ),
         (
             "assertions",
             "Assertions",
@@ -95,7 +100,7 @@ fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Html, Vec<String>)) -> 
     let parts = parts.chain([&verdict, &embedded, &definitions]);
     let texts = (SCRIPT.into_iter().chain([STYLE])).chain(left_out.iter().map(String::as_str));
     let used = parts
-        .map(Html::size)
+        .map(|part| part.0.len())
         .chain(texts.map(str::len))
         .sum::<usize>()
         + SPARE;
@@ -109,32 +114,26 @@ fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Html, Vec<String>)) -> 
             .map_or(0, |at| at + 1),
     };
     named.insert(place, ("timeline", "Timeline", timeline));
-    let mut out = format!(
-        "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-         <meta name=\"color-scheme\" content=\"light dark\">\n<link rel=\"icon\" href=\"data:,\">\n\
-         <title>{}</title>\n<style>\n{}{STYLE}</style>\n</head>\n<body class=\"{tone}\">\n{definitions}",
-        text(title(data)),
-        palette::style_sheet(),
-    );
-    out.push_str(&format!("<main>\n<header>\n{verdict}</header>\n"));
-    out.push_str("<nav aria-label=\"Sections\"><ul>");
-    for (id, title, _) in &named {
-        out.push_str(&format!("<li><a href=\"#{id}\">{title}</a></li>"));
-    }
-    out.push_str("</ul></nav>\n");
-    for (id, title, content) in &named {
-        out.push_str(&format!(
-            "<section id=\"{id}\" aria-labelledby=\"{id}-title\">\n<h2 id=\"{id}-title\">{title}</h2>\n{content}</section>\n"
-        ));
-    }
-    out.push_str(&sections::left_out(&left_out).to_string());
-    out.push_str(&format!(
-        "</main>\n<footer>Made by Ordeal {} from the files of this run's directory.</footer>\n{embedded}<script>(() => {{\n'use strict';\n{}}})();</script>\n</body>\n</html>\n",
-        text(&data.run.plan.origin.version),
-        SCRIPT.concat(),
-    ));
-    out
+
+    let body = html! {
+        body class=(tone) {
+            (definitions)
+            main {
+                header { (verdict) }
+                nav aria-label="Sections" {
+                    ul { @for (id, title, _) in &named { li { a href={ "#" (id) } { (title) } } } }
+                }
+                @for (id, title, content) in &named {
+                    section id=(id) aria-labelledby={ (id) "-title" } { h2 id={ (id) "-title" } { (title) } (content) }
+                }
+                (sections::left_out(&left_out))
+            }
+            footer { "Made by Ordeal " (data.run.plan.origin.version) " from the files of this run's directory." }
+            (embedded)
+            script { (PreEscaped(format!("(() => {{\n'use strict';\n{}}})();", SCRIPT.concat()))) }
+        }
+    };
+    frame(&title(data), "", body)
 }
 
 fn title(data: &Data<'_>) -> String {

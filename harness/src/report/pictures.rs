@@ -13,7 +13,7 @@ const STYLE: &str = ":root{--ground:#fbfbfa;--card:#fff;background:var(--ground)
 /// Returns all plots for which the run has data, each with its file name and its SVG.
 pub fn pictures(data: &Data<'_>) -> Vec<(String, String)> {
     let style = format!("<style>{}{STYLE}</style>", palette::style_sheet());
-    let definitions = plots::definitions(data).to_string();
+    let definitions = plots::definitions(data).into_string();
     (data.panels().iter())
         .filter_map(|panel| {
             let svg = panel.svg.as_ref().ok()?;

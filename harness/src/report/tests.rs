@@ -376,8 +376,8 @@ fn a_slow_start_changes_no_throughput() {
             History::new(run.history.events().map(late).collect::<Vec<_>>()).expect("a history");
         let (figures, seconds) = crate::metrics::summary::measured(&run.history, &[], &[], &[]);
         let tile = render(&run)
-            .lines()
-            .find(|line| line.starts_with("<li><span>Throughput"))
+            .split("<li>")
+            .find(|item| item.starts_with("<span>Throughput"))
             .map(String::from);
         (figures.served_per_second, seconds, tile.expect("a tile"))
     };

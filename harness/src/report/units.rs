@@ -87,6 +87,33 @@ pub fn rate(number: u64, ns: u64) -> String {
     }
 }
 
+/// Groups the digits of the counts in the summary of a check that passed. `verdict.json` has them plain, for programs.
+/// The summary of a failure may quote values and logs, which must stay as they are.
+pub fn with_separators(summary: &str) -> String {
+    /// A number after one of these is a name, for which a reader may search.
+    const NAMING: [&str; 7] = [
+        "entry", "event", "index", "key", "port", "revision", "value",
+    ];
+
+    let mut words: Vec<String> = Vec::new();
+    for word in summary.split(' ') {
+        let digits = word
+            .trim_start_matches('(')
+            .trim_end_matches([')', ',', ';', '.']);
+        let is_name = words
+            .last()
+            .is_some_and(|last| NAMING.contains(&last.as_str()));
+
+        words.push(match digits.parse() {
+            Ok(number) if !is_name && !digits.starts_with(['0', '+']) => {
+                word.replace(digits, &count(number))
+            }
+            _ => word.into(),
+        });
+    }
+    words.join(" ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -102,6 +129,17 @@ mod tests {
         assert_eq!(moment(12_999_500_000), "13.000 s");
         assert_eq!(rate(1_000, 2_000_000_000), "500/s");
         assert_eq!(rate(1_000, 0), "–");
+    }
+
+    #[test]
+    fn only_the_counts_of_a_summary_get_separators() {
+        assert_eq!(
+            with_separators("all 282349 reads (1502 late) of 2000."),
+            "all 282,349 reads (1,502 late) of 2,000."
+        );
+
+        let names = "key 12345 and k12345 at 0.12345 s, mode 0644, entry 1234@5";
+        assert_eq!(with_separators(names), names);
     }
 
     #[test]

@@ -30,6 +30,9 @@ pub trait Observer {
     /// Takes a line about the swarm's own decisions.
     fn note(&self, _line: &str) {}
 
+    /// Is called once a second, and after each episode.
+    fn tick(&self, _worked: Duration, _planned: Duration) {}
+
     /// Returns true if the swarm has found what it was started for.
     fn is_satisfied(&self) -> bool;
 }
@@ -183,7 +186,13 @@ impl<O: Observer> Source for Episodes<O> {
         {
             self.end_survey(&swarm, worked);
         }
+
+        self.tick(worked);
         Ok(Some(()))
+    }
+
+    fn tick(&self, worked: Duration) {
+        self.observer.tick(worked, self.budget.planned);
     }
 
     fn budget(&self) -> Option<Budget> {

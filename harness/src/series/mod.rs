@@ -120,6 +120,9 @@ pub trait Source {
         Ok(())
     }
 
+    /// Is called once a second, with the time for which the series has worked.
+    fn tick(&self, _worked: Duration) {}
+
     /// Returns the time limit, if there is one.
     fn budget(&self) -> Option<Budget> {
         None
@@ -331,6 +334,8 @@ impl<S: Source> Series for Loop<'_, S> {
                 running.starved_s += u32::from(load.pressure == Pressure::Starved);
             }
         }
+
+        self.source.tick(self.worked());
 
         let budget = self.source.budget()?;
         let moment = |worked: Duration| self.began + worked.saturating_sub(self.worked_before);

@@ -246,17 +246,21 @@ impl Record {
     pub fn result(&self) -> String {
         let word = self.verdict().word();
         let took_s = self.took_s.round();
-        let has_only_measured = self.purpose == Purpose::Survey
-            && !self.lacked_time
-            && self.unmet.iter().all(Unmet::is_forgivable);
 
         match self.verdict() {
             RunVerdict::Valid => format!("{word} after {took_s} s"),
-            RunVerdict::Unknown if has_only_measured => {
+            RunVerdict::Unknown if self.has_only_measured() => {
                 format!("measured the database in {took_s} s")
             }
             _ => format!("{word} after {took_s} s: {}", self.sentence),
         }
+    }
+
+    /// Returns true for a survey that lacks no more than a survey may.
+    pub(crate) fn has_only_measured(&self) -> bool {
+        self.purpose == Purpose::Survey
+            && !self.lacked_time
+            && self.unmet.iter().all(Unmet::is_forgivable)
     }
 
     /// Returns true if the database failed: it broke a promise, did not recover, or lost a node.

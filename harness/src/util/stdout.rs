@@ -4,11 +4,19 @@
 use std::borrow::Cow;
 use std::fmt::Arguments;
 use std::io::Write as _;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use checker::terminal;
 use serde_json::Value;
 
+use crate::util::terminal::{Colour, paint, width};
 use crate::util::{program, secrets};
+
+/// Moves to the start of the line, and erases it.
+const ERASE: &str = "\r\x1b[K";
+
+/// True while the last line of the terminal is a [`status`].
+static HAS_STATUS: AtomicBool = AtomicBool::new(false);
 
 /// Prints one line on standard output, with the arguments of `println!`. It ignores a closed
 /// output, such as a pipe to `head`.
@@ -20,12 +28,39 @@ pub(crate) use print_line;
 
 /// Prints a line on standard output. The macro `print_line` calls this.
 pub fn line(words: Arguments<'_>) {
+    erase_status();
     let _ = writeln!(std::io::stdout(), "{}", shown(&words.to_string()));
 }
 
 /// Prints one line on standard error.
 pub fn complain(text: &str) {
+    erase_status();
     let _ = writeln!(std::io::stderr(), "{}", shown(text));
+}
+
+/// Prints one line on standard error, after a label of our own.
+pub(crate) fn labelled(label: &str, colour: Option<Colour>, text: &str) {
+    let label = colour.map_or(label.into(), |colour| paint(label, colour));
+    erase_status();
+    let _ = writeln!(std::io::stderr(), "{label} {}", shown(text));
+}
+
+/// Shows a line that the next line replaces. Standard error must be a terminal.
+pub(crate) fn status(text: &str) {
+    // A line that wraps could not be erased.
+    let line: String = shown(text)
+        .chars()
+        .take(width().unwrap_or(80) - 1)
+        .collect();
+    HAS_STATUS.store(true, Ordering::Relaxed);
+    let _ = write!(std::io::stderr(), "{ERASE}{line}");
+}
+
+/// Erases the [`status`], if there is one.
+pub(crate) fn erase_status() {
+    if HAS_STATUS.swap(false, Ordering::Relaxed) {
+        let _ = write!(std::io::stderr(), "{ERASE}");
+    }
 }
 
 /// Prints a JSON object as one line on standard output.

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use crate::commands::args::CampaignArgs;
 use crate::commands::ci::{Ci, Ending};
 use crate::commands::morning::Morning;
-use crate::commands::swarm::print_gaps;
+use crate::commands::swarm::{idle_faults, print_gaps, print_idle};
 use crate::databases;
 use crate::findings::{Agenda, Night, Summary, Tolerance};
 use crate::report::{self, counted};
@@ -179,13 +179,15 @@ fn conclude(
     state.extend(why_over.map(|why| format!("; {why}")));
 
     print_results(&state, &summary);
-    print_gaps(
-        &summary,
-        campaign
-            .combinations
-            .iter()
-            .filter_map(|combination| combination.draws.options.swarm.as_ref()),
-    );
+    print_gaps(&summary);
+
+    let swarms = campaign
+        .combinations
+        .iter()
+        .filter_map(|combination| combination.draws.options.swarm.as_ref());
+    campaign.morning.idle = idle_faults(&summary, swarms);
+    print_idle(&campaign.morning.idle, true);
+
     if stopped.is_some() {
         stdout::complain("run the same command again to resume");
     }

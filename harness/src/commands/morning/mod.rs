@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::failures::KeyPattern;
 use crate::findings::{Finding, Summary, words};
-use crate::report::{self, CampaignPage};
+use crate::report::{self, CampaignPage, IdleFaults};
 use crate::run::options::RunOptions;
 use crate::store::campaign::{self, Shard};
 use crate::store::journal::Recorded;
@@ -37,6 +37,8 @@ pub struct Morning {
     pub left_out: Vec<(String, String)>,
     /// True if one run that proves nothing makes the job unknown.
     pub is_strict: bool,
+    /// Faults of the swarms that never had an effect.
+    pub idle: Vec<IdleFaults>,
     earlier: Vec<Vec<Record>>,
     faults: Vec<String>,
     workloads: Vec<String>,
@@ -116,6 +118,7 @@ impl Morning {
             out: &self.out,
             faults: &self.faults,
             workloads: &self.workloads,
+            idle: &self.idle,
             earlier: &self.earlier,
             left_out: &self.left_out,
             is_strict: self.is_strict,

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::failures::RunFailure;
 use crate::findings::{Claim, Counts, Finding, State, Summary};
 use crate::report::account::{html, words};
-use crate::report::campaign::{CampaignPage, list};
+use crate::report::campaign::CampaignPage;
 use crate::report::cause;
 use crate::report::html::{Html, Table, code, text};
 use crate::report::stacks;
@@ -258,7 +258,7 @@ fn circumstances(finding: &Finding) -> Option<String> {
 fn links(page: &CampaignPage<'_>, finding: &Finding) -> String {
     let directory = finding.directory();
     let own = [
-        Some(code(&finding.id)),
+        Some(code(&finding.id).into()),
         page.link(
             &directory.join(store::REPORT),
             "report of its smallest stored run",
@@ -275,7 +275,7 @@ fn links(page: &CampaignPage<'_>, finding: &Finding) -> String {
     });
 
     let links = own.into_iter().flatten().chain(runs.take(MOST_LINKS));
-    Vec::from_iter(links.map(|link| link.to_string())).join(" · ")
+    Vec::from_iter(links.map(maud::Markup::into_string)).join(" · ")
 }
 
 /// Returns the strip of the last nights, which ends with this one. Signs repeat what the colours say.
@@ -307,4 +307,8 @@ fn to_copy(content: &str) -> String {
         "<div class=\"repeat\"><div><pre tabindex=\"0\">{}</pre><button class=\"copy\" type=\"button\" hidden>Copy</button></div></div>\n",
         code(content)
     )
+}
+
+fn list(items: impl IntoIterator<Item: maud::Render>) -> String {
+    super::list(items).into_string()
 }

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use maud::{Markup, html};
+
 use crate::failures::{Known, Standing};
 use crate::report::campaign::{CampaignPage, grouped, list};
-use crate::report::html::{Html, Table, text};
+use crate::report::html::Table;
 use crate::store::assertions::Reach;
 use crate::store::record::Record;
 
@@ -14,6 +16,14 @@ const NO_FAULT: &str = "none";
 const LEGEND: &str = "A cell counts the runs with a verdict in which that fault had an effect. \
     1/4 means that one of four failed, perhaps through another of its faults. ? means tried without an effect or a verdict, \
     and – not tried.";
+
+/// Faults and scenarios of a swarm that never had an effect, for one reason.
+pub struct IdleFaults {
+    /// The reason, such as `because never injected`.
+    pub why: &'static str,
+    /// Their names.
+    pub names: Vec<String>,
+}
 
 /// Runs of one fault under one workload.
 #[derive(Clone, Copy, Default)]
@@ -27,17 +37,12 @@ struct Cell {
 /// Cells by fault and workload. A pair that no run has tried has none.
 type Cells<'a> = BTreeMap<(&'a str, &'a str), Cell>;
 
-pub(super) fn section(page: &CampaignPage<'_>) -> String {
+pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
     let summary = page.summary;
 
     // Repeats of one small plan would make its cell look well tested.
     let mut searches = summary.runs.clone();
     searches.retain(|run| !run.purpose.is_about_finding());
-
-    let mut out = String::new();
-    for (system, runs) in grouped(&searches, |run| &run.system) {
-        out += &grid(page, summary.name_of(system), &count(&runs, summary.known));
-    }
 
     let left_out = page
         .left_out
@@ -55,10 +60,18 @@ pub(super) fn section(page: &CampaignPage<'_>) -> String {
             .map(|unreached| (unreached.heading, list(unreached.all))),
     );
 
-    for (heading, items) in gaps.iter().filter(|(_, items)| !items.is_empty()) {
-        out += &format!("<h3>{}</h3>\n{items}", text(heading));
+    html! {
+        @for (system, runs) in grouped(&searches, |run| &run.system) {
+            (grid(page, summary.name_of(system), &count(&runs, summary.known)))
+        }
+        @for idle in page.idle {
+            p { span.badge { "Never had an effect, " (idle.why) ":" } " " (idle.names.join(", ")) "." }
+        }
+        @for (heading, items) in gaps.iter().filter(|(_, items)| !items.0.is_empty()) {
+            h3 { (heading) }
+            (items)
+        }
     }
-    out
 }
 
 fn count<'a>(runs: &[&'a Record], known: &Known) -> Cells<'a> {
@@ -93,7 +106,7 @@ fn count<'a>(runs: &[&'a Record], known: &Known) -> Cells<'a> {
     cells
 }
 
-fn grid(page: &CampaignPage<'_>, system: &str, cells: &Cells<'_>) -> String {
+fn grid(page: &CampaignPage<'_>, system: &str, cells: &Cells<'_>) -> Markup {
     let (tried_faults, mut workloads): (BTreeSet<&str>, BTreeSet<&str>) =
         cells.keys().copied().unzip();
     workloads.extend(page.workloads.iter().map(String::as_str));
@@ -106,10 +119,6 @@ fn grid(page: &CampaignPage<'_>, system: &str, cells: &Cells<'_>) -> String {
 
     let tested = cells.values().filter(|cell| cell.tested > 0).count();
     let pairs = (tried_faults.len() + untried_faults.len()) * workloads.len();
-    let mut out = format!(
-        "<p>Pairs of a fault and a workload that were tested on {}: <b>{tested} of {pairs}</b>.</p>\n",
-        text(system)
-    );
 
     let headings: Vec<&str> = ["Fault"]
         .into_iter()
@@ -120,28 +129,36 @@ fn grid(page: &CampaignPage<'_>, system: &str, cells: &Cells<'_>) -> String {
         let row = workloads
             .iter()
             .map(|workload| draw(cells.get(&(fault, *workload)).copied()));
-        table.row([text(fault)].into_iter().chain(row).collect());
-    }
-    if !table.is_empty() {
-        out += &format!("<div class=\"coverage\">{table}</div>\n");
+        table.push_series(fault, row);
     }
 
-    // Empty rows would take most of the grid in a short campaign.
-    if !untried_faults.is_empty() {
-        out += &format!(
-            "<p><span class=\"badge\">Not tried as a fault of its own:</span> {}.</p>\n",
-            text(Vec::from_iter(untried_faults).join(", "))
-        );
+    // Empty rows would take most of the grid in a short campaign. The idle faults have a list of their own.
+    let is_idle = |fault: &str| {
+        page.idle
+            .iter()
+            .flat_map(|idle| &idle.names)
+            .any(|name| name == fault)
+    };
+    let untried: Vec<&str> = untried_faults
+        .into_iter()
+        .filter(|fault| !is_idle(fault))
+        .collect();
+
+    html! {
+        p { "Pairs of a fault and a workload that were tested on " (system) ": " b { (tested) " of " (pairs) } "." }
+        @if !table.is_empty() { div.coverage { (table) } }
+        @if !untried.is_empty() {
+            p { span.badge { "Not tried as a fault of its own:" } " " (untried.join(", ")) "." }
+        }
     }
-    out
 }
 
-fn draw(cell: Option<Cell>) -> Html {
+fn draw(cell: Option<Cell>) -> Markup {
     let (class, content) = match cell {
         None => ("idle", "–".into()),
         Some(Cell { tested: 0, .. }) => ("unsure", "?".into()),
         Some(Cell { tested, failed: 0 }) => ("clear", tested.to_string()),
         Some(Cell { tested, failed }) => ("seen", format!("{failed}/{tested}")),
     };
-    Html::raw(format!("<i class=\"{class}\">{content}</i>"))
+    html! { i class=(class) { (content) } }
 }

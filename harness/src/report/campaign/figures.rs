@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use maud::{Markup, Render, html};
+
 use crate::findings::Summary;
 use crate::report::campaign::{CampaignPage, grouped};
-use crate::report::html::{Html, Table};
+use crate::report::html::Table;
 use crate::report::units;
 use crate::store::verdict::Figures;
 use crate::util::median::median;
 
 /// Returns the table of the worst outages, by fault and database.
-pub(super) fn outages(summary: &Summary<'_>) -> String {
+pub(super) fn outages(summary: &Summary<'_>) -> Markup {
     let records = &summary.runs;
     let systems = grouped(records, |record| &record.system);
     let mut worst: BTreeMap<&str, BTreeMap<&str, f64>> = BTreeMap::new();
@@ -22,7 +24,7 @@ pub(super) fn outages(summary: &Summary<'_>) -> String {
         }
     }
     if worst.is_empty() {
-        return String::new();
+        return Markup::default();
     }
 
     let names: Vec<String> = systems
@@ -37,16 +39,16 @@ pub(super) fn outages(summary: &Summary<'_>) -> String {
     for (fault, row) in worst {
         let times = systems.keys().map(|system| {
             let longest = row.get(system.as_str()).copied();
-            Html::from(longest.map_or("–".into(), ms))
+            longest.map_or("–".into(), ms)
         });
-        table.row(std::iter::once(fault.into()).chain(times).collect());
+        table.push_series(fault, times);
     }
-    table.to_string()
+    table.render()
 }
 
 /// Returns the table of trends. It compares only runs with the same settings on machines of the same
 /// size, so a row can have gaps.
-pub(super) fn trends(page: &CampaignPage<'_>) -> String {
+pub(super) fn trends(page: &CampaignPage<'_>) -> Markup {
     let earlier = Vec::from_iter(page.earlier.iter().map(Vec::from_iter));
     let campaigns = earlier.iter().chain([&page.summary.runs]);
     let campaigns: Vec<_> = campaigns
@@ -75,23 +77,21 @@ pub(super) fn trends(page: &CampaignPage<'_>) -> String {
                 let figures = runs.iter().filter_map(|run| run.figures.as_ref());
                 median(figures.filter_map(figure)).map_or("–".into(), words)
             });
-            Html::from(values.collect::<Vec<String>>().join(" → "))
+            values.collect::<Vec<String>>().join(" → ")
         };
-        table.row(vec![
-            combination.as_str().into(),
-            row(&|figures| figures.p99_ms, &ms),
-            row(&|figures| Some(figures.longest_outage_ms), &ms),
-            row(&|figures| Some(figures.served_per_second), &|rate| {
-                format!("{rate:.0}")
-            }),
-        ]);
+        table.push_series(
+            combination,
+            [
+                row(&|figures| figures.p99_ms, &ms),
+                row(&|figures| Some(figures.longest_outage_ms), &ms),
+                row(&|figures| Some(figures.served_per_second), &|rate| {
+                    units::count(rate.round() as u64)
+                }),
+            ],
+        );
     }
 
-    if table.is_empty() {
-        String::new()
-    } else {
-        table.to_string()
-    }
+    html! { @if !table.is_empty() { (table) } }
 }
 
 fn ms(value: f64) -> String {

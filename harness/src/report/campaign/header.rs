@@ -1,10 +1,9 @@
 //! The top of the page: the result of the night in one line.
 
-use std::fmt;
+use maud::{Markup, Render, html};
 
 use crate::findings::{State, Tolerance};
 use crate::report::campaign::{CampaignPage, tally, work};
-use crate::report::html::text;
 use crate::util::counts::counted;
 use crate::util::excerpt::excerpt;
 use crate::util::exit::RunVerdict;
@@ -96,28 +95,20 @@ impl<'a> Header<'a> {
     }
 }
 
-impl fmt::Display for Header<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Render for Header<'_> {
+    fn render(&self) -> Markup {
         let summary = self.page.summary;
         let systems = super::grouped(&summary.runs, |run| summary.name_of(&run.system));
         let title = self.title();
         let about: Vec<&str> = systems.into_keys().chain([title.as_str()]).collect();
 
-        writeln!(
-            f,
-            "<header class=\"verdict\">\n<p class=\"run\">{}</p>",
-            text(about.join(" · "))
-        )?;
-        writeln!(
-            f,
-            "<h1><strong>{}:</strong> {}</h1>",
-            text(&self.result),
-            text(&self.reason)
-        )?;
-        writeln!(f, "<p>{}</p>", text(self.page.state))?;
-        if let Some(work) = work(&summary.runs) {
-            writeln!(f, "<p>This rests on {}.</p>", text(work))?;
+        html! {
+            header.verdict {
+                p.run { (about.join(" · ")) }
+                h1 { strong { (self.result) ":" } " " (self.reason) }
+                p { (self.page.state) }
+                @if let Some(work) = work(&summary.runs) { p { "This rests on " (work) "." } }
+            }
         }
-        writeln!(f, "</header>")
     }
 }

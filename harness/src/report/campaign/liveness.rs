@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use maud::{Markup, html};
+
 use crate::findings::Summary;
 use crate::report::campaign::{CampaignPage, grouped, list};
-use crate::report::html::{Html, Table, text};
+use crate::report::html::Table;
 use crate::report::units;
 use crate::store;
 use crate::store::half_working;
@@ -23,14 +25,9 @@ struct Row<'a> {
 }
 
 /// Returns a table for each database, and the worst breach of each kind that is no failure.
-pub(super) fn section(page: &CampaignPage<'_>) -> String {
+pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
     let mut searches = page.summary.runs.clone();
     searches.retain(|run| !run.purpose.is_about_finding() && !run.liveness.is_empty());
-
-    let mut out = String::new();
-    for (system, runs) in grouped(&searches, |run| &run.system) {
-        out += &table(page.summary.name_of(system), &rows(&runs));
-    }
 
     let linked = unpromised(page.summary, &searches)
         .into_iter()
@@ -40,14 +37,20 @@ pub(super) fn section(page: &CampaignPage<'_>) -> String {
                 .as_ref()
                 .map(|name| Path::new(name).join(store::REPORT));
             let link = report.and_then(|report| page.link(&report, "report"));
-            Html::raw(format!("{} {}", text(words), link.unwrap_or_default()))
+            html! { (words) " " (link.unwrap_or_default()) }
         });
     let items = list(linked);
-    if !items.is_empty() {
-        out += "<h3>Seen, but no failure</h3>\n<p>These are no failures, because <code>serves_through</code> does not cover them, or for the reason that they give.</p>\n";
-        out += &items;
+
+    html! {
+        @for (system, runs) in grouped(&searches, |run| &run.system) {
+            (table(page.summary.name_of(system), &rows(&runs)))
+        }
+        @if !items.0.is_empty() {
+            h3 { "Seen, but no failure" }
+            p { "These are no failures, because " code { "serves_through" } " does not cover them, or for the reason that they give." }
+            (items)
+        }
     }
-    out
 }
 
 /// Describes the longest unpromised breach of each rule under each set of faults, and returns its run.
@@ -91,7 +94,7 @@ fn rows<'a>(runs: &[&'a Record]) -> BTreeMap<String, Row<'a>> {
     rows
 }
 
-fn table(system: &str, rows: &BTreeMap<String, Row<'_>>) -> String {
+fn table(system: &str, rows: &BTreeMap<String, Row<'_>>) -> Table {
     let caption = format!(
         "How often a healthy core of {system} served through a fault outside it, and how often it did not."
     );
@@ -111,13 +114,12 @@ fn table(system: &str, rows: &BTreeMap<String, Row<'_>>) -> String {
         let longest_ns = still.iter().map(|breach| breach.length_ns()).max();
 
         let cells = [
-            name.clone(),
-            row.served.to_string(),
+            units::count(row.served.into()),
             still.len().to_string(),
             longest_ns.map_or("–".into(), units::duration),
             restless.len().to_string(),
         ];
-        table.row(cells.into_iter().map(text).collect());
+        table.push_series(name, cells);
     }
-    table.to_string()
+    table
 }

@@ -13,12 +13,14 @@ mod work;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use maud::{Markup, PreEscaped, Render, html};
+
 use crate::findings::Summary;
-use crate::report::html::{Html, text};
 use crate::report::small_page::frame;
 use crate::store::campaign::Shard;
 use crate::store::record::Record;
 
+pub use coverage::IdleFaults;
 pub use liveness::unpromised;
 pub use runs::{failure_rate, tally};
 pub use work::work;
@@ -44,6 +46,8 @@ pub struct CampaignPage<'a> {
     pub faults: &'a [String],
     /// The same for workloads.
     pub workloads: &'a [String],
+    /// Faults of its swarms that never had an effect.
+    pub idle: &'a [IdleFaults],
     /// Runs of earlier campaigns, the oldest campaign first.
     pub earlier: &'a [Vec<Record>],
     /// Combinations that cannot run, each with the reason.
@@ -52,43 +56,40 @@ pub struct CampaignPage<'a> {
 
 impl CampaignPage<'_> {
     /// Returns a link to a file in the campaign's directory. `None` if it is not there, as after a run was thinned out.
-    fn link(&self, file: &Path, label: &str) -> Option<Html> {
-        let link = || {
-            Html::raw(format!(
-                "<a href=\"{}\">{}</a>",
-                text(file.display()),
-                text(label)
-            ))
-        };
+    fn link(&self, file: &Path, label: &str) -> Option<Markup> {
+        let link = || html! { a href=(file.display()) { (label) } };
         self.out.join(file).is_file().then(link)
     }
 }
 
 /// Returns the whole page. It loads nothing, and needs its script only to copy commands.
 pub fn campaign(page: &CampaignPage<'_>) -> String {
-    let sections = [
-        ("findings", "Findings", cards::section(page)),
+    let mut sections = vec![
+        ("findings", "Findings", PreEscaped(cards::section(page))),
         ("cores", "Healthy cores", liveness::section(page)),
         ("tested", "What was tested", coverage::section(page)),
         ("runs", "Runs", runs::section(page)),
         ("outages", "Worst outages", figures::outages(page.summary)),
         ("trends", "Trends", figures::trends(page)),
     ];
-
-    let mut links = String::new();
-    let mut content = String::new();
-    for (id, title, body) in sections.iter().filter(|(_, _, body)| !body.is_empty()) {
-        links += &format!("<li><a href=\"#{id}\">{title}</a></li>");
-        content += &format!("<section id=\"{id}\">\n<h2>{title}</h2>\n{body}</section>\n");
-    }
+    sections.retain(|(_, _, content)| !content.0.is_empty());
 
     let header = header::Header::of(page);
-    let body = format!(
-        "<body class=\"{}\">\n<main>\n{header}<nav aria-label=\"Sections\"><ul>{links}</ul></nav>\n{content}</main>\n\
-         <script>\n{SCRIPT}</script>\n</body>",
-        header.tone
-    );
-    frame(&header.title(), STYLE, &body)
+    let body = html! {
+        body class=(header.tone) {
+            main {
+                (header)
+                nav aria-label="Sections" {
+                    ul { @for (id, title, _) in &sections { li { a href={ "#" (id) } { (title) } } } }
+                }
+                @for (id, title, content) in &sections {
+                    section id=(id) { h2 { (title) } (content) }
+                }
+            }
+            script { (PreEscaped(SCRIPT)) }
+        }
+    };
+    frame(&header.title(), STYLE, body)
 }
 
 /// Sorts runs into groups by a key.
@@ -104,14 +105,11 @@ fn grouped<'a, K: Ord>(
 }
 
 /// Returns a list. It is empty without items.
-fn list(items: impl IntoIterator<Item: Into<Html>>) -> String {
-    let items: String = items
-        .into_iter()
-        .map(|item| format!("<li>{}</li>\n", item.into()))
-        .collect();
-    if items.is_empty() {
-        items
-    } else {
-        format!("<ul>\n{items}</ul>\n")
+fn list(items: impl IntoIterator<Item: Render>) -> Markup {
+    let mut items = items.into_iter().peekable();
+    html! {
+        @if items.peek().is_some() {
+            ul { @for item in items { li { (item) } } }
+        }
     }
 }

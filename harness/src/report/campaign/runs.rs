@@ -1,11 +1,14 @@
-//! The results of the runs: counts for each combination, and a list of those that were not valid.
+//! The results of the runs: counts for each combination, and lists with their commands.
 
 use std::path::Path;
 
+use maud::{Markup, html};
+
 use crate::metrics::proportion;
 use crate::report::campaign::{CampaignPage, grouped};
-use crate::report::html::{Table, code};
+use crate::report::html::Table;
 use crate::report::small_page::verdict;
+use crate::report::units::count;
 use crate::store;
 use crate::store::record::Record;
 use crate::util::exit::RunVerdict;
@@ -13,30 +16,23 @@ use crate::util::exit::RunVerdict;
 /// Most runs that the page lists.
 const MOST_LISTED: usize = 200;
 
-pub(super) fn section(page: &CampaignPage<'_>) -> String {
+pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
     let mut table = Table::new(
         "The failure rate is the share of runs in which the database failed, with its 95 % interval.",
         &["System, workload and faults", "Results", "#Failure rate"],
     );
     for (combination, runs) in grouped(&page.summary.runs, |run| page.summary.combination(run)) {
         let rate = failure_rate(&runs).unwrap_or_else(|| "–".into());
-        table.row(vec![combination.into(), tally(&runs).into(), rate.into()]);
+        table.push(&[&combination, &tally(&runs), &rate]);
     }
 
-    if table.is_empty() {
-        String::new()
-    } else {
-        format!("{table}{}", not_valid(page))
-    }
+    html! { @if !table.is_empty() { (table) (not_valid(page)) (valid(page)) } }
 }
 
-fn not_valid(page: &CampaignPage<'_>) -> String {
+fn not_valid(page: &CampaignPage<'_>) -> Markup {
     let mut runs = page.summary.runs.clone();
     runs.retain(|run| run.verdict() != RunVerdict::Valid);
     runs.sort_by_key(|run| run.verdict().rank());
-    if runs.is_empty() {
-        return String::new();
-    }
 
     let mut caption = "A result leads to the report of its run, if that was kept.".to_owned();
     if runs.len() > MOST_LISTED {
@@ -48,17 +44,42 @@ fn not_valid(page: &CampaignPage<'_>) -> String {
         let directory = run.run.as_deref().map(Path::new);
         let with_report =
             directory.filter(|directory| page.out.join(directory).join(store::REPORT).is_file());
-        table.row(vec![
-            format!("{}, seed {}", page.summary.combination(run), run.seed).into(),
-            verdict(run.verdict(), with_report),
-            run.sentence.as_str().into(),
-            code(&run.command),
+        table.push(&[
+            &name(page, run),
+            &verdict(run.verdict(), with_report),
+            &run.sentence,
+            &html! { code { (run.command) } },
         ]);
     }
-    format!(
-        "<details><summary>Runs that were not valid ({})</summary>\n{table}</details>\n",
-        runs.len()
-    )
+    folded("Runs that were not valid", runs.len(), &table)
+}
+
+fn valid(page: &CampaignPage<'_>) -> Markup {
+    let mut runs = page.summary.runs.clone();
+    runs.retain(|run| run.verdict() == RunVerdict::Valid);
+
+    let mut caption = "A command has all that was drawn for its run.".to_owned();
+    if runs.len() > MOST_LISTED {
+        caption += &format!(" These are the first {MOST_LISTED}.");
+    }
+
+    let mut table = Table::new(caption, &["Run", "Repeat it"]);
+    for run in runs.iter().take(MOST_LISTED) {
+        table.push(&[&name(page, run), &html! { code { (run.command) } }]);
+    }
+    folded("Valid runs", runs.len(), &table)
+}
+
+fn name(page: &CampaignPage<'_>, run: &Record) -> String {
+    format!("{}, seed {}", page.summary.combination(run), run.seed)
+}
+
+fn folded(title: &str, runs: usize, table: &Table) -> Markup {
+    html! {
+        @if runs > 0 {
+            details { summary { (title) " (" (count(runs as u64)) ")" } (table) }
+        }
+    }
 }
 
 /// Counts the results of runs: `12 valid, 1 invalid`.

@@ -21,6 +21,7 @@ fn draw_for_job(night: &Night, earlier: &[Vec<Record>], is_strict: bool) -> Stri
         out: Path::new("out"),
         faults: &["kill", "pause", "wipe"].map(String::from),
         workloads: &["register", "set"].map(String::from),
+        idle: &[],
         earlier,
         left_out: &[("db bank kill".into(), "no such operation".into())],
     })

@@ -14,6 +14,7 @@ mod operations;
 mod series;
 
 use checker::Violation;
+use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -24,9 +25,9 @@ use crate::metrics::rollbacks;
 use crate::report::data::Data;
 use crate::report::embed::columns::Column;
 use crate::report::embed::operations::{Op, Operations};
-use crate::report::html::Html;
+use crate::report::fault_groups::FaultGroup;
 use crate::report::palette::Colour;
-use crate::report::{fault_styles, units};
+use crate::report::{fault_styles, plots, units};
 use crate::store::upgrade;
 use crate::util::secrets;
 
@@ -40,6 +41,7 @@ const FORMAT: u32 = 2;
 struct Fault<'a> {
     id: u64,
     kind: &'a str,
+    shape: &'a str,
     colour: String,
     pattern: &'static str,
     from: u64,
@@ -50,7 +52,7 @@ struct Fault<'a> {
 }
 
 /// Returns the page's element with the data, and sentences about the data that was left out.
-pub fn embed(data: &Data<'_>) -> (Html, Vec<String>) {
+pub fn embed(data: &Data<'_>) -> (Markup, Vec<String>) {
     let mut left_out = Vec::new();
     let operations = Operations::new(&data.run.history);
     let end_ns = ((0..operations.len()).map(|at| operations.get(at).end_ns))
@@ -131,6 +133,8 @@ pub fn embed(data: &Data<'_>) -> (Html, Vec<String>) {
         "keys": operations.keys.all,
         "errors": operations.errors.all,
         "faults": faults(data),
+        "groups": FaultGroup::rows(data).iter().map(|group| (group.kind, group.shape)).collect::<Vec<_>>(),
+        "mostShaded": plots::MOST_SHADED,
         "stalls": micros(data.stalls()),
         "outages": micros(data.outages.all.iter().map(|o| (o.from_ns, o.to_ns))),
         "reigns": (data.leaders.reigns.iter()).map(|reign| json!([
@@ -169,11 +173,9 @@ pub fn embed(data: &Data<'_>) -> (Html, Vec<String>) {
         bytes.extend(column.bytes());
     }
     bytes.extend(words.as_bytes());
-    let element = format!(
-        "<script type=\"application/octet-stream\" id=\"data\">{}</script>\n",
-        columns::pack(&bytes)
-    );
-    (Html::raw(element), left_out)
+    let element =
+        html! { script type="application/octet-stream" id="data" { (columns::pack(&bytes)) } };
+    (element, left_out)
 }
 
 fn answer(op: &Op) -> u64 {
@@ -196,6 +198,7 @@ fn faults<'a>(data: &Data<'a>) -> Vec<Fault<'a>> {
     let each = data.windows.iter().map(|window| Fault {
         id: window.injection.id,
         kind: &window.injection.fault,
+        shape: &window.injection.shape,
         colour: Colour::fault(&window.injection.fault).css(),
         pattern: fault_styles::pattern(&window.injection.fault),
         from: window.from_ns / 1_000,

@@ -1,64 +1,68 @@
 //! Faults in the plots: shaded bands behind every plot, the line at the anomaly, and a strip with a
-//! row for each kind of fault.
+//! row for each kind or shape of fault.
 
-use std::fmt::Write;
+use maud::{Markup, html};
 
 use crate::report::data::Data;
+use crate::report::fault_groups::FaultGroup;
 use crate::report::fault_styles;
-use crate::report::html::Html;
 use crate::report::palette::Colour;
 use crate::report::plots::Panel;
 use crate::report::plots::canvas::{Screen, seconds};
 use crate::report::plots::strip::{Bar, Row, Words, strip};
 
+/// Most faults, and most stalls, that a plot shades. More would be stripes that hide the data.
+pub const MOST_SHADED: usize = 30;
+
 /// Returns the SVG definitions `#bands` and `#moment`, each one unit wide and high. The page
 /// contains them once, and every plot refers to them.
-pub fn definitions(data: &Data<'_>) -> Html {
-    let mut out = String::from(
-        "<svg class=\"definitions\" width=\"0\" height=\"0\" aria-hidden=\"true\"><defs>\n",
-    );
-    out.push_str(&fault_styles::definitions(&data.faults()));
-    out.push_str("<g id=\"bands\">");
+pub fn definitions(data: &Data<'_>) -> Markup {
     let x = |ns: u64| ns as f64 / data.end_ns.max(1) as f64;
-    let band = |out: &mut String, class: &str, colour: Colour, from_ns: u64, to_ns: u64| {
-        let (left, right) = (x(from_ns), x(to_ns.min(data.end_ns)));
-        let _ = write!(
-            out,
-            "<rect class=\"{class}\" x=\"{left:.5}\" width=\"{:.5}\" height=\"1\" fill=\"{}\"/>",
-            (right - left).max(0.0008),
-            colour.css()
-        );
+    let band = |class: &str, colour: Colour, from_ns: u64, to_ns: u64| {
+        let left = x(from_ns);
+        let width = (x(to_ns.min(data.end_ns)) - left).max(0.0008);
+        html! { rect class=(class) x=(format!("{left:.5}")) width=(format!("{width:.5}")) height="1" fill=(colour.css()) {} }
     };
-    for window in &data.windows {
-        let colour = Colour::fault(&window.injection.fault);
-        band(&mut out, "band", colour, window.from_ns, window.to_ns);
+
+    html! {
+        svg.definitions width="0" height="0" aria-hidden="true" {
+            defs {
+                (fault_styles::definitions(&data.faults()))
+                g id="bands" {
+                    @if data.windows.len() <= MOST_SHADED {
+                        @for window in &data.windows {
+                            (band("band", Colour::fault(&window.injection.fault), window.from_ns, window.to_ns))
+                        }
+                    }
+                    @if data.stalls().count() <= MOST_SHADED {
+                        @for (from_ns, to_ns) in data.stalls() { (band("stall", Colour::STALL, from_ns, to_ns)) }
+                    }
+                }
+                g id="moment" {
+                    @if let Some(moment_ns) = data.first().and_then(|first| first.at_ns) {
+                        @let at = format!("{:.5}", x(moment_ns));
+                        line.moment x1=(at) x2=(at) y1="0" y2="1" {}
+                    }
+                }
+            }
+        }
     }
-    for (from_ns, to_ns) in data.stalls() {
-        band(&mut out, "stall", Colour::STALL, from_ns, to_ns);
-    }
-    out.push_str("</g>\n<g id=\"moment\">");
-    if let Some(moment_ns) = data.first().and_then(|first| first.at_ns) {
-        let _ = write!(
-            out,
-            "<line class=\"moment\" x1=\"{at:.5}\" x2=\"{at:.5}\" y1=\"0\" y2=\"1\"/>",
-            at = x(moment_ns)
-        );
-    }
-    out.push_str("</g></defs></svg>\n");
-    Html::raw(out)
 }
 
-/// Returns a row for each kind of fault, and one for stalls of the harness. A bar is solid if an
+/// Returns a row for each group of faults, and one for stalls of the harness. A bar is solid if an
 /// effect was measured, and pale if not.
-pub fn rows(data: &Data<'_>) -> Vec<Row> {
-    let mut rows: Vec<Row> = (data.faults().iter())
-        .map(|kind| Row {
-            label: kind.to_string(),
-            bars: (data.windows.iter().filter(|w| w.injection.fault == *kind))
+fn rows(data: &Data<'_>, groups: &[FaultGroup<'_>]) -> Vec<Row> {
+    let mut rows: Vec<Row> = groups
+        .iter()
+        .map(|group| Row {
+            label: group.label().into(),
+            bars: group
+                .windows(data)
+                .iter()
                 .map(|window| Bar {
                     from: seconds(window.from_ns),
                     to: seconds(window.to_ns),
-                    colour: Colour::fault_fill(kind),
+                    colour: Colour::fault_fill(group.kind),
                     opacity: if window.injection.effect.is_some() {
                         0.9
                     } else {
@@ -87,14 +91,28 @@ pub fn rows(data: &Data<'_>) -> Vec<Row> {
     rows
 }
 
-/// Returns the plot of faults. `None` if there were no faults and no stalls.
-pub fn faults(data: &Data<'_>) -> Option<Panel> {
-    let rows = rows(data);
+/// Returns the plot of faults, with a `last` row below them. `None` if it has no rows.
+pub fn panel(data: &Data<'_>, screen: Screen, last: Option<Row>) -> Option<Panel> {
+    let groups = FaultGroup::rows(data);
+    let mut rows = rows(data, &groups);
+    rows.extend(last);
+
+    let shapes = groups.iter().filter(|group| group.shape.is_some());
+    let mut legend: Vec<_> = shapes
+        .map(|group| {
+            (
+                Colour::fault(group.kind),
+                format!("{}, by shape", group.kind),
+            )
+        })
+        .collect();
+    legend.dedup();
+
     (!rows.is_empty()).then(|| Panel {
         title: "Faults".into(),
-        about: "Each bar is one fault, from its injection to its heal. Pale bars had no measured effect. Every plot shades the same times. In a stall this machine did not run the harness, so an outage then may not be the database's.".into(),
-        legend: Vec::new(),
-        svg: strip(data, Screen::Wide, 30, &rows),
+        about: "A pale bar had no measured effect.".into(),
+        legend,
+        svg: strip(data, screen, 30, &rows),
         left_out: None,
     })
 }

@@ -8,7 +8,9 @@ use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
 use crate::report::data::Data;
+use crate::report::fault_groups::FaultGroup;
 use crate::report::palette::{Colour, themed};
+use crate::report::units;
 
 /// Type of screen for which a drawing is made.
 ///
@@ -34,19 +36,23 @@ impl Screen {
     fn ticks(self) -> f64 {
         match self {
             Screen::Wide => 12.0,
-            Screen::Narrow => 5.0,
+            Screen::Narrow => 4.0,
         }
     }
 }
 
-/// Space for labels at the left, in drawing units.
-pub const LEFT: u32 = 186;
+/// Space for a letter of a label, in drawing units.
+const LETTER: u32 = 14;
+/// Least and most letters for which there is space at the left.
+const LETTERS: [usize; 2] = [11, 22];
+/// Height of a label, in drawing units.
+const LINE: u32 = 26;
 /// Space at the right, in drawing units.
-pub const RIGHT: u32 = 24;
+pub const RIGHT: u32 = 52;
 /// Space at the top, in drawing units.
-pub const TOP: u32 = 10;
+pub const TOP: u32 = 16;
 /// Space for time labels at the bottom, in drawing units.
-pub const BOTTOM: u32 = 36;
+pub const BOTTOM: u32 = 42;
 /// Size of labels. The SVG backend of `plotters` divides it by 1.24 to get drawing units.
 const LABEL: f64 = 27.0;
 
@@ -59,7 +65,8 @@ pub type DrawError = DrawingAreaErrorKind<std::io::Error>;
 pub struct Canvas<'r> {
     root: Area<'r>,
     chart: Chart<'r>,
-    middle: i32,
+    /// Left and right edge of the plotting area.
+    edges: (i32, i32),
 }
 
 /// Size and axes of a plot.
@@ -88,14 +95,35 @@ impl Axes<'_> {
         content: impl FnOnce(&mut Canvas<'_>) -> Result<(), DrawError>,
     ) -> Result<String, String> {
         let mut svg = String::new();
-        self.drawn(&mut svg, content)
+        let left = self.left();
+        self.drawn(&mut svg, left, content)
             .map_err(|error| error.to_string())?;
-        Ok(compact(&svg, self.screen.width(), self.height))
+        Ok(compact(&svg, left, self.screen.width(), self.height))
+    }
+
+    /// Returns the space for labels at the left. All plots of a run have the same, so that their times line up.
+    fn left(&self) -> u32 {
+        let data = self.data;
+        let faults = FaultGroup::rows(data)
+            .into_iter()
+            .map(|group| group.label().len());
+        let nodes = data
+            .nodes
+            .iter()
+            .map(|node| data.label(node).len().max(data.names.of(node).len()));
+
+        let letters = faults
+            .chain(nodes)
+            .max()
+            .unwrap_or(0)
+            .clamp(LETTERS[0], LETTERS[1]);
+        (letters as u32 + 2) * LETTER
     }
 
     fn drawn(
         &self,
         svg: &mut String,
+        left: u32,
         content: impl FnOnce(&mut Canvas<'_>) -> Result<(), DrawError>,
     ) -> Result<(), DrawError> {
         let width = self.screen.width();
@@ -106,14 +134,16 @@ impl Axes<'_> {
         let chart = ChartBuilder::on(&root)
             .margin_top(TOP)
             .margin_right(RIGHT)
-            .set_label_area_size(LabelAreaPosition::Left, LEFT)
+            .set_label_area_size(LabelAreaPosition::Left, left)
             .set_label_area_size(LabelAreaPosition::Bottom, BOTTOM)
             .build_cartesian_2d(0.0..end, low..high)?;
         let mut canvas = Canvas {
             root,
             chart,
-            middle: (LEFT + width - RIGHT) as i32 / 2,
+            edges: (left as i32, (width - RIGHT) as i32),
         };
+
+        let mut last_y = i32::MIN;
         for (value, label) in &self.ticks {
             if self.grid {
                 let line =
@@ -121,8 +151,18 @@ impl Axes<'_> {
                 canvas.chart.draw_series([line])?;
             }
             let (_, y) = canvas.chart.backend_coord(&(0.0, *value));
+            if y.abs_diff(last_y) < LINE {
+                continue;
+            }
+            last_y = y;
+
             let anchor = Pos::new(HPos::Right, VPos::Center);
-            canvas.label(label, (LEFT as i32 - 12, y), Colour::MUTED, anchor)?;
+            canvas.label(
+                &fitted(label, left as i32),
+                (left as i32 - 12, y),
+                Colour::MUTED,
+                anchor,
+            )?;
         }
         content(&mut canvas)?;
         let base = (TOP + self.height) as i32;
@@ -131,9 +171,9 @@ impl Axes<'_> {
             let tick = PathElement::new([(x, base), (x, base + 6)], Colour::MUTED.stand_in());
             canvas.root.draw(&tick)?;
             let anchor = Pos::new(HPos::Center, VPos::Top);
-            canvas.label(&label, (x, base + 9), Colour::MUTED, anchor)?;
+            canvas.label(&label, (x, base + 16), Colour::MUTED, anchor)?;
         }
-        let line = [(LEFT as i32, base), ((width - RIGHT) as i32, base)];
+        let line = [(left as i32, base), ((width - RIGHT) as i32, base)];
         canvas
             .root
             .draw(&PathElement::new(line, Colour::MUTED.stand_in()))?;
@@ -206,12 +246,16 @@ impl Canvas<'_> {
     /// Draws text beside a bar, on the side with more space.
     pub fn beside(&mut self, span: (f64, f64), value: f64, words: &str) -> Result<(), DrawError> {
         let (left, right, y) = self.ends(span, value);
-        let (x, side) = if left > self.middle {
+        let before = left - self.edges.0;
+        let after = self.edges.1 - right;
+        let (x, side) = if before > after {
             (left - 14, HPos::Right)
         } else {
             (right + 14, HPos::Left)
         };
-        self.label(words, (x, y), Colour::INK, Pos::new(side, VPos::Center))
+
+        let words = fitted(words, before.max(after));
+        self.label(&words, (x, y), Colour::INK, Pos::new(side, VPos::Center))
     }
 
     fn ends(&self, (from, to): (f64, f64), value: f64) -> (i32, i32, i32) {
@@ -232,6 +276,11 @@ impl Canvas<'_> {
     }
 }
 
+/// Shortens a label, so that it fits into `room` drawing units with a gap and an ellipsis.
+fn fitted(label: &str, room: i32) -> String {
+    units::shortened(label, (room / LETTER as i32 - 2).max(0) as usize)
+}
+
 /// Converts nanoseconds to seconds, the unit of the time axis.
 pub fn seconds(ns: u64) -> f64 {
     ns as f64 / 1e9
@@ -249,22 +298,27 @@ fn time_ticks(end: f64, most: f64) -> Vec<(f64, String)> {
     (0..=12)
         .map(|number| f64::from(number) * step)
         .take_while(|at| *at <= end)
-        .map(|at| (at, format!("{} s", (at * 1000.0).round() / 1000.0)))
+        .map(|at| {
+            (
+                at,
+                units::with_separators(&format!("{} s", (at * 1000.0).round() / 1000.0)),
+            )
+        })
         .collect()
 }
 
 /// Adds the fault bands behind a drawing and the line of the anomaly in front of it.
 ///
 /// Also replaces colours by CSS variables, and removes attributes that only repeat a default.
-fn compact(svg: &str, width: u32, height: u32) -> String {
+fn compact(svg: &str, left: u32, width: u32, height: u32) -> String {
     let svg = themed(svg)
         .replace(" xmlns=\"http://www.w3.org/2000/svg\"", "")
         .replace(" opacity=\"1\"", "")
         .replace(" stroke=\"none\"", "")
         .replace(" stroke-width=\"1\"", "")
         .replace(" font-family=\"sans-serif\"", "");
-    let across = width - LEFT - RIGHT;
-    let place = format!("transform=\"translate({LEFT} {TOP}) scale({across} {height})\"");
+    let across = width - left - RIGHT;
+    let place = format!("transform=\"translate({left} {TOP}) scale({across} {height})\"");
     let behind = format!("<use href=\"#bands\" {place}/>\n");
     let before = format!("<use href=\"#moment\" {place}/>\n</svg>");
     let body = svg.find('>').map_or(0, |at| at + 1);

@@ -8,6 +8,7 @@ mod canvas;
 mod clock;
 mod lag;
 mod latency;
+mod outages;
 mod overview;
 mod quantiles;
 mod rate;
@@ -15,13 +16,12 @@ mod roles;
 mod strip;
 mod versions;
 
-pub use crate::report::plots::bands::definitions;
+pub use crate::report::plots::bands::{MOST_SHADED, definitions};
 pub use crate::report::plots::overview::overview;
 
-use std::fmt::Display;
+use maud::{Markup, PreEscaped, Render, html};
 
 use crate::report::data::Data;
-use crate::report::html::{Html, text};
 use crate::report::palette::Colour;
 
 /// Drawing, with the texts that explain it.
@@ -38,48 +38,35 @@ pub struct Panel {
     pub left_out: Option<String>,
 }
 
-impl Display for Panel {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "<figure class=\"panel\"><figcaption><h3>{}</h3>",
-            text(&self.title)
-        )?;
-        if !self.legend.is_empty() {
-            f.write_str("<ul class=\"legend\">")?;
-            for (colour, meaning) in &self.legend {
-                write!(
-                    f,
-                    "<li><i style=\"background:{}\"></i>{}</li>",
-                    colour.css(),
-                    text(meaning)
-                )?;
+impl Render for Panel {
+    fn render(&self) -> Markup {
+        html! {
+            figure.panel {
+                figcaption {
+                    h3 { (self.title) }
+                    @if !self.legend.is_empty() {
+                        ul.legend {
+                            @for (colour, meaning) in &self.legend {
+                                li { i style={ "background:" (colour.css()) } {} (meaning) }
+                            }
+                        }
+                    }
+                    p { (self.about) }
+                }
+                @match &self.svg {
+                    // `plotters` has escaped the labels.
+                    Ok(svg) => { div role="img" aria-label={ (self.title) ": " (self.about) } { (PreEscaped(svg)) } }
+                    Err(why) => { p { "This plot could not be drawn: " (why) "." } }
+                }
             }
-            f.write_str("</ul>")?;
         }
-        writeln!(f, "<p>{}</p></figcaption>", text(&self.about))?;
-        match &self.svg {
-            Ok(svg) => {
-                let label = text(format!("{}: {}", self.title, self.about));
-                // The attributes for screen readers are inserted before the other attributes of the
-                // drawing.
-                let svg = svg.replacen(
-                    "<svg ",
-                    &format!("<svg role=\"img\" aria-label=\"{label}\" "),
-                    1,
-                );
-                f.write_str(&svg)?;
-            }
-            Err(why) => write!(f, "<p>This plot could not be drawn: {}.</p>", text(why))?,
-        }
-        f.write_str("</figure>\n")
     }
 }
 
 /// Returns all panels for which the run has data, in the order of the page.
 pub fn panels(data: &Data<'_>) -> Vec<Panel> {
     let mut panels = Vec::new();
-    panels.extend(bands::faults(data));
+    panels.extend(bands::panel(data, canvas::Screen::Wide, None));
     panels.extend(latency::panels(data));
     panels.extend(quantiles::panel(data));
     panels.extend(rate::panel(data));
@@ -92,13 +79,10 @@ pub fn panels(data: &Data<'_>) -> Vec<Panel> {
 }
 
 /// Returns the panels one below the other. On a narrow screen they scroll sideways together.
-pub fn stack(panels: &[Panel]) -> Html {
-    let mut out = String::from(
-        "<div class=\"scroll axis\" tabindex=\"0\" role=\"group\" aria-label=\"plots over time\"><div class=\"panels\">\n",
-    );
-    for panel in panels {
-        out.push_str(&panel.to_string());
+pub fn stack(panels: &[Panel]) -> Markup {
+    html! {
+        div.scroll.axis tabindex="0" role="group" aria-label="plots over time" {
+            div.panels { @for panel in panels { (panel) } }
+        }
     }
-    out.push_str("</div></div>\n");
-    Html::raw(out)
 }

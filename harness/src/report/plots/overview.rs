@@ -1,44 +1,37 @@
 //! First drawing of the page. It shows faults, the service that clients got, and the anomaly on one
 //! time axis.
 
-use crate::metrics::outages::Outage;
+use maud::{Markup, html};
+
 use crate::report::account::words;
 use crate::report::data::Data;
-use crate::report::html::Html;
 use crate::report::palette::Colour;
 use crate::report::plots::canvas::{Screen, seconds};
-use crate::report::plots::strip::{Bar, Row, Words, strip};
-use crate::report::plots::{Panel, bands, rate};
+use crate::report::plots::strip::{Bar, Row, Words};
+use crate::report::plots::{Panel, bands, outages, rate};
 use crate::report::units;
 
 /// Returns a strip of faults, outages and the anomaly, with the rate of operations below it.
 ///
 /// The result contains one version for wide screens and one for narrow screens. The style sheet
-/// shows the version that fits.
-pub fn overview(data: &Data<'_>) -> Html {
-    let stacks = [("wide", Screen::Wide), ("narrow", Screen::Narrow)].map(|(class, screen)| {
-        let panels: String = (panels(data, screen).iter())
-            .map(Panel::to_string)
-            .collect();
-        format!("<div class=\"{class}\">\n{panels}</div>\n")
-    });
-    Html::raw(stacks.concat())
+/// shows the version that fits. The script replaces both by plots that zoom.
+pub fn overview(data: &Data<'_>) -> Markup {
+    html! {
+        div.overview {
+            div id="live-overview" hidden {}
+            div class="static" {
+                div.wide { @for panel in panels(data, Screen::Wide) { (panel) } }
+                div.narrow { @for panel in panels(data, Screen::Narrow) { (panel) } }
+            }
+        }
+    }
 }
 
 fn panels(data: &Data<'_>, screen: Screen) -> Vec<Panel> {
     let mut panels = Vec::new();
-    let mut rows = bands::rows(data);
-    rows.extend(outages(data));
-    rows.extend(anomaly(data));
-    if !rows.is_empty() {
-        panels.push(Panel {
-            title: "Faults, and times without service".into(),
-            about: "Each bar is one fault (pale: it had no measured effect), or a stretch in which no client of the whole cluster was served.".into(),
-            legend: Vec::new(),
-            svg: strip(data, screen, 34, &rows),
-            left_out: None,
-        });
-    }
+    panels.extend(bands::panel(data, screen, anomaly(data)));
+    panels.extend(outages::panel(data, screen));
+
     if let Some((svg, _)) = rate::draw(data, screen, 150) {
         panels.push(Panel {
             title: "What clients got".into(),
@@ -49,39 +42,6 @@ fn panels(data: &Data<'_>, screen: Screen) -> Vec<Panel> {
         });
     }
     panels
-}
-
-/// Returns the rows of outages. The longest outage has its own row with a label, because the label
-/// may not fit between the other bars.
-fn outages(data: &Data<'_>) -> Vec<Row> {
-    let Some(longest) = data.outages.longest() else {
-        return Vec::new();
-    };
-    let bar = |outage: &Outage, words: Words| Bar {
-        from: seconds(outage.from_ns),
-        to: seconds(outage.to_ns),
-        colour: Colour::HEAT[0],
-        opacity: 0.95,
-        words,
-    };
-    let row = |label: &str, bars: Vec<Bar>| Row {
-        label: label.into(),
-        bars,
-    };
-    let named = bar(
-        &longest,
-        Words::Beside(units::duration(longest.length_ns())),
-    );
-    match data.outages.all.as_slice() {
-        [_] => vec![row("no service", vec![named])],
-        all => vec![
-            row(
-                "no service",
-                all.iter().map(|one| bar(one, Words::None)).collect(),
-            ),
-            row("the longest", vec![named]),
-        ],
-    }
 }
 
 /// Returns the row with the moment of the headline. `None` if it has none.

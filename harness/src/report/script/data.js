@@ -79,13 +79,16 @@ function number(value) { return Math.round(value).toLocaleString('en'); }
 // Formats a duration in microseconds with three digits.
 function took(us) {
   const three = (value, unit) => `${value >= 99.95 ? value.toFixed(0) : value >= 9.995 ? value.toFixed(1) : value.toFixed(2)} ${unit}`;
+  if (!us) return '0 s';
   if (us < 1e3) return `${Math.round(us)} µs`;
   if (us < 1e6) return three(us / 1e3, 'ms');
   return us < 12e7 ? three(us / 1e6, 's') : `${Math.floor(us / 6e7)} min ${Math.round(us % 6e7 / 1e6)} s`;
 }
 
-// Formats a time in seconds. A shorter view (`span`, in microseconds) needs more decimals.
-function moment(us, span) {
-  const decimals = span === undefined ? 4 : Math.max(0, Math.min(6, 7 - Math.floor(Math.log10(Math.max(1, span)))));
-  return `${(us / 1e6).toFixed(decimals)} s`;
-}
+// Formats a round duration, as on an axis.
+function round(us) { return took(us).replace(/\.0+ /, ' '); }
+
+function seconds(us, decimals) { return `${(us / 1e6).toLocaleString('en', { minimumFractionDigits: decimals, maximumFractionDigits: decimals })} s`; }
+
+// Formats a time in milliseconds, like the rest of the page. A very short view (`span`, in microseconds) needs more decimals.
+function moment(us, span = Infinity) { return seconds(us, span < 1e5 ? 6 : 3); }

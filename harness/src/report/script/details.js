@@ -11,7 +11,7 @@ function make(name, attributes, ...children) {
 
 function momentWords(us) {
   const at = bin(us), second = 1e6 / bins.step, three = bins.quantiles[at];
-  const counts = OUTCOMES.map(([name], answer) => [name, bins.ended[answer][at] * second]).filter(([name, value]) => value || name === 'ok');
+  const counts = OUTCOMES.map(([, name], answer) => [name, bins.ended[answer][at] * second]).filter(([name, value]) => value || name === 'ok');
   const parts = [moment(us, view.to - view.from), counts.map(([name, value]) => `${number(value)} ${name}/s`).join(', ')];
   if (three) parts.push(`p50 ${took(three[0])}, p99 ${took(three[2])}`);
   if (hasLeaders()) parts.push(leaderAt(us));
@@ -30,7 +30,7 @@ function viewWords() {
   const names = filterWords();
   const counts = `${number(ok)} ok${mismatches ? `, ${number(mismatches)} with a mismatch` : ''}, ${number(fail)} fail, ${number(info)} info`;
   return `${moment(view.from, view.to - view.from)} to ${moment(view.to, view.to - view.from)}: ${counts}` +
-    `${names ? ` (${names} only)` : ''}; ${faults.length ? `${faults.length} fault${faults.length > 1 ? 's' : ''}: ${kinds.join(', ')}` : 'no fault'}.`;
+    `${names ? ` (${names} only)` : ''}; ${faults.length ? `${number(faults.length)} fault${faults.length > 1 ? 's' : ''}: ${kinds.join(', ')}` : 'no fault'}.`;
 }
 
 function filterWords() {

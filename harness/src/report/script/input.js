@@ -96,7 +96,7 @@ function nextOperation(by) {
 
 function onKey(event) {
   if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest('input, select, textarea')) return;
-  const within = event.target.closest('#live');
+  const within = event.target.closest('#live, #live-overview');
   const faults = () => D.faults.map(fault => [fault.from, fault.to, fault.words || fault.kind]);
   const keys = { j: () => jump(1), k: () => jump(-1), ']': () => step(faults(), 1, 'fault', f => f[2]), '[': () => step(faults(), -1, 'fault', f => f[2]),
     0: reset, '+': () => zoom(0.5), '=': () => zoom(0.5), '-': () => zoom(2), n: () => nextOperation(1), p: () => nextOperation(-1),
@@ -110,7 +110,7 @@ function onKey(event) {
 }
 
 // Handles dragging, wheel and clicks for all plots together, because they share one time axis.
-function pointing(stack, plots) {
+function pointing(stack, plots, readout) {
   const cross = stack.querySelector('.cross'), chosen = stack.querySelector('.chosen'), tip = stack.querySelector('.tip');
   let begun = null;
   const edges = () => { const width = stack.clientWidth; return [gutter(width), width - 8]; };
@@ -137,7 +137,7 @@ function pointing(stack, plots) {
     const x = place(event), [left, right] = edges();
     cross.hidden = x < left || x > right;
     cross.style.left = `${x}px`;
-    if (!cross.hidden) document.getElementById('readout').textContent = momentWords(time(x));
+    if (!cross.hidden) readout.textContent = momentWords(time(x));
     if (begun !== null && Math.abs(x - begun) > 4) {
       const [a, b] = [Math.max(left, Math.min(begun, x)), Math.min(right, Math.max(begun, x))];
       chosen.hidden = false;
@@ -164,7 +164,7 @@ function pointing(stack, plots) {
     showClicked(time(x));
   });
   stack.addEventListener('pointercancel', () => { begun = null; chosen.hidden = true; });
-  stack.addEventListener('pointerleave', () => { if (begun === null) { cross.hidden = tip.hidden = true; document.getElementById('readout').textContent = viewWords(); } });
+  stack.addEventListener('pointerleave', () => { if (begun === null) { cross.hidden = tip.hidden = true; readout.textContent = viewWords(); } });
   stack.addEventListener('dblclick', event => { if (under(event)) look(0, D.end); });
   stack.addEventListener('wheel', event => {
     if (!under(event)) return;

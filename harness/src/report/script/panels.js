@@ -68,39 +68,80 @@ function rowsPanel(title, about, rows) {
       rows.forEach((row, at) => row.draw(plot, at * ROW + 3, ROW - 5));
       plot.end(rows.map((row, at) => [at * ROW + ROW / 2, row.label, row.colour]), axis);
     },
+    words(plot, x, y) { return rows[Math.floor(y / ROW)]?.words?.(plot, x) ?? ''; },
   };
 }
 
-function faultRows() {
-  const kinds = [...new Set(D.faults.map(fault => fault.kind))];
-  const rows = kinds.map(kind => ({ label: kind, draw(plot, top, height) {
-    for (const fault of D.faults) if (fault.kind === kind) {
-      plot.bar(fault.from, fault.to, top, height, faultFill(plot.c, fault), fault.effect ? 0.9 : 0.3);
-      const left = Math.max(plot.left, plot.x(fault.from)), room = Math.min(plot.right, plot.x(fault.to)) - left - 8;
-      const words = fault.words || fault.targets.map(nodeName).join(', ');
-      const wide = plot.c.measureText(words).width;
-      if (room > 30 && wide < room) {
-        plot.c.fillStyle = colour(fault.colour);
-        plot.c.fillRect(left + 2, top, wide + 4, height);
+// Returns true if the pointer is on a bar, or just beside a thin one.
+function isOn(plot, x, from, to) { return plot.x(from) - 3 <= x && x <= plot.x(to) + 3; }
+
+function faultRow([kind, shape]) {
+  const faults = D.faults.filter(fault => fault.kind === kind && (shape === null || fault.shape === shape));
+  return {
+    label: shape ?? kind,
+    draw(plot, top, height) {
+      plot.grid(top + height / 2 - 1);
+      for (const fault of faults) plot.bar(fault.from, fault.to, top, height, faultFill(plot.c, fault), fault.effect ? 1 : 0.3);
+
+      // Faults of one row can overlap, and their labels must not.
+      let free = plot.left;
+      for (const fault of faults) {
+        const left = Math.max(free, plot.x(fault.from));
+        const room = Math.min(plot.right, plot.x(fault.to)) - left - 8;
+        const words = room > 0 && [fault.words, fault.targets.map(nodeName).join(', ')].find(text => text && plot.c.measureText(text).width < room);
+        if (!words) continue;
+
+        free = left + plot.c.measureText(words).width + 8;
+        plot.c.fillStyle = colour(fault.effect ? fault.colour : 'tint');
+        plot.c.fillRect(left + 2, top, free - left - 4, height);
         plot.words(words, left + 4, top + height / 2, fault.effect ? 'card' : 'ink');
       }
-    }
-  } }));
-  if (D.outages.length) rows.push({ label: 'no service', draw(plot, top, height) {
-    for (const [from, to] of D.outages) {
-      plot.bar(from, to, top, height, colour('heat0'));
-      const room = Math.min(plot.right, plot.x(to)) - Math.max(plot.left, plot.x(from));
-      if (room > 60) plot.words(took(to - from), Math.max(plot.left, plot.x(from)) + 4, top + height / 2, 'card');
-    }
-  } });
+    },
+    words(plot, x) {
+      const fault = faults.find(({ from, to }) => isOn(plot, x, from, to));
+      return fault && `${fault.words || kind} · ${took(fault.to - fault.from)} from ${moment(fault.from)} · ${fault.effect ?? 'no measured effect'}`;
+    },
+  };
+}
+
+// Returns the panels of the faults and of the outages, each only if there are any.
+function faultPanels() {
+  const rows = D.groups.map(faultRow);
   if (D.stalls.length) rows.push({ label: 'stalls', draw(plot, top, height) {
     for (const [from, to] of D.stalls) plot.bar(from, to, top, height, colour('stall'));
   } });
   if (D.violations.length) rows.push({ label: 'anomalies', colour: 'moment', draw(plot, top, height) {
     for (const violation of D.violations) if (violation.at !== null) plot.bar(violation.at, violation.at, top, height, colour('moment'), 1);
   } });
-  return rows;
+  const divided = new Set(D.groups.filter(([, shape]) => shape !== null).map(([kind]) => kind));
+  const legend = [...divided].map(kind => [variable(D.faults.find(fault => fault.kind === kind).colour), `${kind}, by shape`]);
+
+  const panels = [];
+  if (rows.length) panels.push({ ...rowsPanel('Faults', 'A pale bar had no measured effect.', rows), legend });
+  if (D.outages.length) panels.push(outages);
+  return panels;
 }
+
+function longestOutage() { return D.outages.reduce((a, b) => b[1] - b[0] > a[1] - a[0] ? b : a); }
+
+const outages = {
+  title: 'Outages', about: 'No client was served. The height shows for how long.', height: 64,
+  draw(plot, axis) {
+    const [begin, end] = longestOutage();
+    const step = nice((end - begin) / 2);
+    const y = us => this.height - (this.height - 6) * us / (2 * step);
+    const labels = [0, step, 2 * step].map(us => [y(us), round(us)]);
+
+    plot.begin(axis ? 20 : 0);
+    for (const [top] of labels) plot.grid(top);
+    for (const [from, to] of D.outages) plot.bar(from, to, y(to - from), this.height, colour('heat0'));
+    plot.end(labels, axis);
+  },
+  words(plot, x) {
+    const outage = D.outages.find(([from, to]) => isOn(plot, x, from, to));
+    return outage ? `${took(outage[1] - outage[0])} from ${moment(outage[0])}` : '';
+  },
+};
 
 const latency = {
   title: 'Latency', height: 240, legend: OUTCOMES,
@@ -111,7 +152,7 @@ const latency = {
     const labels = [], [low, high] = D.decades, c = plot.c;
     for (let decade = low; decade <= high; decade++) {
       plot.grid(this.y(10 ** decade));
-      labels.push([this.y(10 ** decade), took(10 ** decade).replace(/\.0+ /, ' ')]);
+      labels.push([this.y(10 ** decade), round(10 ** decade)]);
     }
     const [from, to] = reach(view.from, view.to), wide = Math.ceil(plot.right), seen = new Uint8Array((wide + 1) * (this.height + 1));
     const long = to - from < 4000;
@@ -171,11 +212,11 @@ function linesPanel(panel) {
 const middle = (plot, at) => plot.x((bins.first + at + 0.5) * bins.step);
 
 const quantiles = linesPanel({
-  title: 'Latency quantiles of the served', legend: [['p50', 'median'], ['p95', '95 %'], ['p99', '99 %']],
+  title: 'Latency quantiles of the served', legend: [['p50', 'p50'], ['p95', 'p95'], ['p99', 'p99']],
   content(plot) {
     const [low, high] = D.decades, scale = us => (Math.log10(Math.max(1, us)) - low) / Math.max(1, high - low);
     const ticks = [];
-    for (let decade = low; decade <= high; decade++) ticks.push([10 ** decade, took(10 ** decade).replace(/\.0+ /, ' ')]);
+    for (let decade = low; decade <= high; decade++) ticks.push([10 ** decade, round(10 ** decade)]);
     const lines = [0, 1, 2].map(which => [bins.quantiles.map((three, at) => [middle(plot, at), three && three[which]]), colour(['p50', 'p95', 'p99'][which])]);
     return { lines, ticks, scale };
   },
@@ -217,7 +258,7 @@ function roleRows() {
       const fill = role === 'leader' ? nodeColour(node) : role === 'down' ? colour('ink') : colour('heat2');
       plot.bar(from, to, top, height, fill, role === 'leader' ? 0.9 : 0.55);
       const left = Math.max(plot.left, plot.x(from)), room = Math.min(plot.right, plot.x(to)) - left;
-      if (role === 'leader' && term && room > 22) plot.words(`${term}`, left + 4, top + height / 2, 'card');
+      if (role === 'leader' && term && room > plot.c.measureText(term).width + 8) plot.words(`${term}`, left + 4, top + height / 2, 'card');
     }
     for (const [name, at] of D.rollbacks) if (name === node) plot.bar(at, at, top - 1, height + 2, colour('moment'), 1);
   } }));
@@ -267,8 +308,7 @@ function diskRows() {
 
 // Returns the panels for which the run has data.
 function allPanels() {
-  const panels = [], rows = faultRows(), disks = diskRows();
-  if (rows.length) panels.push({ ...rowsPanel('Faults and service', 'Faults, and times without service; pale: no effect was measured.', rows), overview: true });
+  const panels = faultPanels(), disks = diskRows();
   panels.push(latency, lanes);
   if (D.messages) panels.push({ ...spacetime, legend: [['ok', 'append and others'], ['unequal', 'reply'], ['stall', 'heartbeat'], ['p95', 'vote'], ['fail', 'delayed (dotted, from when it came to when it went on)'], ['moment', 'dropped (dashed, broken off)']] });
   panels.push(quantiles, rate);

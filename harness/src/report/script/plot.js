@@ -1,8 +1,9 @@
 // Drawing on a canvas over the shared time axis.
 const FONT = '12px system-ui, sans-serif';
 let colours = {};
+function variable(css) { return css.replace(/^var\(--|\)$/g, ''); }
 function colour(name) {
-  name = name.replace(/^var\(--|\)$/g, '');
+  name = variable(name);
   return colours[name] ||= getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim() || '#888';
 }
 
@@ -28,6 +29,8 @@ function faultFill(c, fault) {
   })();
 }
 
+function isInView(from, to) { return from <= view.to && to >= view.from; }
+
 class Plot {
   constructor(canvas, height) {
     this.canvas = canvas;
@@ -51,15 +54,16 @@ class Plot {
     c.beginPath();
     c.rect(this.left, 0, this.right - this.left, this.height);
     c.clip();
-    for (const fault of D.faults) this.band(fault.from, fault.to, colour(fault.colour), 0.14);
-    for (const [from, to] of D.stalls) this.band(from, to, colour('stall'), 0.35);
+    const faults = D.faults.filter(fault => isInView(fault.from, fault.to));
+    if (faults.length <= D.mostShaded) for (const fault of faults) this.band(fault.from, fault.to, colour(fault.colour), 0.14);
+    const stalls = D.stalls.filter(([from, to]) => isInView(from, to));
+    if (stalls.length <= D.mostShaded) for (const [from, to] of stalls) this.band(from, to, colour('stall'), 0.35);
     return this;
   }
 
   x(us) { return this.left + (us - view.from) * this.scale; }
 
   band(from, to, fill, alpha) {
-    if (to < view.from || from > view.to) return;
     const c = this.c, left = this.x(from);
     c.globalAlpha = alpha;
     c.fillStyle = fill;
@@ -69,7 +73,7 @@ class Plot {
 
   // Draws a filled bar in a row. It is always wide enough to be seen.
   bar(from, to, top, height, fill, alpha = 0.9) {
-    if (to < view.from || from > view.to) return;
+    if (!isInView(from, to)) return;
     const c = this.c, left = Math.max(this.left - 2, this.x(from)), right = Math.min(this.right + 2, this.x(to));
     c.globalAlpha = alpha;
     c.fillStyle = fill;
@@ -125,14 +129,14 @@ class Plot {
     c.fillStyle = colour('grid');
     c.fillRect(this.left, this.height - 0.5, this.right - this.left, 1);
     if (!axis) return;
-    const step = nice((view.to - view.from) / Math.max(2, (this.right - this.left) / 90));
+    const step = nice((view.to - view.from) / Math.max(2, (this.right - this.left) / (view.to - view.from < 1e5 ? 120 : 70)));
     for (let at = Math.ceil(view.from / step) * step; at <= view.to; at += step) {
       c.fillStyle = colour('muted');
       c.fillRect(this.x(at), this.height, 1, 4);
       const digits = Math.max(0, 6 - Math.floor(Math.log10(step) + 1e-9));
-      const text = `${(at / 1e6).toFixed(digits)} s`;
-      const align = this.x(at) > this.right - 30 ? 'right' : 'center';
-      this.words(text, this.x(at), this.height + 11, 'muted', align);
+      const text = seconds(at, digits);
+      const middle = Math.min(this.x(at), this.right + 8 - c.measureText(text).width / 2);
+      this.words(text, middle, this.height + 12, 'muted', 'center');
     }
   }
 
@@ -161,7 +165,9 @@ class Plot {
 function gutter(width) {
   // A lane's label has a process and the name of a node.
   const longest = Math.max(0, ...Object.values(D.names).map(name => name.length));
-  return Math.max(width < 560 ? 86 : 84, Math.min(width / 3, 40 + 7 * longest));
+  const labels = [...D.labels, ...D.groups.map(([kind, shape]) => shape ?? kind)];
+  const wanted = Math.max(40 + 7 * longest, ...labels.map(label => 8 + 6.5 * label.length));
+  return Math.round(Math.max(84, Math.min(width / 3, wanted)));
 }
 
 // Returns the next round number: 1, 2 or 5 times a power of ten.

@@ -42,8 +42,6 @@ function ownerColour(name) {
   return at < 0 ? 'var(--muted)' : `var(--n${at % 9 + 1})`;
 }
 
-function seconds(us) { return `${(us / 1e6).toLocaleString('en', { minimumFractionDigits: 3, maximumFractionDigits: 3 })} s`; }
-
 function rowElement(row) {
   const style = row.owners.length === 1 ? `--node:${ownerColour(row.owners[0])}` : undefined;
   return make('li', { class: row.kind === 'line' ? `line ${tone(row)}` : row.kind, 'data-us': row.us, style },
@@ -58,7 +56,7 @@ function timeButton(us) {
     document.getElementById('rows-alarming').checked = false;
     showMoment(us);
   };
-  return make('button', { type: 'button', class: 'link', title: 'Show all lines of this moment', onclick: open }, seconds(us));
+  return make('button', { type: 'button', class: 'link', title: 'Show all lines of this moment', onclick: open }, moment(us));
 }
 
 // Shows the rows that pass the filters around a moment, with the moment in the middle.
@@ -82,7 +80,7 @@ function showMoment(us) {
   });
   earlier.hidden = !from;
   later.hidden = to === rows.length;
-  const mark = make('li', { class: 'now' }, seconds(us));
+  const mark = make('li', { class: 'now' }, moment(us));
   list.replaceChildren(earlier, ...rows.slice(from, middle).map(rowElement), mark, ...rows.slice(middle, to).map(rowElement), later);
   showList(true);
   list.scrollTop = mark.offsetTop - list.clientHeight * 0.6;
@@ -145,7 +143,7 @@ async function startTimeline() {
   box.prepend(timelineToolbar());
   box.append(make('ol', { id: 'rows-all', class: 'rows', tabindex: 0, 'aria-label': 'All rows' }));
   if (digest.children.length) showList(false); else showMoment(timeline.at);
-  document.querySelectorAll('.panel > svg').forEach(plot => plot.addEventListener('click', clickedStill));
+  document.querySelectorAll('.panel svg').forEach(plot => plot.addEventListener('click', clickedStill));
   // The window gets a key after the document, whose handler must still see that the timeline is docked.
   window.addEventListener('keydown', event => { if (event.key === 'Escape') dock(false); });
 }

@@ -74,9 +74,6 @@ fn judged(data: &Data<'_>) -> String {
             checks("Checks that passed", &passed)
         ));
     }
-    for figures in data.run.verdicts.iter().filter(is_plain) {
-        out.push_str(&format!("<p>{}</p>\n", text(&figures.summary)));
-    }
     out
 }
 
@@ -91,7 +88,11 @@ fn checks(caption: &str, verdicts: &[&Verdict]) -> String {
         table.row(vec![
             verdict.checker.as_str().into(),
             Html::raw(format!("<span class=\"badge {class}\">{word}</span>")),
-            verdict.summary.as_str().into(),
+            if verdict.valid == Valid::Yes {
+                units::with_separators(&verdict.summary).into()
+            } else {
+                verdict.summary.as_str().into()
+            },
         ]);
     }
     table.to_string()
@@ -199,7 +200,7 @@ fn operations(data: &Data<'_>, violation: &Violation, left_out: &mut Vec<String>
             class,
             vec![
                 operation::words(involved).into(),
-                operation::outcome(&involved.outcome),
+                operation::outcome(&involved.outcome).into(),
                 operation::actor(involved, &data.names).into(),
                 units::moment(involved.start_ns).into(),
                 completed.into(),

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use checker::Kind;
+use maud::{Markup, Render, html};
 
 use crate::metrics::operations::{Counts, Sample, latencies, quantile};
 use crate::report::data::Data;
-use crate::report::html::{Html, Table};
+use crate::report::html::Table;
 use crate::report::operation;
 use crate::report::sections::{count, duration};
 use crate::report::units;
@@ -17,35 +18,40 @@ const ERRORS: usize = 10;
 const ROWS: usize = 50;
 
 /// Returns the section.
-pub fn clients(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
+pub fn clients(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Markup> {
     if data.counts.total() == 0 {
-        return Some(Html::raw("<p>Clients invoked no operation.</p>\n"));
+        return Some(html! { p { "Clients invoked no operation." } });
     }
-    let mut out = by_verb(data);
-    out.push_str(&by_node(data));
-    out.push_str(&errors(data, left_out));
-    Some(Html::raw(out))
+    Some(html! { (by_verb(data)) (by_node(data)) (errors(data, left_out)) })
 }
 
-fn by_verb(data: &Data<'_>) -> String {
-    let mut table = table("Outcomes and latencies by verb", "Verb");
+fn by_verb(data: &Data<'_>) -> Table {
+    let mut table = table(
+        "Outcomes and latencies by verb, without the final reads",
+        "Verb",
+    );
     for (verb, name) in data.samples.verbs.all.iter().enumerate().take(ROWS) {
         let of = |sample: &Sample| sample.verb as usize == verb;
-        table.row(row(name, data.samples.iter().filter(of)));
+        add_row(&mut table, "", name, data.samples.iter().filter(of));
     }
     if data.samples.verbs.all.len() > 1 {
-        table.classed("sum", row("all", data.samples.iter()));
+        add_row(&mut table, "sum", "all", data.samples.iter());
     }
-    table.to_string()
+    table
 }
 
-fn by_node(data: &Data<'_>) -> String {
+fn by_node(data: &Data<'_>) -> Table {
     let mut table = table("Outcomes and latencies by the node that was asked", "Node");
     for (node, name) in data.samples.nodes.all.iter().enumerate().take(ROWS) {
         let of = |sample: &Sample| sample.node as usize == node;
-        table.row(row(data.names.of(name), data.samples.iter().filter(of)));
+        add_row(
+            &mut table,
+            "",
+            data.names.of(name),
+            data.samples.iter().filter(of),
+        );
     }
-    table.to_string()
+    table
 }
 
 fn table(caption: &str, first: &str) -> Table {
@@ -67,22 +73,30 @@ fn table(caption: &str, first: &str) -> Table {
     )
 }
 
-fn row(name: &str, samples: impl Iterator<Item = Sample>) -> Vec<Html> {
+fn add_row(table: &mut Table, class: &str, name: &str, samples: impl Iterator<Item = Sample>) {
     let mut counts = Counts::default();
     let sorted = latencies(samples.inspect(|sample| counts.add(sample.answer)));
-    let mut cells = vec![
-        name.into(),
-        count(counts.ok),
-        count(counts.mismatches),
-        count(counts.fail),
-        count(counts.info),
-        units::percent(counts.served(), counts.total()).into(),
-    ];
-    cells.extend([0.5, 0.9, 0.99, 0.999, 1.0].map(|q| duration(quantile(&sorted, q))));
-    cells
+    let latency = |share| duration(quantile(&sorted, share));
+
+    table.push_with_class(
+        class,
+        &[
+            &name,
+            &count(counts.ok),
+            &count(counts.mismatches),
+            &count(counts.fail),
+            &count(counts.info),
+            &units::percent(counts.served(), counts.total()),
+            &latency(0.5),
+            &latency(0.9),
+            &latency(0.99),
+            &latency(0.999),
+            &latency(1.0),
+        ],
+    );
 }
 
-fn errors(data: &Data<'_>, left_out: &mut Vec<String>) -> String {
+fn errors(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
     let mut by_text: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     let columns = data.run.history.columns();
     for event in 0..columns.len() {
@@ -99,7 +113,7 @@ fn errors(data: &Data<'_>, left_out: &mut Vec<String>) -> String {
         *by_text.entry((error, outcome)).or_default() += 1;
     }
     if by_text.is_empty() {
-        return "<p>No operation ended in fail or info.</p>\n".into();
+        return html! { p { "No operation ended in fail or info." } };
     }
     let mut errors: Vec<((&str, &str), u64)> = by_text.into_iter().collect();
     errors.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
@@ -109,11 +123,7 @@ fn errors(data: &Data<'_>, left_out: &mut Vec<String>) -> String {
     );
     for ((error, outcome), count) in errors.iter().take(ERRORS) {
         let words: String = error.chars().take(300).collect();
-        table.row(vec![
-            words.into(),
-            operation::outcome(outcome),
-            units::count(*count).into(),
-        ]);
+        table.push(&[&words, &operation::outcome(outcome), &units::count(*count)]);
     }
     if errors.len() > ERRORS {
         left_out.push(format!(
@@ -122,5 +132,5 @@ fn errors(data: &Data<'_>, left_out: &mut Vec<String>) -> String {
                 .replace("errors", "error")
         ));
     }
-    table.to_string()
+    table.render()
 }

@@ -27,18 +27,17 @@ pub use crate::report::sections::suite::{assertions, commands};
 pub use crate::report::sections::verdict::{headline, planted, verdict, word};
 pub use crate::report::sections::whitebox::{sometimes, whitebox};
 
-use crate::report::html::Html;
 use crate::report::units;
 
 /// Formats a duration in nanoseconds. `None` becomes a dash.
-fn duration(ns: Option<u64>) -> Html {
-    ns.map_or("–".into(), |ns| units::duration(ns).into())
+fn duration(ns: Option<u64>) -> String {
+    ns.map_or("–".into(), units::duration)
 }
 
 /// Formats a count. 0 becomes a dash, so that the other numbers stand out.
-fn count(number: u64) -> Html {
+fn count(number: u64) -> String {
     match number {
         0 => "–".into(),
-        number => units::count(number).into(),
+        number => units::count(number),
     }
 }

@@ -1,8 +1,10 @@
 //! Last sections of the page: the plan, the machine, stalls of the harness, raw files, and the data
 //! that the page leaves out.
 
+use maud::{Markup, Render, html};
+
 use crate::report::data::Data;
-use crate::report::html::{Html, Table, code, text};
+use crate::report::html::Table;
 use crate::report::units;
 use crate::store::observation::Observation;
 
@@ -10,15 +12,11 @@ use crate::store::observation::Observation;
 const STALLS: usize = 20;
 
 /// Returns the section about the plan, the machine, stalls and files.
-pub fn setup(data: &Data<'_>) -> Html {
-    let mut out = plan(data);
-    out.push_str(&environment(data));
-    out.push_str(&stalls(data));
-    out.push_str(&files(data));
-    Html::raw(out)
+pub fn setup(data: &Data<'_>) -> Markup {
+    html! { (plan(data)) (environment(data)) (stalls(data)) (files(data)) }
 }
 
-fn plan(data: &Data<'_>) -> String {
+fn plan(data: &Data<'_>) -> Markup {
     let plan = &data.run.plan;
     let ns = |time: std::time::Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
     let list = |names: &[String]| match names {
@@ -26,7 +24,9 @@ fn plan(data: &Data<'_>) -> String {
         names => names.join(", "),
     };
     let rate = match plan.stimulus.rate {
-        rate if rate > 0.0 => format!("at most {rate} operations a second"),
+        rate if rate > 0.0 => {
+            units::with_separators(&format!("at most {rate} operations a second"))
+        }
         _ => "as fast as clients can".to_string(),
     };
     let is_loss = |seen: &Observation| matches!(seen, Observation::PowerLoss { .. });
@@ -52,7 +52,7 @@ fn plan(data: &Data<'_>) -> String {
                 "Concurrency",
                 units::counted(plan.stimulus.concurrency as u64, "client"),
             ),
-            ("Keys", plan.stimulus.keys.to_string()),
+            ("Keys", units::count(plan.stimulus.keys as u64)),
             ("Replication", plan.target.replication.to_string()),
         ]);
     }
@@ -73,26 +73,26 @@ fn plan(data: &Data<'_>) -> String {
 
     let mut table = Table::new("The plan", &["Setting", "Value"]);
     for (name, value) in rows {
-        table.row(vec![name.into(), value.into()]);
+        table.push(&[&name, &value]);
     }
-    table.to_string()
+    table.render()
 }
 
-fn environment(data: &Data<'_>) -> String {
+fn environment(data: &Data<'_>) -> Markup {
     if data.run.environment.is_empty() {
-        return String::new();
+        return Markup::default();
     }
     let mut table = Table::new("The machine and the run", &["Fact", "Value"]);
     for (name, value) in &data.run.environment {
-        table.row(vec![name.as_str().into(), value.as_str().into()]);
+        table.push(&[name, value]);
     }
-    table.to_string()
+    table.render()
 }
 
-fn stalls(data: &Data<'_>) -> String {
+fn stalls(data: &Data<'_>) -> Markup {
     let mut stalls: Vec<(u64, u64)> = data.stalls().collect();
     if stalls.is_empty() {
-        return "<p>The harness itself was never kept waiting by the machine (no stall was recorded).</p>\n".into();
+        return html! { p { "The harness itself was never kept waiting by the machine (no stall was recorded)." } };
     }
     stalls.sort_by_key(|(from, to)| std::cmp::Reverse(to - from));
     let sum = stalls.iter().map(|(from, to)| to - from).sum();
@@ -106,15 +106,12 @@ fn stalls(data: &Data<'_>) -> String {
         &["#From", "#Length"],
     );
     for (from_ns, to_ns) in stalls.iter().take(STALLS) {
-        table.row(vec![
-            units::moment(*from_ns).into(),
-            units::duration(to_ns - from_ns).into(),
-        ]);
+        table.push(&[&units::moment(*from_ns), &units::duration(to_ns - from_ns)]);
     }
-    table.to_string()
+    table.render()
 }
 
-fn files(data: &Data<'_>) -> String {
+fn files(data: &Data<'_>) -> Markup {
     let mut files = vec![
         ("plan.json".to_string(), "the plan"),
         ("history.jsonl".to_string(), "every event, one a line"),
@@ -137,35 +134,25 @@ fn files(data: &Data<'_>) -> String {
             files.push((path, "evidence of what a node did"));
         }
     }
-    let mut out = String::from("<h3>Raw files</h3>\n<ul class=\"files\">\n");
-    for (path, what) in files {
-        out.push_str(&format!(
-            "<li><a href=\"{}\">{}</a> {}</li>\n",
-            text(&path),
-            code(&path),
-            text(what)
-        ));
+
+    html! {
+        h3 { "Raw files" }
+        ul.files {
+            @for (path, what) in files { li { a href=(path) { code { (path) } } " " (what) } }
+        }
     }
-    out.push_str("</ul>\n");
-    out
 }
 
 /// Returns the section about the data that the page leaves out. `sentences` describe this data.
-pub fn left_out(sentences: &[String]) -> Html {
-    let mut out = String::from(
-        "<section id=\"left-out\" aria-labelledby=\"left-out-title\">\n<h2 id=\"left-out-title\">What was left out</h2>\n",
-    );
-    if sentences.is_empty() {
-        out.push_str(
-            "<p>Nothing: every operation, fault and observation is drawn or counted here.</p>\n",
-        );
-    } else {
-        out.push_str("<ul>\n");
-        for sentence in sentences {
-            out.push_str(&format!("<li>{}</li>\n", text(sentence)));
+pub fn left_out(sentences: &[String]) -> Markup {
+    html! {
+        section id="left-out" aria-labelledby="left-out-title" {
+            h2 id="left-out-title" { "What was left out" }
+            @if sentences.is_empty() {
+                p { "Nothing: every operation, fault and observation is drawn or counted here." }
+            } @else {
+                ul { @for sentence in sentences { li { (sentence) } } }
+            }
         }
-        out.push_str("</ul>\n");
     }
-    out.push_str("</section>\n");
-    Html::raw(out)
 }

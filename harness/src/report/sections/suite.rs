@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use checker::Outcome;
+use maud::{Markup, Render, html};
 
 use crate::report::data::Data;
-use crate::report::html::{Html, Table, code, text};
+use crate::report::html::Table;
 use crate::report::{sections, units};
 use crate::store::assertions::Assertions;
 use crate::store::calls;
@@ -14,13 +15,13 @@ use crate::store::calls;
 const ROWS: usize = 1000;
 
 /// Returns the section about assertions. `None` if no program wrote a record.
-pub fn assertions(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
+pub fn assertions(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Markup> {
     let Assertions {
         mut assertions,
         malformed,
         ..
     } = data.run.verdicts.iter().find_map(Assertions::of)?;
-    assertions.sort_by_key(|one| (one.failure.is_none(), !one.is_unreached()));
+    assertions.sort_by_key(|assertion| (assertion.failure.is_none(), !assertion.is_unreached()));
     let mut table = Table::new(
         "Records of each assertion. An SDK reports only the first true and the first false result of each process.",
         &[
@@ -32,45 +33,39 @@ pub fn assertions(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
             "Place",
         ],
     );
-    for one in assertions.iter().take(ROWS) {
-        let (class, word) = match (&one.failure, one.is_unreached()) {
+    for assertion in assertions.iter().take(ROWS) {
+        let (class, word) = match (&assertion.failure, assertion.is_unreached()) {
             (Some(_), _) => ("invalid", "Failed"),
             (None, true) => ("unknown", "Never held"),
             (None, false) => ("valid", "Passed"),
         };
-        let badge = Html::raw(format!("<span class=\"badge {class}\">{word}</span>"));
-        let [held, missed] = [one.held, one.missed].map(sections::count);
-        table.row(vec![
-            text(&one.message),
-            badge,
-            text(one.claim),
-            held,
-            missed,
-            text(&one.location),
+        table.push(&[
+            &assertion.message,
+            &html! { span class={ "badge " (class) } { (word) } },
+            &assertion.claim.to_string(),
+            &sections::count(assertion.held),
+            &sections::count(assertion.missed),
+            &assertion.location,
         ]);
     }
     if assertions.len() > ROWS {
         left_out.push(format!(
-            "Assertions beyond the first {ROWS}: verdict.json has them all."
+            "Assertions beyond the first {}: verdict.json has them all.",
+            units::count(ROWS as u64)
         ));
     }
-    let mut out = if table.is_empty() {
-        String::new()
-    } else {
-        table.to_string()
-    };
-    if malformed.count > 0 {
-        let (count, quoted) = (
-            units::counted(malformed.count, "malformed record"),
-            text(malformed.quoted.join("\n")),
-        );
-        out += &format!("<h3>{count}</h3>\n<pre tabindex=\"0\">{quoted}</pre>\n");
-    }
-    Some(Html::raw(out))
+
+    Some(html! {
+        @if !table.is_empty() { (table) }
+        @if malformed.count > 0 {
+            h3 { (units::counted(malformed.count, "malformed record")) }
+            pre tabindex="0" { (malformed.quoted.join("\n")) }
+        }
+    })
 }
 
 /// Returns the section about commands. `None` if the run has none.
-pub fn commands(data: &Data<'_>) -> Option<Html> {
+pub fn commands(data: &Data<'_>) -> Option<Markup> {
     data.run.plan.stimulus.commands.as_ref()?;
     let (history, mut counts) = (&data.run.history, BTreeMap::<_, [u64; 3]>::new());
     for operation in history.operations() {
@@ -93,12 +88,7 @@ pub fn commands(data: &Data<'_>) -> Option<Html> {
         &["Command", "#Exited with 0", "#Failed", "#Killed"],
     );
     for ((_, name), counts) in counts {
-        table.row(
-            [code(name)]
-                .into_iter()
-                .chain(counts.map(sections::count))
-                .collect(),
-        );
+        table.push_series(html! { code { (name) } }, counts.map(sections::count));
     }
-    Some(Html::raw(table.to_string()))
+    Some(table.render())
 }

@@ -1,14 +1,14 @@
 //! Tiles with the main figures of a run.
 
+use maud::{Markup, html};
+
 use crate::metrics::operations::Latencies;
 use crate::report::data::Data;
-use crate::report::html::{Html, text};
 use crate::report::units;
 
 /// Returns the tiles that apply to the run. Each has a title, a figure and a short explanation.
-pub fn tiles(data: &Data<'_>) -> Html {
+pub fn tiles(data: &Data<'_>) -> Markup {
     let counts = data.counts;
-    let share = |part| units::percent(part, counts.total());
     let latency =
         |of: fn(Latencies) -> u64| (data.latencies.map(of)).map_or("–".into(), units::duration);
     let inflicted = data.run.injections.len() as u64;
@@ -18,33 +18,23 @@ pub fn tiles(data: &Data<'_>) -> Html {
         .iter()
         .filter(|injection| injection.effect.is_some());
     let effective = effective.count() as u64;
-    let mismatches = match counts.mismatches {
-        0 => String::new(),
-        mismatches => format!(", {} with a mismatch", units::count(mismatches)),
-    };
-    let operations = data.run.history.operations().len() as u64;
-    let final_reads = match operations.saturating_sub(data.counts.total()) {
-        0 => String::new(),
-        reads => format!("; without the {} final reads", units::count(reads)),
-    };
     let longest = data.outages.longest();
     let mut tiles = vec![
         (
-            "Operations ok",
-            units::count(counts.ok),
+            "Operations served",
+            units::percent(counts.served(), counts.total()),
             format!(
-                "{} fail ({}), {} info ({}){mismatches}{final_reads}",
+                "{} failed, {} unknown",
                 units::count(counts.fail),
-                share(counts.fail),
-                units::count(counts.info),
-                share(counts.info),
+                units::count(counts.info)
             ),
         ),
         (
             "Throughput",
             units::rate(counts.served(), data.samples.length_ns()),
             format!(
-                "operations that got an answer, over {}",
+                "{} served in {}",
+                units::count(counts.served()),
                 units::duration(data.samples.length_ns())
             ),
         ),
@@ -99,15 +89,11 @@ pub fn tiles(data: &Data<'_>) -> Html {
         tiles.push(("Leader changes", units::count(leaders.changes()), more));
     }
 
-    let mut out = String::from("<ul class=\"tiles\">\n");
-    for (name, value, more) in tiles {
-        out.push_str(&format!(
-            "<li><span>{}</span><b>{}</b><small>{}</small></li>\n",
-            text(name),
-            text(value),
-            text(more)
-        ));
+    html! {
+        ul.tiles {
+            @for (name, value, more) in tiles {
+                li { span { (name) } b { (value) } small { (more) } }
+            }
+        }
     }
-    out.push_str("</ul>\n");
-    Html::raw(out)
 }

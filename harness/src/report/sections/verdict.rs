@@ -85,8 +85,8 @@ pub fn verdict(data: &Data<'_>) -> Html {
     }
     out.push_str(&answers(data).to_string());
     out.push_str(&stacks::html(&stacks::of_run(data.run)));
-    out.push_str(&tiles(data).to_string());
-    out.push_str(&plots::overview(data).to_string());
+    out.push_str(&tiles(data).into_string());
+    out.push_str(&plots::overview(data).into_string());
     out.push_str(&format!(
         "<details class=\"repeat\"><summary>Repeat this plan</summary>\n<p class=\"note\">The same seed draws the same operations and faults, but real processes, disks and networks are not deterministic: the same plan can end otherwise.</p>\n<div><pre tabindex=\"0\"><code>{}</code></pre><button class=\"copy\" type=\"button\" hidden>Copy</button></div></details>\n",
         text(to_repeat(plan))
@@ -195,7 +195,7 @@ fn sentence(data: &Data<'_>) -> String {
         .filter(|begin| begin.eq_ignore_ascii_case(&word))
         .map(|_| summary[word.len()..].trim_start_matches([':', ' ']));
     let rest = rest.filter(|rest| !rest.is_empty()).unwrap_or(&summary);
-    rest.trim_end_matches('.').to_string()
+    units::with_separators(rest.trim_end_matches('.'))
 }
 
 /// Returns an explanation of an exit code that means more than the verdict. `None` for other codes.

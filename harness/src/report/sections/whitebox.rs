@@ -2,13 +2,14 @@
 //! that did or did not occur.
 
 use checker::whitebox::Sometimes;
+use maud::{Markup, Render, html};
 
 use crate::report::data::Data;
-use crate::report::html::{Html, Table, text};
+use crate::report::html::Table;
 use crate::report::{sections, units};
 
 /// Returns the section about invariants. `None` if the nodes left no evidence.
-pub fn whitebox(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
+pub fn whitebox(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Markup> {
     let Some(judgement) = data.run.judgement.as_ref() else {
         left_out.push("The nodes left no evidence, so their invariants were not checked.".into());
         return None;
@@ -23,45 +24,42 @@ pub fn whitebox(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
     for (invariant, tests) in &judgement.checks {
         let violated = judgement.violated.get(invariant).copied().unwrap_or(0);
         let class = if violated > 0 { "invalid" } else { "" };
-        invariants.classed(
+        invariants.push_with_class(
             class,
-            vec![
-                invariant.to_string().into(),
-                invariant.statement().into(),
-                sections::count(*tests),
-                sections::count(violated),
+            &[
+                &invariant.to_string(),
+                &invariant.statement(),
+                &sections::count(*tests),
+                &sections::count(violated),
             ],
         );
     }
-    Some(Html::raw(invariants.to_string()))
+    Some(invariants.render())
 }
 
 /// Returns the section about rare situations: how often each occurred, and which never occurred.
-pub fn sometimes(data: &Data<'_>) -> Option<Html> {
+pub fn sometimes(data: &Data<'_>) -> Option<Markup> {
     let situations = situations(data);
     let mut seen: Vec<_> = situations.iter().filter(|(_, count)| *count > 0).collect();
     seen.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     let never: Vec<_> = situations.iter().filter(|(_, count)| *count == 0).collect();
-    let mut out = format!(
-        "<p>Mistakes hide in situations that come up only sometimes. This run saw {} of {}; one that it never saw could not have shown its mistakes.</p>\n",
-        seen.len(),
-        situations.len()
-    );
-    if !never.is_empty() {
-        out.push_str("<h3>Never seen</h3>\n<ul class=\"never\">\n");
-        for (what, _) in never {
-            out.push_str(&format!("<li>{}</li>\n", text(what)));
-        }
-        out.push_str("</ul>\n");
+
+    let mut table = Table::new("Seen, the most frequent first", &["Situation", "#Times"]);
+    for (what, count) in &seen {
+        table.push(&[what, &sections::count(*count)]);
     }
-    if !seen.is_empty() {
-        let mut table = Table::new("Seen, the most frequent first", &["Situation", "#Times"]);
-        for (what, count) in seen {
-            table.row(vec![(*what).into(), sections::count(*count)]);
+
+    Some(html! {
+        p {
+            "Mistakes hide in situations that come up only sometimes. This run saw " (seen.len()) " of " (situations.len())
+            "; one that it never saw could not have shown its mistakes."
         }
-        out.push_str(&table.to_string());
-    }
-    Some(Html::raw(out))
+        @if !never.is_empty() {
+            h3 { "Never seen" }
+            ul.never { @for (what, _) in never { li { (what) } } }
+        }
+        @if !table.is_empty() { (table) }
+    })
 }
 
 /// Returns rare situations, and how often each occurred. The first ones are visible to clients and

@@ -10,6 +10,7 @@ mod events;
 #[cfg(test)]
 mod tests;
 
+use maud::{Markup, html};
 use serde_json::json;
 
 use crate::accounts::lines::excerpt::{self, Excerpt, Wanted};
@@ -18,7 +19,7 @@ use crate::accounts::lines::line::{self, Tone};
 use crate::accounts::lines::source;
 use crate::report::data::Data;
 use crate::report::embed::columns;
-use crate::report::html::{Html, code, text};
+use crate::report::palette::Colour;
 use crate::report::units;
 use crate::store::logs::Log;
 use crate::util::secrets;
@@ -37,7 +38,7 @@ const IN_DIGEST: usize = 400;
 const END: u64 = 4_000;
 
 /// Returns the section, in at most `room` bytes if the events leave any for the logs.
-pub fn section(data: &Data<'_>, room: usize, left_out: &mut Vec<String>) -> Html {
+pub fn section(data: &Data<'_>, room: usize, left_out: &mut Vec<String>) -> Markup {
     let events = events::all(data);
     let focus = data.first().and_then(|first| Focus::on(data.run, first));
     let wanted = wanted(data, focus.as_ref(), &events);
@@ -51,10 +52,10 @@ pub fn section(data: &Data<'_>, room: usize, left_out: &mut Vec<String>) -> Html
         let logs = read(&stamped, budget, &wanted, &mut missing);
         let lines: usize = logs.iter().map(|(_, one)| one.times_ns.len()).sum();
         if lines <= LINES || budget == 0 {
-            let section = markup(data, focus.as_ref(), &events, &logs) + &ends;
-            if section.len() <= room || budget == 0 {
+            let section = html! { (markup(data, focus.as_ref(), &events, &logs)) (ends) };
+            if section.0.len() <= room || budget == 0 {
                 left_out.extend(missing);
-                return Html::raw(section);
+                return section;
             }
         }
         budget = if budget > 10_000 { budget / 2 } else { 0 };
@@ -123,16 +124,7 @@ fn read<'a>(
 }
 
 /// Returns the last lines of logs that have no stamps, and so no place on the timeline.
-fn ends(logs: &[&Log], left_out: &mut Vec<String>) -> String {
-    let mut out = String::new();
-    for log in logs {
-        let end = Excerpt::end(log, END).unwrap_or_default();
-        out += &format!(
-            "<details class=\"repeat\"><summary>The end of {}, without times</summary><pre tabindex=\"0\">{}</pre></details>\n",
-            code(log.name()),
-            text(end.text)
-        );
-    }
+fn ends(logs: &[&Log], left_out: &mut Vec<String>) -> Markup {
     if !logs.is_empty() {
         let names: Vec<String> = logs.iter().map(|log| log.name()).collect();
         left_out.push(format!(
@@ -140,7 +132,15 @@ fn ends(logs: &[&Log], left_out: &mut Vec<String>) -> String {
             names.join(", ")
         ));
     }
-    out
+
+    html! {
+        @for log in logs {
+            details.repeat {
+                summary { "The end of " code { (log.name()) } ", without times" }
+                pre tabindex="0" { (Excerpt::end(log, END).unwrap_or_default().text) }
+            }
+        }
+    }
 }
 
 fn markup(
@@ -148,7 +148,7 @@ fn markup(
     focus: Option<&Focus>,
     events: &[Event],
     logs: &[(&Log, Excerpt)],
-) -> String {
+) -> Markup {
     let began = logs.iter().find_map(|(log, _)| log.stamps().next()?.utc);
     let began = began.map_or(String::new(), |utc| format!(" Second 0 is {utc}."));
     let rows = focus.map_or(Vec::new(), |focus| digest::rows(data, focus, events, logs));
@@ -159,16 +159,17 @@ fn markup(
         ),
         None => format!("Faults, processes{leaders} and the lines of all logs."),
     };
-    let rows: String = rows.iter().map(|one| row(data, one)).collect();
-    format!(
-        "<p>{about}{}</p>\n<div id=\"rows-place\"><div id=\"rows\">\n<ol class=\"rows\">\n{rows}</ol></div></div>\n\
-         <script type=\"application/octet-stream\" id=\"timeline-data\">{}</script>\n",
-        text(began),
-        packed(data, focus, events, logs)
-    )
+
+    html! {
+        p { (about) (began) }
+        div id="rows-place" {
+            div id="rows" { ol.rows { @for entry in &rows { (row(data, entry)) } } }
+        }
+        script type="application/octet-stream" id="timeline-data" { (packed(data, focus, events, logs)) }
+    }
 }
 
-fn row(data: &Data<'_>, row: &Row<'_>) -> String {
+fn row(data: &Data<'_>, row: &Row<'_>) -> Markup {
     let (class, owner, source, words) = match row {
         Row::Event(event) => {
             let only = event.nodes.first().filter(|_| event.nodes.len() == 1);
@@ -196,17 +197,15 @@ fn row(data: &Data<'_>, row: &Row<'_>) -> String {
             (class, log.source.owner(), source(&data.names, log), words)
         }
     };
-    let colour = data.node(owner).map(|at| at % 9 + 1);
-    let colour = colour.map_or(String::new(), |at| {
-        format!(" style=\"--node:var(--n{at})\"")
-    });
-    format!(
-        "<li class=\"{class}\" data-us=\"{}\"{colour}><time>{}</time><b>{}</b><span>{}</span></li>\n",
-        row.time_ns() / 1_000,
-        units::moment(row.time_ns()),
-        text(source),
-        text(words)
-    )
+    let colour = data
+        .node(owner)
+        .map(|at| format!("--node:{}", Colour::node(at).css()));
+
+    html! {
+        li class=(class) data-us=(row.time_ns() / 1_000) style=[colour] {
+            time { (units::moment(row.time_ns())) } b { (source) } span { (words) }
+        }
+    }
 }
 
 /// Returns all rows for the script: one line of JSON, and then the lines of one log after the other.

@@ -86,7 +86,7 @@ fn ms(ms: f64) -> String {
 }
 
 /// Draws a bar of `width` characters. `share` is the filled part, from 0 to 1.
-fn bar(share: f64, width: usize) -> String {
+pub(crate) fn bar(share: f64, width: usize) -> String {
     let full = (share.clamp(0.0, 1.0) * width as f64).round() as usize;
     format!("{}{}", "█".repeat(full), "░".repeat(width - full))
 }

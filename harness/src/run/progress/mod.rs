@@ -32,6 +32,7 @@ use crate::run::progress::dashboard::Dashboard;
 use crate::util::sync::lock;
 use crate::util::{debug_log, stdout, terminal};
 
+pub(crate) use crate::run::progress::dashboard::bar;
 pub use crate::run::progress::snapshot::{Counts, NodeNow, ProgressSnapshot};
 
 /// Audience and format of the progress display.

@@ -1,0 +1,169 @@
+//! The terminal while a swarm runs: one short line for each finished episode, above a bar with the time left.
+
+use std::io::IsTerminal;
+use std::time::Duration;
+
+use crate::failures::Known;
+use crate::report::{self, counted};
+use crate::run::progress::{self, Progress, Style};
+use crate::store::plan::Plan;
+use crate::store::record::Record;
+use crate::util::excerpt::excerpt;
+use crate::util::exit::RunVerdict;
+use crate::util::terminal::{self, Colour};
+use crate::util::{debug_log, stdout};
+
+/// Most characters of an episode's line.
+const LONGEST: usize = 100;
+/// Width of the first column, which has the result.
+const RESULT: usize = 11;
+/// Width of the bar.
+const BAR: usize = 20;
+
+/// Printer of a swarm's progress.
+pub(crate) struct SwarmProgress {
+    progress: Progress,
+    /// True for people who have asked for neither less nor more.
+    is_brief: bool,
+    has_bar: bool,
+}
+
+impl SwarmProgress {
+    pub(crate) fn new(style: Style) -> SwarmProgress {
+        let is_brief = style == Style::People && !debug_log::is_on();
+        let is_dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
+
+        SwarmProgress {
+            progress: Progress::new(style),
+            is_brief,
+            has_bar: is_brief && !is_dumb && std::io::stderr().is_terminal(),
+        }
+    }
+
+    pub(crate) fn say(&self, line: &str) {
+        stdout::erase_status();
+        self.progress.say(line);
+    }
+
+    /// Prints a line only for `--verbose` and `--json-lines`.
+    pub(crate) fn detail(&self, line: &str) {
+        if !self.is_brief {
+            self.progress.say(line);
+        }
+    }
+
+    /// Prints the result of an episode.
+    pub(crate) fn ended(&self, name: &str, plan: &Plan, record: &Record, known: &Known) {
+        if !self.is_brief {
+            return self.detail(&format!("{name}: {}", record.result()));
+        }
+
+        let (word, colour) = result(record, known);
+        let about = if colour == Colour::Good {
+            drawn(plan)
+        } else {
+            record.sentence.clone()
+        };
+        let line = format!("[{:>3.0} s] {name}: {about}", record.took_s);
+
+        // Half of a secret would not be masked.
+        let width = terminal::width().unwrap_or(LONGEST).min(LONGEST);
+        let line = excerpt(&stdout::shown(&line), width.saturating_sub(RESULT + 2));
+        stdout::labelled(
+            &format!("{word:>RESULT$}"),
+            self.has_bar.then_some(colour),
+            &line,
+        );
+    }
+
+    /// Draws the bar again.
+    pub(crate) fn tick(&self, worked: Duration, planned: Duration, records: &[Record]) {
+        if self.has_bar {
+            stdout::status(&status(worked, planned, records));
+        }
+    }
+
+    /// Parts the episodes from the summary.
+    pub(crate) fn finish(&self) {
+        if self.is_brief {
+            self.say(&"─".repeat(RESULT));
+        }
+    }
+}
+
+/// Returns the result of an episode. It is in capitals if it fails the swarm.
+fn result(record: &Record, known: &Known) -> (&'static str, Colour) {
+    match record.verdict() {
+        RunVerdict::Valid => ("valid", Colour::Good),
+        RunVerdict::Unknown if record.has_only_measured() => ("measured", Colour::Good),
+        RunVerdict::Unknown => ("unknown", Colour::Doubtful),
+        RunVerdict::Aborted(_) => ("ABORTED", Colour::Bad),
+        _ if known.excuses(&record.failures) => ("known", Colour::Doubtful),
+        RunVerdict::Invalid => ("INVALID", Colour::Bad),
+        RunVerdict::NotLive => ("NO RECOVERY", Colour::Bad),
+        RunVerdict::NodeFailed => ("NODE FAILED", Colour::Bad),
+    }
+}
+
+/// Returns `3 nodes, register, kill + pause`.
+fn drawn(plan: &Plan) -> String {
+    let stimulus = &plan.stimulus;
+    let mut parts = vec![counted(stimulus.nodes, "node")];
+    parts.extend(plan.has_clients().then(|| stimulus.workload.clone()));
+    parts.extend(
+        stimulus
+            .commands
+            .as_ref()
+            .and_then(|commands| commands.template.clone()),
+    );
+
+    parts.push(match &stimulus.schedule_name {
+        Some(name) => format!("the schedule {name}"),
+        None if stimulus.nemesis.is_empty() => "no faults".into(),
+        None => stimulus.nemesis.join(" + "),
+    });
+    parts.join(", ")
+}
+
+fn status(worked: Duration, planned: Duration, records: &[Record]) -> String {
+    let bar = progress::bar(worked.div_duration_f64(planned), BAR);
+    let left = match planned.saturating_sub(worked).as_secs() {
+        0 => "finishing".into(),
+        seconds => format!(
+            "{} left",
+            report::round(seconds.saturating_mul(1_000_000_000))
+        ),
+    };
+
+    let failed = records.iter().filter(|record| record.has_failed()).count();
+    format!(
+        "{:>RESULT$} {bar} {left}: {} ended, {failed} failed",
+        "running",
+        records.len()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failures::Class;
+    use crate::findings::scripted::{failed, valid};
+
+    #[test]
+    fn the_bar_shows_the_time_left_and_stays_full_after_the_planned_end() {
+        let records = [valid(), failed(Class::Crash, "torn")];
+        let after = |seconds| {
+            status(
+                Duration::from_secs(seconds),
+                Duration::from_secs(300),
+                &records,
+            )
+        };
+
+        assert_eq!(
+            after(75),
+            "    running █████░░░░░░░░░░░░░░░ 3 min 45 s left: 2 ended, 1 failed"
+        );
+        assert!(after(400).contains("█ finishing"));
+    }
+}
