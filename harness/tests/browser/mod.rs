@@ -4,6 +4,7 @@ mod chromium;
 #[path = "../../src/report/fixture/mod.rs"]
 #[allow(dead_code, reason = "the unit tests use the rest")]
 mod fixture;
+mod layout;
 mod others;
 mod timeline;
 
@@ -111,11 +112,11 @@ fn pages_of_every_kind_open_without_a_complaint_or_a_request() {
 fn a_drag_zooms_all_panels_and_the_address_keeps_it() {
     let mut reader = read(&fixture::valid());
     let whole = reader.readout();
-    let rate = "#live figure:nth-of-type(5) canvas";
+    let rate = "#live canvas[aria-label^=Rate]";
     let before = reader
         .browser
         .text(&format!("document.querySelector('{rate}').toDataURL()"));
-    reader.drag("#live figure:nth-of-type(2) canvas", 0.25, 0.5);
+    reader.drag("#live canvas[aria-label^=Latency]", 0.25, 0.5);
     let (from, to) = reader.stretch();
     assert!(
         (6.0..9.5).contains(&from) && (14.0..17.0).contains(&to),
@@ -238,7 +239,7 @@ fn a_click_pins_the_operation_under_it() {
     reader.browser.key("j");
     reader.browser.key("Escape");
     let (from, to) = reader.stretch();
-    let panel = "#live figure:nth-of-type(2) canvas";
+    let panel = "#live canvas[aria-label^=Latency]";
     reader.browser.value(&format!(
         "document.querySelector('{panel}').scrollIntoView({{block: 'center'}})"
     ));
@@ -298,7 +299,7 @@ fn messages_that_were_dropped_or_late_and_what_nodes_did_are_told_apart() {
 fn without_a_script_and_on_paper_verdict_tables_and_pictures_are_there() {
     let mut reader = read(&fixture::invalid());
     reader.browser.media("print", "light");
-    assert!(reader.shows(".static svg") && !reader.shows("#live"));
+    assert!(reader.shows("#time .static .panel") && !reader.shows("#live"));
     reader.browser.media("screen", "light");
     reader.browser.ask(
         "Emulation.setScriptExecutionDisabled",
@@ -310,7 +311,9 @@ fn without_a_script_and_on_paper_verdict_tables_and_pictures_are_there() {
         .ask("Page.navigate", serde_json::json!({"url": url}));
     reader.browser.wait("document.querySelector('footer')");
     assert!(
-        reader.shows(".static svg") && reader.shows(".verdict") && reader.shows("#faults table")
+        reader.shows("#time .static .panel")
+            && reader.shows(".verdict")
+            && reader.shows("#faults table")
     );
     assert!(!reader.shows("#live") && !reader.shows("button.copy"));
     reader.calm();

@@ -57,7 +57,7 @@ impl Reader {
 #[ignore = "needs Chromium"]
 fn a_click_on_any_plot_shows_the_lines_of_that_moment() {
     let mut reader = with_logs();
-    for plot in ["header .wide svg", "#live canvas"] {
+    for plot in ["#live-overview canvas", "#live canvas"] {
         let now = reader.click_plot(plot);
         assert!((12.0..16.0).contains(&now), "{plot}: {now}");
         let rows = reader.rows();
