@@ -18,11 +18,9 @@ pub(super) fn lost_after(run: &StoredRun) -> Duration {
     };
     let wait = Duration::from_nanos(drain.wait_ns);
 
-    if ending
-        .obstacles
-        .iter()
-        .any(|obstacle| obstacle.state == Unrecovered::HeldBack)
-    {
+    // Earlier runs have no count of missing messages, only the obstacle.
+    let mut obstacles = ending.obstacles.iter();
+    if drain.is_held_back() || obstacles.any(|obstacle| obstacle.state == Unrecovered::HeldBack) {
         return Duration::MAX;
     }
     if drain.held_messages.is_some() {
@@ -36,10 +34,10 @@ pub(super) fn lost_after(run: &StoredRun) -> Duration {
 
 /// Says that some of the lost messages may be late. The queue gives only their number.
 pub(super) fn point_out_held(verdict: &mut Verdict, run: &StoredRun) {
-    let held = run
-        .ending
-        .as_ref()
-        .and_then(|ending| ending.drain?.held_messages);
+    let drain = run.ending.as_ref().and_then(|ending| ending.drain);
+    let held = drain
+        .filter(|drain| drain.held_messages < drain.missing_messages)
+        .and_then(|drain| drain.held_messages);
     let Some(held @ 1..) = held else {
         return;
     };
@@ -64,4 +62,42 @@ fn clock_ahead(fault: &Injection) -> Option<Duration> {
         .chain([&fault.parameters["by_ms"]])
         .filter_map(Value::as_f64);
     Duration::try_from_secs_f64(offsets_ms.reduce(f64::max)? / 1e3).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use checker::History;
+
+    use super::*;
+    use crate::report::fixture;
+    use crate::store::run_end::{Drain, RunEnd};
+
+    #[test]
+    fn held_messages_are_late_also_if_the_recovery_failed_for_another_reason() {
+        let wait = |held, missing| {
+            let drain = Drain {
+                wait_ns: 20_000_000_000,
+                held_messages: Some(held),
+                missing_messages: Some(missing),
+            };
+
+            lost_after(&StoredRun {
+                plan: fixture::empty().plan,
+                history: History::default(),
+                torn: false,
+                injections: Vec::new(),
+                observations: Vec::new(),
+                ending: Some(RunEnd {
+                    not_recovered: Some("n3 does not answer".into()),
+                    drain: Some(drain),
+                    ..RunEnd::default()
+                }),
+                messages: Default::default(),
+            })
+        };
+
+        assert_eq!(wait(3, 3), Duration::MAX);
+        assert_eq!(wait(2, 3), Duration::from_secs(20));
+        assert_eq!(wait(0, 1), Duration::from_secs(20));
+    }
 }

@@ -159,14 +159,12 @@ fn drain(cluster: &Cluster) -> Drain {
     Drain {
         wait_ns: nanos(wait),
         held_messages,
+        missing_messages: None,
     }
 }
 
-/// Returns a problem if the queue still has at least as many messages as are missing. They are then late, not lost.
-fn held_back(missing: usize, drain: Drain) -> Option<Problem> {
-    let held = drain
-        .held_messages
-        .filter(|held| (1..=*held).contains(&(missing as u64)))?;
+fn held_back(drain: Drain) -> Option<Problem> {
+    let held = drain.held_messages.filter(|_| drain.is_held_back())?;
     let obstacle = Obstacle {
         state: Unrecovered::HeldBack,
         node: None,
@@ -194,18 +192,18 @@ pub(super) async fn run(
     loop {
         work(Box::new(Shared(reads.clone()))).await;
 
-        let drain = drain(cluster);
+        let mut drain = drain(cluster);
         lock(&reads).wait_for_messages(Duration::from_nanos(drain.wait_ns));
 
         let pause = lock(&reads).next_round(cluster.began().elapsed());
+        drain.missing_messages = Some(lock(&reads).missing_messages() as u64);
+
         let unreadable = lock(&reads).unreadable();
         let reads_begun = lock(&reads).begun();
         let Some(pause) = pause else {
             return Done {
                 reads: reads_begun,
-                problem: unreadable
-                    .map(problem)
-                    .or_else(|| held_back(lock(&reads).missing_messages(), drain)),
+                problem: unreadable.map(problem).or_else(|| held_back(drain)),
                 drain,
             };
         };

@@ -209,4 +209,13 @@ pub struct Drain {
     pub wait_ns: u64,
     /// Number of messages that the queue still had, if its client says so.
     pub held_messages: Option<u64>,
+    /// Number of confirmed messages that did not come within the wait.
+    pub missing_messages: Option<u64>,
+}
+
+impl Drain {
+    /// Returns true if messages are missing, and the queue still has at least as many. They are then late, not lost.
+    pub(crate) fn is_held_back(self) -> bool {
+        self.missing_messages > Some(0) && self.missing_messages <= self.held_messages
+    }
 }
