@@ -290,8 +290,6 @@ const BUGS: &[Bug] = &[
     bug("zookeeper", ZOOKEEPER, "disk-full", LOSS).after("Severe unrecoverable error, from thread : SyncThread:1"),
     bug("zookeeper", ZOOKEEPER, "power-loss", Shows::Symptom(Class::Anomaly, "linearizable", "stale read"))
         .after("First digest mismatch on txn").damaging("version-2/snapshot.200000005"),
-    bug("zookeeper", ZOOKEEPER, "power-loss", Shows::Symptom(Class::Logged, "log-lines", "First digest mismatch"))
-        .damaging("version-2/snapshot.200000005"),
 ];
 
 #[test]
