@@ -62,7 +62,7 @@ impl SwarmProgress {
         let about = if colour == Colour::Good {
             drawn(plan)
         } else {
-            record.sentence.clone()
+            trouble(record, known)
         };
         let line = format!("[{:>3.0} s] {name}: {about}", record.took_s);
 
@@ -102,6 +102,15 @@ fn result(record: &Record, known: &Known) -> (&'static str, Colour) {
         RunVerdict::Invalid => ("INVALID", Colour::Bad),
         RunVerdict::NotLive => ("NO RECOVERY", Colour::Bad),
         RunVerdict::NodeFailed => ("NODE FAILED", Colour::Bad),
+    }
+}
+
+/// Names the first failure that is not known, or else says why the episode was not valid.
+fn trouble(record: &Record, known: &Known) -> String {
+    let failures = record.failures.iter();
+    match failures.min_by_key(|failure| known.entry(failure).is_some()) {
+        Some(failure) if record.has_failed() => failure.symptom.title(),
+        _ => record.sentence.clone(),
     }
 }
 

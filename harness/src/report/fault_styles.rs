@@ -7,6 +7,8 @@ use maud::{Markup, html};
 
 use crate::nemesis::faults::{FAULTS, Family, Hatch};
 use crate::report::palette::Colour;
+use crate::report::units;
+use crate::store::injection::Injection;
 
 /// Name and style of all faults without a record, such as those of a later release.
 const OTHER: (&str, (Family, Hatch)) = ("other", (Family::Other, Hatch::Plain));
@@ -21,6 +23,15 @@ fn look(number: usize) -> (&'static str, (Family, Hatch)) {
 pub fn family(kind: &str) -> Family {
     let (_, (family, _)) = look(number(kind));
     family
+}
+
+/// Returns the measured effect of a fault. On links it consists of counts. Others may quote a program, and stay as they are.
+pub(crate) fn effect(injection: &Injection) -> Option<String> {
+    let effect = injection.effect.as_ref()?;
+    Some(match family(&injection.fault) {
+        Family::Cut | Family::Disturbed => units::with_separators(effect),
+        _ => effect.clone(),
+    })
 }
 
 /// Returns the lines of a fault's pattern on a tile of 8 by 8 units, as the data of an SVG path.

@@ -87,7 +87,7 @@ pub fn rate(number: u64, ns: u64) -> String {
     }
 }
 
-/// Groups the digits of the counts in the summary of a check that passed. `verdict.json` has them plain, for programs.
+/// Groups the digits of the counts in a stored sentence, such as the summary of a check that passed.
 /// The summary of a failure may quote values and logs, which must stay as they are.
 pub fn with_separators(summary: &str) -> String {
     /// A number after one of these is a name, for which a reader may search.

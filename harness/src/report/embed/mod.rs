@@ -47,7 +47,7 @@ struct Fault<'a> {
     from: u64,
     to: u64,
     words: &'a str,
-    effect: Option<&'a str>,
+    effect: Option<String>,
     targets: &'a [String],
 }
 
@@ -204,7 +204,7 @@ fn faults<'a>(data: &Data<'a>) -> Vec<Fault<'a>> {
         from: window.from_ns / 1_000,
         to: window.to_ns / 1_000,
         words: &window.injection.description,
-        effect: window.injection.effect.as_deref(),
+        effect: fault_styles::effect(window.injection),
         targets: &window.injection.targets,
     });
     each.collect()

@@ -7,10 +7,11 @@ use crate::metrics::operations::Answer;
 use crate::report::embed::operations::Op;
 use crate::report::units;
 
-/// Maximum number of operations for which the page contains all of them.
-pub const ALL: usize = 200_000;
+/// Maximum number of operations for which the page contains all of them. Each takes about 13 bytes, and
+/// the rest of the main command's page takes over 1 MB of its 3 MB.
+pub const ALL: usize = 100_000;
 /// Approximate number of served operations to select from a longer run.
-const SERVED: usize = 120_000;
+const SERVED: usize = 90_000;
 /// Maximum number of important operations for which the page contains all of them. An operation is
 /// important if it was not served, is a final read, or is near an anomaly.
 const MATTER: usize = 260_000;

@@ -90,5 +90,5 @@ function round(us) { return took(us).replace(/\.0+ /, ' '); }
 
 function seconds(us, decimals) { return `${(us / 1e6).toLocaleString('en', { minimumFractionDigits: decimals, maximumFractionDigits: decimals })} s`; }
 
-// Formats a time in milliseconds, like the rest of the page. A very short view (`span`, in microseconds) needs more decimals.
+// Formats a time to the millisecond, like the rest of the page. A very short view (`span`, in microseconds) needs more decimals.
 function moment(us, span = Infinity) { return seconds(us, span < 1e5 ? 6 : 3); }

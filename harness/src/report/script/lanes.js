@@ -63,7 +63,7 @@ const lanes = {
     for (const [row, bars] of ends) bars.forEach(([left, right, i], at) => {
       const words = saying(i), width = c.measureText(words).width + 8, next = at + 1 < bars.length ? bars[at + 1][0] : plot.right;
       const from = Math.max(left, plot.left);
-      if (width < right - from) plot.words(words, from + 4, row * 20 + 10, D.marked.get(D.invoke[i]) === 2 ? 'card' : 'ink');
+      if (width < Math.min(right, plot.right) - from) plot.words(words, from + 4, row * 20 + 10, D.marked.get(D.invoke[i]) === 2 ? 'card' : 'ink');
       else if (D.answer[i] !== 3 && right + width < next) plot.words(words, right + 4, row * 20 + 10);
     });
     const labels = this.rows.map((row, at) => [at * 20 + 10, `${row.process} · ${nodeName(row.node)}`]);

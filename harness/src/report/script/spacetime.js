@@ -80,7 +80,9 @@ const spacetime = {
   // only if there is enough space.
   nodeEvents(plot, lane) {
     const c = plot.c, low = lower(D.d_at, view.from), high = lower(D.d_at, view.to), roomy = high - low < MOST_MARKS;
-    for (let at = low; at < high; at++) {
+    // Of labels that would overlap, the last one stays: it has the role that the node kept.
+    const free = new Map();
+    for (let at = high - 1; at >= low; at--) {
       const act = D.d_act[at], x = plot.x(D.d_at[at]), y = lane(D.d_node[at] - 1);
       if (act === 4 || act === 5) {
         if (!roomy) continue;
@@ -92,7 +94,11 @@ const spacetime = {
       } else {
         c.fillStyle = colour(act === 6 ? 'moment' : 'ink');
         c.fillRect(x - 0.75, y - 10, 1.5, 20);
-        plot.words(`${ACTS[act][0]}${act === 1 || act === 2 || act === 3 ? D.d_term[at] : ''}`, x + 3, y + 14, act === 6 ? 'moment' : 'ink');
+        const label = `${ACTS[act][0]}${act === 1 || act === 2 || act === 3 ? D.d_term[at] : ''}`;
+        if (x + 3 + c.measureText(label).width < (free.get(y) ?? plot.right)) {
+          plot.words(label, x + 3, y + 14, act === 6 ? 'moment' : 'ink');
+          free.set(y, x);
+        }
       }
       this.marks.push([x, y + 6, at]);
     }

@@ -251,10 +251,10 @@ fn injection_cells(
 
 fn effect(injection: &Injection) -> String {
     match (
-        &injection.effect,
+        fault_styles::effect(injection),
         injection.error.as_ref().or(injection.failure.as_ref()),
     ) {
-        (Some(effect), None) => effect.clone(),
+        (Some(effect), None) => effect,
         (Some(effect), Some(error)) => format!("{effect}; but: {error}"),
         (None, Some(error)) => format!("not counted: {error}"),
         (None, None) => "no measurable effect, not counted".into(),

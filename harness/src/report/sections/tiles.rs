@@ -24,7 +24,7 @@ pub fn tiles(data: &Data<'_>) -> Markup {
             "Operations served",
             units::percent(counts.served(), counts.total()),
             format!(
-                "{} failed, {} unknown",
+                "{} failed\n{} unknown",
                 units::count(counts.fail),
                 units::count(counts.info)
             ),
@@ -33,7 +33,7 @@ pub fn tiles(data: &Data<'_>) -> Markup {
             "Throughput",
             units::rate(counts.served(), data.samples.length_ns()),
             format!(
-                "{} served in {}",
+                "{} served\nin {}",
                 units::count(counts.served()),
                 units::duration(data.samples.length_ns())
             ),
@@ -42,7 +42,7 @@ pub fn tiles(data: &Data<'_>) -> Markup {
             "Latency, median",
             latency(|latencies| latencies.p50),
             format!(
-                "p99 {}, worst {}",
+                "p99 {}\nworst {}",
                 latency(|latencies| latencies.p99),
                 latency(|latencies| latencies.slowest)
             ),
@@ -63,7 +63,7 @@ pub fn tiles(data: &Data<'_>) -> Markup {
                 None => format!("< {}", units::round(data.outages.shortest_ns)),
             },
             longest.map_or("nobody waited longer".into(), |outage| {
-                format!("nobody was served from {}", units::moment(outage.from_ns))
+                format!("nobody was served\nfrom {}", units::moment(outage.from_ns))
             }),
         ));
     }
@@ -80,7 +80,7 @@ pub fn tiles(data: &Data<'_>) -> Markup {
         let more = if data.has_terms() {
             let elections = units::counted(leaders.elections(), "election");
             format!(
-                "{elections}, highest term {}",
+                "{elections}\nhighest term {}",
                 units::count(leaders.highest_term)
             )
         } else {

@@ -4,7 +4,7 @@ use crate::accounts::losses;
 use crate::metrics::leaders::Role;
 use crate::report::account::words;
 use crate::report::data::Data;
-use crate::report::{operation, units};
+use crate::report::{fault_styles, operation, units};
 use crate::store::account::{self, Incident};
 use crate::store::observation::Observation;
 
@@ -79,7 +79,7 @@ pub fn all(data: &Data<'_>) -> Vec<Event> {
             format!("{} begins: {words}", fault.fault),
         ));
         if let Some([healed_ns, _]) = fault.healed_ns {
-            let effect = fault.effect.as_deref().unwrap_or("no effect");
+            let effect = fault_styles::effect(fault).unwrap_or_else(|| "no effect".into());
             let words = format!("{} ends (measured: {effect})", fault.fault);
             all.push(of_fault(healed_ns, words));
         }
