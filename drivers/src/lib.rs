@@ -9,7 +9,7 @@ pub mod monitor;
 pub mod queue;
 pub mod sql;
 
-pub use protocol::{Act, Answer, Driver, Failure, Greeting, Request, Step, serve};
+pub use protocol::{Act, Answer, Driver, Failure, Greeting, Request, Step, padding, serve};
 
 /// Decides the outcome of a compare-and-set that changed nothing, from a read that followed it.
 ///
@@ -22,5 +22,26 @@ pub fn confirm_mismatch(expected: Option<i64>, current: Option<i64>) -> Result<A
     match current == expected {
         true => Err("the comparison failed, but a read found the expected value".into()),
         false => Ok(Answer::Mismatch(Some(current))),
+    }
+}
+
+/// Decides the outcome of a delete that found no key, from a read that followed it. Such a delete asks no majority either.
+///
+/// # Errors
+/// The read found the key.
+pub fn confirm_absence(current: Option<i64>) -> Result<Answer, String> {
+    match current {
+        Some(_) => Err("the delete found no key, but a read found it".into()),
+        None => Ok(Answer::Done),
+    }
+}
+
+/// Reads the text of a register or, if it begins with a space, of a list.
+pub fn register_or_list(key: &str, text: &str) -> serde_json::Value {
+    let number = |text: &str| padding::number(key, text.as_bytes());
+    if text.starts_with(' ') {
+        text.split_whitespace().map(number).collect()
+    } else {
+        number(text).into()
     }
 }

@@ -13,13 +13,26 @@ use std::collections::BTreeSet;
 use std::future::Future;
 use std::hash::{BuildHasher as _, RandomState};
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use self::answers::{changed, number, number_or_list};
 pub use self::statements::Dialect;
 use self::statements::{Statements, Verb};
 use self::template::{USUAL_TABLE, Values, of, table};
-use crate::{Act, Answer, Driver, Failure, Greeting, Request, Step, confirm_mismatch};
+use crate::{
+    Act, Answer, Driver, Failure, Greeting, Request, Step, confirm_absence, confirm_mismatch,
+};
+
+/// Longest time between two long transactions of a client that pauses.
+const LONG_EVERY: Duration = Duration::from_secs(60);
+
+fn random_below(end: u32) -> u32 {
+    RandomState::new().hash_one(()) as u32 % end
+}
+
+fn next_long_transaction() -> Instant {
+    Instant::now() + LONG_EVERY * random_below(1000) / 1000
+}
 
 /// Where to connect, and as whom.
 #[derive(Clone, Debug)]
@@ -82,6 +95,11 @@ pub struct Client<C> {
     limit: Duration,
     /// Mean length of the pauses inside transactions.
     pause: Duration,
+    /// Time from which the next transaction stays open for long.
+    long_due: Instant,
+    value_size: usize,
+    /// True if the request has read through the secondary index.
+    used_index: bool,
     connection: Option<C>,
     /// Further tables that this connection has made sure of. A failover may take them.
     tables: BTreeSet<String>,
@@ -91,7 +109,9 @@ pub struct Client<C> {
 }
 
 impl<C: Connection> Driver for Client<C> {
-    const VERBS: &'static [&'static str] = &["read", "write", "cas", "txn", "transfer", "status"];
+    const VERBS: &'static [&'static str] = &[
+        "read", "write", "cas", "delete", "txn", "transfer", "status",
+    ];
 
     fn new(greeting: &Greeting) -> Result<Self, String> {
         let dialect = &C::DIALECT;
@@ -106,6 +126,9 @@ impl<C: Connection> Driver for Client<C> {
             },
             limit: Duration::from_millis(greeting.timeout_ms) * 8 / 10,
             pause: Duration::try_from_secs_f64(greeting.txn_pause_ms / 1e3).unwrap_or_default(),
+            long_due: next_long_transaction(),
+            value_size: greeting.value_size,
+            used_index: false,
             connection: None,
             tables: BTreeSet::new(),
             in_transaction: false,
@@ -118,16 +141,31 @@ impl<C: Connection> Driver for Client<C> {
         let has_status = self.statements.status.is_some();
         known
             .filter(|verb| has_status || *verb != "status")
+            .filter(|verb| self.statements.delete.is_some() || *verb != "delete")
             .collect()
     }
 
     fn features(&self) -> Vec<&'static str> {
         let tables = self.statements.have_tables().then_some("has_tables");
-        tables.into_iter().chain(["pauses"]).collect()
+        tables
+            .into_iter()
+            .chain(["pauses", "pads_values"])
+            .collect()
+    }
+
+    fn max_value_size(&self) -> Option<usize> {
+        // Only the system file knows how wide its column is.
+        Some(0)
+    }
+
+    fn path_taken(&self) -> Option<&'static str> {
+        self.used_index
+            .then_some("read through the secondary index")
     }
 
     async fn act(&mut self, request: &Request) -> Result<Answer, Failure> {
         self.may_last = false;
+        self.used_index = false;
         let statements = Rc::clone(&self.statements);
         let timed = tokio::time::timeout(self.limit, async {
             if self.connection.is_none() {
@@ -160,11 +198,16 @@ impl<C: Connection> Client<C> {
         request: &Request,
     ) -> Result<Answer, Refusal> {
         match request {
-            Request::Read { key } => self.value(key).await.map(Answer::Value),
+            Request::Read { key } => {
+                let verb = self.index_read(statements).unwrap_or(&statements.read);
+                let rows = self.read(verb, &verb.fill(of(key))).await?;
+                number(&rows, self.values(key)).map(Answer::Value)
+            }
+            Request::Delete { key } => self.delete(statements, key).await,
             Request::Write { key, value } => {
                 let texts = statements.write.fill(Values {
                     value: Some(*value),
-                    ..of(key)
+                    ..self.values(key)
                 });
                 self.write(&statements.write, &texts).await
             }
@@ -176,10 +219,10 @@ impl<C: Connection> Client<C> {
                 let texts = verb.fill(Values {
                     old: *old,
                     new: Some(*new),
-                    ..of(key)
+                    ..self.values(key)
                 });
                 match verb.is_transaction {
-                    true => self.read_compare_write(*old, &texts).await,
+                    true => self.read_compare_write(key, *old, &texts).await,
                     false => self.compare_and_set(key, *old, &texts[0]).await,
                 }
             }
@@ -268,9 +311,29 @@ impl<C: Connection> Client<C> {
         }
     }
 
+    fn values<'a>(&self, key: &'a str) -> Values<'a> {
+        Values {
+            size: self.value_size,
+            ..of(key)
+        }
+    }
+
+    /// Returns the read through the secondary index at one of four calls.
+    fn index_read<'a>(&mut self, statements: &'a Statements) -> Option<&'a Verb> {
+        let verb = statements
+            .index_read
+            .as_ref()
+            .filter(|_| random_below(4) == 0);
+        self.used_index |= verb.is_some();
+        verb
+    }
+
     async fn value(&mut self, key: &str) -> Result<Option<i64>, Refusal> {
         let verb = &Rc::clone(&self.statements).read;
-        number(&self.read(verb, &verb.fill(of(key))).await?)
+        number(
+            &self.read(verb, &verb.fill(of(key))).await?,
+            self.values(key),
+        )
     }
 
     async fn read(&mut self, verb: &Verb, texts: &[String]) -> Result<Rows, Refusal> {
@@ -307,6 +370,35 @@ impl<C: Connection> Client<C> {
         Ok(Answer::Done)
     }
 
+    async fn delete(&mut self, statements: &Statements, key: &str) -> Result<Answer, Refusal> {
+        let Some(verb) = &statements.delete else {
+            return Err(Refusal::Undone(
+                "the system file has no client.settings.delete".into(),
+            ));
+        };
+        let texts = verb.fill(of(key));
+
+        let rows = if verb.is_transaction {
+            self.begin().await?;
+            let rows = self.steps(&texts).await?;
+            self.commit(true).await?;
+            rows
+        } else {
+            self.run_last(&texts[0]).await?
+        };
+        if rows.changed > 0 {
+            return Ok(Answer::Done);
+        }
+
+        // A procedure may delete a row without counting it, so every doubt leaves the outcome unknown.
+        match self.value(key).await {
+            Ok(current) => confirm_absence(current).map_err(Refusal::Unknown),
+            Err(Refusal::Undone(why) | Refusal::Duplicate(why) | Refusal::Unknown(why)) => {
+                Err(Refusal::Unknown(why))
+            }
+        }
+    }
+
     async fn compare_and_set(
         &mut self,
         key: &str,
@@ -325,11 +417,12 @@ impl<C: Connection> Client<C> {
     /// Reads with the first statement, compares here, and writes with the others.
     async fn read_compare_write(
         &mut self,
+        key: &str,
         old: Option<i64>,
         texts: &[String],
     ) -> Result<Answer, Refusal> {
         self.begin().await?;
-        let current = number(&self.run(&texts[0]).await?)?;
+        let current = number(&self.run(&texts[0]).await?, self.values(key))?;
         if current != old {
             // Databases vouch only for what a committed transaction has read.
             self.commit(false).await?;
@@ -351,10 +444,19 @@ impl<C: Connection> Client<C> {
     }
 
     /// Pauses at one of four calls, so that other transactions begin and end within this one.
-    async fn pause(&self) {
-        let draw = RandomState::new().hash_one(());
-        if !self.pause.is_zero() && draw.is_multiple_of(4) {
-            tokio::time::sleep(self.pause * (draw / 4 % 201) as u32 / 100).await;
+    ///
+    /// Now and then the pause takes half of the time limit, and the server must keep the row versions of an old snapshot.
+    /// That happens only before the first write, whose lock would make the others wait.
+    async fn pause(&mut self, has_written: bool) {
+        if self.pause.is_zero() {
+            return;
+        }
+
+        if !has_written && Instant::now() >= self.long_due {
+            self.long_due = next_long_transaction();
+            tokio::time::sleep(self.limit / 2).await;
+        } else if random_below(4) == 0 {
+            tokio::time::sleep(self.pause * random_below(201) / 100).await;
         }
     }
 
@@ -368,14 +470,19 @@ impl<C: Connection> Client<C> {
         }
         self.begin().await?;
         let mut answer = steps.to_vec();
+        let mut has_written = false;
         for Step(act, key, value) in &mut answer {
             let verb = match act {
-                Act::R => &statements.txn_read,
+                Act::R => self.index_read(statements).unwrap_or(&statements.txn_read),
                 Act::W => &statements.txn_write,
                 Act::Append => &statements.txn_append,
             };
             let values = match (&act, value.as_i64()) {
                 (Act::R, _) => of(key),
+                (Act::W, Some(number)) => Values {
+                    value: Some(number),
+                    ..self.values(key)
+                },
                 (_, Some(number)) => Values {
                     value: Some(number),
                     ..of(key)
@@ -387,12 +494,12 @@ impl<C: Connection> Client<C> {
             };
             let rows = self.steps(&verb.fill(values)).await?;
             match act {
-                Act::R => *value = number_or_list(&rows)?,
+                Act::R => *value = number_or_list(&rows, self.values(key))?,
                 Act::W | Act::Append => changed(&rows)?,
             }
-            self.pause().await;
+            has_written |= *act != Act::R;
+            self.pause(has_written).await;
         }
-        let has_written = steps.iter().any(|Step(act, ..)| *act != Act::R);
         self.commit(has_written).await?;
         Ok(Answer::Txn(answer))
     }

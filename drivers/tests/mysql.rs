@@ -30,7 +30,8 @@ fn the_client_speaks_with_mariadb_also_as_with_galera_and_tidb() {
     ]);
     server.start(command);
 
-    let (tidb, schema) = system("../systems/tidb.toml");
+    let (tidb, _) = system("../systems/tidb.toml");
+    let (mut galera, schema) = system("../systems/galera.toml");
     let schema = format!("CREATE DATABASE IF NOT EXISTS test; {schema}");
     server.until(|| {
         let mut command = server.command(&mariadb);
@@ -42,12 +43,11 @@ fn the_client_speaks_with_mariadb_also_as_with_galera_and_tidb() {
     let mut client = Client::new(CLIENT, server.port, &json!({}));
     assert_eq!(
         client.hello["verbs"],
-        json!(["read", "write", "cas", "txn", "transfer"])
+        json!(["read", "write", "cas", "delete", "txn", "transfer"])
     );
     client.speaks_every_verb("default");
     refuses_a_list_as_register(&mut client, "default");
     Client::new(CLIENT, server.port, &tidb).speaks_every_verb("tidb");
-    let (mut galera, _) = system("../systems/galera.toml");
     Client::new(CLIENT, server.port, &galera).speaks_every_verb("galera");
 
     galera["cas"][0] = json!("SELECT value, SLEEP(0.3) FROM items WHERE id = :key");

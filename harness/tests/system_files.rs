@@ -161,7 +161,7 @@ fn with_client(folder: &Path, changes: &[(&str, &str)]) -> Option<PathBuf> {
     }
     fs::write(folder.join("client.py"), client).expect("a file");
     variant(folder, |text| {
-        let (before, _) = text.split_once("[client.read]").expect("the table");
+        let (before, _) = text.split_once("[client]").expect("the table");
         format!("{before}[client]\nprogram = [\"python3\", \"client.py\"]\n")
     })
 }

@@ -43,6 +43,11 @@ pub trait Driver: Sized {
         Vec::new()
     }
 
+    /// Returns the size of the largest value that the database takes, if the client pads values and knows it.
+    fn max_value_size(&self) -> Option<usize> {
+        None
+    }
+
     /// Executes a request, and connects first if needed. The caller drops the client after an unknown
     /// outcome, so that a late reply cannot answer the next request.
     fn act(&mut self, request: &Request) -> impl Future<Output = Result<Answer, Failure>>;
@@ -129,6 +134,9 @@ async fn talk<D: Driver>() -> Result<(), String> {
     let mut answer = json!({ "protocol": PROTOCOL, "verbs": client.verbs() });
     for feature in client.features() {
         answer[feature] = json!(true);
+    }
+    if let Some(size) = client.max_value_size() {
+        answer["max_value_size"] = json!(size);
     }
     let mut driver = Some(client);
     // The harness has its own time limit. This one is shorter, so that the answer still says why.

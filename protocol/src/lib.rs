@@ -37,6 +37,7 @@
 mod answer;
 mod driver;
 mod greeting;
+pub mod padding;
 mod request;
 
 pub use answer::{Answer, FIELDS, Failure, TORN, to_json};

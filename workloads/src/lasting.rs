@@ -20,7 +20,10 @@ use crate::{Context, Generator, Load, Next, Op, Request, Terms, Workload};
 
 const PREFIX: &str = "lasting-";
 
-/// The values are above those of all workloads, and fit into 32 bits.
+/// A [`Load::values_above`] that leaves short values for about a minute of lasting writes.
+pub const SHORT_VALUES: i64 = 1000;
+
+/// Later values are above those of all workloads, and fit into 32 bits.
 const VALUES_ABOVE: i64 = 1_500_000_000;
 
 /// Fewest operations of the workload, and shortest time, between two operations of this load.
@@ -48,7 +51,7 @@ pub fn obstacle(workload: &dyn Workload, load: &Load) -> Option<&'static str> {
     }
 }
 
-/// Adds lasting writes to the operations of a workload.
+/// Adds lasting writes to the operations of a workload. They first use the values up to [`Load::values_above`].
 pub fn beside(workload: Box<dyn Generator>, load: &Load) -> Box<dyn Generator> {
     Box::new(Writes {
         workload,
@@ -56,6 +59,7 @@ pub fn beside(workload: Box<dyn Generator>, load: &Load) -> Box<dyn Generator> {
         gap: 0,
         due: Duration::ZERO,
         begun: 0,
+        short_values: load.values_above,
         acknowledged: Vec::new(),
     })
 }
@@ -67,6 +71,7 @@ struct Writes {
     gap: u32,
     due: Duration,
     begun: i64,
+    short_values: i64,
     acknowledged: Vec<SmolStr>,
 }
 
@@ -85,9 +90,14 @@ impl Generator for Writes {
             Op::Read { key: key.clone() }
         } else {
             self.begun += 1;
+            let above = if self.begun <= self.short_values {
+                0
+            } else {
+                VALUES_ABOVE
+            };
             Op::Write {
                 key: format_smolstr!("{PREFIX}{}", self.begun),
-                value: VALUES_ABOVE + self.begun,
+                value: above + self.begun,
             }
         };
         Next::Invoke(Request { op, node: None })

@@ -31,6 +31,7 @@ mod elements;
 pub mod final_reads;
 pub mod generator;
 mod held;
+mod lane;
 pub mod lasting;
 pub mod lease;
 pub mod ledger;

@@ -14,6 +14,7 @@ use smol_str::SmolStr;
 
 use crate::allowances::Allowances;
 use crate::generator::{Context, Generator, Next, Open, Request};
+use crate::lane::Lane;
 use crate::op::{Act, ConditionalTxn, Op};
 use crate::translate::{only, undecided};
 use crate::{Load, Terms, WORKLOADS, Workload};
@@ -24,7 +25,9 @@ pub const NAME: &str = "mix";
 /// Workload that runs others side by side.
 pub struct Mix;
 
-/// Distance between the smallest values of two parts. A longer run would write values twice.
+/// Values of a part without a [`Lane`] begin above this one, and those of two such parts so far apart. A run that reaches
+/// either writes values twice.
+const ABOVE_LANES: i64 = 500_000_000;
 const VALUES: i64 = 90_000_000;
 
 /// A part with fewer answers than this may stay undecided.
@@ -52,10 +55,15 @@ fn parts(settings: &Load) -> Vec<(&'static dyn Workload, Load)> {
 
     chosen
         .into_iter()
-        .map(|(number, part)| {
+        .zip(0..)
+        .map(|((number, part), place)| {
+            let values_above = match Lane::of(part.name(), settings.values_above) {
+                Some(_) => 0,
+                None => settings.values_above + ABOVE_LANES + VALUES * place,
+            };
             let own = Load {
                 seed: settings.seed.wrapping_add(number),
-                values_above: settings.values_above + VALUES * number as i64,
+                values_above,
                 // A transaction that only deletes does not show whether it changed anything.
                 keys: settings.keys.max(2),
                 ..settings.clone()
@@ -95,9 +103,10 @@ impl Workload for Mix {
     }
 
     fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
-        let part = |(part, settings): (&dyn Workload, Load)| Part {
+        let part = |(part, own): (&dyn Workload, Load)| Part {
             prefix: prefix(part),
-            generator: part.generator_of(&settings),
+            lane: Lane::of(part.name(), settings.values_above),
+            generator: part.generator_of(&own),
         };
         Box::new(Parts {
             all: parts(settings).into_iter().map(part).collect(),
@@ -140,16 +149,20 @@ impl Workload for Mix {
 
 struct Part {
     prefix: String,
+    lane: Option<Lane>,
     generator: Box<dyn Generator>,
 }
 
 impl Part {
     fn next(&mut self, context: &Context) -> Next {
         match self.generator.next(context) {
-            Next::Invoke(Request { op, node }) => Next::Invoke(Request {
-                op: without_deletes(op.below(&self.prefix)),
-                node,
-            }),
+            Next::Invoke(Request { op, node }) => {
+                let mut op = without_deletes(op.below(&self.prefix));
+                if let Some(lane) = self.lane {
+                    lane.enter(&mut op);
+                }
+                Next::Invoke(Request { op, node })
+            }
             other => other,
         }
     }
@@ -209,10 +222,14 @@ impl Generator for Parts {
             let own = key.strip_prefix(part.prefix.as_str());
             own.map_or_else(|| key.clone(), SmolStr::new)
         });
-        part.generator.update(&Event {
+        let mut event = Event {
             key: own,
             ..event.clone()
-        });
+        };
+        if let Some(lane) = part.lane {
+            lane.leave(&mut event);
+        }
+        part.generator.update(&event);
     }
 }
 
@@ -227,6 +244,7 @@ impl InTurn {
     ) -> Box<dyn Generator> {
         let all = parts.into_iter().map(|(part, settings)| Part {
             prefix: prefix(part),
+            lane: None,
             generator: part.final_reads_of(&settings),
         });
         Box::new(InTurn { all: all.collect() })

@@ -57,6 +57,32 @@ fn each_client_of_a_mix_stays_with_its_part_and_the_seeds_reach_all_parts() {
 }
 
 #[test]
+fn values_of_a_mix_are_distinct_and_short_and_its_registers_still_swap() {
+    for seed in 0..8 {
+        let mut world = with_lasting_writes(Mistake::None, seed);
+        world.settings.values_above = 10;
+        let history = world.run(&Mix);
+
+        let mut written = BTreeSet::new();
+        let mut swaps = 0;
+        for event in history.events().filter(|event| event.kind == Kind::Ok) {
+            let is_register = event.key.is_some_and(|key| key.starts_with("register-"));
+            let (value, is_short) = match event.f.as_str() {
+                "write" => (&event.value, is_register),
+                "cas" => (&event.value[1], is_register),
+                "txn" if event.value[0][0] == "append" => (&event.value[0][2], true),
+                _ => continue,
+            };
+            let value = value.as_i64().unwrap();
+            assert!(written.insert(value), "{value} is written twice");
+            assert!(!is_short || value < 100_000, "{value}");
+            swaps += u32::from(is_register && event.value[0].is_i64());
+        }
+        assert!(swaps > 0 && written.contains(&1));
+    }
+}
+
+#[test]
 fn lasting_writes_raise_no_alarm_and_are_read_at_every_node() {
     for workload in memory::workloads() {
         for seed in 0..crate::size(1, 5) {

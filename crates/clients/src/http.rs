@@ -10,8 +10,8 @@ use tokio::time::{Instant, timeout_at};
 
 /// Time for which a watch collects changes.
 const COLLECTS: Duration = Duration::from_millis(250);
-/// Maximum number of bytes that one watch collects.
-const MOST: usize = 1 << 20;
+/// Maximum number of bytes that one watch collects. One line of etcd may have the values of 1,000 revisions.
+const MOST: usize = 64 << 20;
 
 /// Result of a request.
 pub type Outcome<T> = Result<T, Failure>;
@@ -139,11 +139,17 @@ impl Http {
         if !reply.status().is_success() {
             return Err(Failure::Unknown(reply.status().to_string()));
         }
-        let (until, mut has_ended) = (self.until.min(Instant::now() + COLLECTS), false);
-        while !has_ended
-            && bytes.len() < MOST
-            && let Ok(chunk) = timeout_at(until, reply.chunk()).await
-        {
+        let usual_end = self.until.min(Instant::now() + COLLECTS);
+        // A long line gets more time, or each new watch would give up on the same one.
+        let latest_end = usual_end.max(self.until - self.limit / 4);
+        let mut has_ended = false;
+
+        while !has_ended && bytes.len() < MOST {
+            let is_in_line = bytes.last().is_some_and(|byte| *byte != b'\n');
+            let until = if is_in_line { latest_end } else { usual_end };
+            let Ok(chunk) = timeout_at(until, reply.chunk()).await else {
+                break;
+            };
             let chunk = chunk.map_err(lost)?;
             has_ended = chunk.is_none();
             bytes.extend_from_slice(&chunk.unwrap_or_default());

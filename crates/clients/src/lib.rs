@@ -10,7 +10,7 @@ mod verbs;
 use std::net::IpAddr;
 use std::pin::Pin;
 
-use protocol::{Answer, Driver, Greeting, Request};
+use protocol::{Answer, Driver, Greeting, Request, padding};
 
 pub use crate::http::builder;
 use crate::http::{Http, Outcome};
@@ -18,12 +18,16 @@ pub use crate::node::Node;
 use crate::store::Store;
 pub use crate::verbs::number;
 
+/// Size of the largest value. A request of etcd has at most 1.5 MiB, and a compare-and-set carries two values.
+pub const MAX_VALUE_SIZE: usize = 500_000;
+
 /// Client of a key-value store with revisions.
 pub struct Client<S> {
     /// The part that knows the store's API.
     pub store: S,
     http: Http,
     revision: Option<u64>,
+    decode: verbs::Decode,
 }
 
 impl<S> Client<S> {
@@ -36,6 +40,7 @@ impl<S> Client<S> {
             store,
             http: Http::new(greeting, from)?,
             revision: None,
+            decode: number,
         })
     }
 
@@ -61,11 +66,18 @@ impl<S: Store> Driver for Client<S> {
     const HANDLES_FAILURES: bool = true;
 
     fn new(greeting: &Greeting) -> Result<Self, String> {
-        Client::of(S::new(greeting)?, greeting.clone(), None)
+        Ok(Client {
+            decode: padding::number,
+            ..Client::of(S::new(greeting)?, greeting.clone(), None)?
+        })
     }
 
     fn features(&self) -> Vec<&'static str> {
         vec!["pads_values", "keeps_watches"]
+    }
+
+    fn max_value_size(&self) -> Option<usize> {
+        Some(MAX_VALUE_SIZE)
     }
 
     async fn act(&mut self, request: &Request) -> Outcome<Answer> {

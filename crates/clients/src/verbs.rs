@@ -2,58 +2,66 @@
 
 use std::collections::BTreeMap;
 
-use protocol::{Answer, Compared, Effect, Failure, Operation, Request, Step};
+use protocol::padding::{MARK, pad, unpad};
+use protocol::{Answer, Compared, Effect, Failure, Operation, Request, Step, TORN};
 use serde_json::json;
 
 use crate::Client;
 use crate::http::{Http, Outcome};
 use crate::store::{Act, Compare, Got, Lease, Leased, Store, Transaction};
 
-/// Returns the value that a text stands for. A text that no client has written gives a negative number, which no
-/// client has written either. So the checks find a database that returns damaged data.
-pub fn number(text: &str) -> i64 {
-    let damaged = || -1 - i64::from(crc32c::crc32c(text.as_bytes()));
-    text.parse().unwrap_or_else(|_| damaged())
+/// Function that returns the number which the bytes of a key stand for.
+pub(crate) type Decode = fn(&str, &[u8]) -> i64;
+
+/// Returns the number of a stored value, or [`TORN`]. It prints nothing, so clients inside the harness can use it.
+pub fn number(key: &str, stored: &[u8]) -> i64 {
+    unpad(key, stored).unwrap_or(TORN)
 }
 
 impl<S: Store> Client<S> {
     pub(crate) async fn execute(&mut self, request: &Request) -> Outcome<Answer> {
         let (store, http) = (&mut self.store, &mut self.http);
         let size = http.greeting.value_size;
-        let stored = |value: i64| format!("{value:0size$}");
+        let decode = self.decode;
+        let stored = |key: &str, value: Option<i64>| value.map(|value| pad(key, value, size));
+        let read = |key: &str, text: Option<String>| text.map(|text| decode(key, text.as_bytes()));
+
         Ok(match request {
             Request::Read { key } => {
                 let (value, revision) = store.get(http, key).await?.unzip();
                 self.revision = revision;
-                Answer::Value(value.as_deref().map(number))
+                Answer::Value(read(key, value))
             }
             Request::Write { key, value } => {
-                self.revision = Some(store.put(http, key, &stored(*value)).await?);
+                self.revision = Some(store.put(http, key, &pad(key, *value, size)).await?);
                 Answer::Done
             }
             Request::Delete { key } => store.delete(http, key).await.map(|()| Answer::Done)?,
             Request::Cas { key, old, new } => {
-                match store.cas(http, key, old.map(stored), stored(*new)).await? {
+                match store
+                    .cas(http, key, stored(key, *old), pad(key, *new, size))
+                    .await?
+                {
                     Ok(revision) => {
                         self.revision = Some(revision);
                         Answer::Done
                     }
-                    Err(found) => Answer::Mismatch(Some(found.as_deref().map(number))),
+                    Err(found) => Answer::Mismatch(Some(read(key, found))),
                 }
             }
             Request::Txn { steps } => {
-                let (done, revision) = optimistic(store, http, steps).await?;
+                let (done, revision) = optimistic(store, http, steps, decode).await?;
                 self.revision = revision;
                 Answer::Txn(done)
             }
             Request::ConditionalTxn { r#if, then, r#else } => {
                 let compare = |protocol::Compare(what, key, number)| match what {
-                    Compared::Value => Compare::Value(key, number.map(stored)),
+                    Compared::Value => Compare::Value(key.clone(), stored(&key, number)),
                     Compared::Mod => Compare::Revision(key, number.unwrap_or(0).unsigned_abs()),
                 };
                 let act = |Operation(effect, key, value)| match effect {
                     Effect::Get => Act::Get(key),
-                    Effect::Put => Act::Put(key, value.map(stored).unwrap_or_default()),
+                    Effect::Put => Act::Put(key.clone(), stored(&key, value).unwrap_or_default()),
                     Effect::Delete => Act::Delete(key),
                 };
                 let asked = Transaction {
@@ -62,22 +70,25 @@ impl<S: Store> Client<S> {
                     otherwise: r#else.iter().cloned().map(act).collect(),
                 };
                 let ran = store.transact(http, &asked).await?;
-                let got = |got: &Got| got.as_ref().map(|(value, at)| (number(value), *at));
-                let got: Vec<_> = ran.got.iter().map(got).collect();
+                let done = if ran.succeeded { then } else { r#else };
+                let gets = done.iter().filter(|operation| operation.0 == Effect::Get);
+                let got: Vec<_> = gets
+                    .zip(ran.got)
+                    .map(|(get, got)| got.map(|(text, at)| (decode(&get.1, text.as_bytes()), at)))
+                    .collect();
                 self.revision = Some(ran.revision);
                 Answer::Fields(json!({ "succeeded": ran.succeeded, "got": got }))
             }
             Request::Watch { prefix, from } => {
                 let changes = store.watch(http, prefix, *from).await?.into_iter();
-                let changes =
-                    changes.map(|(at, key, value)| (at, key, value.as_deref().map(number)));
+                let changes = changes.map(|(at, key, value)| (at, key.clone(), read(&key, value)));
                 Answer::Fields(json!({ "changes": changes.collect::<Vec<_>>() }))
             }
             Request::Lease { key, act } => {
                 let act = match act {
                     protocol::Lease::Grant { ttl_ms } => Lease::Grant { ttl_ms: *ttl_ms },
                     protocol::Lease::Put { lease, value } => {
-                        let value = stored(*value);
+                        let value = pad(key, *value, size);
                         Lease::Put { lease, key, value }
                     }
                     protocol::Lease::KeepAlive { lease } => Lease::KeepAlive(lease),
@@ -103,6 +114,7 @@ async fn optimistic(
     store: &mut impl Store,
     http: &mut Http,
     steps: &[Step],
+    decode: Decode,
 ) -> Outcome<(Vec<Step>, Option<u64>)> {
     let mut keys: Vec<&str> = steps.iter().map(|step| step.1.as_str()).collect();
     keys.sort_unstable();
@@ -124,7 +136,7 @@ async fn optimistic(
         _ => None,
     };
     let before: BTreeMap<&str, Got> = keys.into_iter().zip(got).collect();
-    let (done, changed) = run(steps, &before);
+    let (done, changed) = run(steps, &before, http.greeting.value_size, decode);
     if !changed.is_empty() {
         let unchanged =
             |(key, got): (&str, Got)| Compare::Revision(key.into(), got.map_or(0, |got| got.1));
@@ -148,18 +160,26 @@ async fn optimistic(
 fn run<'a>(
     steps: &'a [Step],
     before: &BTreeMap<&str, Got>,
+    value_size: usize,
+    decode: Decode,
 ) -> (Vec<Step>, BTreeMap<&'a str, String>) {
     let (mut done, mut changed) = (steps.to_vec(), BTreeMap::<&str, String>::new());
     for (step, done) in steps.iter().zip(&mut done) {
         let key = step.1.as_str();
+        let number = |text: &str| decode(key, text.as_bytes());
         let old = before.get(key).and_then(Option::as_ref);
         let now = changed.get(key).or(old.map(|(value, _)| value)).cloned();
         match (step.0, now) {
-            (protocol::Act::W, _) => _ = changed.insert(key, step.2.to_string()),
+            (protocol::Act::W, _) => {
+                _ = changed.insert(
+                    key,
+                    pad(key, step.2.as_i64().unwrap_or_default(), value_size),
+                )
+            }
             (protocol::Act::Append, now) => {
                 _ = changed.insert(key, format!("{}{},", now.unwrap_or_default(), step.2))
             }
-            (_, Some(list)) if list.contains(',') => {
+            (_, Some(list)) if list.contains(',') && !list.starts_with(MARK) => {
                 done.2 = list.split_terminator(',').map(number).collect()
             }
             (_, value) => done.2 = json!(value.as_deref().map(number)),
@@ -187,9 +207,11 @@ mod tests {
         (asked.iter_mut().filter(|step| step.0 == protocol::Act::R))
             .for_each(|step| step.2 = json!(null));
         let before = [("l", Some(("1,2,".into(), 5))), ("r", None)];
-        let (found, changed) = run(&asked, &before.into());
+        let (found, changed) = run(&asked, &before.into(), 40, number);
         assert_eq!(json!(found), done);
-        assert_eq!(json!(changed), json!({ "l": "1,2,3,4,", "r": "7" }));
-        assert!(number("0041") == 41 && number("4\u{1}") < 0);
+        assert_eq!(
+            json!(changed),
+            json!({ "l": "1,2,3,4,", "r": pad("r", 7, 40) })
+        );
     }
 }

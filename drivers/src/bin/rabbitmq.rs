@@ -19,7 +19,7 @@ use std::process::ExitCode;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use drivers::queue;
+use drivers::padding;
 use drivers::{Answer, Driver, Failure, Greeting, Request, monitor};
 use lapin::options::{BasicPublishOptions, QueueDeclareOptions};
 use lapin::types::{AMQPValue, FieldTable};
@@ -133,13 +133,12 @@ impl RabbitMq {
 }
 
 impl Session {
-    async fn publish(&self, message: i64) -> Result<Answer, Failure> {
+    async fn publish(&self, body: &str) -> Result<Answer, Failure> {
         let options = BasicPublishOptions {
             mandatory: true,
             immediate: false,
         };
         let properties = BasicProperties::default().with_delivery_mode(PERSISTENT);
-        let body = message.to_string();
         let sent = (self.channel)
             .basic_publish(
                 "".into(),
@@ -159,7 +158,7 @@ impl Session {
     async fn consume(&mut self) -> Result<Answer, Failure> {
         let got = self.channel.basic_get(QUEUE.into(), Default::default());
         let delivery = got.await.map_err(unknown)?.map(|got| got.delivery);
-        self.held = delivery.map(|one| (queue::message(&one.data), one.delivery_tag));
+        self.held = delivery.map(|got| (padding::number(QUEUE, &got.data), got.delivery_tag));
         Ok(Answer::Value(self.held.map(|(message, _)| message)))
     }
 
@@ -197,11 +196,23 @@ impl Driver for RabbitMq {
         })
     }
 
+    fn features(&self) -> Vec<&'static str> {
+        vec!["pads_values"]
+    }
+
+    fn max_value_size(&self) -> Option<usize> {
+        // The default of `max_message_size` is 16 MiB or more.
+        Some(padding::LARGEST)
+    }
+
     async fn act(&mut self, request: &Request) -> Result<Answer, Failure> {
         match *request {
             Request::Status => self.status().await,
             Request::Setup => self.declare().await.map(|()| Answer::Done),
-            Request::Publish { value, .. } => self.session().await?.publish(value).await,
+            Request::Publish { value, .. } => {
+                let body = padding::pad(QUEUE, value, self.greeting.value_size);
+                self.session().await?.publish(&body).await
+            }
             Request::Consume { .. } => self.session().await?.consume().await,
             Request::Ack { value, .. } => self.session().await?.ack(value).await,
             _ => Err(Failure::unsupported()),

@@ -20,8 +20,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use drivers::{Act, Answer, Driver, Failure, Greeting, Request, Step, serve};
-use serde_json::{Value, json};
+use drivers::padding::{number, pad};
+use drivers::{Act, Answer, Driver, Failure, Greeting, Request, Step, register_or_list, serve};
+use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use zookeeper_client::{Acls, Client, CreateMode, Error, SessionState};
@@ -46,12 +47,13 @@ enum BeforeRead {
 struct ZooKeeper {
     address: String,
     limit: Duration,
+    value_size: usize,
     before_read: BeforeRead,
     session: Option<Client>,
 }
 
 impl Driver for ZooKeeper {
-    const VERBS: &'static [&'static str] = &["read", "write", "cas", "txn", "status"];
+    const VERBS: &'static [&'static str] = &["read", "write", "cas", "delete", "txn", "status"];
 
     fn new(greeting: &Greeting) -> Result<ZooKeeper, String> {
         greeting.only(&["before_read"])?;
@@ -68,9 +70,19 @@ impl Driver for ZooKeeper {
         Ok(ZooKeeper {
             address: greeting.address().to_owned(),
             limit: greeting.connect_limit(),
+            value_size: greeting.value_size,
             before_read,
             session: None,
         })
+    }
+
+    fn features(&self) -> Vec<&'static str> {
+        vec!["pads_values"]
+    }
+
+    fn max_value_size(&self) -> Option<usize> {
+        // A request may have 1 MB. But a server keeps all nodes and its last 500 requests in its heap.
+        Some(100_000)
     }
 
     async fn act(&mut self, request: &Request) -> Result<Answer, Failure> {
@@ -79,18 +91,18 @@ impl Driver for ZooKeeper {
         match request {
             Request::Read { key } => {
                 let found = self.read(key).await?;
-                let value = found.map(|(text, _)| number(&text)).transpose()?;
+                let value = found.map(|(text, _)| number(key, text.as_bytes()));
                 Ok(Answer::Value(value))
             }
             Request::Write { key, value } => {
-                self.write(key, &value.to_string()).await?;
+                self.write(key, &pad(key, *value, self.value_size)).await?;
                 Ok(Answer::Done)
             }
             Request::Cas {
                 key,
                 old: None,
                 new,
-            } => match self.create(key, &new.to_string()).await {
+            } => match self.create(key, &pad(key, *new, self.value_size)).await {
                 Ok(()) => Ok(Answer::Done),
                 Err(Error::NodeExists) => Ok(Answer::Mismatch(None)),
                 Err(error) => Err(failure(error)),
@@ -105,13 +117,13 @@ impl Driver for ZooKeeper {
                 else {
                     return Ok(Answer::Mismatch(Some(None)));
                 };
-                let current = number(&text)?;
+                let current = number(key, text.as_bytes());
 
                 // The server must refuse a false condition, or only races would test that. No key gets so many versions.
                 let other = (current != *old).then_some(Some(current));
                 let version = if other.is_some() { i32::MAX } else { version };
 
-                let data = new.to_string();
+                let data = pad(key, *new, self.value_size);
                 let set = self
                     .session()
                     .set_data(&path(key), data.as_bytes(), Some(version));
@@ -122,6 +134,11 @@ impl Driver for ZooKeeper {
                     Err(error) => Err(failure(error)),
                 }
             }
+            Request::Delete { key } => match self.session().delete(&path(key), None).await {
+                // A refusal is a transaction too, which a majority has logged.
+                Ok(()) | Err(Error::NoNode) => Ok(Answer::Done),
+                Err(error) => Err(failure(error)),
+            },
             Request::Txn { steps } => self.transaction(steps).await.map(Answer::Txn),
             Request::Status => self.status().await,
             _ => Err(Failure::unsupported()),
@@ -214,8 +231,13 @@ impl ZooKeeper {
             let node = nodes.get_mut(key.as_str()).expect("it was inserted");
             let mut result = value.clone();
             match act {
-                Act::R => result = read_value(node.text.as_deref())?,
-                Act::W => node.text = Some(value.to_string()),
+                Act::R => {
+                    result = node
+                        .text
+                        .as_ref()
+                        .map_or(Value::Null, |text| register_or_list(key, text))
+                }
+                Act::W => node.text = value.as_i64().map(|value| pad(key, value, self.value_size)),
                 Act::Append => {
                     let text = node.text.take().unwrap_or_default();
                     node.text = Some(format!("{text} {value}"));
@@ -272,23 +294,6 @@ struct Node {
 
 fn path(key: &str) -> String {
     format!("/{key}")
-}
-
-fn number(text: &str) -> Result<i64, Failure> {
-    let strange = |_| Failure::Unknown(format!("an unexpected value: {text:?}"));
-    text.parse().map_err(strange)
-}
-
-/// Reads the text of a register or, if it begins with a space, of a list.
-fn read_value(text: Option<&str>) -> Result<Value, Failure> {
-    match text {
-        None => Ok(Value::Null),
-        Some(text) if text.starts_with(' ') => {
-            let numbers: Result<Vec<i64>, _> = text.split_whitespace().map(number).collect();
-            Ok(json!(numbers?))
-        }
-        Some(text) => Ok(json!(number(text)?)),
-    }
 }
 
 /// Reads the answer to `srvr`. The upper half of a transaction's number is the leader's epoch. `None` if

@@ -2,7 +2,9 @@
 
 use serde_json::{Value, json};
 
+use super::template::Values;
 use super::{Refusal, Rows};
+use crate::padding;
 
 /// Checks that a write inside a transaction changed a row.
 pub(super) fn changed(rows: &Rows) -> Result<(), Refusal> {
@@ -18,21 +20,27 @@ fn text(rows: &Rows) -> Option<&str> {
 }
 
 /// Returns a register. `None` if the key is absent.
-pub(super) fn number(rows: &Rows) -> Result<Option<i64>, Refusal> {
-    let parse = |text: &str| text.trim().parse().map_err(|_| unexpected(text));
-    text(rows).map(parse).transpose()
+pub(super) fn number(rows: &Rows, asked: Values<'_>) -> Result<Option<i64>, Refusal> {
+    text(rows).map(|text| parse(text.trim(), asked)).transpose()
+}
+
+fn parse(text: &str, asked: Values<'_>) -> Result<i64, Refusal> {
+    if asked.size > 0 || text.starts_with(padding::MARK) {
+        return Ok(padding::number(asked.key, text.as_bytes()));
+    }
+    // Without padding, a strange text more likely comes from a wrong statement than from damage.
+    padding::unpad(asked.key, text.as_bytes()).map_err(|_| unexpected(text))
 }
 
 /// Returns a register as a number, a list as an array, and an absent key as `null`. Each element of a
 /// list ends with a comma, so that a list of one element differs from a register.
-pub(super) fn number_or_list(rows: &Rows) -> Result<Value, Refusal> {
+pub(super) fn number_or_list(rows: &Rows, asked: Values<'_>) -> Result<Value, Refusal> {
     match text(rows) {
         Some(list) if list.ends_with(',') => {
-            let elements = list.trim_end_matches(',').split(',').map(str::parse);
-            let elements: Result<Vec<i64>, _> = elements.collect();
-            elements.map(Value::from).map_err(|_| unexpected(list))
+            let elements = list.trim_end_matches(',').split(',');
+            elements.map(|element| parse(element, asked)).collect()
         }
-        _ => Ok(json!(number(rows)?)),
+        _ => Ok(json!(number(rows, asked)?)),
     }
 }
 

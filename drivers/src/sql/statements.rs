@@ -23,6 +23,7 @@ pub struct Dialect {
 }
 
 const READ: &str = "SELECT value FROM :table WHERE id = :key";
+const DELETE: &str = "DELETE FROM :table WHERE id = :key";
 const CAS: &str = "UPDATE items SET value = :new WHERE id = :key AND value = :old";
 const CAS_ABSENT: &str = "INSERT INTO items (id, value) VALUES (:key, :new)";
 
@@ -38,6 +39,8 @@ const SETTINGS: &[&str] = &[
     "write",
     "cas",
     "cas_absent",
+    "delete",
+    "index_read",
     "status",
     "txn_read",
     "txn_write",
@@ -56,6 +59,9 @@ pub(super) struct Statements {
     pub cas: Verb,
     /// Compare-and-set that expects an absent key.
     pub cas_absent: Verb,
+    pub delete: Option<Verb>,
+    /// Read through a secondary index.
+    pub index_read: Option<Verb>,
     pub status: Option<Verb>,
     pub txn_read: Verb,
     pub txn_write: Verb,
@@ -99,6 +105,10 @@ impl Statements {
         let transfer_read = setting("transfer_read", &txn_read)?;
         let append = setting("txn_append", &Setting::one(dialect.append))?;
         let create_table = setting("create_table", &Setting::one(dialect.create_table))?;
+        // A file with its own `write` may keep its keys anywhere.
+        let usual_delete = (!greeting.settings.contains_key("write")).then(|| Setting::one(DELETE));
+        let delete = Setting::read(greeting, "delete")?.or(usual_delete);
+        let index_read = Setting::read(greeting, "index_read")?;
         let status = Setting::read(greeting, "status")?;
         let session = Setting::read(greeting, "session")?;
         let (key, value): (&[&str], &[&str]) = (&["key"], &["key", "value"]);
@@ -111,6 +121,12 @@ impl Statements {
                 false => verb("cas", &cas, &["key", "old", "new"], &[])?,
             },
             cas_absent: verb("cas_absent", &absent, &["key", "new"], &["old"])?,
+            delete: delete
+                .map(|delete| verb("delete", &delete, key, &[]))
+                .transpose()?,
+            index_read: index_read
+                .map(|read| verb("index_read", &read, key, &[]))
+                .transpose()?,
             status: (status.map(|status| verb("status", &status, &[], &[]))).transpose()?,
             txn_read: verb("txn_read", &txn_read, key, &[])?,
             transfer_read: verb("transfer_read", &transfer_read, key, &[])?,
@@ -123,8 +139,10 @@ impl Statements {
     /// Returns true if all steps of transactions can use other tables than `items`.
     pub fn have_tables(&self) -> bool {
         let verbs = [&self.txn_read, &self.txn_write, &self.txn_append];
-        let mut names = verbs.map(|verb| verb.templates.iter().flat_map(Template::names));
-        (names.iter_mut()).all(|names| names.any(|name| name == TABLE))
+        verbs.into_iter().chain(&self.index_read).all(|verb| {
+            let mut names = verb.templates.iter().flat_map(Template::names);
+            names.any(|name| name == TABLE)
+        })
     }
 }
 

@@ -1,5 +1,7 @@
 //! One statement with the placeholders `:key`, `:value`, `:old`, `:new` and `:table`.
 
+use crate::padding::pad;
+
 /// Table of the keys that name none.
 pub(super) const USUAL_TABLE: &str = "items";
 
@@ -63,6 +65,8 @@ pub(super) struct Values<'a> {
     pub value: Option<i64>,
     pub old: Option<i64>,
     pub new: Option<i64>,
+    /// Size to which the numbers are padded.
+    pub size: usize,
 }
 
 /// Returns the values for an operation on `key` that needs no numbers.
@@ -93,7 +97,9 @@ impl Values<'_> {
             "old" => self.old,
             _ => self.new,
         };
-        number.map_or("NULL".into(), |number| format!("'{number}'"))
+        number.map_or("NULL".into(), |number| {
+            format!("'{}'", pad(self.key, number, self.size))
+        })
     }
 }
 

@@ -241,3 +241,53 @@ async fn a_transfer_writes_what_it_computed_from_its_reads() {
         "BEGIN; LOCK 'a'; LOCK 'b'; WRITE 'a', '2'; WRITE 'b', '5'; COMMIT"
     );
 }
+
+#[tokio::test]
+async fn a_delete_that_finds_no_row_counts_only_if_a_read_agrees() {
+    let delete = Request::Delete { key: "k".into() };
+    let after = async |answers| client(json!({}), answers).act(&delete).await;
+
+    assert_eq!(after(vec![changes(1)]).await, Ok(Answer::Done));
+    assert_eq!(after(vec![changes(0), changes(0)]).await, Ok(Answer::Done));
+    assert!(unknown(&after(vec![changes(0), row("5")]).await));
+    assert!(unknown(&after(vec![changes(0), undone()]).await));
+}
+
+#[test]
+fn a_file_with_its_own_write_gets_no_default_delete() {
+    let deletes = |settings| client(settings, vec![]).verbs().contains(&"delete");
+    assert!(deletes(json!({})));
+    assert!(!deletes(json!({"write": "W :key, :value"})));
+    assert!(deletes(
+        json!({"write": "W :key, :value", "delete": "D :key"})
+    ));
+}
+
+#[tokio::test]
+async fn some_reads_use_the_index_and_all_notice_a_cut_value() {
+    let cut = row(&crate::padding::pad("k", 5, 100)[..64]);
+    let mut reader = client(
+        json!({"read": "R :key", "index_read": "I :key"}),
+        vec![cut; 200],
+    );
+    for _ in 0..200 {
+        let found = reader.act(&Request::Read { key: "k".into() }).await;
+        assert_eq!(found, Ok(Answer::Value(Some(protocol::TORN))));
+    }
+
+    let said: BTreeSet<String> = reader.connection.unwrap().said.into_iter().collect();
+    assert_eq!(said, ["I 'k'", "R 'k'"].map(String::from).into());
+}
+
+#[tokio::test]
+async fn a_long_pause_waits_for_a_transaction_that_has_not_written() {
+    let mut pausing = client(json!({}), vec![]);
+    let began = Instant::now();
+    pausing.pause = Duration::from_micros(1);
+    pausing.long_due = began;
+
+    pausing.pause(true).await;
+    assert_eq!(pausing.long_due, began);
+    pausing.pause(false).await;
+    assert!(began.elapsed() >= pausing.limit / 2 && pausing.long_due > began);
+}

@@ -18,8 +18,15 @@ impl<C: Connection> Client<C> {
         let mut writes = Vec::new();
         for (key, change) in changes {
             let rows = self.steps(&statements.transfer_read.fill(of(key))).await?;
-            let value = Some(number(&rows)?.unwrap_or(0).saturating_add(change));
-            writes.push(statements.txn_write.fill(Values { value, ..of(key) }));
+            let value = Some(
+                number(&rows, self.values(key))?
+                    .unwrap_or(0)
+                    .saturating_add(change),
+            );
+            writes.push(statements.txn_write.fill(Values {
+                value,
+                ..self.values(key)
+            }));
         }
         for write in writes {
             changed(&self.steps(&write).await?)?;

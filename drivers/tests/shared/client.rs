@@ -158,6 +158,19 @@ impl Client {
         ]);
         assert_eq!(self.ask(txn), ok(done));
         assert_eq!(self.read(key), ok(json!(8)));
+
+        if self.hello["verbs"]
+            .as_array()
+            .is_some_and(|verbs| verbs.contains(&json!("delete")))
+        {
+            let key = &format!("{prefix}-deleted");
+            assert_eq!(self.write(key, 9), "ok");
+            // The second delete finds no key.
+            for _ in 0..2 {
+                assert_eq!(self.ask(json!({"f": "delete", "key": key})).0, "ok");
+                assert_eq!(self.read(key), ok(Value::Null));
+            }
+        }
     }
 }
 

@@ -44,14 +44,23 @@ fn checkers(input: &Input<'_>) -> Vec<Box<dyn Checker>> {
 
 /// Says what the number means with which a client reports damaged bytes.
 fn explain_torn_values(verdict: &mut Verdict) {
-    let torn = serde_json::json!(protocol::TORN);
-    let is_torn = |read: &Involved| read.value == torn || read.current.as_ref() == Some(&torn);
+    let is_torn = |read: &Involved| read.current.iter().chain([&read.value]).any(has_torn);
 
     for violation in &mut verdict.violations {
         if violation.operations.iter().any(is_torn) {
-            violation.explanation += " This number stands for a torn or mixed object: nodes/clients.log says what the client found.";
+            violation.explanation += &format!(
+                " {} stands for a torn or mixed object. A client program says in nodes/clients.log what it found.",
+                protocol::TORN
+            );
         }
     }
+}
+
+fn has_torn(value: &serde_json::Value) -> bool {
+    *value == protocol::TORN
+        || value
+            .as_array()
+            .is_some_and(|parts| parts.iter().any(has_torn))
 }
 
 pub(super) fn availability(input: &Input<'_>) -> [Verdict; 1] {

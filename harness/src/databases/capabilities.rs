@@ -169,6 +169,8 @@ pub type Asked<T> = LazyLock<T, Box<dyn FnOnce() -> T + Send>>;
 pub struct Features {
     /// They pad values to the size of `--value-size`.
     pub pads_values: bool,
+    /// Size of the largest value that the database takes. `None` if neither the client nor the system file states it.
+    pub max_value_size: Option<usize>,
     /// They pause inside transactions, for `--txn-pause`.
     pub pauses: bool,
     /// They put each key into the table that it names, for `--tables` and `--keys-per-table`.
@@ -181,6 +183,7 @@ impl Features {
     /// Every feature.
     pub const ALL: Features = Features {
         pads_values: true,
+        max_value_size: None,
         pauses: true,
         has_tables: true,
         keeps_watches: true,

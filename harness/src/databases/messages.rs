@@ -47,10 +47,18 @@ pub fn hello(hello: &Value) -> Result<Hello, String> {
             all.join(", ")
         )),
     };
+    let limit = &hello["max_value_size"];
+    let max_value_size: Option<usize> = serde_json::from_value(limit.clone()).map_err(|_| {
+        format!(
+            "the client program announces the max_value_size {limit}: expected a number of bytes"
+        )
+    })?;
+
     Ok(Hello {
         verbs: verbs.iter().map(known).collect::<Result<_, _>>()?,
         features: Features {
             pads_values: hello["pads_values"] == true,
+            max_value_size: max_value_size.map(|size| size.min(protocol::padding::LARGEST)),
             pauses: hello["pauses"] == true,
             has_tables: hello["has_tables"] == true,
             keeps_watches: hello["keeps_watches"] == true,

@@ -3,6 +3,7 @@
 mod causes;
 mod findings;
 mod table;
+mod values;
 
 use std::fs;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};

@@ -20,6 +20,8 @@ use std::{env, process, thread};
 
 /// Number of writes after which a flaw shows, if no restart comes first.
 const HEALTHY_WRITES: u32 = 15;
+/// With the switch `tears`, an overwrite replaces only so many bytes.
+const PAGE: usize = 4096;
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// File in which the drivers note their keys.
 const ACKNOWLEDGED: &str = "acknowledged";
@@ -181,6 +183,9 @@ impl Store {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             result => result?,
         };
+        if text.starts_with(b"\"") {
+            return Ok(String::from_utf8_lossy(&text).into());
+        }
         let value = String::from_utf8_lossy(&text).parse::<i64>();
         Ok(value.map_or("null".into(), |value| value.to_string()))
     }
@@ -210,7 +215,12 @@ impl Store {
         let aside =
             Path::new(&variable("DATA")).join(format!("new-{}-{}", self.restarts, self.writes));
         let mut file = File::create(&aside)?;
-        file.write_all(value)?;
+        if is_on("tears") && self.file(key).exists() && value.len() > PAGE {
+            file.write_all(&value[..PAGE])?;
+            file.write_all(&fs::read(self.file(key))?[PAGE..])?;
+        } else {
+            file.write_all(value)?;
+        }
         sync(&file)?;
 
         fs::rename(aside, self.file(key))?;

@@ -23,8 +23,11 @@ mod replies;
 
 use std::time::Duration;
 
-use drivers::{Act, Answer, Driver, Failure, Greeting, Request, Step, confirm_mismatch, serve};
-use mongodb::bson::{Document, doc};
+use drivers::{
+    Act, Answer, Driver, Failure, Greeting, Request, Step, confirm_absence, confirm_mismatch,
+    padding, serve,
+};
+use mongodb::bson::{Bson, Document, doc};
 use mongodb::error::Error;
 use mongodb::options::{
     Acknowledgment, ClientOptions, ReadConcern, ServerAddress, ServerMonitoringMode, WriteConcern,
@@ -68,7 +71,8 @@ struct MongoDb {
 }
 
 impl Driver for MongoDb {
-    const VERBS: &'static [&'static str] = &["read", "write", "cas", "txn", "status", "setup"];
+    const VERBS: &'static [&'static str] =
+        &["read", "write", "cas", "delete", "txn", "status", "setup"];
 
     fn new(greeting: &Greeting) -> Result<MongoDb, String> {
         greeting.only(&[
@@ -155,6 +159,15 @@ impl Driver for MongoDb {
         Self::VERBS.iter().copied().filter(is_needed).collect()
     }
 
+    fn features(&self) -> Vec<&'static str> {
+        vec!["pads_values"]
+    }
+
+    fn max_value_size(&self) -> Option<usize> {
+        // A document may have 16 MiB.
+        Some(padding::LARGEST)
+    }
+
     async fn act(&mut self, request: &Request) -> Result<Answer, Failure> {
         self.sent_to = None;
         let result = self.execute(request).await;
@@ -185,8 +198,10 @@ impl MongoDb {
                 role(&hello(&client).await?).ok_or_else(alone)
             }
             Request::Setup => shard(&client, &self.shards).await.map(|()| Answer::Done),
-            Request::Txn { steps } => transaction(&client, steps).await.map(Answer::Txn),
-            other => single(&keys(&client), other, self.greeting.connect_limit()).await,
+            Request::Txn { steps } => transaction(&client, steps, self.greeting.value_size)
+                .await
+                .map(Answer::Txn),
+            other => single(&keys(&client), other, &self.greeting).await,
         }
     }
 
@@ -299,12 +314,24 @@ fn keys(client: &Client) -> Collection<Document> {
     client.database("ordeal").collection("keys")
 }
 
-/// Executes an operation on one document. `limit` is the time for the read after a refusal.
+/// Returns the field `value` for a number. Only a padded one is a string.
+fn field(key: &str, number: i64, size: usize) -> Bson {
+    if size == 0 {
+        number.into()
+    } else {
+        padding::pad(key, number, size).into()
+    }
+}
+
+/// Executes an operation on one document.
 async fn single(
     keys: &Collection<Document>,
     request: &Request,
-    limit: Duration,
+    greeting: &Greeting,
 ) -> Result<Answer, Failure> {
+    let limit = greeting.connect_limit();
+    let size = greeting.value_size;
+
     match request {
         Request::Read { key } => {
             let found = keys.find_one(doc! { "_id": key }).await.map_err(failure)?;
@@ -312,7 +339,7 @@ async fn single(
             Ok(Answer::Value(value))
         }
         Request::Write { key, value } => {
-            let set = doc! { "$set": { "value": value } };
+            let set = doc! { "$set": { "value": field(key, *value, size) } };
             let done = keys.update_one(doc! { "_id": key }, set).upsert(true).await;
             done.map(|_| Answer::Done).map_err(failure)
         }
@@ -320,7 +347,10 @@ async fn single(
             key,
             old: None,
             new,
-        } => match keys.insert_one(doc! { "_id": key, "value": new }).await {
+        } => match keys
+            .insert_one(doc! { "_id": key, "value": field(key, *new, size) })
+            .await
+        {
             Ok(_) => Ok(Answer::Done),
             Err(error) if code(&error) == Some(DUPLICATE_KEY) => {
                 refused(keys, key, None, limit).await
@@ -332,12 +362,19 @@ async fn single(
             old: Some(old),
             new,
         } => {
-            let set = doc! { "$set": { "value": new } };
+            let set = doc! { "$set": { "value": field(key, *new, size) } };
             let done = keys
-                .update_one(doc! { "_id": key, "value": old }, set)
+                .update_one(doc! { "_id": key, "value": field(key, *old, size) }, set)
                 .await;
             match done.map_err(failure)?.matched_count {
                 0 => refused(keys, key, Some(*old), limit).await,
+                _ => Ok(Answer::Done),
+            }
+        }
+        Request::Delete { key } => {
+            let done = keys.delete_one(doc! { "_id": key }).await;
+            match done.map_err(failure)?.deleted_count {
+                0 => confirm_absence(current(keys, key, limit).await?).map_err(Failure::NotDone),
                 _ => Ok(Answer::Done),
             }
         }
@@ -345,14 +382,23 @@ async fn single(
     }
 }
 
-/// Answers a compare-and-set that changed nothing. The read is linearizable whatever the setting
-/// `read_concern` says, so a replaced primary cannot complete it.
+/// Answers a compare-and-set that changed nothing.
 async fn refused(
     keys: &Collection<Document>,
     key: &str,
     old: Option<i64>,
     limit: Duration,
 ) -> Result<Answer, Failure> {
+    confirm_mismatch(old, current(keys, key, limit).await?).map_err(Failure::NotDone)
+}
+
+/// Reads a key after a request that changed nothing. The read is linearizable whatever the setting `read_concern` says, so
+/// a replaced primary cannot complete it.
+async fn current(
+    keys: &Collection<Document>,
+    key: &str,
+    limit: Duration,
+) -> Result<Option<i64>, Failure> {
     let find = |concern| {
         keys.find_one(doc! { "_id": key })
             .read_concern(concern)
@@ -365,7 +411,7 @@ async fn refused(
     let current = found
         .map_err(failure)
         .and_then(|found| found.as_ref().map(number).transpose());
-    confirm_mismatch(old, current.map_err(Failure::before_sending)?).map_err(Failure::NotDone)
+    current.map_err(Failure::before_sending)
 }
 
 /// Conflicts are frequent on a healthy primary, so the client keeps its connection after one.
@@ -374,7 +420,7 @@ fn conflict() -> Failure {
 }
 
 /// Runs all steps in one transaction. Only its commit can leave the outcome open.
-async fn transaction(client: &Client, steps: &[Step]) -> Result<Vec<Step>, Failure> {
+async fn transaction(client: &Client, steps: &[Step], size: usize) -> Result<Vec<Step>, Failure> {
     let undone = |error: Error| match code(&error) {
         Some(WRITE_CONFLICT) => conflict(),
         _ => Failure::NotDone(error.to_string()),
@@ -396,7 +442,7 @@ async fn transaction(client: &Client, steps: &[Step]) -> Result<Vec<Step>, Failu
                 results.push(Step(Act::R, key.clone(), stored(found.as_ref())?));
                 continue;
             }
-            Act::W => doc! { "$set": { "value": amount } },
+            Act::W => doc! { "$set": { "value": amount.map(|number| field(key, number, size)) } },
             Act::Append => doc! { "$push": { "list": amount } },
         };
         let update = keys.update_one(this, change).upsert(true);

@@ -1,6 +1,6 @@
 //! What the replies of MongoDB mean.
 
-use drivers::{Answer, Failure};
+use drivers::{Answer, Failure, padding};
 use mongodb::bson::{Bson, Document, Timestamp};
 use mongodb::error::{Error, ErrorKind, WriteFailure};
 use serde_json::{Value, json};
@@ -49,7 +49,11 @@ pub fn stored(document: Option<&Document>) -> Result<Value, Failure> {
 }
 
 pub fn number(document: &Document) -> Result<i64, Failure> {
-    whole(document.get("value").unwrap_or(&Bson::Null))
+    let key = document.get_str("_id").unwrap_or_default();
+    match document.get("value").unwrap_or(&Bson::Null) {
+        Bson::String(padded) => Ok(padding::number(key, padded.as_bytes())),
+        plain => whole(plain),
+    }
 }
 
 fn whole(value: &Bson) -> Result<i64, Failure> {

@@ -1,8 +1,8 @@
 //! Client of NATS JetStream: a key-value bucket, or a stream as a queue.
 //!
 //! The leader answers reads. `cas` reads the key, then writes on condition that the key's revision is unchanged. If
-//! another client wrote in between, `cas` starts over. A consumed message without an `ack` is delivered again after 5
-//! s.
+//! another client wrote in between, `cas` starts over. If the key has another value, `cas` sends a revision that the server
+//! must refuse. A consumed message without an `ack` is delivered again after 5 s.
 //!
 //! | the client got | the request is | source |
 //! |---|---|---|
@@ -17,6 +17,7 @@ mod stream;
 use std::process::ExitCode;
 
 use api::{Api, NO_STREAM, body};
+use drivers::padding::pad;
 use drivers::queue;
 use drivers::{Answer, Driver, Failure, Greeting, Request, monitor};
 use serde_json::{Value, json};
@@ -106,7 +107,7 @@ impl Nats {
 
 impl Driver for Nats {
     const VERBS: &'static [&'static str] = &[
-        "read", "write", "cas", "publish", "consume", "ack", "status", "setup",
+        "read", "write", "cas", "delete", "publish", "consume", "ack", "status", "setup",
     ];
 
     fn new(greeting: &Greeting) -> Result<Nats, String> {
@@ -132,28 +133,46 @@ impl Driver for Nats {
     }
 
     fn verbs(&self) -> Vec<&'static str> {
-        let own = match self.is_bucket {
-            true => ["read", "write", "cas"],
-            false => queue::VERBS,
+        let own: &[&str] = if self.is_bucket {
+            &["read", "write", "cas", "delete"]
+        } else {
+            &queue::VERBS
         };
-        own.into_iter().chain(["status", "setup"]).collect()
+        [own, &["status", "setup"]].concat()
+    }
+
+    fn features(&self) -> Vec<&'static str> {
+        vec!["pads_values"]
+    }
+
+    fn max_value_size(&self) -> Option<usize> {
+        // The default of `max_payload` is 1 MiB, and the reply to a read has the value in Base64.
+        Some(500_000)
     }
 
     async fn act(&mut self, request: &Request) -> Result<Answer, Failure> {
         let api = self.open().await?;
+        let size = self.greeting.value_size;
+        let refused = || Failure::NotDone("wrong last sequence".into());
+
         let (key, swap) = match request {
             Request::Status => return self.status(&api).await,
             Request::Write { key, value } => {
-                self.revision = bucket::put(&api, key, Some(*value), None).await?;
-                let refused = || Failure::NotDone("wrong last sequence".into());
+                self.revision =
+                    bucket::put(&api, key, Some(pad(key, *value, size).into()), None).await?;
                 return self.revision.map(|_| Answer::Done).ok_or_else(refused);
+            }
+            Request::Delete { key } => {
+                let revision = bucket::put(&api, key, None, None).await?;
+                return revision.map(|_| Answer::Done).ok_or_else(refused);
             }
             Request::Read { key } => (key, None),
             Request::Cas { key, old, new } => (key, Some((*old, *new))),
             Request::Setup => return self.set_up(&api).await.map(|()| Answer::Done),
-            _ => return stream::act(&api, request, &mut self.held).await,
+            _ => return stream::act(&api, request, size, &mut self.held).await,
         };
-        let (answer, revision) = bucket::read_or_swap(&api, key, swap, self.confirms_reads).await?;
+        let (answer, revision) =
+            bucket::read_or_swap(&api, key, swap, size, self.confirms_reads).await?;
         self.revision = revision;
         Ok(answer)
     }

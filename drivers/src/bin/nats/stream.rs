@@ -1,7 +1,7 @@
 //! A stream with one durable pull consumer, which all clients share.
 
 use async_nats::{StatusCode, Subject};
-use drivers::queue;
+use drivers::padding;
 use drivers::{Answer, Failure, Request};
 use serde_json::{Value, json};
 
@@ -49,11 +49,13 @@ pub async fn create_consumer(api: &Api) -> Result<(), Failure> {
 pub async fn act(
     api: &Api,
     request: &Request,
+    value_size: usize,
     held: &mut Option<(i64, Subject)>,
 ) -> Result<Answer, Failure> {
     match *request {
         Request::Publish { value, .. } => {
-            api.ask(STREAM, body(value), &[]).await?;
+            api.ask(STREAM, body(padding::pad(STREAM, value, value_size)), &[])
+                .await?;
             Ok(Answer::Done)
         }
         Request::Consume { .. } => {
@@ -62,7 +64,7 @@ pub async fn act(
             let pull = body(json!({ "batch": 1, "no_wait": true })).inbox(api.client.new_inbox());
             let reply = api.send(&next, pull).await?;
             *held = match (reply.status, reply.reply) {
-                (None, Some(ack)) => Some((queue::message(&reply.payload), ack)),
+                (None, Some(ack)) => Some((padding::number(STREAM, &reply.payload), ack)),
                 (Some(StatusCode::NOT_FOUND), _) => None,
                 (status, _) => {
                     let words = reply.description.unwrap_or_default();

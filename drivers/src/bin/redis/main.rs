@@ -27,21 +27,24 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::time::Duration;
 
+use drivers::padding::{self, pad};
 use drivers::{Act, Answer, Driver, Failure, Greeting, Request, Step, serve};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, Value, cmd, pipe};
 use serde_json::json;
 
 use self::cluster::Redirect;
-use self::replies::{Master, executed, failure, is_master, number_or_list, status, strange};
+use self::replies::{
+    Master, executed, failure, is_master, number_or_list, register, status, strange,
+};
 
 /// Sets a key if it holds the expected value. Redis runs a script as one step. Because of its first
-/// line, a replica refuses the script before it runs.
+/// line, a replica refuses the script before it runs. The arguments are the new value, its number, and the old value.
 const SWAP: &str = "#!lua
 local found = redis.call('GET', KEYS[1])
-if found ~= (ARGV[2] or false) then return {0, found} end
+if found ~= (ARGV[3] or false) then return {0, found} end
 redis.call('SET', KEYS[1], ARGV[1])
-if KEYS[2] then redis.call('APPEND', KEYS[2], ' ' .. ARGV[1]) end
+if KEYS[2] then redis.call('APPEND', KEYS[2], ' ' .. ARGV[2]) end
 return {1}";
 
 /// Most redirects that one request follows. Servers that disagree about a slot would send it in a circle.
@@ -72,7 +75,7 @@ struct Redis {
 }
 
 impl Driver for Redis {
-    const VERBS: &'static [&'static str] = &["read", "write", "cas", "txn", "status"];
+    const VERBS: &'static [&'static str] = &["read", "write", "cas", "delete", "txn", "status"];
 
     fn new(greeting: &Greeting) -> Result<Redis, String> {
         greeting.only(&["cluster", "journal", "read_from", "sentinel"])?;
@@ -116,6 +119,15 @@ impl Driver for Redis {
             any_node,
             journal: given("journal")?,
         })
+    }
+
+    fn features(&self) -> Vec<&'static str> {
+        vec!["pads_values"]
+    }
+
+    fn max_value_size(&self) -> Option<usize> {
+        // A string may have 512 MB.
+        Some(padding::LARGEST)
     }
 
     async fn act(&mut self, request: &Request) -> Result<Answer, Failure> {
@@ -231,25 +243,32 @@ impl Redis {
                 // A node that is the master after the read was not behind another one at the read.
                 let mut both = pipe();
                 both.cmd("GET").arg(key).cmd("ROLE");
-                let (value, role): (Option<i64>, Vec<Value>) =
+                let (value, role): (Value, Vec<Value>) =
                     both.query_async(server).await.map_err(failure)?;
                 self.check_reader(&role)?;
-                Ok(Answer::Value(value))
+                register(key, &value).map(Answer::Value)
             }
             Request::Write { key, value } => {
                 let steps = [Step(Act::W, key.clone(), json!(value))];
                 self.transaction(server, &steps).await.map(|_| Answer::Done)
             }
             Request::Cas { key, old, new } => {
+                let stored = |value| pad(key, value, self.greeting.value_size);
                 let mut swap = cmd("EVAL");
                 swap.arg(SWAP).arg(1 + usize::from(self.journal.is_some()));
-                swap.arg(key).arg(&self.journal).arg(new).arg(old);
-                let reply: Vec<Option<i64>> = swap.query_async(server).await.map_err(failure)?;
-                match reply[..] {
-                    [Some(1)] => Ok(Answer::Done),
-                    [Some(0), found] => Ok(Answer::Mismatch(Some(found))),
+                swap.arg(key).arg(&self.journal);
+                swap.arg(stored(*new)).arg(new).arg(old.map(stored));
+
+                let reply: Vec<Value> = swap.query_async(server).await.map_err(failure)?;
+                match &reply[..] {
+                    [Value::Int(1)] => Ok(Answer::Done),
+                    [Value::Int(0), found] => Ok(Answer::Mismatch(Some(register(key, found)?))),
                     _ => Err(strange(reply)),
                 }
+            }
+            Request::Delete { key } => {
+                let deleted = cmd("DEL").arg(key).exec_async(server).await;
+                deleted.map(|()| Answer::Done).map_err(failure)
             }
             Request::Txn { steps } => self.transaction(server, steps).await.map(Answer::Txn),
             _ => Err(Failure::unsupported()),
@@ -276,7 +295,12 @@ impl Redis {
         for Step(act, key, value) in steps {
             match act {
                 Act::R => all.cmd("GET").arg(key),
-                Act::W => all.cmd("SET").arg(key).arg(value.to_string()),
+                Act::W => {
+                    let stored = value
+                        .as_i64()
+                        .map(|value| pad(key, value, self.greeting.value_size));
+                    all.cmd("SET").arg(key).arg(stored)
+                }
                 Act::Append => all.cmd("APPEND").arg(key).arg(format!(" {value}")),
             };
         }
@@ -298,7 +322,7 @@ impl Redis {
         let steps = steps.iter().zip(values);
         steps
             .map(|(Step(act, key, value), found)| match act {
-                Act::R => Ok(Step(Act::R, key.clone(), number_or_list(found)?)),
+                Act::R => Ok(Step(Act::R, key.clone(), number_or_list(key, found)?)),
                 _ => Ok(Step(*act, key.clone(), value.clone())),
             })
             .collect()

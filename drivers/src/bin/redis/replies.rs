@@ -1,8 +1,7 @@
 //! What the replies of Redis and Sentinel mean.
 
-use drivers::{Answer, Failure};
+use drivers::{Answer, Failure, register_or_list};
 use redis::{RedisError, ServerError, Value};
-use serde_json::json;
 
 /// Errors that Redis returns instead of running a command.
 const REFUSED: &[&str] = &[
@@ -92,21 +91,18 @@ fn is_error(reply: &Value) -> bool {
     matches!(reply, Value::ServerError(_))
 }
 
-/// Reads the text of a register or, if it begins with a space, of a list.
-pub fn number_or_list(found: &Value) -> Result<serde_json::Value, Failure> {
-    let Value::BulkString(bytes) = found else {
-        return match found {
-            Value::Nil => Ok(serde_json::Value::Null),
-            other => Err(strange(other)),
-        };
-    };
-    let text = String::from_utf8_lossy(bytes);
-    let numbers: Result<Vec<i64>, _> = text.split_whitespace().map(str::parse).collect();
-    match numbers {
-        Ok(list) if text.starts_with(' ') => Ok(json!(list)),
-        Ok(numbers) if numbers.len() == 1 => Ok(json!(numbers[0])),
-        _ => Err(strange(&text)),
+/// Reads the reply to `GET`.
+pub fn number_or_list(key: &str, found: &Value) -> Result<serde_json::Value, Failure> {
+    match found {
+        Value::BulkString(bytes) => Ok(register_or_list(key, &String::from_utf8_lossy(bytes))),
+        Value::Nil => Ok(serde_json::Value::Null),
+        other => Err(strange(other)),
     }
+}
+
+/// Does the same for a key that must be a register.
+pub fn register(key: &str, found: &Value) -> Result<Option<i64>, Failure> {
+    serde_json::from_value(number_or_list(key, found)?).map_err(strange)
 }
 
 /// Describes a reply that makes no sense, so that the outcome is unknown.
@@ -125,6 +121,7 @@ pub fn failure(error: RedisError) -> Failure {
 #[cfg(test)]
 mod tests {
     use redis::parse_redis_value;
+    use serde_json::json;
 
     use super::*;
 
@@ -205,11 +202,11 @@ mod tests {
 
     #[test]
     fn a_text_that_begins_with_a_space_is_a_list() {
-        let read = |text: &str| number_or_list(&Value::BulkString(text.into()));
+        let read = |text: &str| number_or_list("k", &Value::BulkString(text.into()));
         assert_eq!(read("5"), Ok(json!(5)));
         assert_eq!(read(" 5"), Ok(json!([5])));
         assert_eq!(read(" 5 -6"), Ok(json!([5, -6])));
-        assert_eq!(number_or_list(&Value::Nil), Ok(json!(null)));
-        assert!(read("5 6").is_err() && read("x").is_err());
+        assert_eq!(number_or_list("k", &Value::Nil), Ok(json!(null)));
+        assert_eq!(read("5 6"), Ok(json!(protocol::TORN)));
     }
 }

@@ -2,6 +2,8 @@
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use protocol::padding;
+
 use crate::store::{PART, Upload};
 
 /// Size of the smallest object, which has room for any heading.
@@ -39,6 +41,13 @@ impl Sizes {
     /// Stores keep small objects with their metadata, and split large ones: Garage at 3 KiB and 1 MiB, MinIO at 128 KiB
     /// for each drive. Large objects are rare, because they cost as much as hundreds of small ones.
     pub fn shape(&self, key: &str, value: i64) -> Shape {
+        if self.least > 0 && padding::is_empty(key, value) {
+            return Shape {
+                size: 0,
+                upload: Upload::Single,
+            };
+        }
+
         let random = hash(key, value);
         let (sizes, upload) = match random % 256 {
             0 => (PART + 1..LARGEST, Upload::Multipart),
@@ -69,23 +78,12 @@ fn hash(key: &str, value: i64) -> u64 {
 
 /// Returns the object for a value.
 pub fn of(key: &str, value: i64, size: usize) -> Vec<u8> {
-    let mut state = hash(key, value) | 1;
-    let filler: [u8; PIECE] = std::array::from_fn(|_| {
-        // Marsaglia, "Xorshift RNGs", 2003.
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        b'a' + (state % 26) as u8
-    });
-
-    let mut bytes = Vec::with_capacity(size + PIECE);
-    while bytes.len() < size {
-        let heading = format!("{value} {size} {} {key}\n", bytes.len());
-        let length = heading.len().min(PIECE);
-        bytes.extend_from_slice(&heading.as_bytes()[..length]);
-        bytes.extend_from_slice(&filler[length..]);
+    let mut bytes = padding::filler(hash(key, value), size).into_bytes();
+    for (number, piece) in bytes.chunks_mut(PIECE).enumerate() {
+        let heading = format!("{value} {size} {} {key}\n", number * PIECE);
+        let length = heading.len().min(piece.len());
+        piece[..length].copy_from_slice(&heading.as_bytes()[..length]);
     }
-    bytes.truncate(size);
     bytes
 }
 
@@ -94,6 +92,10 @@ pub fn of(key: &str, value: i64, size: usize) -> Vec<u8> {
 /// # Errors
 /// No write of this key has stored these bytes. The text says where they go wrong.
 pub fn value_in(key: &str, bytes: &[u8]) -> Result<i64, String> {
+    if bytes.is_empty() {
+        return padding::unpad(key, bytes);
+    }
+
     let first = heading(bytes);
     let mut words = first.split(' ');
     let value = words.next().and_then(|word| word.parse::<i64>().ok());

@@ -42,8 +42,8 @@ pub struct LoadArgs {
         hide_short_help = true
     )]
     pub read_from: String,
-    /// Pad values with zeros to this many bytes, if the clients can, as those of node and etcd.
-    #[arg(long, value_name = "BYTES", allow_negative_numbers = true, value_parser = whole::<usize>(1, 100_000), hide_short_help = true)]
+    /// Pad values and messages to this many bytes, if the clients can. Reads then check every byte.
+    #[arg(long, value_name = "BYTES", allow_negative_numbers = true, value_parser = whole::<usize>(1, protocol::padding::LARGEST as _), hide_short_help = true)]
     pub value_size: Option<usize>,
     /// Most steps of a transaction of append or wr [default: 4].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 100), hide_short_help = true)]
@@ -153,6 +153,16 @@ pub fn verbs(system: &dyn Database) -> Vec<String> {
 /// Refuses a flag that the clients of the database would ignore.
 fn check_features(args: &LoadArgs, system: &dyn Database) -> Result<(), Error> {
     let can = *system.capabilities().features;
+    if let Some((size, limit)) = args.value_size.zip(can.max_value_size)
+        && size > limit
+    {
+        let advice = if limit == 0 { "drop it" } else { "give less" };
+        return Err(usage(format!(
+            "--value-size {size} is above the limit of {}, which is {limit}: {advice}, or state what the database takes as client.max_value_size in a system file",
+            system.name()
+        )));
+    }
+
     let (tables, new_tables) = (args.tables.is_some(), args.keys_per_table.is_some());
     let flags = [
         (

@@ -2,6 +2,7 @@
 
 mod liveness;
 mod mistakes;
+mod padding;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -206,6 +207,7 @@ pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
     if args.workload.is_none() {
         steps.further_verbs(&usable, can)?;
     }
+    steps.padding(can)?;
     // The last step is about a client.
     for (nemesis, shows) in FAULTS
         .into_iter()
@@ -299,6 +301,9 @@ impl Trials<'_> {
     /// Runs a workload for each verb that the steps have not used yet.
     fn further_verbs(&mut self, usable: &[&dyn Workload], can: &Capabilities) -> Result<(), Error> {
         let mut tried = BTreeSet::from(["read", "write", "cas"]);
+        if can.speaks("write") && !can.speaks("delete") {
+            print_line!("--  the client has no delete, so no key is ever deleted");
+        }
         for workload in usable {
             let verbs = workload.verbs_for(&|verb| can.speaks(verb)).iter().copied();
             let new: Vec<&str> = verbs.filter(|verb| tried.insert(verb)).collect();
@@ -478,10 +483,13 @@ impl Trials<'_> {
         command
             .args(["--system", &self.system, "--workload", workload])
             .args(["--nemesis", nemesis, "--time", pace.length])
-            .args(["--rate", "200", "--interval", pace.interval])
+            .args(["--interval", pace.interval])
             .args(flags)
             .args(["--json-lines", "--out"])
             .arg(&self.args.out);
+        if !flags.iter().any(|flag| flag == "--rate") {
+            command.args(["--rate", "200"]);
+        }
         // The file may have more replicas than the flag takes.
         if !self.layout.has_several() && self.layout.size() <= 9 {
             command.args(["--nodes", &self.layout.size().to_string()]);

@@ -53,7 +53,7 @@ pub(super) fn of(file: &Arc<File>) -> Capabilities {
         limits: file.config.limits(),
         recovers_within: config.cluster.recovers_within.0,
         verbs: Asked::new(Box::new(move || announced(&speaks).verbs)),
-        features: Asked::new(Box::new(move || announced(&offers).features)),
+        features: Asked::new(Box::new(move || features(&offers))),
         links: vec![usual, other, LinkBackend::None],
         services: layout.services().into(),
         places: config.places.clone(),
@@ -68,6 +68,17 @@ pub(super) fn of(file: &Arc<File>) -> Capabilities {
         upgrades: true,
         promises: file.config.promises.clone(),
         ..Capabilities::default()
+    }
+}
+
+/// Returns the features of the clients. The file's limit for values overrules theirs.
+fn features(file: &File) -> Features {
+    let own = announced(file).features;
+    let max_value_size = file.config.client.max_value_size.or(own.max_value_size);
+    Features {
+        pads_values: own.pads_values && max_value_size != Some(0),
+        max_value_size,
+        ..own
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use protocol::padding::LARGEST;
+
 use super::config::{Config, DRIVERS, Leader, Node, Request, SetupOn};
 use super::{levels, ports, programs, template};
 use crate::store::promises::When;
@@ -326,15 +328,16 @@ fn client(config: &Config) -> Result<(), Mistake> {
     if let Some(name) = unknown {
         return Err(mistake("client.driver", no_such("driver", name, DRIVERS)));
     }
-    let requests = [
-        ("read", &client.read),
-        ("write", &client.write),
-        ("cas", &client.cas),
-    ];
+    if client.max_value_size > Some(LARGEST) {
+        return Err(mistake(
+            "client.max_value_size",
+            format!("it is too large: give at most {LARGEST} bytes"),
+        ));
+    }
     let ways = [
         client.driver.is_some(),
         client.program.is_some(),
-        requests.iter().any(|(_, request)| request.is_some()),
+        client.requests().next().is_some(),
     ];
     if ways.iter().filter(|way| **way).count() > 1 {
         return Err(mistake(
@@ -355,16 +358,16 @@ fn client(config: &Config) -> Result<(), Mistake> {
         Some(_) => return Ok(()),
         None => {}
     }
-    for (name, described) in requests {
-        match described {
-            Some(described) => request(config, name, described)?,
-            None if name == "cas" => {}
-            None => {
-                return Err(mistake(
-                    &format!("client.{name}"),
-                    "it is missing: describe the request, or name a client.program or a client.driver",
-                ));
-            }
+
+    for (verb, described) in client.requests() {
+        request(config, verb, described)?;
+    }
+    for (verb, required) in [("read", &client.read), ("write", &client.write)] {
+        if required.is_none() {
+            return Err(mistake(
+                &format!("client.{verb}"),
+                "it is missing: describe the request, or name a client.program or a client.driver",
+            ));
         }
     }
     Ok(())
@@ -378,6 +381,22 @@ fn request(config: &Config, verb: &str, request: &Request) -> Result<(), Mistake
     let settings = config.settings.keys().map(|name| format!("setting.{name}"));
     let of_headers = Vec::from_iter(OF_REQUESTS.iter().map(ToString::to_string).chain(settings));
     texts(&field("headers"), request.headers.texts(), &of_headers)?;
+
+    // Only the placeholders for texts are padded.
+    let needed: &[&str] = match verb {
+        "write" => &["{value_text}"],
+        "cas" => &["{old_text}", "{new_text}"],
+        _ => &[],
+    };
+    let body = request.body.as_deref().unwrap_or_default();
+    if config.client.max_value_size > Some(0)
+        && let Some(lacked) = needed.iter().find(|name| !body.contains(**name))
+    {
+        return Err(mistake(
+            &field("body"),
+            format!("a padded value is a text: use {lacked} here, or drop client.max_value_size"),
+        ));
+    }
 
     if verb == "read" && request.value.is_none() {
         return Err(mistake(

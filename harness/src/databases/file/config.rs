@@ -470,13 +470,28 @@ pub struct Client {
     pub write: Option<Request>,
     /// Request that sets a key if it holds an expected value.
     pub cas: Option<Request>,
+    /// Request that deletes a key.
+    pub delete: Option<Request>,
+    /// Size of the largest value that the database takes, in bytes. 0 turns padding off.
+    pub max_value_size: Option<usize>,
 }
 
 impl Client {
     /// Returns true if the file describes a client.
     pub fn is_given(&self) -> bool {
-        let mut requests = [&self.read, &self.write, &self.cas].into_iter();
-        self.driver.is_some() || self.program.is_some() || requests.any(Option::is_some)
+        self.driver.is_some() || self.program.is_some() || self.requests().next().is_some()
+    }
+
+    /// Returns the HTTP requests that the file describes, each with its verb.
+    pub(crate) fn requests(&self) -> impl Iterator<Item = (&'static str, &Request)> {
+        let all = [
+            ("read", &self.read),
+            ("write", &self.write),
+            ("cas", &self.cas),
+            ("delete", &self.delete),
+        ];
+        all.into_iter()
+            .filter_map(|(verb, request)| Some((verb, request.as_ref()?)))
     }
 }
 
@@ -532,7 +547,7 @@ pub struct Request {
     /// Status codes of success.
     #[serde(default = "ok")]
     pub ok: Vec<u16>,
-    /// Status codes that mean that a read key is absent.
+    /// Status codes that mean that the key of a read or a delete is absent.
     #[serde(default)]
     pub absent: Vec<u16>,
     /// Status codes that mean that the key held another value.
@@ -718,6 +733,16 @@ mod tests {
                 "\"PUT\"",
                 "\"P T\"",
                 "my.toml:9: client.write.method: 'P T' is no HTTP method",
+            ),
+            (
+                "[client.read]",
+                "[client]\nmax_value_size = 1000001\n[client.read]",
+                "client.max_value_size: it is too large",
+            ),
+            (
+                "[client.read]",
+                "[client]\nmax_value_size = 9\n[client.read]",
+                "{value_text}",
             ),
             (
                 "[client.read]",

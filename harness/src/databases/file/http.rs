@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use protocol::padding::{MARK, pad};
 use reqwest::Method;
 use serde_json::Value;
 use tracing::debug;
@@ -24,6 +25,7 @@ pub struct Http {
     /// After an error, the client goes on with the next node, as a driver would.
     follows_leader: bool,
     is_of_harness: bool,
+    value_size: usize,
 }
 
 impl Http {
@@ -43,6 +45,7 @@ impl Http {
             node,
             follows_leader,
             is_of_harness: false,
+            value_size: 0,
         }
     }
 
@@ -53,6 +56,11 @@ impl Http {
             is_of_harness: true,
             ..self
         }
+    }
+
+    /// Lets the client pad the values that it writes.
+    pub(crate) fn padding(self, value_size: usize) -> Http {
+        Http { value_size, ..self }
     }
 
     fn address(&self) -> std::net::SocketAddr {
@@ -69,6 +77,7 @@ impl Http {
             Op::Read { .. } => &requests.read,
             Op::Write { .. } => &requests.write,
             Op::Cas { .. } => &requests.cas,
+            Op::Delete { .. } => &requests.delete,
             _ => &None,
         };
         let Some(request) = request else {
@@ -76,7 +85,11 @@ impl Http {
             return Err(Error::Definite(text));
         };
         let method = Method::from_bytes(request.method.as_bytes()).expect("it was checked");
-        let known = |name: &str| OF_REQUESTS.contains(&name).then(|| value(op, name));
+        let known = |name: &str| {
+            OF_REQUESTS
+                .contains(&name)
+                .then(|| value(op, name, self.value_size))
+        };
         let path = template::fill(&request.path, known);
         let url = format!("http://{}{path}", self.address());
         let body = (request.body.as_ref()).map(|body| template::fill(body, known));
@@ -115,6 +128,7 @@ impl Http {
             request,
             status,
             &serde_json::from_slice(&body).unwrap_or_default(),
+            self.value_size,
         )
     }
 }
@@ -136,7 +150,7 @@ impl Client for Http {
 }
 
 /// Returns the value of a placeholder. Numbers are JSON, and so are the texts: quoted, or `null`.
-fn value(op: &Op, name: &str) -> String {
+fn value(op: &Op, name: &str, size: usize) -> String {
     let (name, is_text) = match name.strip_suffix("_text") {
         Some(name) => (name, true),
         None => (name, false),
@@ -150,13 +164,20 @@ fn value(op: &Op, name: &str) -> String {
     };
     match number {
         None => "null".into(),
-        Some(number) if is_text => format!("\"{number}\""),
+        // Without its key no value is empty. Many APIs would leave that out of a reply, like an absent one.
+        Some(number) if is_text => format!("\"{}\"", pad("", number, size)),
         Some(number) => number.to_string(),
     }
 }
 
 /// Reads a reply. A status that the system file does not name leaves the outcome unknown.
-fn reply(op: &Op, request: &Request, status: u16, body: &Value) -> Result<Reply, Error> {
+fn reply(
+    op: &Op,
+    request: &Request,
+    status: u16,
+    body: &Value,
+    size: usize,
+) -> Result<Reply, Error> {
     if request.not_done.contains(&status) {
         return Err(Error::Definite(format!("status {status}")));
     }
@@ -167,6 +188,9 @@ fn reply(op: &Op, request: &Request, status: u16, body: &Value) -> Result<Reply,
     let is_read = matches!(op, Op::Read { .. });
     if is_read && request.absent.contains(&status) {
         return Ok(Reply::Value(None));
+    }
+    if matches!(op, Op::Delete { .. }) && request.absent.contains(&status) {
+        return Ok(Reply::Done { entry: None });
     }
     if !request.ok.contains(&status) {
         return Err(Error::Indefinite(format!("status {status}")));
@@ -191,6 +215,9 @@ fn reply(op: &Op, request: &Request, status: u16, body: &Value) -> Result<Reply,
         Some(Value::String(text)) if text.parse::<i64>().is_ok() => {
             Ok(Reply::Value(text.parse().ok()))
         }
+        Some(Value::String(text)) if size > 0 || text.starts_with(MARK) => {
+            Ok(Reply::Value(Some(clients::number("", text.as_bytes()))))
+        }
         Some(other) => Err(Error::Indefinite(format!("an unexpected value: {other}"))),
     }
 }
@@ -214,11 +241,16 @@ mod tests {
             old: None,
             new: 2,
         };
-        let said = |op: &Op, status, body| reply(op, &request(), status, &body);
+        let said = |op: &Op, status, body| reply(op, &request(), status, &body, 0);
         assert_eq!(said(&read, 200, json!({"v": 3})), Ok(Reply::Value(Some(3))));
         assert_eq!(
             said(&read, 200, json!({"v": "3"})),
             Ok(Reply::Value(Some(3)))
+        );
+        let delete = Op::Delete { key: "k".into() };
+        assert_eq!(
+            said(&delete, 404, json!(null)),
+            Ok(Reply::Done { entry: None })
         );
         assert_eq!(said(&read, 404, json!(null)), Ok(Reply::Value(None)));
         assert!(matches!(
@@ -238,7 +270,7 @@ mod tests {
             Err(Error::Indefinite(_))
         ));
         assert_eq!(
-            (value(&cas, "old"), value(&cas, "new_text")),
+            (value(&cas, "old", 0), value(&cas, "new_text", 0)),
             ("null".into(), "\"2\"".into())
         );
     }

@@ -229,14 +229,16 @@ impl File {
     /// Exit code 66 if there is no such program, and 65 if it refuses its settings.
     fn ask(&self, config: &Config) -> Result<Hello, Error> {
         let Some(program) = self.client()? else {
-            let cas = config.client.cas.is_some().then_some("cas");
-            let verbs = ["read", "write"]
-                .into_iter()
-                .chain(cas)
-                .filter(|_| config.client.is_given());
             return Ok(Hello {
-                verbs: verbs.map(String::from).collect(),
-                ..Hello::default()
+                verbs: config
+                    .client
+                    .requests()
+                    .map(|(verb, _)| verb.into())
+                    .collect(),
+                features: super::Features {
+                    pads_values: config.client.max_value_size.is_some(),
+                    ..Default::default()
+                },
             });
         };
         let greeting = Greeting {

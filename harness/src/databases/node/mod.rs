@@ -120,6 +120,7 @@ impl Node {
             replications: Replication::ALL.into(),
             features: Asked::new(Box::new(|| Features {
                 pads_values: true,
+                max_value_size: Some(clients::MAX_VALUE_SIZE),
                 ..Features::default()
             })),
             loses_power: true,

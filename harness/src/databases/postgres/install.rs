@@ -177,9 +177,11 @@ impl Install {
     fn make_tables(&self, data: &Path) -> Result<(), String> {
         // Without the template databases, there are half as many files to copy, and to sync after a
         // crash.
-        const TABLES: &str = "CREATE TABLE register (key text PRIMARY KEY, value bigint NOT NULL)\n\
-            CREATE TABLE items (key text PRIMARY KEY, value text NOT NULL)\n\
-            CREATE TABLE journal (value bigint PRIMARY KEY)\n\
+        const TABLES: &str = "CREATE TABLE items (key text PRIMARY KEY, value text NOT NULL, \
+            alias text GENERATED ALWAYS AS (reverse(key)) STORED, \
+            flag boolean GENERATED ALWAYS AS (hashtext(value) % 16 = 0) STORED)\n\
+            CREATE INDEX items_alias ON items (alias, flag)\n\
+            CREATE TABLE journal (value bigint NOT NULL)\n\
             UPDATE pg_database SET datistemplate = false\n\
             DROP DATABASE template1\n\
             DROP DATABASE template0\n";

@@ -23,8 +23,9 @@ use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use protocol::padding::{self, pad};
 use sandbox::isolation::Wanted;
-use workloads::{ConditionalTxn, Op, ReadWriteTxn, Reply};
+use workloads::{Op, ReadWriteTxn, Reply, Step};
 
 use crate::cluster::deployment::{BoxFuture, Capability, Client, Deployment, Error};
 use crate::cluster::programs::Program;
@@ -34,7 +35,9 @@ use crate::databases::postgres::outcome::after;
 use crate::databases::postgres::state::Reign;
 use crate::databases::postgres::supervisor::Supervisor;
 use crate::databases::postgres::wire::{Answer, Session};
-use crate::databases::{Capabilities, Database, Executable, Varied, VersionCommand, known_verbs};
+use crate::databases::{
+    Asked, Capabilities, Database, Executable, Features, Varied, VersionCommand, known_verbs,
+};
 use crate::network::addresses::{NodeId, RunAddresses};
 use crate::store::observation::NodeStatus;
 use crate::store::plan::Plan;
@@ -77,7 +80,12 @@ impl Postgres {
             lacking: [Capability::Limits, Capability::Memory]
                 .map(|need| (need, why.into()))
                 .into(),
-            verbs: known_verbs(&["read", "write", "cas", "txn", "transfer"]),
+            verbs: known_verbs(&["read", "write", "cas", "delete", "txn", "transfer"]),
+            features: Asked::new(Box::new(|| Features {
+                pads_values: true,
+                max_value_size: Some(padding::LARGEST),
+                ..Features::default()
+            })),
             replications: Replication::NAMED.into(),
             varied: Varied {
                 flags: VARIED
@@ -187,6 +195,7 @@ impl Database for Postgres {
                 Isolation::Serializable => "SERIALIZABLE",
             },
             reads_anywhere: plan.contract.reads_anywhere,
+            value_size: plan.stimulus.load.value_size,
             statuses: addresses
                 .nodes()
                 .map(|_| tokio::sync::Mutex::new(None))
@@ -226,6 +235,7 @@ struct Cluster {
     /// Isolation level of transactions, in SQL.
     level: &'static str,
     reads_anywhere: bool,
+    value_size: usize,
     /// Session with each node, for status queries.
     statuses: Vec<tokio::sync::Mutex<Option<Session>>>,
 }
@@ -237,6 +247,7 @@ impl Cluster {
             home,
             level: self.level,
             reads_anywhere: self.reads_anywhere,
+            value_size: self.value_size,
             open: None,
             reader: None,
             asked: None,
@@ -334,6 +345,7 @@ struct Connection {
     home: NodeId,
     level: &'static str,
     reads_anywhere: bool,
+    value_size: usize,
     open: Option<(NodeId, Session)>,
     /// Session with the home node, for transactions that only read.
     reader: Option<Session>,
@@ -383,7 +395,8 @@ impl Connection {
         if self.reads_anywhere && !op.may_change() {
             self.asked = Some(self.home);
             let mut session = self.reader().await?;
-            let (result, is_usable) = steps::run(&mut session, self.level, op).await;
+            let (result, is_usable) =
+                steps::run(&mut session, self.level, op, self.value_size).await;
             self.reader = is_usable.then_some(session);
             return result;
         }
@@ -393,7 +406,7 @@ impl Connection {
             true => "REPEATABLE READ",
             false => self.level,
         };
-        let (result, is_usable) = steps::run(&mut session, level, op).await;
+        let (result, is_usable) = steps::run(&mut session, level, op, self.value_size).await;
         self.open = is_usable.then_some((node, session));
         result
     }
@@ -416,7 +429,7 @@ impl Client for Connection {
             if matches!(op, ReadWriteTxn(_) | Op::Transfer { .. }) {
                 return self.transaction(op).await;
             }
-            let sql = sql(op).ok_or_else(|| {
+            let sql = sql(op, self.value_size).ok_or_else(|| {
                 Error::Definite(format!("clients of PostgreSQL do not support {}", op.f()))
             })?;
             // Take the session out while it is in use. If this future is dropped before the reply,
@@ -456,44 +469,41 @@ impl Client for Connection {
 
 /// Returns true if the key needs no quoting.
 fn is_plain(key: &str) -> bool {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || letter == '-';
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
     key.chars().all(is_plain)
 }
 
 /// Returns an operation as one SQL statement. The same transaction adds every written value to the
 /// journal.
-fn sql(op: &Op) -> Option<String> {
+fn sql(op: &Op, size: usize) -> Option<String> {
     let key = op.key()?;
     if !is_plain(key) {
         return None;
     }
-    Some(match op {
-        Op::Queue { .. } | Op::Lock { .. } | Op::Transfer { .. } => return None,
-        Op::Delete { .. }
-        | ConditionalTxn(_)
-        | ReadWriteTxn(_)
-        | Op::Watch { .. }
-        | Op::Lease { .. } => {
-            return None;
+
+    match *op {
+        Op::Read { .. } => steps::sql(&Step::Read(key.clone()), size),
+        Op::Write { value, .. } => steps::sql(&Step::Write(key.clone(), value), size),
+        // The row in the journal makes the commit wait for the standbys, also if the key is absent. No workload writes 0.
+        Op::Delete { .. } => Some(format!(
+            "WITH gone AS (DELETE FROM items WHERE key = '{key}') INSERT INTO journal VALUES (0)"
+        )),
+        Op::Cas { old, new, .. } => {
+            let stored = pad(key, new, size);
+            let swap = match old.map(|old| pad(key, old, size)) {
+                Some(old) => format!(
+                    "UPDATE items SET value = '{stored}' WHERE key = '{key}' AND value = '{old}'"
+                ),
+                None => format!(
+                    "INSERT INTO items VALUES ('{key}', '{stored}') ON CONFLICT (key) DO NOTHING"
+                ),
+            };
+            Some(format!(
+                "WITH swapped AS ({swap} RETURNING key) INSERT INTO journal SELECT {new} FROM swapped"
+            ))
         }
-        Op::Read { .. } => format!("SELECT value FROM register WHERE key = '{key}'"),
-        Op::Write { value, .. } => format!(
-            "WITH j AS (INSERT INTO journal VALUES ({value})) INSERT INTO register VALUES ('{key}', {value}) \
-             ON CONFLICT (key) DO UPDATE SET value = excluded.value"
-        ),
-        Op::Cas {
-            old: Some(old),
-            new,
-            ..
-        } => format!(
-            "WITH swapped AS (UPDATE register SET value = {new} WHERE key = '{key}' AND value = {old} RETURNING value) \
-             INSERT INTO journal SELECT value FROM swapped"
-        ),
-        Op::Cas { old: None, new, .. } => format!(
-            "WITH swapped AS (INSERT INTO register VALUES ('{key}', {new}) ON CONFLICT (key) DO NOTHING RETURNING value) \
-             INSERT INTO journal SELECT value FROM swapped"
-        ),
-    })
+        _ => None,
+    }
 }
 
 fn reply(op: &Op, answer: &Answer) -> Result<Reply, Error> {
@@ -504,13 +514,11 @@ fn reply(op: &Op, answer: &Answer) -> Result<Reply, Error> {
     }
     let strange = || Error::Indefinite(format!("an unexpected answer: {answer:?}"));
     match (op, answer.tag.as_str()) {
-        (Op::Read { .. }, _) => match answer.rows.as_slice() {
+        (Op::Read { key }, _) => match answer.rows.as_slice() {
             [] => Ok(Reply::Value(None)),
             [row] => {
-                let value = row.first().and_then(|value| value.as_ref()?.parse().ok());
-                value
-                    .map(|value| Reply::Value(Some(value)))
-                    .ok_or_else(strange)
+                let text = row.first().and_then(Option::as_ref).ok_or_else(strange)?;
+                Ok(Reply::Value(Some(clients::number(key, text.as_bytes()))))
             }
             _ => Err(strange()),
         },
@@ -557,13 +565,16 @@ mod tests {
         };
         assert_eq!(reply(&read, &rows(&["41"])), Ok(Reply::Value(Some(41))));
         assert_eq!(reply(&read, &rows(&[])), Ok(Reply::Value(None)));
-        assert!(reply(&read, &rows(&["x"])).is_err());
+        assert_eq!(
+            reply(&read, &rows(&["x"])),
+            Ok(Reply::Value(Some(protocol::TORN)))
+        );
     }
 
     #[test]
     fn keys_that_could_be_more_than_a_key_are_not_asked_for() {
-        let read = |key: &str| sql(&Op::Read { key: key.into() });
+        let read = |key: &str| sql(&Op::Read { key: key.into() }, 0);
         assert!(read("k1").is_some());
-        assert!(read("k'; DROP TABLE register").is_none());
+        assert!(read("k'; DROP TABLE items").is_none());
     }
 }

@@ -1,5 +1,8 @@
 //! Transactions of several steps on registers and lists, each step a statement of its own.
 
+use std::hash::{BuildHasher as _, RandomState};
+
+use protocol::padding::pad;
 use workloads::{Found, Op, ReadWriteReply, ReadWriteTxn, Reply, Step};
 
 use crate::cluster::deployment::Error;
@@ -9,7 +12,7 @@ use crate::databases::postgres::wire::{Answer, Session};
 /// Returns the statement of a step. A list is stored as its elements with a comma after each. The
 /// same transaction adds every written value to the journal. `None` if the key could be more than a
 /// key.
-fn sql(step: &Step) -> Option<String> {
+pub(super) fn sql(step: &Step, size: usize) -> Option<String> {
     let (Step::Read(key) | Step::Write(key, _) | Step::Append(key, _)) = step;
     if !super::is_plain(key) {
         return None;
@@ -21,8 +24,12 @@ fn sql(step: &Step) -> Option<String> {
         )
     };
     Some(match step {
+        // One read in four goes through the secondary index.
+        Step::Read(_) if RandomState::new().hash_one(()).is_multiple_of(4) => {
+            format!("SELECT value FROM items WHERE alias = reverse('{key}')")
+        }
         Step::Read(_) => format!("SELECT value FROM items WHERE key = '{key}'"),
-        Step::Write(_, value) => write(value, value.to_string(), "excluded.value"),
+        Step::Write(_, value) => write(value, pad(key, *value, size), "excluded.value"),
         Step::Append(_, value) => {
             write(value, format!("{value},"), "items.value || excluded.value")
         }
@@ -35,8 +42,9 @@ pub(super) async fn run(
     session: &mut Session,
     level: &str,
     op: &Op,
+    size: usize,
 ) -> (Result<Reply, Error>, bool) {
-    let reply = match before_commit(session, level, op).await {
+    let reply = match before_commit(session, level, op, size).await {
         Ok(reply) => reply,
         // Nothing was committed. The server undoes the rest.
         Err(why) => {
@@ -55,17 +63,28 @@ pub(super) async fn run(
     }
 }
 
-async fn before_commit(session: &mut Session, level: &str, op: &Op) -> Result<Reply, String> {
+async fn before_commit(
+    session: &mut Session,
+    level: &str,
+    op: &Op,
+    size: usize,
+) -> Result<Reply, String> {
     query(session, &format!("BEGIN ISOLATION LEVEL {level}")).await?;
     match op {
-        ReadWriteTxn(steps) => each(session, steps).await.map(ReadWriteReply),
+        ReadWriteTxn(steps) => each(session, steps, size).await.map(ReadWriteReply),
         Op::Transfer { from, to, amount } => {
-            let found = each(session, &[from, to].map(|key| Step::Read(key.clone()))).await?;
+            let found = each(
+                session,
+                &[from, to].map(|key| Step::Read(key.clone())),
+                size,
+            )
+            .await?;
             for ((key, change), found) in [(from, -amount), (to, *amount)].into_iter().zip(found) {
                 let balance = match found {
                     Found::Value(balance) => balance + change,
                     _ => change,
                 };
+                let balance = pad(key, balance, size);
                 // Balances repeat, so the journal cannot hold them.
                 let sql = format!(
                     "INSERT INTO items VALUES ('{key}', '{balance}') ON CONFLICT (key) DO UPDATE SET value = excluded.value"
@@ -79,13 +98,16 @@ async fn before_commit(session: &mut Session, level: &str, op: &Op) -> Result<Re
 }
 
 /// Runs steps inside a transaction. Returns what they read.
-async fn each(session: &mut Session, steps: &[Step]) -> Result<Vec<Found>, String> {
+async fn each(session: &mut Session, steps: &[Step], size: usize) -> Result<Vec<Found>, String> {
     let mut found = Vec::new();
     for step in steps {
-        let sql = sql(step).ok_or("a key has other characters than letters, digits and -")?;
+        let sql =
+            sql(step, size).ok_or("a key has other characters than letters, digits and -._")?;
         let answer = query(session, &sql).await?;
-        if matches!(step, Step::Read(_)) {
-            found.push(read(&answer).ok_or_else(|| format!("an unexpected answer: {answer:?}"))?);
+        if let Step::Read(key) = step {
+            found.push(
+                read(key, &answer).ok_or_else(|| format!("an unexpected answer: {answer:?}"))?,
+            );
         }
     }
     Ok(found)
@@ -100,14 +122,16 @@ async fn query(session: &mut Session, sql: &str) -> Result<Answer, String> {
         })
 }
 
-fn read(answer: &Answer) -> Option<Found> {
+fn read(key: &str, answer: &Answer) -> Option<Found> {
     let Some(row) = answer.rows.first() else {
         return Some(Found::Nothing);
     };
     let text = row.first()?.as_ref()?;
-    Some(match text.contains(',') {
-        false => Found::Value(clients::number(text)),
-        true => Found::List(text.split_terminator(',').map(clients::number).collect()),
+    let number = |text: &str| clients::number(key, text.as_bytes());
+    Some(if text.contains(',') {
+        Found::List(text.split_terminator(',').map(number).collect())
+    } else {
+        Found::Value(number(text))
     })
 }
 
@@ -121,11 +145,11 @@ mod tests {
             rows: vec![vec![Some(text.into())]],
             ..Answer::default()
         };
-        assert_eq!(read(&answer("4,5,")), Some(Found::List(vec![4, 5])));
-        assert_eq!(read(&answer("-4")), Some(Found::Value(-4)));
-        assert_eq!(read(&Answer::default()), Some(Found::Nothing));
-        let append = sql(&Step::Append("k1-2".into(), 7)).expect("a plain key");
+        assert_eq!(read("k", &answer("4,5,")), Some(Found::List(vec![4, 5])));
+        assert_eq!(read("k", &answer("-4")), Some(Found::Value(-4)));
+        assert_eq!(read("k", &Answer::default()), Some(Found::Nothing));
+        let append = sql(&Step::Append("k1-2".into(), 7), 100).expect("a plain key");
         assert!(append.contains("'7,'") && append.contains("journal VALUES (7)"));
-        assert_eq!(sql(&Step::Read("k'; DROP".into())), None);
+        assert_eq!(sql(&Step::Read("k'; DROP".into()), 0), None);
     }
 }

@@ -6,7 +6,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use workloads::mix;
 
-use super::Swarm;
+use super::{Swarm, sizes};
 use crate::cluster::recipe::{Load, Theme, one};
 use crate::store::plan::Plan;
 
@@ -45,8 +45,18 @@ impl Swarm {
         Load {
             rate: capacity.well_below(load.rate * share),
             clients: ((load.clients as f64 * share.sqrt()) as usize).max(fewest),
+            value_size: self.draw_size(plan, rng).unwrap_or(load.value_size),
             ..load
         }
+    }
+
+    /// Draws a larger size than recipes do. That needs a known limit, and a rate that the swarm may lower.
+    fn draw_size(&self, plan: &Plan, rng: &mut StdRng) -> Option<usize> {
+        let limit = self
+            .features
+            .max_value_size
+            .filter(|_| !self.given.contains("rate"))?;
+        sizes::draw(&plan.stimulus.workload, plan.stimulus.time, limit, rng)
     }
 
     /// Puts a load into the plan, apart from what the user gave.
@@ -57,8 +67,13 @@ impl Swarm {
         if is_drawn("concurrency") {
             plan.stimulus.concurrency = load.clients;
         }
+        if is_drawn("value-size") && self.features.pads_values {
+            let limit = self.features.max_value_size.unwrap_or(sizes::SMALL);
+            plan.stimulus.load.value_size = load.value_size.min(limit);
+        }
         if is_drawn("rate") {
-            plan.stimulus.rate = load.rate;
+            plan.stimulus.rate =
+                sizes::fit_rate(load.rate, plan.stimulus.load.value_size, plan.stimulus.time);
         }
         if is_drawn("keys") {
             plan.stimulus.keys = load.keys;
@@ -68,9 +83,6 @@ impl Swarm {
         }
         if is_drawn("reads") {
             plan.stimulus.load.reads = load.reads;
-        }
-        if is_drawn("value-size") && self.features.pads_values {
-            plan.stimulus.load.value_size = load.value_size;
         }
     }
 

@@ -9,6 +9,7 @@ mod capacity;
 mod episode;
 mod load;
 mod profile;
+pub(crate) mod sizes;
 mod steering;
 mod theme;
 mod varied;

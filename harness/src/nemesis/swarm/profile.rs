@@ -82,7 +82,10 @@ impl Profile {
 
     /// Adds the measurements of an episode.
     pub(super) fn add(&mut self, plan: &Plan, seen: &Seen, usage: Usage) {
-        self.capacity.add(plan.stimulus.rate, seen);
+        // Timeouts with large values say nothing about the rate for small ones.
+        if self.is_empty() || plan.stimulus.load.value_size <= super::sizes::SMALL {
+            self.capacity.add(plan.stimulus.rate, seen);
+        }
         self.starts_s.push(seen.start_s);
         self.restarts_s
             .extend(median(seen.restarts_s.iter().copied()));

@@ -196,7 +196,11 @@ impl Plan {
                 .load
                 .reads
                 .map(|percent| f64::from(percent) / 100.0),
-            values_above: 0,
+            values_above: if self.stimulus.load.lasting_writes {
+                workloads::lasting::SHORT_VALUES
+            } else {
+                0
+            },
             verbs: self.target.verbs.clone(),
             shape: workloads::Shape {
                 length: self.stimulus.load.txn_length,

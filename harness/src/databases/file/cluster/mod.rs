@@ -263,7 +263,7 @@ impl Cluster {
             return Connection::Http(if of_harness {
                 http.of_harness(timeout)
             } else {
-                http
+                http.padding(self.load.value_size)
             });
         };
         let address = |node: NodeId| match of_harness {
@@ -295,7 +295,8 @@ impl Cluster {
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             follows_leader,
             settings: serde_json::from_value(settings).unwrap_or_default(),
-            value_size: self.load.value_size,
+            // Probes are frequent, and have little time.
+            value_size: if of_harness { 0 } else { self.load.value_size },
             txn_pause_ms: self.load.txn_pause_ms.unwrap_or_default(),
             open_watches: self.load.open_watches,
             ..Default::default()
@@ -632,11 +633,9 @@ impl Deployment for Cluster {
 
     fn trusts_status(&self, status: u16) -> bool {
         let client = &self.commands.config.client;
-        let requests = [&client.read, &client.write, &client.cas]
-            .into_iter()
-            .flatten();
-        requests
-            .flat_map(|request| {
+        client
+            .requests()
+            .flat_map(|(_, request)| {
                 [
                     &request.ok,
                     &request.absent,

@@ -1,0 +1,46 @@
+//! The step that tries the largest values.
+
+use super::{QUICK, SLOW, Trials, report};
+use crate::databases::Capabilities;
+use crate::nemesis::swarm::sizes;
+use crate::store::calls;
+use crate::util::exit::{Error, RunVerdict};
+use crate::util::stdout::print_line;
+
+impl Trials<'_> {
+    pub(super) fn padding(&mut self, can: &Capabilities) -> Result<(), Error> {
+        if self.workload == calls::WORKLOAD {
+            return Ok(());
+        }
+        if !can.features.pads_values {
+            print_line!(
+                "--  values are not padded: that needs client.max_value_size, and pads_values in a client program"
+            );
+            return Ok(());
+        }
+
+        let limit = can.features.max_value_size.unwrap_or(sizes::SMALL);
+        let size = sizes::largest(self.workload, limit);
+        let rate = sizes::LOWEST_RATE;
+        let flags = [
+            format!("--value-size={size}"),
+            "--rate".into(),
+            rate.to_string(),
+        ];
+
+        let mut done = self.run(self.workload, "none", QUICK, &flags)?;
+        if done.verdict == RunVerdict::Unknown {
+            done = self.run(self.workload, "none", SLOW, &flags)?;
+        }
+
+        let shows = format!("values of {size} bytes come back whole");
+        report(&shows, &done, &[], &mut self.known);
+        if done.verdict != RunVerdict::Valid && self.verdicts.first() == Some(&RunVerdict::Valid) {
+            print_line!(
+                "      if the database takes only smaller values, lower client.max_value_size"
+            );
+        }
+        self.verdicts.push(done.verdict);
+        Ok(())
+    }
+}
