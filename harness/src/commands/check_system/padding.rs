@@ -1,11 +1,17 @@
 //! The step that tries the largest values.
 
-use super::{QUICK, SLOW, Trials, report};
+use super::{Pace, QUICK, SLOW, Trials, report};
 use crate::databases::Capabilities;
 use crate::nemesis::swarm::sizes;
 use crate::store::calls;
 use crate::util::exit::{Error, RunVerdict};
 use crate::util::stdout::print_line;
+
+/// Large values come at a low rate, so a verdict takes longer.
+const FOR_LARGE: Pace = Pace {
+    length: "12",
+    ..QUICK
+};
 
 impl Trials<'_> {
     pub(super) fn padding(&mut self, can: &Capabilities) -> Result<(), Error> {
@@ -21,14 +27,18 @@ impl Trials<'_> {
 
         let limit = can.features.max_value_size.unwrap_or(sizes::SMALL);
         let size = sizes::largest(self.workload, limit);
-        let rate = sizes::LOWEST_RATE;
+        let (pace, rate) = if size > sizes::SMALL {
+            (FOR_LARGE, 15)
+        } else {
+            (QUICK, 200)
+        };
         let flags = [
             format!("--value-size={size}"),
             "--rate".into(),
             rate.to_string(),
         ];
 
-        let mut done = self.run(self.workload, "none", QUICK, &flags)?;
+        let mut done = self.run(self.workload, "none", pace, &flags)?;
         if done.verdict == RunVerdict::Unknown {
             done = self.run(self.workload, "none", SLOW, &flags)?;
         }

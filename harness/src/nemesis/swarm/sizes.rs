@@ -14,13 +14,19 @@ pub(crate) const SMALL: usize = 1100;
 const EDGES: [usize; 9] = [512, 2048, 4096, 4096, 8192, 8192, 16_384, 32_768, 65_536];
 /// A database adds a key and headers of about so many bytes at most. The edge is then that much nearer.
 const HEADERS: usize = 160;
-const LARGE: [usize; 4] = [20_000, 100_000, 250_000, 500_000];
+const LARGEST: usize = 500_000;
+const LARGE: [usize; 4] = [20_000, 100_000, 250_000, LARGEST];
 
 /// Limits for the size times the operations. Above them, an episode would test the machine's disk and memory.
 const BYTES_A_SECOND: f64 = 1e6;
 const BYTES_AN_EPISODE: f64 = 200e6;
-/// With a lower rate, too few operations meet a fault.
-pub(crate) const LOWEST_RATE: f64 = 20.0;
+/// The same for values that are so large that the rate cannot fall further.
+const MOST_BYTES_A_SECOND: f64 = 5e6;
+
+/// Returns the rate below which too few operations succeed for a verdict, because faults fail many.
+fn lowest_rate(time: Duration) -> f64 {
+    (400.0 / time.as_secs_f64()).ceil().max(10.0)
+}
 
 /// Returns the largest size for a workload, if the database takes values up to `limit`.
 pub(crate) fn largest(workload: &str, limit: usize) -> usize {
@@ -29,7 +35,7 @@ pub(crate) fn largest(workload: &str, limit: usize) -> usize {
         "mix" | "watch" | "lease" | "append" | "set" => limit.min(8200),
         // One request has up to eight values.
         "wr" | "transactions" | "bank" => limit.div_ceil(4),
-        _ => limit,
+        _ => limit.min(LARGEST),
     }
 }
 
@@ -40,7 +46,8 @@ pub(super) fn draw(
     limit: usize,
     rng: &mut StdRng,
 ) -> Option<usize> {
-    let affordable = BYTES_AN_EPISODE / LOWEST_RATE / time.as_secs_f64();
+    let bytes_a_second = MOST_BYTES_A_SECOND.min(BYTES_AN_EPISODE / time.as_secs_f64());
+    let affordable = bytes_a_second / lowest_rate(time);
     let largest = largest(workload, limit).min(affordable as usize);
 
     match rng.random_range(0..10) {
@@ -68,7 +75,11 @@ pub(super) fn fit_rate(rate: f64, size: usize, time: Duration) -> f64 {
         return rate;
     }
     let bytes_a_second = BYTES_A_SECOND.min(BYTES_AN_EPISODE / time.as_secs_f64());
-    rate.min((bytes_a_second / size as f64).floor().max(LOWEST_RATE))
+    rate.min(
+        (bytes_a_second / size as f64)
+            .floor()
+            .max(lowest_rate(time)),
+    )
 }
 
 #[cfg(test)]
@@ -88,7 +99,7 @@ mod tests {
 
     #[test]
     fn sizes_reach_both_sides_of_a_page_and_hundreds_of_kilobytes() {
-        let drawn = sizes("register", Duration::from_secs(15), 1_000_000);
+        let drawn = sizes("register", Duration::from_secs(40), 1_000_000);
         assert!(drawn.is_superset(&[4095, 4096, 4097, 500_000].into()));
     }
 
