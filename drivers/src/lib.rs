@@ -6,6 +6,7 @@
 
 #[cfg(any(feature = "nats", feature = "rabbitmq"))]
 pub mod monitor;
+pub mod operator;
 pub mod queue;
 pub mod sql;
 

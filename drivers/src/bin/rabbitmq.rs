@@ -114,6 +114,17 @@ impl RabbitMq {
         declared.await.map(drop).map_err(unknown)
     }
 
+    /// Lists the nodes that have a replica of the queue.
+    async fn members(&self) -> Result<Answer, Failure> {
+        let path = format!("queues/%2F/{QUEUE}?disable_stats=true");
+        let queue = self.manage(&path).await?;
+
+        let members = queue["members"].as_array().into_iter().flatten();
+        let hosts = members.filter_map(|name| Some(name.as_str()?.split_once('@')?.1));
+        let voters = drivers::operator::nodes_on(&self.greeting.nodes, hosts)?;
+        Ok(Answer::Fields(serde_json::json!({ "voters": voters })))
+    }
+
     async fn status(&mut self) -> Result<Answer, Failure> {
         self.session().await?;
         let path = format!("queues/%2F/{QUEUE}?disable_stats=true");
@@ -174,7 +185,8 @@ impl Session {
 }
 
 impl Driver for RabbitMq {
-    const VERBS: &'static [&'static str] = &["publish", "consume", "ack", "status", "setup"];
+    const VERBS: &'static [&'static str] =
+        &["publish", "consume", "ack", "status", "members", "setup"];
     // The thread of a connection that is dropped before its server has answered goes on, and spins.
     const LEAKS_AT_TIMEOUTS: bool = true;
 
@@ -208,6 +220,7 @@ impl Driver for RabbitMq {
     async fn act(&mut self, request: &Request) -> Result<Answer, Failure> {
         match *request {
             Request::Status => self.status().await,
+            Request::Members => self.members().await,
             Request::Setup => self.declare().await.map(|()| Answer::Done),
             Request::Publish { value, .. } => {
                 let body = padding::pad(QUEUE, value, self.greeting.value_size);

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use drivers::padding::{number, pad};
-use drivers::{Act, Answer, Driver, Failure, Greeting, Request, Step, register_or_list, serve};
+use drivers::{Act, Answer, Driver, Failure, Greeting, Request, Step, operator, register_or_list};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -31,7 +31,7 @@ use zookeeper_client::{Acls, Client, CreateMode, Error, SessionState};
 const BARRIER: &str = "ordeal-barrier";
 
 fn main() -> std::process::ExitCode {
-    serve::<ZooKeeper>()
+    operator::run_or_serve::<ZooKeeper>(operator::zookeeper::run)
 }
 
 /// What a client does before each read.
@@ -45,6 +45,7 @@ enum BeforeRead {
 }
 
 struct ZooKeeper {
+    greeting: Greeting,
     address: String,
     limit: Duration,
     value_size: usize,
@@ -53,7 +54,8 @@ struct ZooKeeper {
 }
 
 impl Driver for ZooKeeper {
-    const VERBS: &'static [&'static str] = &["read", "write", "cas", "delete", "txn", "status"];
+    const VERBS: &'static [&'static str] =
+        &["read", "write", "cas", "delete", "txn", "status", "members"];
 
     fn new(greeting: &Greeting) -> Result<ZooKeeper, String> {
         greeting.only(&["before_read"])?;
@@ -68,6 +70,7 @@ impl Driver for ZooKeeper {
             }
         };
         Ok(ZooKeeper {
+            greeting: greeting.clone(),
             address: greeting.address().to_owned(),
             limit: greeting.connect_limit(),
             value_size: greeting.value_size,
@@ -141,6 +144,7 @@ impl Driver for ZooKeeper {
             },
             Request::Txn { steps } => self.transaction(steps).await.map(Answer::Txn),
             Request::Status => self.status().await,
+            Request::Members => operator::zookeeper::members(self.session(), &self.greeting).await,
             _ => Err(Failure::unsupported()),
         }
     }

@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use drivers::{
     Act, Answer, Driver, Failure, Greeting, Request, Step, confirm_absence, confirm_mismatch,
-    padding, serve,
+    operator, padding,
 };
 use mongodb::bson::{Bson, Document, doc};
 use mongodb::error::Error;
@@ -50,7 +50,7 @@ const NOT_A_REPLICA_SET: i32 = 123;
 const WRITE_CONFLICT: i32 = 112;
 
 fn main() -> std::process::ExitCode {
-    serve::<MongoDb>()
+    operator::run_or_serve::<MongoDb>(operator::mongodb::run)
 }
 
 struct MongoDb {
@@ -71,8 +71,9 @@ struct MongoDb {
 }
 
 impl Driver for MongoDb {
-    const VERBS: &'static [&'static str] =
-        &["read", "write", "cas", "delete", "txn", "status", "setup"];
+    const VERBS: &'static [&'static str] = &[
+        "read", "write", "cas", "delete", "txn", "status", "members", "setup",
+    ];
 
     fn new(greeting: &Greeting) -> Result<MongoDb, String> {
         greeting.only(&[
@@ -186,7 +187,7 @@ impl Driver for MongoDb {
 
 impl MongoDb {
     async fn execute(&mut self, request: &Request) -> Result<Answer, Failure> {
-        let here = matches!(request, Request::Status | Request::Setup)
+        let here = matches!(request, Request::Status | Request::Members | Request::Setup)
             || (request.only_reads() && self.any_node);
         let client = match here {
             true => self.node().await?,
@@ -197,6 +198,7 @@ impl MongoDb {
                 let alone = || Failure::NotDone("the node is neither primary nor secondary".into());
                 role(&hello(&client).await?).ok_or_else(alone)
             }
+            Request::Members => operator::mongodb::members(&client, &self.greeting).await,
             Request::Setup => shard(&client, &self.shards).await.map(|()| Answer::Done),
             Request::Txn { steps } => transaction(&client, steps, self.greeting.value_size)
                 .await

@@ -183,5 +183,5 @@ impl Driver for Nats {
 }
 
 fn main() -> ExitCode {
-    drivers::serve::<Nats>()
+    drivers::operator::run_or_serve::<Nats>(drivers::operator::nats::run)
 }

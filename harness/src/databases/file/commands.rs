@@ -326,7 +326,7 @@ impl Commands {
             program.starts_with('.') && !is_health && self.folder.join(program).is_file();
         let Some(mut container) = self
             .container(node)
-            .filter(|_| program != driver::CLIENT && !is_beside)
+            .filter(|_| !driver::is_shipped(program) && !is_beside)
         else {
             return self.command(&self.path(program, node), arguments, node);
         };

@@ -11,6 +11,8 @@ use crate::util::stdout;
 pub const CLIENT: &str = "ordeal-client";
 /// Drivers that need no crates but those of the harness. All others are in the workspace `drivers`.
 const OF_HARNESS: [&str; 2] = ["etcd", "node"];
+/// Programs of that workspace that also run an operator's commands.
+const WITH_COMMANDS: [&str; 3] = ["ordeal-mongodb", "ordeal-nats", "ordeal-zookeeper"];
 
 fn missing(text: String) -> Error {
     Error::new(exit::MISSING, text)
@@ -26,6 +28,19 @@ pub fn program(driver: &str) -> Result<(PathBuf, Vec<String>), Error> {
         true => Ok((client()?, vec![driver.into()])),
         false => Ok((of_drivers(driver)?, Vec::new())),
     }
+}
+
+/// Returns true if a command names the program of a shipped client.
+pub(crate) fn is_shipped(name: &str) -> bool {
+    name == CLIENT || WITH_COMMANDS.contains(&name)
+}
+
+/// Returns the path of a program for which [`is_shipped`] holds. `None` if it is missing.
+pub(crate) fn find(name: &str) -> Option<PathBuf> {
+    if name == CLIENT {
+        return client().ok();
+    }
+    of_drivers(name.strip_prefix("ordeal-")?).ok()
 }
 
 /// Returns the path of [`CLIENT`].

@@ -53,8 +53,8 @@ impl Search {
 
     /// Finds a program. A name with a slash starts at `folder`, which is that of the system file.
     pub fn find(&self, folder: &Path, name: &str) -> Option<PathBuf> {
-        if name == driver::CLIENT {
-            return driver::client().ok();
+        if driver::is_shipped(name) {
+            return driver::find(name);
         }
         match name.contains('/') {
             true => Some(folder.join(name)).filter(|path| path.is_file()),
