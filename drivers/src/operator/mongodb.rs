@@ -14,7 +14,8 @@ use crate::{Answer, Failure, Greeting};
 
 const COMMANDS: &str = "`run DATABASE JSON`, `validate`, `reindex`, `move-range`, `add HOST:PORT` or `remove HOST:PORT`";
 const CONNECTS_WITHIN: Duration = Duration::from_secs(5);
-const NAMESPACE_NOT_FOUND: i32 = 26;
+/// The codes `NamespaceNotFound` and `IndexNotFound`.
+const NOT_FOUND: [i32; 2] = [26, 27];
 /// The collection of the client.
 const KEYS: &str = "ordeal.keys";
 
@@ -84,22 +85,21 @@ async fn ask(client: &Client, database: &str, command: Document) -> Result<Docum
     }
 }
 
+/// Runs a command in the client's database. Returns `None` if its collection or index does not exist.
+async fn ask_if_exists(client: &Client, command: Document) -> Result<Option<Document>, Error> {
+    let reply = client.database("ordeal").run_command(command).await;
+    match reply.map_err(|error| *error.kind) {
+        Ok(reply) => Ok(Some(reply)),
+        Err(ErrorKind::Command(error)) if NOT_FOUND.contains(&error.code) => Ok(None),
+        Err(kind) => Err(Error::Failed(kind.to_string())),
+    }
+}
+
 /// Lets the server compare its documents with their indexes.
 async fn validate(client: &Client) -> Result<String, Error> {
-    let database = client.database("ordeal");
-    let report = match database
-        .run_command(doc! { "validate": "keys", "full": true })
-        .await
-    {
-        Ok(report) => report,
-        Err(error) => {
-            return match *error.kind {
-                ErrorKind::Command(error) if error.code == NAMESPACE_NOT_FOUND => {
-                    Ok("the server has no collection to check".into())
-                }
-                kind => Err(Error::Failed(kind.to_string())),
-            };
-        }
+    let Some(report) = ask_if_exists(client, doc! { "validate": "keys", "full": true }).await?
+    else {
+        return Ok("the server has no collection to check".into());
     };
 
     let field = |name: &str| report.get(name).cloned().unwrap_or(Bson::Null);
@@ -119,23 +119,12 @@ async fn validate(client: &Client) -> Result<String, Error> {
 /// Drops an index and builds it again, because a replica set refuses the command `reIndex`.
 async fn reindex(client: &Client) -> Result<Document, Error> {
     // The index is missing at first, and after an interrupted try.
-    let dropped = ask(
-        client,
-        "ordeal",
-        doc! { "dropIndexes": "keys", "index": "rebuilt" },
-    )
-    .await;
+    ask_if_exists(client, doc! { "dropIndexes": "keys", "index": "rebuilt" }).await?;
 
     // Values can be large, so the index has their hashes. By default its build would wait for members that are down.
     let index = doc! { "name": "rebuilt", "key": { "value": "hashed" } };
     let create = doc! { "createIndexes": "keys", "indexes": [index], "commitQuorum": "majority" };
-    let built = ask(client, "ordeal", create).await?;
-
-    // A note says that the index existed, so nothing was built.
-    if built.contains_key("note") {
-        dropped?;
-    }
-    Ok(built)
+    ask(client, "ordeal", create).await
 }
 
 /// Splits a chunk at a random hash, and moves its upper part to another shard.
