@@ -147,6 +147,53 @@ fn a_failed_action_is_quoted_leaves_nothing_running_and_is_no_violation() {
 }
 
 #[test]
+fn damage_that_a_task_prints_fails_the_run() {
+    let tables = r#"
+        [actions.scrub]
+        command = ["sh", "-c", "echo page 7 is $0; seq 9", "corrupt"]
+        [actions.quiet]
+        command = ["true", "is corrupt"]
+    "#;
+    let Some(system) = System::new(|text| format!("log.never = ['is corrupt']\n{text}{tables}"))
+    else {
+        return;
+    };
+
+    let said = system.run("--nemesis scrub,quiet --interval 0.2 --time 2", 4);
+    assert!(
+        said.contains("the action scrub printed: page 7 is corrupt"),
+        "{said}"
+    );
+    assert!(!system.read("ending.json").contains("quiet printed"));
+}
+
+#[test]
+fn a_check_with_on_asks_each_running_node_until_it_decides() {
+    let check = r#"
+        [checks.scan]
+        on = "all"
+        command = ["bash", "-c", """
+            mkdir tried 2>/dev/null && exit 2
+            : </dev/tcp/{address}/{client_port} || exit 2
+            echo bad page
+            [ {name} != n3 ]"""]
+    "#;
+    let Some(system) = System::new(|text| text + check) else {
+        return;
+    };
+
+    let said = system.run("--nemesis none --time 1", 1);
+    assert!(said.contains("on n3: bad page"), "{said}");
+    assert_eq!(
+        system
+            .read("nodes/commands.log")
+            .matches("bad page")
+            .count(),
+        3
+    );
+}
+
+#[test]
 fn a_repair_ends_a_total_outage_and_its_failure_is_not_blamed_on_the_database() {
     // After its first start, a node waits for the operator.
     let waits = r#"command = ["sh", "-c", "until [ ! -e {data}.ran ] || rm {data}.go; do sleep 0.1; done 2>/dev/null; touch {data}.ran; exec \"$0\" \"$@\"","#;

@@ -8,6 +8,7 @@
 //! | `too many requests`, `request is too large` | not done | `processInternalRaftRequestOnce` in `server/etcdserver/v3_server.go` returns both errors before it proposes the write. |
 //! | `database space exceeded` | unknown | `quotaApplierV3` in `server/etcdserver/apply/quota.go` applies the write first. |
 
+pub(crate) mod hashes;
 mod lock;
 
 use std::collections::BTreeMap;
@@ -161,7 +162,7 @@ impl Etcd {
 
 impl Store for Etcd {
     const VERBS: &[&str] = crate::store::VERBS;
-    const COMMANDS: &str = "compact, defragment, transfer NAME, add-learner PEER_URL, add-voter PEER_URL, promote NAME, remove NAME";
+    const COMMANDS: &str = "compact, defragment, hashkv PEER_PORT, transfer NAME, add-learner PEER_URL, add-voter PEER_URL, promote NAME, remove NAME";
 
     fn new(greeting: &Greeting) -> Result<Etcd, String> {
         greeting.only(&["reads"])?;

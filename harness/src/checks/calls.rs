@@ -83,11 +83,15 @@ pub(super) fn checks(on: &Input<'_>) -> Vec<Output> {
             };
             return verdict(Valid::Unknown, summary.into()).into();
         };
-        let summary = match result.output.replace('\n', "; ") {
+        let mut summary = match result.output.replace('\n', "; ") {
             output if output.is_empty() => format!("it {}, and printed nothing", result.ended),
             output if result.valid == Valid::Unknown => format!("it {}: {output}", result.ended),
             output => output,
         };
+        if let Some(node) = &result.node {
+            summary = format!("on {node}: {summary}");
+        }
+
         Output {
             detections: vec![Detection::own_check(name, &result.output, &summary)],
             verdict: Verdict {

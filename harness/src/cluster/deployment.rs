@@ -80,6 +80,10 @@ pub trait Deployment: Send + Sync {
         command.args(flags);
         command
     }
+    /// Draws the values of `--redraw` for a restart of a node. Returns them as `NAME=VALUE`.
+    fn redraw(&self, _node: NodeId) -> Vec<String> {
+        Vec::new()
+    }
     /// Describes how a node starts, for readers who do not have Ordeal.
     fn node_setup(&self, node: NodeId) -> NodeSetup {
         let command = self.command(node);

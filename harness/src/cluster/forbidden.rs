@@ -1,11 +1,12 @@
-//! Collects the lines of all nodes' logs that fail a run by themselves.
+//! Collects the lines of all nodes' logs and of the actions' output that fail a run by themselves.
 
 use crate::cluster::Diagnosis;
 use crate::cluster::log_search::{self, Log, Place};
 use crate::cluster::programs::End;
 use crate::network::addresses::NodeId;
-use crate::store::cause::{Cause, Kind, LogLine, Sign};
+use crate::store::cause::{Cause, Kind, LogLine, Sign, Site};
 use crate::store::logs;
+use crate::util::clock::nanos;
 
 /// ThreadSanitizer and Go's race detector turn the code of a clean exit into this one, if they have reported anything.
 const RACED: i32 = 66;
@@ -16,7 +17,7 @@ impl Diagnosis<'_> {
         let patterns = self.0.deployment.log_patterns();
         let folder = self.0.addresses.folder();
 
-        let mut causes = Vec::new();
+        let mut causes: Vec<Cause> = Vec::new();
         for file in logs::Log::all(folder) {
             let mut nodes = self.0.programs.keys();
             let Some(&node) = nodes.find(|node| node.to_string() == file.source.owner()) else {
@@ -46,6 +47,44 @@ impl Diagnosis<'_> {
                     .into_iter()
                     .map(cause),
             );
+        }
+
+        let operator = self.0.deployment.operator();
+        for output in operator
+            .iter()
+            .flat_map(|operator| operator.forbidden_output())
+        {
+            let time_ns = nanos(output.began.saturating_duration_since(self.0.began()));
+            let node = output.node.to_string();
+
+            // A server often logs the error that it sends. Only the action's copy names the action.
+            let is_same = |line: &LogLine| {
+                line.log != output.line.log && output.line.text.contains(&line.message)
+            };
+            let is_copy = |cause: &mut Cause| {
+                cause.node == node
+                    && cause.time_ns >= time_ns
+                    && cause.line.as_ref().is_some_and(is_same)
+            };
+            let copy = causes
+                .extract_if(.., is_copy)
+                .next()
+                .and_then(|cause| cause.line);
+
+            let mut line = output.line;
+            line.message = copy.map_or(line.message, |logged| logged.message);
+            causes.push(Cause {
+                kind: Kind::ForbiddenLine,
+                node,
+                time_ns,
+                exit: None,
+                end: None,
+                waits_for: None,
+                line: Some(line),
+                former: None,
+                probed: None,
+                site: Site::default(),
+            });
         }
 
         causes.sort_by_key(|cause| cause.time_ns);

@@ -64,7 +64,11 @@ impl ProcessControl<'_> {
             return Ok(());
         }
         let was_running = member.is_running();
+        let mut redrawn = Vec::new();
         if !was_running {
+            if member.process.is_some() && self.0.was_ready.load(Relaxed) {
+                redrawn = self.0.deployment.redraw(node);
+            }
             member.process = Some(Processes::new(self.0.programs[&node].clone()));
         }
         // The monitor starts the others when their ports are open.
@@ -81,7 +85,9 @@ impl ProcessControl<'_> {
             member.tally.down_ns += nanos(since.elapsed());
         }
         drop(member);
-        self.0.happened(node, "started", None);
+
+        let detail = (!redrawn.is_empty()).then(|| format!("with {}", redrawn.join(" ")));
+        self.0.happened(node, "started", detail);
         Ok(())
     }
 

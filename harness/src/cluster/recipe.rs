@@ -31,6 +31,10 @@ pub enum Theme {
     Cores,
     /// Single HTTP requests that fail.
     Requests,
+    /// An operator's tasks back to back, while clients write as much as possible.
+    Tasks,
+    /// Faults in the middle of an operator's tasks.
+    InterruptedTasks,
     /// A named schedule.
     Schedule,
     /// No faults, but as many transactions as possible.

@@ -90,6 +90,12 @@ impl Serving {
         wanted.map(|(_, asked)| *asked).max()
     }
 
+    /// Returns true if any node has served an operation that began after `since`.
+    pub(crate) fn has_served_since(&self, since: Instant) -> bool {
+        self.last_served(|_| true)
+            .is_some_and(|asked| asked > since)
+    }
+
     /// Returns true while the workload must begin no operation.
     pub fn is_quiet(&self) -> bool {
         lock(&self.quiet_since_ns).is_some()

@@ -7,6 +7,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 
+use crate::cluster::actions::On;
 use crate::network::addresses::NodeId;
 use crate::network::layout::Layout;
 use crate::store::calls::{CommandLoad, Prefix};
@@ -114,6 +115,8 @@ pub trait Suite: Send + Sync {
     fn has_image(&self, node: NodeId) -> bool;
     /// Returns a command with the user, environment and working directory of calls on this host.
     fn call(&self, program: &Path, node: Option<NodeId>) -> Command;
-    /// Returns the command of a check, and its time limit.
-    fn check(&self, name: &str) -> Option<(Command, Duration)>;
+    /// Returns the command of a check with the placeholders of a node, and its time limit.
+    fn check(&self, name: &str, node: NodeId) -> Option<(Command, Duration)>;
+    /// Returns which nodes a check asks, and those that they are chosen from. `None` if it runs after their end.
+    fn nodes_of_check(&self, name: &str) -> Option<(On, Vec<NodeId>)>;
 }

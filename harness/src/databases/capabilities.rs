@@ -202,4 +202,6 @@ pub struct Varied {
     pub flags: Vec<(String, Vec<String>)>,
     /// Settings of the system file, with their values.
     pub settings: Vec<(String, Vec<String>)>,
+    /// Names of those that a restart of a node may draw again.
+    pub at_restarts: Vec<String>,
 }

@@ -75,6 +75,9 @@ impl Reduction {
         all.extend(sizes.map(Reduction::Nodes));
         all.extend([Reduction::NoFaults, Reduction::HalfTime]);
 
+        if !stimulus.redrawn.is_empty() {
+            all.push(Reduction::DropSettings(stimulus.redrawn.clone()));
+        }
         all.push(Reduction::DropSettings(stimulus.drawn()));
         let settings = stimulus.drawn().into_iter();
         all.extend(settings.map(|setting| Reduction::DropSettings(vec![setting])));

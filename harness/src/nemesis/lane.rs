@@ -16,6 +16,12 @@ use crate::store::plan::Plan;
 
 /// Time of a failover at which half of the aimed faults first wait for a write.
 const HALF_PATIENT: Duration = Duration::from_secs(4);
+/// Share of the aimed faults that do not wait for the end of a recovery.
+const INTO_RECOVERY: f64 = 0.25;
+/// Share of the aimed faults that wait for a task, if the run has any.
+const INTO_TASK: f64 = 0.75;
+/// Longest such wait.
+const TASK_BEGINS_WITHIN: Duration = Duration::from_secs(1);
 /// Time between two looks at the work of the clients.
 const LOOK: Duration = Duration::from_millis(10);
 
@@ -27,6 +33,9 @@ pub(super) struct Lane {
     time: Duration,
     /// Number of successful operations for which the faults leave time.
     needed: u64,
+    /// True if an operator's tasks run beside the lanes.
+    has_operator: bool,
+    needs_each_fault: bool,
 }
 
 impl Lane {
@@ -37,7 +46,11 @@ impl Lane {
         rng: StdRng,
     ) -> Lane {
         let workload = workloads::find(&plan.stimulus.workload).filter(|_| plan.is_aimed());
+        let mut names = plan.stimulus.nemesis.iter();
+
         Lane {
+            has_operator: plan.is_aimed() && names.any(|name| nemesis.is_task(name)),
+            needs_each_fault: !plan.takes_any_effect(),
             nemesis,
             deck: Deck::new(specs),
             rng,
@@ -73,17 +86,12 @@ impl Lane {
                     return;
                 }
             }
-            let nemesis = &self.nemesis;
+            let Some(mut came) = self.wait_for_moment(pause, until, &mut stop).await else {
+                return;
+            };
+
+            let nemesis = self.nemesis.clone();
             let cluster = &nemesis.cluster;
-            let moment = match nemesis.is_aimed {
-                true => Moment::draw(cluster.deployment().white_box(), &mut self.rng),
-                false => None,
-            };
-            let came = match moment {
-                Some(moment) => moment.wait(cluster, pause, until, &mut stop).await,
-                None => sleep(pause, until, &mut stop).await.then(Came::default),
-            };
-            let Some(mut came) = came else { return };
             // Faults without a break would keep a slow cluster leaderless, and so prevent the failovers that they should test.
             let (failover, due) = (nemesis.limits.failover(), Instant::now());
             let is_patient = self.needed > 0
@@ -102,15 +110,15 @@ impl Lane {
                 came = Came::default();
             }
 
-            // A fault that has not acted yet does not wait, because the run needs its effect.
-            if spec.fault.ends_nodes && self.deck.has_acted(&spec) {
-                let asked = Instant::now();
-                if !nemesis.pacing.wait(cluster, until, &mut stop).await {
-                    return;
-                }
-                if asked.elapsed() > LOOK {
-                    came = Came::default();
-                }
+            let asked = Instant::now();
+            if !self
+                .wait_for_recovery(&spec, came.moment, until, &mut stop)
+                .await
+            {
+                return;
+            }
+            if asked.elapsed() > LOOK {
+                came = Came::default();
             }
 
             // A scenario's heal waits for the failover, even after the end of the run.
@@ -131,11 +139,67 @@ impl Lane {
                 .inject(&spec, (None, came), lasts, &mut self.rng, until, &mut stop)
                 .await;
             (has_acted, took) = (has_acted || had_effect, began.elapsed());
-            if spec.fault.ends_nodes {
-                nemesis.pacing.healed(cluster);
-            }
             self.deck.dealt(spec, had_effect);
         }
+    }
+
+    /// Pauses before a fault. Returns `None` if the time of the faults is over.
+    async fn wait_for_moment(
+        &mut self,
+        pause: Duration,
+        until: Instant,
+        stop: &mut watch::Receiver<bool>,
+    ) -> Option<Came> {
+        let cluster = &self.nemesis.cluster;
+
+        // Tasks begin all the time. If each ended the pause, none would ever finish.
+        if self.has_operator && self.rng.random_bool(INTO_TASK) {
+            sleep(pause, until, stop).await.then_some(())?;
+            let moment = Moment::within_action(&mut self.rng);
+            return moment.wait(cluster, TASK_BEGINS_WITHIN, until, stop).await;
+        }
+
+        if self.nemesis.is_aimed
+            && let Some(moment) = Moment::draw(cluster.deployment().white_box(), &mut self.rng)
+        {
+            return moment.wait(cluster, pause, until, stop).await;
+        }
+        sleep(pause, until, stop).await.then(Came::default)
+    }
+
+    /// Lets most faults wait until clients are served again. Returns false if the time of the faults is over.
+    async fn wait_for_recovery(
+        &mut self,
+        spec: &Settings,
+        moment: Option<Moment>,
+        until: Instant,
+        stop: &mut watch::Receiver<bool>,
+    ) -> bool {
+        let nemesis = &self.nemesis;
+        let cluster = &nemesis.cluster;
+
+        // A fault that has not acted yet does not wait, because the run needs its effect.
+        let has_acted = self.deck.has_acted(spec);
+        if !nemesis.is_aimed || !nemesis.has_clients {
+            let is_exempt = !spec.fault.ends_nodes || !has_acted;
+            return is_exempt || nemesis.pacing.wait(cluster, true, until, stop).await;
+        }
+
+        // A scenario waits by itself, and the built-in store recovers within milliseconds.
+        let is_exempt = !spec.fault.scenarios.is_empty()
+            || cluster.deployment().white_box().is_some()
+            || self.needs_each_fault && !has_acted;
+        if is_exempt {
+            return true;
+        }
+
+        // A new leader is most vulnerable before its first write.
+        let may_hit_recovery =
+            moment == Some(Moment::Election) || self.rng.random_bool(INTO_RECOVERY);
+        nemesis
+            .pacing
+            .wait(cluster, may_hit_recovery, until, stop)
+            .await
     }
 
     fn draw(&mut self) -> Duration {
@@ -147,7 +211,7 @@ impl Lane {
 ///
 /// The lane injects each fault once before it repeats any. Only a fault without an effect so far
 /// may return earlier, because a run in which it never has an effect proves nothing about it.
-struct Deck {
+pub(super) struct Deck {
     specs: Vec<Settings>,
     /// Faults that are left in this round. The last element is next.
     left: Vec<Settings>,
@@ -160,7 +224,7 @@ struct Deck {
 const OUT_OF_TURN: u32 = 4;
 
 impl Deck {
-    fn new(specs: Vec<Settings>) -> Deck {
+    pub(super) fn new(specs: Vec<Settings>) -> Deck {
         let names = specs.iter().map(|one| one.spec.to_string());
         Deck {
             without_effect: names.map(|name| (name, OUT_OF_TURN)).collect(),
@@ -169,7 +233,7 @@ impl Deck {
         }
     }
 
-    fn deal(&mut self, rng: &mut StdRng) -> Option<Settings> {
+    pub(super) fn deal(&mut self, rng: &mut StdRng) -> Option<Settings> {
         if self.left.is_empty() {
             self.left.clone_from(&self.specs);
             self.left.shuffle(rng);
@@ -185,7 +249,7 @@ impl Deck {
     ///
     /// A fault without an effect so far comes again after the next one. The cluster may be in
     /// another state by then.
-    fn dealt(&mut self, spec: Settings, had_effect: bool) {
+    pub(super) fn dealt(&mut self, spec: Settings, had_effect: bool) {
         if had_effect {
             self.without_effect.remove(&spec.spec.to_string());
         } else if let Some(times) = self.without_effect.get_mut(&spec.spec.to_string())

@@ -15,6 +15,7 @@ pub mod schedule;
 mod standstills;
 pub mod support;
 pub mod swarm;
+mod tasks;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -51,6 +52,8 @@ const SPREAD: std::ops::Range<f64> = 0.2..1.6;
 const LANES: usize = 2;
 /// Number of lanes at the fast and the aimed cadence.
 const FAST_LANES: usize = 4;
+/// Time after the end of the faults in which a replayed task may still begin. The clients go on for that long.
+const LATE_TASKS: Duration = Duration::from_secs(1);
 
 /// Injector of faults. All lanes share it.
 pub struct Nemesis {
@@ -75,6 +78,8 @@ pub struct Nemesis {
     pacing: Pacing,
     /// Each active fault reads this. A repair that needs a cluster without faults writes it.
     gate: tokio::sync::RwLock<()>,
+    /// Held by a replayed task, so that the next one waits for it even if it takes longer than it once did.
+    task_turn: tokio::sync::Mutex<()>,
     /// Number of healed faults.
     healed: AtomicU64,
     active: std::sync::Mutex<Vec<Injection>>,
@@ -107,6 +112,7 @@ impl Nemesis {
             budget: Budget::new(plan.stimulus.most_down, &plan.layout()),
             pacing: Pacing::new(plan),
             gate: tokio::sync::RwLock::new(()),
+            task_turn: tokio::sync::Mutex::new(()),
             healed: AtomicU64::new(0),
             active: std::sync::Mutex::default(),
             done: std::sync::Mutex::default(),
@@ -188,6 +194,18 @@ impl Nemesis {
             plan.stimulus
                 .time
                 .mul_f64(if last.is_empty() { 0.0 } else { ending::SHARE });
+
+        let (of_operator, drawn): (Vec<_>, Vec<_>) = drawn
+            .into_iter()
+            .partition(|spec| self.is_aimed && self.is_task(spec.name()));
+        tasks.push(tokio::spawn(self.clone().run_tasks(
+            of_operator,
+            plan.stimulus.interval,
+            StdRng::seed_from_u64(seed(count + 1)),
+            until - for_last,
+            stop.clone(),
+        )));
+
         for spec in drawn {
             let position = plan
                 .stimulus
@@ -250,6 +268,24 @@ impl Nemesis {
         if *stop.borrow() {
             return;
         }
+
+        let recorded = entry
+            .drawn
+            .as_ref()
+            .filter(|_| self.is_task(&entry.spec.fault));
+        let _turn = match recorded.filter(|task| faults::takes_turns(task)) {
+            Some(task) => {
+                let turn = self.task_turn.lock().await;
+                self.wait_until_serving(&task.targets, until, &mut stop)
+                    .await;
+                if Instant::now() > until + LATE_TASKS || *stop.borrow() {
+                    return;
+                }
+                Some(turn)
+            }
+            None => None,
+        };
+
         if let Some(settings) = self.settings(&entry.spec) {
             self.inject(
                 &settings,
@@ -377,8 +413,15 @@ impl Nemesis {
                 }
             }
         };
-        if let Some(moment) = came.words {
-            planned.description += &format!(" (right after {moment})");
+
+        let must_wait = !self.is_scheduled && self.is_task(settings.name());
+        if must_wait && !self.wait_until_serving(&planned.targets, until, stop).await {
+            self.budget.release(id);
+            return false;
+        }
+
+        if let Some(moment) = came.moment {
+            planned.description += &format!(" (right after {})", moment.words());
         }
         if let Some(why) = guessed {
             planned.description += &format!(" (a guess: {why})");
@@ -455,6 +498,9 @@ impl Nemesis {
             (injection.effect, injection.error) = (None, Some(missed));
         }
         injection.failure = fault.failure.into_inner();
+        if settings.fault.ends_nodes {
+            self.pacing.healed();
+        }
         let had_effect = self.close(injection);
         self.revive(id, &may_end).await;
         had_effect
@@ -480,6 +526,12 @@ impl Nemesis {
             self.cluster
                 .behaviour()
                 .note(|seen| *seen.kinds.faults.entry(name).or_default() |= had_effect);
+        }
+        if had_effect && self.is_task(&injection.fault) {
+            let name = injection.fault.clone();
+            self.cluster
+                .behaviour()
+                .note(|seen| *seen.kinds.tasks.entry(name).or_default() += 1);
         }
         lock(&self.done).push(injection);
         had_effect

@@ -30,8 +30,10 @@ pub(super) enum Moment {
     Message(Kinds),
     /// A link carries much more than usual.
     Transfer,
-    /// A node prints a new kind of line, or an operator acts on it.
-    Cue(Cue),
+    /// A node prints a new kind of line.
+    NewLine,
+    /// An operator's action has run for this much of the time that it last took.
+    Action { percent: u32 },
 }
 
 /// A moment that has come.
@@ -39,8 +41,8 @@ pub(super) enum Moment {
 pub(super) struct Came {
     /// The nodes that took part, if the fault should hit one of them.
     pub(super) nodes: Vec<NodeId>,
-    /// The moment, as words that can follow "right after". `None` if the pause ended without it.
-    pub(super) words: Option<&'static str>,
+    /// `None` if the pause ended without it.
+    pub(super) moment: Option<Moment>,
 }
 
 impl Moment {
@@ -52,10 +54,28 @@ impl Moment {
                 let critical = white_box.critical_frames();
                 critical.choose(rng).copied().map(Moment::Message)
             }
-            (3, None) => Some(Moment::Cue(Cue::Action)),
+            (3, None) => Some(Moment::within_action(rng)),
             (4, None) => Some(Moment::Transfer),
-            (5 | 6, None) => Some(Moment::Cue(Cue::NewLine)),
+            (5 | 6, None) => Some(Moment::NewLine),
             _ => None,
+        }
+    }
+
+    /// Draws a moment between the beginning and the end of an action.
+    pub(super) fn within_action(rng: &mut StdRng) -> Moment {
+        Moment::Action {
+            percent: rng.random_range(0..=100),
+        }
+    }
+
+    /// Returns words that can follow "right after".
+    pub(super) fn words(self) -> &'static str {
+        match self {
+            Moment::Election => "an election",
+            Moment::Message(_) => "a critical message",
+            Moment::Transfer => "a large transfer",
+            Moment::NewLine => "a new kind of log line",
+            Moment::Action { .. } => "an operator's action began",
         }
     }
 
@@ -67,17 +87,19 @@ impl Moment {
         until: Instant,
         stop: &mut watch::Receiver<bool>,
     ) -> Option<Came> {
-        let words = Some(match self {
-            Moment::Election => "an election",
-            Moment::Message(_) => "a critical message",
-            Moment::Transfer => "a large transfer",
-            Moment::Cue(Cue::NewLine) => "a new kind of log line",
-            Moment::Cue(Cue::Action) => "an operator's action",
-        });
-        tokio::select! {
-            goes_on = sleep(pause, until, stop) => goes_on.then(Came::default),
-            nodes = self.comes(cluster) => Some(Came { nodes, words }),
+        let nodes = tokio::select! {
+            goes_on = sleep(pause, until, stop) => return goes_on.then(Came::default),
+            nodes = self.comes(cluster) => nodes,
+        };
+
+        if let Moment::Action { percent } = self {
+            let delay = cluster.actions().expected_length() * percent / 100;
+            sleep(delay, until, stop).await.then_some(())?;
         }
+        Some(Came {
+            nodes,
+            moment: Some(self),
+        })
     }
 
     /// Waits for the moment. Returns the nodes that took part.
@@ -116,12 +138,15 @@ impl Moment {
                 let (from, to) = Transfers::from_now(cluster).large(cluster).await;
                 vec![from, to]
             }
-            Moment::Cue(cue) => {
-                let began = Instant::now();
-                vec![look(LOOK, || cluster.behaviour().cued(cue, began)).await]
-            }
+            Moment::NewLine => vec![next_cue(cluster, Cue::NewLine).await],
+            Moment::Action { .. } => vec![next_cue(cluster, Cue::Action).await],
         }
     }
+}
+
+async fn next_cue(cluster: &Cluster, cue: Cue) -> NodeId {
+    let began = Instant::now();
+    look(LOOK, || cluster.behaviour().cued(cue, began)).await
 }
 
 /// Calls `find` at an interval until it returns something.

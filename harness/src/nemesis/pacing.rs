@@ -1,9 +1,7 @@
-//! Paces the faults that end nodes: some hit a recovery, and others wait for it.
+//! Paces the faults after one that has ended nodes: some hit a recovery, and others wait for it.
 //!
 //! A restart outlasts the heal. Without pacing, a server that starts slowly would be down from the first kill to the last.
 
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, watch};
@@ -12,6 +10,7 @@ use super::sleep;
 use crate::cluster::Cluster;
 use crate::cluster::deployment::Witness;
 use crate::store::plan::Plan;
+use crate::util::sync::lock;
 
 /// Number of faults in a row that may hit a cluster which is not known to serve.
 const IN_A_ROW: u32 = 2;
@@ -22,12 +21,11 @@ const BLIND_RESTS: [u64; 4] = [2, 8, 4, 16];
 
 /// Pace that all lanes share.
 pub(super) struct Pacing {
-    is_on: bool,
     has_clients: bool,
-    interval: Duration,
+    shortest_rest: Duration,
     longest_rest: Duration,
-    /// Number of successful operations when the last such fault was healed.
-    succeeded: AtomicU64,
+    /// Time of the last heal of a fault that ended nodes.
+    healed: std::sync::Mutex<Option<Instant>>,
     /// A lane holds it during a rest, so that the others rest too.
     streak: Mutex<Streak>,
 }
@@ -40,33 +38,31 @@ struct Streak {
 
 impl Pacing {
     pub(super) fn new(plan: &Plan) -> Pacing {
+        // Aimed lanes leave the clients enough time by themselves.
+        let needs_rest = !(plan.has_clients() && plan.is_aimed());
+
         Pacing {
-            // Aimed lanes follow the work of the clients themselves.
-            is_on: !(plan.has_clients() && plan.is_aimed()),
             has_clients: plan.has_clients(),
-            interval: plan.stimulus.interval,
+            shortest_rest: plan.stimulus.interval * u32::from(needs_rest),
             longest_rest: plan.stimulus.time / 3,
-            succeeded: AtomicU64::new(0),
+            healed: std::sync::Mutex::default(),
             streak: Mutex::default(),
         }
     }
 
     /// Notes the heal of a fault that ended nodes.
-    pub(super) fn healed(&self, cluster: &Cluster) {
-        self.succeeded.store(cluster.serving().succeeded(), Relaxed);
+    pub(super) fn healed(&self) {
+        *lock(&self.healed) = Some(Instant::now());
     }
 
-    /// Waits until the next fault may end nodes. Returns false if the time of the faults is over.
+    /// Waits until the next fault may begin. Returns false if the time of the faults is over.
     pub(super) async fn wait(
         &self,
         cluster: &Cluster,
+        may_hit_recovery: bool,
         until: Instant,
         stop: &mut watch::Receiver<bool>,
     ) -> bool {
-        if !self.is_on {
-            return true;
-        }
-
         // An open port says little: many servers listen while they recover.
         let is_unsure = |node| {
             matches!(
@@ -86,7 +82,7 @@ impl Pacing {
         } else {
             streak.faults += 1;
         }
-        if streak.faults <= IN_A_ROW {
+        if streak.faults == 0 || may_hit_recovery && streak.faults <= IN_A_ROW {
             return Instant::now() < until && !*stop.borrow();
         }
 
@@ -98,7 +94,7 @@ impl Pacing {
         }
 
         // The load needs some time on the recovered servers.
-        let mut rest = self.interval.max(began.elapsed() / 2);
+        let mut rest = self.shortest_rest.max(began.elapsed() / 2);
         if is_blind {
             rest = rest.max(Duration::from_secs(
                 BLIND_RESTS[streak.rests % BLIND_RESTS.len()],
@@ -109,9 +105,11 @@ impl Pacing {
         sleep(rest.min(self.longest_rest), until, stop).await
     }
 
-    fn serves(&self, cluster: &Cluster) -> bool {
+    /// Returns true if the cluster has recovered from the last fault that ended nodes.
+    pub(super) fn serves(&self, cluster: &Cluster) -> bool {
         if self.has_clients {
-            return cluster.serving().succeeded() > self.succeeded.load(Relaxed);
+            return lock(&self.healed)
+                .is_none_or(|healed| cluster.serving().has_served_since(healed));
         }
 
         cluster.groups().iter().all(|group| {

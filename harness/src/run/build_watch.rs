@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use crate::cluster::deployment::Deployment;
+use crate::network::addresses::NodeId;
 use crate::os::program_files;
 use crate::run::images;
 use crate::run::options::RunOptions;
@@ -134,7 +135,7 @@ fn files_of_tests(
         .contract
         .checks
         .iter()
-        .filter_map(|name| suite.check(name))
+        .filter_map(|name| suite.check(name, NodeId(1)))
     {
         let words = [check.get_program()].into_iter().chain(check.get_args());
         let directory = check.get_current_dir().unwrap_or(Path::new(""));

@@ -334,9 +334,9 @@ fn run_in_sandbox(
             store::write_json(&path, ending).map_err(|error| store::cannot_write(&path, &error))
         };
         if let Some(sdk) = cluster.sdk() {
-            if let Some(suite) = cluster.deployment().suite().filter(|_| !plan.contract.checks.is_empty() && ending.has_all_calls()) {
+            if let Some(checks) = calls::checks::Checks::of(&cluster, plan, progress).filter(|_| ending.has_all_calls()) {
                 write(&mut ending)?;
-                ending.checks = calls::checks::run_all(suite, sdk, plan, folder, progress);
+                ending.checks.extend(checks.run_after_nodes());
             }
             sdk.finish()?;
         }

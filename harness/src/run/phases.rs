@@ -24,6 +24,7 @@ use crate::nemesis::{Nemesis, Note, backoff, support};
 use crate::network::addresses::{self, NodeId};
 use crate::os::host_info;
 use crate::run::after_heals::{ReadsAfterHeals, only_read};
+use crate::run::calls::checks::Checks;
 use crate::run::calls::{Calls, Stage};
 use crate::run::final_reads::{self, Recording};
 use crate::run::interpreter::{Interpreter, Phase, Totals};
@@ -196,6 +197,9 @@ impl<'a> Phases<'a> {
             let ledger = std::mem::take(&mut *lock(&ledger));
             self.read_again(&clients, ledger, &mut ending).await;
             ending.applied_logs = Some(applied_logs(self.cluster).await);
+        }
+        if let Some(checks) = Checks::of(self.cluster, self.plan, self.progress) {
+            ending.checks = tokio::task::block_in_place(|| checks.run_while_nodes_serve(&ending));
         }
         let Clients {
             phases,

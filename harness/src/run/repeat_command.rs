@@ -91,6 +91,7 @@ impl RepeatCommand {
             interval,
             most_down,
             restart_crashed,
+            redrawn,
             stop_on_violation,
             // Methods of the plan give these.
             nodes: _,
@@ -148,6 +149,9 @@ impl RepeatCommand {
         }
         flags.extend(stop_on_violation.then_some(" --stop-on-violation"));
         flags.extend(restart_crashed.then_some(" --restart-crashed"));
+        if !redrawn.is_empty() {
+            flags += &format!(" --redraw={}", quoted(redrawn.join(",").as_ref()));
+        }
         flags
     }
 

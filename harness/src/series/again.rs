@@ -77,6 +77,13 @@ pub fn again(
             .iter()
             .any(|own| name_of(own) == name_of(drawn))
     };
+    let drawn = stimulus.drawn();
+    plan.stimulus.redrawn.retain(|name| {
+        let was_drawn = drawn
+            .iter()
+            .any(|value| name_of(value).as_ref() == Some(name));
+        !(was_drawn && (is_set(name) || target.settings.contains_key(name)))
+    });
     plan.stimulus.drawn_flags.retain(|flag| !is_set(flag));
     plan.stimulus
         .drawn_settings

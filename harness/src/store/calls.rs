@@ -131,4 +131,10 @@ pub struct CheckResult {
     pub ended: String,
     /// End of its output.
     pub output: String,
+    /// True if it asks running nodes, and so may stay undecided by chance.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_nodes: bool,
+    /// Node for which it did not pass, if it ran for several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
 }

@@ -7,6 +7,7 @@ use checker::Verdict;
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
+use crate::store::logs;
 use crate::util::word::word_enum;
 
 /// Everything that the harness knows about why one node failed.
@@ -237,6 +238,7 @@ impl fmt::Display for Cause {
             }
             (Some(exit), Some(line)) => write!(f, "{node} {exit}: {line}")?,
             (Some(exit), None) => write!(f, "{node} {exit}, and its log names no cause")?,
+            (None, Some(line)) if line.log == logs::OF_ACTIONS => write!(f, "on {node}, {line}")?,
             (None, Some(line)) if self.kind == Kind::ForbiddenLine => {
                 write!(f, "{node} logged: {line}")?
             }

@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 
 /// Folder of the logs in a run's folder.
 const FOLDER: &str = "nodes";
+/// Log of the operator's actions in a run's folder.
+pub(crate) const OF_ACTIONS: &str = "nodes/actions.log";
 const LOG: &str = ".log";
 const STAMPS: &str = ".log.times";
 

@@ -26,6 +26,9 @@ pub struct Kinds {
     pub lines: BTreeSet<u32>,
     /// Faults and scenarios that were injected, and whether they ever had an effect.
     pub faults: BTreeMap<String, bool>,
+    /// Number of times that each of the operator's tasks had an effect.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub tasks: BTreeMap<String, u32>,
     /// Functions that threads reached while a failpoint was armed.
     pub functions: BTreeMap<String, Function>,
 }
@@ -62,6 +65,9 @@ impl Kinds {
         }
         for (request, count) in other.requests {
             *self.requests.entry(request).or_default() += count;
+        }
+        for (task, count) in other.tasks {
+            *self.tasks.entry(task).or_default() += count;
         }
         for (step, count) in other.crashes {
             *self.crashes.entry(step).or_default() += count;

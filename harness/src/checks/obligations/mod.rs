@@ -209,9 +209,15 @@ fn of_check(run: &StoredRun, verdict: &Verdict) -> Option<Obligation> {
     let is_skipped = |ending: &store::run_end::RunEnd| {
         ending.interrupted && !ending.checks.contains_key(&verdict.checker)
     };
+    let own_result = run
+        .ending
+        .as_ref()
+        .and_then(|ending| ending.checks.get(verdict.checker.as_str()));
+    let needs_nodes = own_result.is_some_and(|result| result.needs_nodes);
+
     let shortfall = if is_own && run.ending.as_ref().is_some_and(is_skipped) {
         Shortfall::Interrupted
-    } else if !is_own && catalogue::is_unknown_by_chance(row) {
+    } else if needs_nodes || !is_own && catalogue::is_unknown_by_chance(row) {
         Shortfall::Chance
     } else {
         Shortfall::Missing

@@ -6,7 +6,7 @@ mod perform;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use regex::bytes::{Regex, RegexBuilder};
 use serde::de::Error as _;
@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 use crate::cluster::deployment::{BoxFuture, Members};
 use crate::network::addresses::NodeId;
 use crate::network::layout::Service;
+use crate::store::cause::LogLine;
 use crate::util::headers::Headers;
 use crate::util::values;
 
@@ -96,6 +97,11 @@ pub struct Action {
 }
 
 impl Action {
+    /// Returns true if it is routine work, and no repair.
+    pub(crate) fn is_task(&self) -> bool {
+        self.when.is_none()
+    }
+
     /// Returns true if it is no repair and leaves nothing to undo, so that another fault can run it as one of its steps.
     pub fn is_plain(&self) -> bool {
         self.when.is_none() && self.undo.is_none() && self.restart.is_none()
@@ -246,20 +252,36 @@ pub struct Scope {
     pub input: String,
 }
 
+/// Line of `[log] never` that an action has printed.
+#[derive(Clone, Debug)]
+pub struct ForbiddenOutput {
+    /// Node that the call ran on.
+    pub node: NodeId,
+    /// Beginning of the call.
+    pub began: Instant,
+    /// The line, with the name of the action.
+    pub line: LogLine,
+}
+
 /// Means by which the harness does the actions of a database.
 pub trait Operator: Send + Sync {
     /// Returns the actions.
     fn actions(&self) -> &Actions;
-    /// Makes a call, and returns its output. Nothing of it runs on when the future ends or is dropped.
+    /// Makes a call of the action `name`, and returns its output. Nothing of it runs on when the future ends or is dropped.
     ///
     /// # Errors
     /// It failed, or took longer than `within`. The text has the call and its last lines.
     fn call(
         &self,
+        name: &str,
         call: &Call,
         scope: &Scope,
         within: Duration,
     ) -> BoxFuture<'static, Result<String, String>>;
+    /// Returns the lines of `[log] never` that calls have printed.
+    fn forbidden_output(&self) -> Vec<ForbiddenOutput> {
+        Vec::new()
+    }
     /// Sets flags that the command of `scope.node` gets from now on.
     ///
     /// # Errors
@@ -284,6 +306,10 @@ pub(super) struct Pending {
     changes: Arc<Semaphore>,
     /// Actions whose undo has not succeeded yet.
     undos: Mutex<Vec<(String, Scope)>>,
+    /// Time that each action took when it last succeeded.
+    lengths: Arc<Mutex<BTreeMap<String, Duration>>>,
+    /// Name of the action that began last.
+    latest: Mutex<String>,
     /// Last failure of each action whose last call has failed.
     failures: Arc<Mutex<BTreeMap<String, String>>>,
 }
@@ -295,6 +321,8 @@ impl Default for Pending {
             nodes: Mutex::default(),
             changes: Arc::new(Semaphore::new(AT_ONCE)),
             undos: Mutex::default(),
+            lengths: Arc::default(),
+            latest: Mutex::default(),
             failures: Arc::default(),
         }
     }

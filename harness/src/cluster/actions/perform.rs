@@ -19,6 +19,8 @@ const LOOK: Duration = Duration::from_millis(100);
 const ENDS_WITHIN: Duration = Duration::from_secs(5);
 /// Length of the longest output that an effect quotes, in characters.
 const QUOTED: usize = 60;
+/// Length of an action that has not succeeded yet.
+const GUESSED_LENGTH: Duration = Duration::from_millis(300);
 /// Time that a built-in database gets for a handover.
 const HANDS_OVER_WITHIN: Duration = Duration::from_secs(2);
 
@@ -72,6 +74,9 @@ impl<'a> ActionControl<'a> {
         let (deployment, name) = (self.0.deployment.clone(), name.to_owned());
         let action = self.find(&name).map(|(_, action)| action.clone());
         let failures = self.0.pending.failures.clone();
+        let lengths = self.0.pending.lengths.clone();
+
+        lock(&self.0.pending.latest).clone_from(&name);
         self.0.behaviour.cue(Cue::Action, scope.node);
         Box::pin(async move {
             let action = action?;
@@ -82,17 +87,35 @@ impl<'a> ActionControl<'a> {
                 .or_insert_with(|| "it has not ended".into());
             let done = async {
                 if let Some(input) = &action.input {
-                    scope.input = operator.call(input, &scope, action.timeout).await?;
+                    scope.input = operator.call(&name, input, &scope, action.timeout).await?;
                 }
-                operator.call(&action.call(), &scope, action.timeout).await
+                operator
+                    .call(&name, &action.call(), &scope, action.timeout)
+                    .await
             };
+
+            let began = Instant::now();
             let done = done.await;
+            if done.is_ok() {
+                lock(&lengths).insert(name.clone(), began.elapsed());
+            }
+
             match &done {
                 Ok(_) => lock(&failures).remove(&name),
                 Err(problem) => lock(&failures).insert(name, problem.clone()),
             };
             done.map(|_| scope)
         })
+    }
+
+    /// Returns the time that the action which began last is likely to take.
+    pub(crate) fn expected_length(self) -> Duration {
+        let pending = &self.0.pending;
+        let name = lock(&pending.latest).clone();
+        lock(&pending.lengths)
+            .get(&name)
+            .copied()
+            .unwrap_or(GUESSED_LENGTH)
     }
 
     /// Ends the calls of actions that are in progress, so that one that hangs does not hold up an interrupted run.
@@ -171,7 +194,7 @@ impl<'a> ActionControl<'a> {
         let effect = (action.effect).or((name == TRANSFER_LEADER).then_some(Effect::Leader));
         let read = async |scope: &Scope| match (&action.probe, effect) {
             (Some(probe), _) => {
-                let output = operator.call(probe, scope, action.timeout).await;
+                let output = operator.call(name, probe, scope, action.timeout).await;
                 output.map(|output| Some(Reading::Output(output)))
             }
             (None, Some(Effect::Leader)) => {
@@ -225,7 +248,7 @@ impl<'a> ActionControl<'a> {
             input: scope.input.clone(),
             ..self.scope(scope.node, scope.target).await
         };
-        let done = operator.call(undo, &scope, action.timeout).await;
+        let done = operator.call(name, undo, &scope, action.timeout).await;
         let key = format!("{name} (its undo on {})", scope.node);
         match &done {
             Ok(_) => drop(lock(&self.0.pending.failures).remove(&key)),

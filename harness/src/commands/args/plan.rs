@@ -162,10 +162,28 @@ fn stimulus(args: &RunArgs, system: &dyn Database, view: &faults::View) -> Resul
         interval,
         most_down: most_down(args),
 
+        redrawn: redrawn(args, system)?,
         restart_crashed: args.restart_crashed,
         stop_on_violation: args.stop_on_violation,
         ..Stimulus::default()
     })
+}
+
+/// Returns the names of `--redraw`, if the system file allows each.
+fn redrawn(args: &RunArgs, system: &dyn Database) -> Result<Vec<String>, Error> {
+    let allowed = &system.capabilities().varied.at_restarts;
+    let Some(name) = args.redraw.iter().find(|name| !allowed.contains(name)) else {
+        return Ok(args.redraw.clone());
+    };
+
+    let advice = if allowed.is_empty() {
+        "give it restart = true in [vary] of a system file".into()
+    } else {
+        format!("choose from {}", allowed.join(", "))
+    };
+    Err(usage(format!(
+        "--redraw: a restart may not change '{name}': {advice}"
+    )))
 }
 
 /// Refuses settings of faults that do not fit the database.

@@ -204,6 +204,7 @@ pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
         steps.verdicts.extend(verbs(&calm));
     }
     leader(&calm);
+    own_checks(&calm);
     if args.workload.is_none() {
         steps.further_verbs(&usable, can)?;
     }
@@ -230,6 +231,7 @@ pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
             print_line!("      the nodes sent each other nothing: {advice}");
         }
     }
+    steps.redraw(can)?;
     steps.services(&calm)?;
     steps.programs_and_actions(can)?;
     // A file that fails the steps above would only waste the minutes that these take.
@@ -269,13 +271,19 @@ fn print_guesses(guesses: &[Guess], file: &Path) {
 
 impl Trials<'_> {
     fn with_fault(&mut self, nemesis: &str, shows: &str) -> Result<StoredRun, Error> {
-        self.step(self.workload, nemesis, shows)
+        self.step(self.workload, nemesis, &[], shows)
     }
 
     /// Does a short run, or a longer one if that decides nothing, and prints the result.
-    fn step(&mut self, workload: &str, nemesis: &str, shows: &str) -> Result<StoredRun, Error> {
+    fn step(
+        &mut self,
+        workload: &str,
+        nemesis: &str,
+        flags: &[String],
+        shows: &str,
+    ) -> Result<StoredRun, Error> {
         let run = |pace| {
-            let done = self.run(workload, nemesis, pace, &[]);
+            let done = self.run(workload, nemesis, pace, flags);
             done.inspect_err(|_| print_line!("XX  {shows}"))
         };
         let mut done = run(QUICK)?;
@@ -312,11 +320,29 @@ impl Trials<'_> {
                 self.step(
                     name,
                     "none",
+                    &[],
                     &format!("the workload {name} is valid, with {verbs}"),
                 )?;
             }
         }
         Ok(())
+    }
+
+    /// Restarts nodes with other values of `[vary]`.
+    fn redraw(&mut self, can: &Capabilities) -> Result<(), Error> {
+        let names = can.varied.at_restarts.join(",");
+        if names.is_empty() {
+            return Ok(());
+        }
+
+        let flags = [format!("--redraw={names}")];
+        self.step(
+            self.workload,
+            "kill",
+            &flags,
+            "a node comes back with other values of [vary]",
+        )
+        .map(drop)
     }
 
     /// Kills a node of each service that has lasted through the run without faults.
@@ -452,6 +478,14 @@ fn verbs(stored: &StoredRun) -> Vec<RunVerdict> {
             }
         })
         .collect()
+}
+
+/// Names the checks of the file that have passed. The step has reported the others.
+fn own_checks(stored: &StoredRun) {
+    let results = stored.ending.iter().flat_map(|ending| &ending.checks);
+    for (name, _) in results.filter(|(_, result)| result.valid == Valid::Yes) {
+        print_line!("ok  the check {name} passes");
+    }
 }
 
 fn has_leader(stored: &StoredRun) -> bool {

@@ -14,9 +14,11 @@ use sandbox::links::LinkBackend;
 use sandbox::process::last_lines;
 use tracing::debug;
 
+use super::action_log::ActionLog;
 use super::config::{Config, Node};
 use super::install::Search;
 use super::programs::Program;
+use super::redraw::Redraw;
 use super::volumes::Placed;
 use super::{BINARY, advertised, containers, driver, template};
 use crate::databases::prepared::Prepared;
@@ -55,6 +57,8 @@ pub struct Commands {
     pub(super) refused_sysctls: BTreeSet<String>,
     /// What an upgrade or an action has changed in the start of each node.
     changed: Mutex<BTreeMap<NodeId, Changed>>,
+    pub(super) redraw: Redraw,
+    pub(super) action_log: Mutex<ActionLog>,
 }
 
 /// Changes of the start of one node.
@@ -99,6 +103,8 @@ impl Commands {
             nodes,
             refused_sysctls: BTreeSet::new(),
             changed: Mutex::default(),
+            redraw: Redraw::default(),
+            action_log: Mutex::default(),
         };
         commands.volumes = (commands.place_volumes(&folder))
             .map_err(|problem| Error::new(exit::DAMAGED, problem))?;
@@ -152,7 +158,7 @@ impl Commands {
         found.expect("the plan has been compared with the file")
     }
 
-    fn is_tested(&self, node: NodeId) -> bool {
+    pub(super) fn is_tested(&self, node: NodeId) -> bool {
         self.addresses.layout().service_of(node).is_tested
     }
 
@@ -269,7 +275,10 @@ impl Commands {
                 Vec::from_iter(peers.iter().map(|peer| client(*peer).to_string())).join(",")
             }
             _ => match name.split_once('.')? {
-                ("setting", name) => self.config.settings.get(name)?.0.clone(),
+                ("setting", name) => {
+                    let planned = &self.config.settings.get(name)?.0;
+                    self.redraw.value(name, node).unwrap_or(planned).into()
+                }
                 ("port", port) => addresses
                     .dialled_by(caller, service.address(addresses, node, Some(port)))
                     .port()
@@ -432,11 +441,8 @@ impl Commands {
         }
 
         let parts = if described.split_flags { 2 } else { 1 };
-        let flags = self
-            .flags
-            .iter()
-            .filter(|_| self.is_tested(node))
-            .chain(added);
+        let flags = self.redraw.flags(&self.flags, node);
+        let flags = flags.iter().filter(|_| self.is_tested(node)).chain(added);
         arguments.extend(
             flags
                 .flat_map(|flag| flag.splitn(parts, '='))

@@ -1,5 +1,6 @@
 //! Databases that a system file describes, so that they need no change of the harness.
 
+mod action_log;
 mod actions;
 mod advertised;
 mod capabilities;
@@ -30,6 +31,7 @@ mod ports;
 mod program;
 mod programs;
 mod reader;
+mod redraw;
 mod remarks;
 mod roles;
 mod services;
@@ -535,6 +537,7 @@ impl Database for Described {
             std::path::absolute(&binary).unwrap_or(binary),
             plan.node_flags(),
         )?;
+        commands.redraw = redraw::Redraw::new(&commands.config.vary, &plan.stimulus);
         commands.try_kernel_settings()?;
         let commands = Arc::new(commands);
         let suite = suite::OwnSuite::new(&self.file, commands.clone(), &templates)?;

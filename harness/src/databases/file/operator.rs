@@ -1,7 +1,6 @@
 //! Calls of operator actions: their placeholders, and how commands and requests run within a time limit.
 
 use std::cell::RefCell;
-use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
@@ -13,12 +12,14 @@ use sandbox::container::Entry;
 use sandbox::process::{ProcessTree, Surroundings, last_lines};
 use tracing::debug;
 
+use super::action_log::EndedCall;
 use super::commands::Commands;
 use super::template;
-use crate::cluster::actions::{Actions, Call, Operator, Scope};
+use crate::cluster::actions::{Actions, Call, ForbiddenOutput, Operator, Scope};
 use crate::cluster::deployment::BoxFuture;
 use crate::databases::http::http_from;
 use crate::network::addresses::NodeId;
+use crate::util::sync::lock;
 
 /// Largest output of a call, in bytes.
 const MOST_OUTPUT: u64 = 1 << 20;
@@ -160,15 +161,17 @@ impl Operator for Arc<Commands> {
 
     fn call(
         &self,
+        name: &str,
         call: &Call,
         scope: &Scope,
         within: Duration,
     ) -> BoxFuture<'static, Result<String, String>> {
         let (begun, pattern) = (self.begin(call, scope, within), call.pattern.clone());
-        let (log, node) = (
-            self.addresses.folder().join("nodes/actions.log"),
-            scope.node,
-        );
+        let commands = self.clone();
+        let name = name.to_owned();
+        let node = scope.node;
+        let began = Instant::now();
+
         Box::pin(async move {
             let (text, ended) = begun?;
             let (output, mut problem) = ended.await;
@@ -193,15 +196,29 @@ impl Operator for Arc<Commands> {
                 cut(&lines.join("; "))
             );
             debug!("action: {said}");
-            let now = humantime::format_rfc3339_millis(std::time::SystemTime::now());
-            let file = std::fs::File::options().create(true).append(true).open(log);
-            // Ignore an error: the record of the fault has the same text.
-            let _ = file.and_then(|mut file| file.write_all(format!("{now} {said}\n").as_bytes()));
+
+            let call = EndedCall {
+                action: &name,
+                node,
+                began,
+                summary: &said,
+                output: &output,
+            };
+            lock(&commands.action_log).add(
+                &call,
+                &commands.config.log.never,
+                commands.addresses.folder(),
+            );
+
             match problem {
                 Some(_) => Err(said),
                 None => Ok(String::from_utf8_lossy(wanted).trim().to_owned()),
             }
         })
+    }
+
+    fn forbidden_output(&self) -> Vec<ForbiddenOutput> {
+        lock(&self.action_log).forbidden()
     }
 
     fn start_with(&self, flags: &[String], scope: &Scope) -> Result<(), String> {

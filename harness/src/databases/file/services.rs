@@ -247,6 +247,9 @@ fn check_names(config: &Config) -> Result<(), Mistake> {
     for name in config.promises.services.keys() {
         lasts(&format!("promises.services.{name}"), Some(name))?;
     }
+    for (name, check) in &config.checks {
+        lasts(&format!("checks.{name}.service"), check.service.as_ref())?;
+    }
     for (name, action) in &config.actions {
         lasts(&format!("actions.{name}.service"), action.service.as_ref())?;
     }

@@ -32,7 +32,30 @@ impl<'de> Deserialize<'de> for Text {
 pub type Settings = BTreeMap<String, Text>;
 
 /// The table `[vary]`: values of flags, which begin with a dash, and of settings.
-pub type Vary = BTreeMap<String, Vec<Text>>;
+pub type Vary = BTreeMap<String, Choices>;
+
+/// One entry of `[vary]`. A plain list stands for its `values`.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(remote = "Self", deny_unknown_fields)]
+pub struct Choices {
+    pub(super) values: Vec<Text>,
+    /// True if a restart of a node may draw again.
+    #[serde(default)]
+    pub(super) restart: bool,
+}
+
+impl<'de> Deserialize<'de> for Choices {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Choices, D::Error> {
+        let choices = match toml::Value::deserialize(input)? {
+            table @ toml::Value::Table(_) => Choices::deserialize(table),
+            list => Vec::deserialize(list).map(|values| Choices {
+                values,
+                restart: false,
+            }),
+        };
+        choices.map_err(|error| D::Error::custom(error.message()))
+    }
+}
 
 /// Returns `[client.settings]` for a client that belongs to no node. Addresses stay placeholders.
 pub fn of_client(config: &Config) -> Value {
@@ -55,9 +78,25 @@ pub fn varied(vary: &Vary) -> Varied {
     let texts = |values: &[Text]| values.iter().map(|text| text.0.clone()).collect();
     let all = vary
         .iter()
-        .map(|(name, values)| (name.clone(), texts(values)));
+        .map(|(name, choices)| (name.clone(), texts(&choices.values)));
     let (flags, settings) = all.partition(|(name, _)| name.starts_with('-'));
-    Varied { flags, settings }
+
+    let at_restarts = vary.iter().filter(|(_, choices)| choices.restart);
+    Varied {
+        flags,
+        settings,
+        at_restarts: at_restarts.map(|(name, _)| name.clone()).collect(),
+    }
+}
+
+/// Returns true if a setting goes into the first files of a node.
+fn is_used_in_setup(config: &Config, setting: &str) -> bool {
+    let placeholder = format!("{{setting.{setting}}}");
+
+    config.services.iter().any(|service| {
+        let mut texts = service.files.values().chain(service.setup.iter().flatten());
+        texts.any(|text| text.contains(&placeholder))
+    })
 }
 
 /// Finds the first mistake in both tables.
@@ -69,8 +108,8 @@ pub fn check(config: &Config) -> Result<(), Mistake> {
     for name in &known {
         plain_name(&format!("settings.{name}"), name)?;
     }
-    for (name, values) in &config.vary {
-        let problem = if values.is_empty() {
+    for (name, choices) in &config.vary {
+        let problem = if choices.values.is_empty() {
             "it is empty: list the values to draw from".into()
         } else if name.starts_with('-') {
             match config
@@ -84,6 +123,8 @@ pub fn check(config: &Config) -> Result<(), Mistake> {
             "it is no flag, and the file has no settings: begin it with a dash, or add it to [settings]".into()
         } else if !known.contains(&name.as_str()) {
             no_such("setting", name, &known)
+        } else if choices.restart && is_used_in_setup(config, name) {
+            "a restart does not repeat the files or the setup that use it: drop restart, or move the setting into the command".into()
         } else {
             continue;
         };

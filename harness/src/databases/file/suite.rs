@@ -16,6 +16,7 @@ use super::config::Config;
 use super::discovery::{Files as _, Host, Machine, missing_interpreter};
 use super::image_files::ImageFiles;
 use super::{File, template};
+use crate::cluster::actions::On;
 use crate::cluster::suite::{IN_IMAGES, Suite, Template, TestCommand};
 use crate::network::addresses::NodeId;
 use crate::store::calls::TIMEOUT;
@@ -44,6 +45,9 @@ pub struct CommandsTable {
 #[serde(deny_unknown_fields)]
 pub struct CheckTable {
     command: Vec<String>,
+    /// Nodes that it asks while they serve. Without it, the check runs after their end.
+    on: Option<On>,
+    pub(super) service: Option<String>,
     #[serde(default)]
     environment: BTreeMap<String, String>,
     timeout: Option<Time<100, 86_400>>,
@@ -86,7 +90,18 @@ pub(super) fn check(config: &Config) -> Result<(), Mistake> {
         &known(host),
     )?;
     for (name, table) in &config.checks {
-        let (field, known) = (format!("checks.{name}"), known(&config.services[0]));
+        let field = format!("checks.{name}");
+        let known = known(match (table.on, &table.service) {
+            (Some(_), service) => config.service_or_led(service.as_deref()),
+            (None, None) => &config.services[0],
+            (None, Some(_)) => {
+                return Err(mistake(
+                    &format!("{field}.service"),
+                    "the check runs after all nodes have stopped: add on = \"all\", or drop the field",
+                ));
+            }
+        });
+
         check::plain_name(&field, name)?;
         if table.command.is_empty() {
             return Err(mistake(
@@ -261,7 +276,12 @@ impl OwnSuite {
     }
 
     fn fill(&self, text: &str, host: Option<NodeId>) -> String {
-        let (addresses, node) = (&self.commands.addresses, host.unwrap_or(NodeId(1)));
+        self.fill_for(text, host, host.unwrap_or(NodeId(1)))
+    }
+
+    /// Fills in the values of `node`, for a program that runs on `host`.
+    fn fill_for(&self, text: &str, host: Option<NodeId>, node: NodeId) -> String {
+        let addresses = &self.commands.addresses;
         let shown = |path: &Path| Some(path.display().to_string());
         template::fill(text, |name| match name {
             "here" => shown(&self.here),
@@ -332,9 +352,24 @@ impl Suite for OwnSuite {
         command
     }
 
-    fn check(&self, name: &str) -> Option<(Command, Duration)> {
+    fn nodes_of_check(&self, name: &str) -> Option<(On, Vec<NodeId>)> {
+        let config = &self.commands.config;
+        let table = config.checks.get(name)?;
+        let service = table
+            .service
+            .as_deref()
+            .unwrap_or_else(|| config.service_or_led(None).group());
+
+        let layout = self.commands.addresses.layout();
+        Some((table.on?, layout.nodes_where(|role| role.is_named(service))))
+    }
+
+    fn check(&self, name: &str, node: NodeId) -> Option<(Command, Duration)> {
         let table = self.commands.config.checks.get(name)?;
-        let mut words = table.command.iter().map(|word| self.fill(word, None));
+        let mut words = table
+            .command
+            .iter()
+            .map(|word| self.fill_for(word, None, node));
         let program = self
             .commands
             .search(NodeId(1))
@@ -344,7 +379,7 @@ impl Suite for OwnSuite {
             table
                 .environment
                 .iter()
-                .map(|(name, value)| (name, self.fill(value, None))),
+                .map(|(name, value)| (name, self.fill_for(value, None, node))),
         );
         Some((command, table.timeout.map_or(TIMEOUT, |time| time.0)))
     }

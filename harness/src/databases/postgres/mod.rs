@@ -14,6 +14,7 @@ mod sqlstate;
 mod state;
 mod steps;
 mod supervisor;
+mod tasks;
 mod wire;
 
 use std::net::SocketAddr;
@@ -27,6 +28,7 @@ use protocol::padding::{self, pad};
 use sandbox::isolation::Wanted;
 use workloads::{Op, ReadWriteTxn, Reply, Step};
 
+use crate::cluster::actions::Operator;
 use crate::cluster::deployment::{BoxFuture, Capability, Client, Deployment, Error};
 use crate::cluster::programs::Program;
 use crate::databases::isolation::{Isolation, Terms};
@@ -91,8 +93,9 @@ impl Postgres {
                 flags: VARIED
                     .map(|(name, values)| (name.to_owned(), values.map(String::from).to_vec()))
                     .into(),
-                settings: Vec::new(),
+                ..Varied::default()
             },
+            actions: tasks::TASKS.clone(),
             ..Capabilities::default()
         })
     }
@@ -291,6 +294,10 @@ impl Deployment for Cluster {
     fn supervise(&self, cluster: Arc<crate::cluster::Cluster>) -> Option<BoxFuture<'static, ()>> {
         let supervisor = Supervisor::new(cluster, self.install.clone(), self.shared.clone());
         Some(Box::pin(supervisor.run()))
+    }
+
+    fn operator(&self) -> Option<&dyn Operator> {
+        Some(self)
     }
 
     fn on_writes_finished(&self) {

@@ -3,6 +3,7 @@
 use super::prelude::*;
 use crate::cluster::actions::{Action, On, Scope, TRANSFER_LEADER, Trouble};
 use crate::cluster::deployment::Reports;
+use crate::store::plan::FaultPlan;
 
 /// The record of every action.
 pub static ACTION: Fault = Fault {
@@ -31,6 +32,14 @@ struct Act {
     draw: u32,
     /// True if its targets end.
     ends: bool,
+    /// True if it waited for the task before it. Those of earlier releases began at any time.
+    #[serde(default)]
+    takes_turns: bool,
+}
+
+/// Returns true if the replay of a task must wait for the task before it, and for its node.
+pub(in crate::nemesis) fn takes_turns(recorded: &FaultPlan) -> bool {
+    Act::deserialize(&recorded.parameters).is_ok_and(|act| act.takes_turns)
 }
 
 /// What an action has done.
@@ -80,6 +89,7 @@ impl Injector for Act {
             parameters: Self {
                 draw: rng.random(),
                 ends: when.is_some() || action.is_some_and(|action| action.restart.is_some()),
+                takes_turns: view.follower_aware,
             },
             targets,
         }
@@ -160,6 +170,7 @@ pub(super) async fn run_once(
     let act = Act {
         draw: rng.random(),
         ends: false,
+        takes_turns: false,
     };
     let fault = Active {
         name: name.into(),

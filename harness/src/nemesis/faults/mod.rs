@@ -66,6 +66,7 @@ mod traps;
 
 pub use crate::cluster::recipe::Theme;
 pub use crate::store::plan::FaultSpec;
+pub(super) use action::takes_turns;
 pub use clock_skew::CLOCK_SKEW;
 pub use crash_point::CRASH_POINT;
 pub use disk_full::DISK_FULL;

@@ -86,7 +86,7 @@ impl Swarm {
         !fault.is_hidden() && self.faults.iter().any(|name| name == fault.name)
     }
 
-    fn view_of(&self, plan: &Plan) -> View {
+    pub(super) fn view_of(&self, plan: &Plan) -> View {
         View {
             layout: plan.layout(),
             ..self.view.clone()
@@ -163,6 +163,11 @@ impl Swarm {
                     self.profile.length_for_scenarios(failover)
                 }
                 Theme::Load => self.profile.length(Duration::ZERO),
+                Theme::Tasks => self.profile.length_for_tasks(failover),
+                Theme::InterruptedTasks => self
+                    .profile
+                    .length_for_tasks(failover)
+                    .max(self.profile.length(failover)),
                 Theme::Requests => self.profile.length_for_requests(),
                 _ => self.profile.length(failover),
             };
@@ -186,11 +191,17 @@ impl Swarm {
             }
             Some(spec) => self.draw_scenarios(spec, failover, plan, rng),
             None if theme == Theme::Load => {}
+            None if theme == Theme::Tasks => self.draw_tasks(plan, rng),
+            None if theme == Theme::InterruptedTasks => {
+                self.draw_interrupted_tasks(failover, plan, rng)
+            }
             None if !actions.is_empty() => self.draw_actions(actions, failover, plan),
             None if is_scheduled && self.draw_schedule(turn, failover, plan, rng).is_some() => {}
             None => self.draw_paced_faults(theme, failover, plan, rng),
         }
-        if rng.random_bool(ENDS_WITH_CORE) {
+        if rng.random_bool(ENDS_WITH_CORE)
+            && !matches!(theme, Theme::Tasks | Theme::InterruptedTasks)
+        {
             self.end_with_core(failover, longest, plan);
         }
 
@@ -283,6 +294,10 @@ impl Swarm {
             && (turn.in_cycle(&FOR_REQUESTS) || is_free || self.faults.len() == 1)
         {
             return usual(Theme::Requests);
+        }
+
+        if let Some(recipe) = self.recipe_of_tasks(turn, !can_act(&turn.in_cycle(&all))) {
+            return recipe;
         }
 
         // Only transactions are likely to go wrong under load alone.
@@ -486,6 +501,6 @@ impl Swarm {
 }
 
 /// Rounds a time to what `--interval` takes.
-fn whole_millis(time: Duration) -> Duration {
+pub(super) fn whole_millis(time: Duration) -> Duration {
     Duration::from_millis((time.as_millis() as u64).clamp(50, 600_000))
 }

@@ -28,7 +28,7 @@ impl Swarm {
 
         // Such a load takes the CPU time of several episodes, so only short ones get it.
         let is_short = plan.stimulus.time <= LONGEST_NEAR_PEAK;
-        if theme == Theme::Load
+        if matches!(theme, Theme::Load | Theme::Tasks)
             || is_short && capacity.peak().is_some() && rng.random_bool(NEAR_PEAK)
         {
             return Load {

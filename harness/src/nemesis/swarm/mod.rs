@@ -11,6 +11,7 @@ mod load;
 mod profile;
 pub(crate) mod sizes;
 mod steering;
+mod tasks;
 mod theme;
 mod varied;
 

@@ -198,6 +198,13 @@ impl Profile {
             .max(Duration::from_secs_f64(by_steps.min(LONG).round()))
     }
 
+    /// Returns the same for an operator's tasks. Each must come several times, and one may cause a failover.
+    pub(super) fn length_for_tasks(&self, failover: Duration) -> Duration {
+        let by_tasks = (failover.as_secs_f64() * FEWEST_FAILOVERS).max(1.5 * SHORTEST);
+        self.length(Duration::ZERO)
+            .max(Duration::from_secs_f64(by_tasks.round()))
+    }
+
     /// Returns the same for requests. A command may take seconds to load its libraries before it sends any, which shows in
     /// the time that episodes take beyond their plan.
     pub(super) fn length_for_requests(&self) -> Duration {

@@ -229,6 +229,7 @@ fn faults_of_processes_are_drawn_for_each_program_and_for_whole_nodes() {
 fn other_databases_get_one_flag_of_each_group() {
     let swarm = Swarm {
         varied: Varied {
+            at_restarts: vec!["--a".into(), "mode".into()],
             settings: vec![("mode".into(), vec!["on".into(), "off".into()])],
             flags: vec![
                 ("--a".into(), vec!["1".into(), "2".into()]),
@@ -252,6 +253,12 @@ fn other_databases_get_one_flag_of_each_group() {
             .collect()
     };
     assert_eq!(modes(&base), ["off", "on"].map(String::from).into());
+
+    let redrawn: BTreeSet<_> = (0..50)
+        .map(|seed| swarm.plan(seed, &base).stimulus.redrawn.join(","))
+        .collect();
+    assert_eq!(redrawn, ["", "mode"].map(String::from).into());
+
     base.target.settings.insert("mode".into(), "mine".into());
     assert_eq!(modes(&base), ["mine".to_owned()].into());
 }
@@ -660,6 +667,44 @@ fn the_first_episodes_after_the_survey_try_each_action() {
         swarm.note_planned();
     }
     assert_eq!(tried, actions);
+}
+
+#[test]
+fn an_operator_works_in_many_episodes_and_prefers_tasks_with_few_effects() {
+    let mut swarm = surveyed(0.3);
+    for name in ["a", "b", "c", "d", "e", "slow"] {
+        let action = toml::from_str("command = ['true']").unwrap();
+        swarm.view.actions.insert(name.into(), action);
+        swarm.faults.push(name.into());
+    }
+
+    let base = open_plan();
+    let mut episodes = std::collections::BTreeMap::<String, u32>::new();
+    let mut busy = 0;
+    let mut interrupted = 0;
+    for seed in 0..300 {
+        let stimulus = swarm.plan(seed, &base).stimulus;
+        let (tasks, others): (Vec<_>, Vec<_>) = stimulus
+            .nemesis
+            .into_iter()
+            .partition(|name| swarm.view.actions.contains_key(name));
+        busy += u32::from(!tasks.is_empty() && others.is_empty() && stimulus.rate >= 1000.0);
+        interrupted += u32::from(!tasks.is_empty() && !others.is_empty());
+
+        for task in tasks {
+            *swarm.earlier.kinds.tasks.entry(task.clone()).or_default() +=
+                if task == "slow" { 1 } else { 10 };
+            *episodes.entry(task).or_default() += 1;
+        }
+    }
+
+    assert!(busy >= 25 && interrupted >= 25, "{busy}, {interrupted}");
+    let slow = episodes.remove("slow").unwrap();
+    assert_eq!(episodes.len(), 5);
+    assert!(
+        episodes.values().all(|count| (10..slow).contains(count)),
+        "{slow}, {episodes:?}"
+    );
 }
 
 #[test]

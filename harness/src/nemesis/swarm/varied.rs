@@ -1,10 +1,14 @@
 //! Draws what a database lets the swarm vary in its nodes.
 
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
 use crate::databases::Varied;
 use crate::store::plan::Plan;
+
+/// Share of the episodes in which restarts draw again.
+const REDRAWS: f64 = 0.3;
 
 /// Draws one value of each flag and setting into the plan, unless the user has set it.
 pub(super) fn draw(varied: &Varied, plan: &mut Plan, rng: &mut StdRng) {
@@ -31,5 +35,10 @@ pub(super) fn draw(varied: &Varied, plan: &mut Plan, rng: &mut StdRng) {
         {
             stimulus.drawn_settings.insert(name.clone(), value.clone());
         }
+    }
+
+    if !varied.at_restarts.is_empty() && rng.random_bool(REDRAWS) && stimulus.redrawn.is_empty() {
+        let is_free = |name: &&String| !is_given(name) && !target.settings.contains_key(*name);
+        stimulus.redrawn = varied.at_restarts.iter().filter(is_free).cloned().collect();
     }
 }

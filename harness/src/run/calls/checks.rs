@@ -1,4 +1,4 @@
-//! Runs the commands of `[checks]` on a finished run.
+//! Runs the commands of `[checks]` at the end of a run: those with `on` while the nodes serve, and the others after their end.
 //!
 //! The run stores their results. `ordeal check` repeats none of them, because a stored run must not execute anything.
 
@@ -13,32 +13,152 @@ use sandbox::process::{ProcessTree, Surroundings};
 
 use super::LOOK_EVERY;
 use super::output::Output;
+use crate::cluster::Cluster;
+use crate::cluster::actions::On;
 use crate::cluster::sdk::{Sdk, Writer};
 use crate::cluster::suite::Suite;
+use crate::network::addresses::NodeId;
 use crate::run::progress::Progress;
 use crate::store::calls::CheckResult;
 use crate::store::plan::Plan;
+use crate::store::run_end::RunEnd;
 
-/// Runs the checks of the plan, one after the other.
-pub fn run_all(
-    suite: &dyn Suite,
-    sdk: &Sdk,
-    plan: &Plan,
-    run: &Path,
-    progress: &Progress,
-) -> BTreeMap<String, CheckResult> {
-    let result = |name: &String| {
-        let (command, limit) = suite.check(name)?;
-        let limit = plan.limits().command.unwrap_or(limit);
-        progress.say(&format!("running the check {name}"));
-        let result = execute(name, command, limit, sdk, run).unwrap_or_else(|error| CheckResult {
-            valid: Valid::Unknown,
-            ended: "did not start".into(),
-            output: error.to_string(),
-        });
-        Some((name.clone(), result))
-    };
-    plan.contract.checks.iter().filter_map(result).collect()
+/// Time in which a check that cannot decide is tried again. Its node may still be catching up.
+const RETRY_WITHIN: Duration = Duration::from_secs(5);
+const RETRY_EVERY: Duration = Duration::from_millis(500);
+
+/// The checks of one run.
+pub(crate) struct Checks<'a> {
+    cluster: &'a Cluster,
+    suite: &'a dyn Suite,
+    sdk: &'a Sdk,
+    plan: &'a Plan,
+    progress: &'a Progress,
+}
+
+impl<'a> Checks<'a> {
+    /// Returns `None` if the run has none.
+    pub(crate) fn of(
+        cluster: &'a Cluster,
+        plan: &'a Plan,
+        progress: &'a Progress,
+    ) -> Option<Checks<'a>> {
+        let suite = cluster
+            .deployment()
+            .suite()
+            .filter(|_| !plan.contract.checks.is_empty())?;
+        Some(Checks {
+            cluster,
+            suite,
+            sdk: cluster.sdk()?,
+            plan,
+            progress,
+        })
+    }
+
+    /// Runs those that ask the nodes.
+    pub(crate) fn run_while_nodes_serve(&self, ending: &RunEnd) -> BTreeMap<String, CheckResult> {
+        let has_recovered = ending.recovered_after_ns.is_some() && !ending.stopped_by_violation;
+
+        let result = |name: &String| {
+            let (on, nodes) = self.suite.nodes_of_check(name)?;
+            let mut result = if has_recovered {
+                self.announce(name);
+                self.run_on_each(name, &self.choose(on, nodes))?
+            } else {
+                undecided("did not run", "it needs a cluster that serves".into())
+            };
+
+            result.needs_nodes = true;
+            Some((name.clone(), result))
+        };
+        self.plan
+            .contract
+            .checks
+            .iter()
+            .filter_map(result)
+            .collect()
+    }
+
+    /// Runs the others.
+    pub(crate) fn run_after_nodes(&self) -> BTreeMap<String, CheckResult> {
+        let result = |name: &String| {
+            self.announce(name);
+            Some((name.clone(), self.run(name, NodeId(1))?))
+        };
+
+        let names = self.plan.contract.checks.iter();
+        names
+            .filter(|name| self.suite.nodes_of_check(name).is_none())
+            .filter_map(result)
+            .collect()
+    }
+
+    fn announce(&self, name: &str) {
+        self.progress.say(&format!("running the check {name}"));
+    }
+
+    /// Takes any node if none has the wanted role, as in a cluster of one.
+    fn choose(&self, on: On, mut nodes: Vec<NodeId>) -> Vec<NodeId> {
+        let leaders = self.cluster.members().primaries_among(&nodes);
+        match on {
+            On::All => return nodes,
+            On::Leader if !leaders.is_empty() => return leaders,
+            On::Follower => nodes.sort_by_key(|node| leaders.contains(node)),
+            On::Leader | On::Any => {}
+        }
+
+        nodes.truncate(1);
+        nodes
+    }
+
+    /// Returns the worst result.
+    fn run_on_each(&self, name: &str, nodes: &[NodeId]) -> Option<CheckResult> {
+        let began = Instant::now();
+        let mut worst: Option<CheckResult> = None;
+
+        for &node in nodes {
+            let mut result = self.run(name, node)?;
+            while result.valid == Valid::Unknown && began.elapsed() < RETRY_WITHIN {
+                std::thread::sleep(RETRY_EVERY);
+                result = self.run(name, node)?;
+            }
+
+            result.node =
+                Some(node.to_string()).filter(|_| nodes.len() > 1 && result.valid != Valid::Yes);
+            if result.valid == Valid::No {
+                return Some(result);
+            }
+            worst = worst
+                .filter(|earlier| earlier.valid == Valid::Unknown)
+                .or(Some(result));
+        }
+        worst
+    }
+
+    fn run(&self, name: &str, node: NodeId) -> Option<CheckResult> {
+        let (command, limit) = self.suite.check(name, node)?;
+        let limit = self.plan.limits().command.unwrap_or(limit);
+
+        let result = execute(
+            name,
+            command,
+            limit,
+            self.sdk,
+            self.cluster.addresses().folder(),
+        );
+        Some(result.unwrap_or_else(|error| undecided("did not start", error.to_string())))
+    }
+}
+
+fn undecided(ended: &str, output: String) -> CheckResult {
+    CheckResult {
+        valid: Valid::Unknown,
+        ended: ended.into(),
+        output,
+        needs_nodes: false,
+        node: None,
+    }
 }
 
 fn execute(
@@ -80,5 +200,7 @@ fn execute(
         valid,
         ended,
         output,
+        needs_nodes: false,
+        node: None,
     })
 }

@@ -61,6 +61,8 @@ pub struct Stimulus {
     pub drawn_flags: Vec<String>,
     /// Settings of the system file that the swarm has drawn, by name.
     pub drawn_settings: BTreeMap<String, String>,
+    /// Names of the flags and settings that each restart of a node draws again.
+    pub redrawn: Vec<String>,
     /// Limits that the swarm has fitted to the database. Those of the contract come first.
     pub fitted_limits: TimeLimits,
     /// Ways in which crashes do less harm than the contract allows.
@@ -179,7 +181,9 @@ impl Stimulus {
     }
 
     /// Gives these drawn flags and settings their defaults. They are written as by [`Stimulus::drawn`].
+    /// A name without a value is no longer drawn at restarts.
     pub fn drop_drawn(&mut self, dropped: &[String]) {
+        self.redrawn.retain(|name| !dropped.contains(name));
         self.drawn_flags.retain(|flag| !dropped.contains(flag));
         self.drawn_settings
             .retain(|name, value| !dropped.contains(&format!("{name}={value}")));

@@ -87,6 +87,8 @@ pub(super) struct StoredPlan {
     #[serde(default, skip_serializing_if = "is_default")]
     restart_crashed: bool,
     #[serde(default, skip_serializing_if = "is_default")]
+    redrawn: Vec<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
     upgrade_to: Option<PathBuf>,
     #[serde(default, skip_serializing_if = "is_default")]
     binary: Option<PathBuf>,
@@ -222,6 +224,7 @@ impl From<Plan> for StoredPlan {
             needs_each_fault,
             drawn_flags,
             mut drawn_settings,
+            redrawn,
             fitted_limits: _,
             milder,
             traced_files,
@@ -299,6 +302,7 @@ impl From<Plan> for StoredPlan {
             stop_on_violation,
             stop_on_evidence,
             restart_crashed,
+            redrawn,
             upgrade_to,
             binary,
             links,
@@ -417,6 +421,7 @@ impl From<StoredPlan> for Plan {
                 needs_each_fault: stored.needs_each_fault,
                 drawn_flags: drawn.node_flags,
                 drawn_settings: drawn.settings,
+                redrawn: stored.redrawn,
                 fitted_limits: drawn.limits,
                 traced_files: stored.traced_files,
                 milder: MilderCrashes {

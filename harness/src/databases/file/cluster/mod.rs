@@ -510,6 +510,14 @@ impl Deployment for Cluster {
         self.commands.program(node, program, flags)
     }
 
+    fn redraw(&self, node: NodeId) -> Vec<String> {
+        let commands = &self.commands;
+        commands.redraw.restart(node);
+
+        let reaches_node = |value: &String| commands.is_tested(node) || !value.starts_with('-');
+        commands.redraw.values(node).filter(reaches_node).collect()
+    }
+
     fn node_setup(&self, node: NodeId) -> NodeSetup {
         self.commands.node_setup(node)
     }
