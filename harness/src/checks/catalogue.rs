@@ -4,7 +4,7 @@ use checker::Verdict;
 
 use crate::checks::{
     Input, Output, assertions, calls, clients, convergence, faults, forbidden_lines, kept,
-    liveness, machine, promises, revisions, rollback, run_end, slo, upgrade,
+    liveness, machine, old_data, promises, revisions, rollback, run_end, slo, upgrade,
 };
 use crate::failures::Class;
 use crate::store;
@@ -66,6 +66,8 @@ checks! {
     OWN = "own-checks", Some(Class::Command), [ENDING], calls::checks;
     /// Checks that every acknowledged write was kept.
     KEPT = "kept", Some(Class::LostWrite), [HISTORY, ENDING], kept::check;
+    /// Checks that a sample of the keys of `--preload` is right at every node that answers.
+    OLD_DATA = "old-data", Some(Class::LostWrite), [HISTORY, INJECTIONS, OBSERVATIONS, ENDING], old_data::check;
     /// Checks that all nodes gave the same answers in the end, if reads may be stale.
     CONVERGENCE = "convergence", Some(Class::Anomaly), [HISTORY, ENDING], convergence::check;
     /// Checks that the revisions in the replies contradict neither the order of writes nor each other.
@@ -138,6 +140,7 @@ pub(super) fn needs_clients(check: &Check) -> bool {
 pub(super) fn is_unknown_by_chance(name: &str) -> bool {
     [
         WORKLOAD,
+        OLD_DATA,
         FAULTS,
         UPGRADE,
         AVAILABILITY,
@@ -150,9 +153,17 @@ pub(super) fn is_unknown_by_chance(name: &str) -> bool {
 
 /// Returns true if a row may be unable to decide unless the cluster has recovered.
 pub(super) fn needs_recovery(name: &str) -> bool {
-    [WORKLOAD, KEPT, CONVERGENCE, ROLLBACK, FAULTS, UPGRADE]
-        .iter()
-        .any(|check| check.name == name)
+    [
+        WORKLOAD,
+        KEPT,
+        OLD_DATA,
+        CONVERGENCE,
+        ROLLBACK,
+        FAULTS,
+        UPGRADE,
+    ]
+    .iter()
+    .any(|check| check.name == name)
 }
 
 /// Returns true if the user has named the anomalies of a check, so that their words mean nothing to Ordeal.

@@ -21,6 +21,7 @@ mod kept;
 mod liveness;
 mod losses;
 mod machine;
+mod old_data;
 mod output;
 mod promises;
 mod redelivery;
@@ -51,6 +52,7 @@ use crate::store;
 use crate::store::assertions::Assertions;
 use crate::store::load;
 use crate::store::obligations::{NotTested, Obligation};
+use crate::store::old_data::OldData;
 use crate::store::plan::Plan;
 use crate::store::run_end::RunEnd;
 use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
@@ -142,6 +144,13 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
         &recorded.observations,
         &recorded.plan.layout().led(),
     );
+    if let Some(ending) = &recorded.ending {
+        let is_loaded = matches!(ending.old_data, Some(OldData::Loaded { .. }));
+        let preload = recorded.plan.stimulus.load.preload.filter(|_| is_loaded);
+        figures.old_keys = preload.map(|preload| preload.keys);
+        figures.data_bytes = ending.data_bytes;
+    }
+
     let interrupted = (recorded.ending.as_ref()).is_some_and(|ending| ending.interrupted);
     let mut evidence = Evidence::default();
     if let Some(mut earlier) = earlier {
@@ -185,6 +194,12 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
             .iter()
             .flat_map(|ending| ending.not_tested.clone()),
     );
+    let old_data = recorded
+        .ending
+        .as_ref()
+        .and_then(|ending| ending.old_data.as_ref());
+    not_tested
+        .extend(matches!(old_data, Some(OldData::NotLoaded(_))).then_some(NotTested::OldData));
     not_tested.sort();
     not_tested.dedup();
 

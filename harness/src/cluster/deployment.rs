@@ -26,6 +26,7 @@ use crate::network::addresses::NodeId;
 use crate::store::account::NodeSetup;
 use crate::store::not_tested::NotTested;
 use crate::store::observation::NodeStatus;
+use crate::store::old_data::DataSet;
 use crate::store::run_end::AppliedLog;
 use crate::util::exit::RunVerdict;
 
@@ -171,6 +172,22 @@ pub trait Deployment: Send + Sync {
     fn session_client(&self, first: NodeId, timeout: Duration) -> Box<dyn Client> {
         self.client(first, timeout)
     }
+    /// Creates a client for old data. It follows the leader, pads to its own `value_size`, and never pauses.
+    fn loader(&self, first: NodeId, timeout: Duration, value_size: usize) -> Box<dyn Client>;
+    /// Loads old data at a node without clients. `None` if the database has no such command.
+    fn load_by_command(
+        &self,
+        _node: NodeId,
+        _data: DataSet,
+    ) -> Option<BoxFuture<'_, Result<(), String>>> {
+        None
+    }
+    /// Returns true if the cluster of another run is likely to start from a copy of the data directories.
+    fn has_portable_files(&self) -> bool {
+        false
+    }
+    /// Leaves out the setup of the cluster, because its nodes begin with such a copy.
+    fn skip_setup(&self) {}
     /// Returns true if the clients conclude the outcome of an operation from this HTTP status.
     fn trusts_status(&self, _status: u16) -> bool {
         false

@@ -349,6 +349,9 @@ pub fn in_words(plan: &Plan) -> [String; 2] {
         words += &format!(", {} bytes each", load.value_size);
     }
     words += &load.shape_flags();
+    if let Some(preload) = load.preload {
+        words += &format!(", {}", counted(preload.keys, "old key"));
+    }
     if !plan.has_clients() {
         words = counted(plan.stimulus.nodes, "node");
     }

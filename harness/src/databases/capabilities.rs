@@ -180,6 +180,15 @@ pub struct Features {
 }
 
 impl Features {
+    /// Returns the largest size up to `wanted` to which the clients pad values.
+    pub(crate) fn fitted_value_size(self, wanted: usize) -> usize {
+        if self.pads_values {
+            wanted.min(self.max_value_size.unwrap_or(wanted))
+        } else {
+            0
+        }
+    }
+
     /// Every feature.
     pub const ALL: Features = Features {
         pads_values: true,

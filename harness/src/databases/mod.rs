@@ -26,7 +26,7 @@ pub mod isolation;
 mod messages;
 mod node;
 mod postgres;
-mod prepared;
+pub(crate) mod prepared;
 mod server_user;
 mod version;
 

@@ -100,7 +100,7 @@ impl Prepared {
 }
 
 /// Returns true if a file or link below `folder` has this text.
-fn mentions(folder: &Path, text: &regex::bytes::Regex) -> io::Result<bool> {
+pub(crate) fn mentions(folder: &Path, text: &regex::bytes::Regex) -> io::Result<bool> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let (path, kind) = (entry.path(), entry.file_type()?);

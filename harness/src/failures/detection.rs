@@ -237,6 +237,30 @@ impl Detection {
         detections
     }
 
+    /// Describes an old key that is wrong at the end, and was last written at `written_ns`. The history lacks its operations.
+    pub(crate) fn old_key(
+        kind: AnomalyKind,
+        key: &str,
+        written_ns: u64,
+        explanation: &str,
+    ) -> Detection {
+        let loss = Loss::shown_by(Some(kind));
+        let mut detection = Detection::new(anomaly_symptom(kind.name()), kind.name(), explanation);
+
+        detection.incident.key = Some(key.into());
+        detection.incident.explanation = Some(explanation.into());
+        detection
+            .lost_within_ns
+            .extend(loss.is_certain().then_some(written_ns..=u64::MAX));
+        detection.source = Source::History {
+            loss,
+            events: Vec::new(),
+            object: Some(key.into()),
+            lost: Vec::new(),
+        };
+        detection
+    }
+
     /// Describes a violation whose name is its key.
     pub fn named(class: Class, violation: &Violation) -> Detection {
         let symptom = Symptom::new(class, &violation.anomaly);

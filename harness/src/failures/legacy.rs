@@ -348,6 +348,7 @@ pub(super) fn has_name(
     };
 
     is(&report.check, &report.what)
+        || report.check == "old-data" && is("kept", &report.what)
         || report
             .former
             .as_ref()

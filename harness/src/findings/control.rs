@@ -24,6 +24,8 @@ pub enum Control {
     KilledProcess,
     /// No faults.
     NoFaults,
+    /// An empty database at the start.
+    NoOldData,
     /// Three nodes in place of one.
     ThreeNodes,
     /// A pause in place of each crash.
@@ -36,9 +38,10 @@ pub enum Control {
 
 impl Control {
     /// All controls, the most telling first.
-    pub const ALL: [Control; 6] = [
+    pub const ALL: [Control; 7] = [
         Control::KilledProcess,
         Control::NoFaults,
+        Control::NoOldData,
         Control::ThreeNodes,
         Control::NoCrash,
         Control::Ext4,
@@ -60,6 +63,7 @@ impl Control {
         match self {
             Control::Alone => return Some(changed),
             Control::NoFaults => changed = with_faults(original, Vec::new()),
+            Control::NoOldData => changed.load.preload = None,
             Control::ThreeNodes if plan.layout().size() == 1 => {
                 changed = resized(original, 3, freedom)?
             }
@@ -81,6 +85,7 @@ impl Control {
         match self {
             Control::KilledProcess => "with a killed process in place of a power loss",
             Control::NoFaults => "without faults",
+            Control::NoOldData => "without old data",
             Control::ThreeNodes => "with three nodes",
             Control::NoCrash => "with a pause in place of a crash",
             Control::Ext4 => "under ext4's disk model",
@@ -90,7 +95,10 @@ impl Control {
 
     /// Returns true if it takes faults away, or a part of their harm.
     pub fn is_about_faults(self) -> bool {
-        !matches!(self, Control::ThreeNodes | Control::Alone)
+        !matches!(
+            self,
+            Control::NoOldData | Control::ThreeNodes | Control::Alone
+        )
     }
 
     /// Describes the change briefly: `without a fault`.
@@ -100,7 +108,7 @@ impl Control {
             Control::NoFaults => "without a fault",
             Control::NoCrash => "without a crash",
             Control::Alone => "on an idle machine",
-            Control::ThreeNodes | Control::Ext4 => self.condition(),
+            Control::NoOldData | Control::ThreeNodes | Control::Ext4 => self.condition(),
         }
     }
 
@@ -109,6 +117,7 @@ impl Control {
         match self {
             Control::KilledProcess => ["Needs a power loss", "Does not depend on the disk model"],
             Control::NoFaults => ["Needs a fault", "Needs no fault"],
+            Control::NoOldData => ["Needs old data", "Needs no old data"],
             Control::ThreeNodes => ["Needs one node", "Also hits a cluster"],
             Control::NoCrash => ["Needs a crash", "Needs no crash"],
             Control::Ext4 => [

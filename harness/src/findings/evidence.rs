@@ -1,5 +1,6 @@
 //! Decides whether a run could have shown a finding. Only then does its silence count.
 
+use crate::checks::catalogue;
 use crate::failures::Witness;
 use crate::findings::control::Control;
 use crate::findings::experiment::{Answer, Question};
@@ -124,6 +125,9 @@ impl Finding {
         };
         for (name, count) in &mut required.faults {
             *count = (*count).min(planned(name) as u32);
+        }
+        if stimulus.load.preload.is_none() {
+            required.checks.remove(catalogue::OLD_DATA.name);
         }
         if experiment.question == Question::Control(Control::NoCrash) {
             required.faults.clear();

@@ -74,6 +74,8 @@ fn is_owed(unmet: &Unmet, run: &Record) -> bool {
         }
         // The files of a killed run also leave checks unknown that would not have applied to it.
         _ if run.lacked_time => false,
+        // Nobody asked the swarm for old data. The night names it as not tested.
+        Subject::Check(name) if name == catalogue::OLD_DATA.name => false,
         // The other checks without a class only appear when they have a complaint.
         Subject::Check(name) => {
             catalogue::named(name).class.is_some() || name == catalogue::UPGRADE.name

@@ -26,6 +26,8 @@ const TRIPLE: u32 = 3;
 pub enum Reduction {
     /// Inject nothing.
     NoFaults,
+    /// Begin with an empty database.
+    NoOldData,
     /// Keep only this many faults at the end, and begin just before them.
     LastFaults(usize),
     /// Keep only the faults that end nodes.
@@ -54,7 +56,7 @@ impl Reduction {
     /// Returns the reductions of a plan. Those that gain most come first.
     pub fn all(stimulus: &Stimulus, freedom: &Freedom) -> Vec<Reduction> {
         let faults = stimulus.schedule.len();
-        let mut all = vec![Reduction::OnlyCrashes];
+        let mut all = vec![Reduction::NoOldData, Reduction::OnlyCrashes];
 
         // A plan ends soon after its failure, so its last faults are the likely cause.
         let few = [1, 3].into_iter().filter(|count| *count < faults);
@@ -103,7 +105,11 @@ impl Reduction {
 
     /// Returns true if the reduction matters less than the controls, and so waits for them.
     pub fn is_detail(&self) -> bool {
-        !self.selects_faults() && !matches!(self, Reduction::IdleTime | Reduction::Nodes(_))
+        !self.selects_faults()
+            && !matches!(
+                self,
+                Reduction::NoOldData | Reduction::IdleTime | Reduction::Nodes(_)
+            )
     }
 
     /// Returns the smaller plan. `None` if nothing changes, or if the system does not allow it.
@@ -147,6 +153,7 @@ impl Reduction {
                 }
             }
             Reduction::SerialDrivers => smaller.commands.as_mut()?.at_once = 1,
+            Reduction::NoOldData => smaller.load.preload = None,
             Reduction::OneKey => smaller.keys = 1,
             Reduction::Clients(count) => smaller.concurrency = stimulus.concurrency.min(*count),
         }

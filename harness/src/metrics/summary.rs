@@ -194,6 +194,7 @@ pub fn measured(
             .among(led)
             .changes(),
         faults,
+        ..Figures::default()
     };
     (figures, seconds)
 }

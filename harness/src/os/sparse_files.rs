@@ -4,6 +4,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsFd as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use nix::errno::Errno;
@@ -31,6 +32,22 @@ pub fn free_reserved(folder: &Path) {
             _ => {}
         }
     }
+}
+
+/// Returns the bytes that a tree takes on the disk. It follows no links.
+pub(crate) fn disk_use(path: &Path) -> u64 {
+    let Ok(metadata) = path.symlink_metadata() else {
+        return 0;
+    };
+
+    let entries = metadata.is_dir().then(|| fs::read_dir(path).ok()).flatten();
+    let below: u64 = entries
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| disk_use(&entry.path()))
+        .sum();
+    metadata.blocks() * 512 + below
 }
 
 fn free_in(path: &Path) -> io::Result<()> {
@@ -61,7 +78,7 @@ fn free_in(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use std::io::Write as _;
-    use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+    use std::os::unix::fs::FileExt as _;
 
     use super::*;
 

@@ -134,7 +134,7 @@ pub(super) struct Done {
     pub(super) drain: Drain,
 }
 
-fn problem(Unreadable { keys, error }: Unreadable) -> Problem {
+pub(super) fn problem(Unreadable { keys, error }: Unreadable) -> Problem {
     let keys = counted(keys, "key");
     let obstacle = Obstacle {
         state: Unrecovered::Unreadable,

@@ -13,6 +13,7 @@ pub mod interpreter;
 mod known_deadline;
 mod log_stamps;
 mod not_tested;
+mod old_data;
 pub mod online_check;
 pub mod options;
 pub mod outcome;
@@ -324,6 +325,8 @@ fn run_in_sandbox(
         for node in cluster.nodes() {
             // Not through the mount: a process that is killed while it waits for its own file system never ends.
             cluster.disks().edit_files(node, sparse_files::free_reserved);
+            let bytes = cluster.disks().edit_files(node, sparse_files::disk_use);
+            ending.data_bytes = ending.data_bytes.max(Some(bytes));
         }
         ending.machine.failed_kill = cluster.processes().failed_kill();
 

@@ -22,6 +22,9 @@ use crate::store::tried::Tried;
 use crate::util::files;
 use crate::util::secrets;
 
+/// Beginning of the name of a directory with the results of slow setups.
+pub(crate) const SETUPS: &str = ".setups-";
+
 /// Run that the user asked for.
 #[derive(Clone, Debug)]
 pub struct RunOptions {
@@ -163,7 +166,7 @@ impl RunOptions {
     /// Lets the episodes of a swarm share the results of slow setups, until the result of this call is dropped.
     #[must_use]
     pub fn share_setups(&mut self) -> Option<SharedSetups> {
-        let name = format!(".setups-{:016x}", rand::random::<u64>());
+        let name = format!("{SETUPS}{:016x}", rand::random::<u64>());
         let folder = std::path::absolute(self.out.join(name)).ok()?;
         self.swarm.as_mut()?.earlier.prepared = Some(folder.clone());
         Some(SharedSetups(folder))

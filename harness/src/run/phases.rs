@@ -29,6 +29,7 @@ use crate::run::calls::{Calls, Stage};
 use crate::run::final_reads::{self, Recording};
 use crate::run::interpreter::{Interpreter, Phase, Totals};
 use crate::run::known_deadline::{self, KnownDeadline};
+use crate::run::old_data::OldKeys;
 use crate::run::pacing::{Shared, UnlessQuiet};
 use crate::run::progress::Progress;
 use crate::run::readers::Readers;
@@ -81,6 +82,7 @@ pub struct Phases<'a> {
     upgrade: Option<Upgrade>,
     /// `None` if the run waits out every deadline.
     known_deadline: Option<KnownDeadline<'a>>,
+    old_keys: Option<OldKeys<'a>>,
 }
 
 /// Clients of a run, and the interpreter that records their operations. The interpreter ends
@@ -150,6 +152,7 @@ impl<'a> Phases<'a> {
             load: plan.for_workload(),
             upgrade,
             known_deadline,
+            old_keys: OldKeys::of(plan, cluster),
         })
     }
 
@@ -201,6 +204,7 @@ impl<'a> Phases<'a> {
         if let Some(checks) = Checks::of(self.cluster, self.plan, self.progress) {
             ending.checks = tokio::task::block_in_place(|| checks.run_while_nodes_serve(&ending));
         }
+        ending.old_data = self.old_keys.as_ref().and_then(OldKeys::record);
         let Clients {
             phases,
             interpreter,
@@ -252,13 +256,24 @@ impl<'a> Phases<'a> {
         for node in cluster.nodes() {
             cluster.disks().settle(node);
         }
-        if let Err(error) = start::start(cluster, supervisor, stopped, self.progress, within).await
-        {
+        let start = async {
+            start::start(cluster, supervisor, stopped, self.progress, within).await?;
+            let took_s = cluster.began().elapsed().as_secs_f64();
+            cluster.behaviour().note(|seen| seen.start_s += took_s);
+            Ok(())
+        };
+        let started = match &self.old_keys {
+            None => start.await,
+            Some(old_keys) => tokio::select! {
+                biased;
+                () = self.stop.interruption() => Err(start::interrupted()),
+                started = old_keys.start_with(start, self.progress) => started,
+            },
+        };
+        if let Err(error) = started {
             let interrupted = self.stop.by_user();
             return Err(failed_start::record(cluster, error, interrupted, self.progress).await);
         }
-        let took = cluster.began().elapsed().as_secs_f64();
-        cluster.behaviour().note(|seen| seen.start_s += took);
         for node in cluster.nodes() {
             cluster.disks().set_up_done(node);
         }
@@ -435,10 +450,17 @@ impl<'a> Phases<'a> {
             stopped.clone(),
         );
         let inject = nemesis.clone().run(plan, until, stopped.clone());
+        let change_old_keys = async {
+            if let Some(old_keys) = &self.old_keys {
+                old_keys.change_some().await;
+            }
+            std::future::pending().await
+        };
         // The watch outlasts the faults, because clients may go on without any.
         let work = async {
             tokio::select! {
                 _ = async { tokio::join!(operate, inject) } => {}
+                () = change_old_keys => {}
                 () = nemesis.watch_liveness(plan) => {}
                 () = known_deadline::release_scenarios(self.known_deadline.as_ref(), cluster) => {}
             }
@@ -509,6 +531,10 @@ impl<'a> Phases<'a> {
             }
         };
         let mut limit = cluster.deployment().recovers_within();
+        limit += self
+            .old_keys
+            .as_ref()
+            .map_or(Duration::ZERO, OldKeys::write_time);
         // Proxies reset the connections that they have cut.
         if cluster.addresses().way() == LinkBackend::Packets {
             limit += backoff::left(&nemesis.injections(), cluster.now_ns());
@@ -571,14 +597,10 @@ impl<'a> Phases<'a> {
                 Err(problem) => Err(FailedRecovery::of(problem, cluster, began).await),
             }
         };
-        let cut_short = async {
-            self.stop.interruption().await;
-            tokio::time::sleep(AFTER_INTERRUPT).await;
-        };
         let recovered = tokio::select! {
             recovered = recovered => Some(recovered),
             known = known_deadline::failed_recovery(self.known_deadline.as_ref(), cluster) => Some(Err(known)),
-            () = cut_short => None,
+            () = self.long_after_interrupt() => None,
             never = restore => never,
         };
 
@@ -659,6 +681,11 @@ impl<'a> Phases<'a> {
                 .await
     }
 
+    async fn long_after_interrupt(&self) {
+        self.stop.interruption().await;
+        tokio::time::sleep(AFTER_INTERRUPT).await;
+    }
+
     /// Makes each node pass its health check again, and lets the probes and operations end that are under way.
     async fn ask_afresh(&self) {
         self.cluster.deployment().forget_readiness();
@@ -706,8 +733,19 @@ impl<'a> Phases<'a> {
         let done = read(ledger).await;
         ending.drain = (workload.name() == native_queue::NAME).then_some(done.drain);
 
+        let mut problem = done.problem;
+        if let Some(old_keys) = &self.old_keys
+            && has_recovered
+            && problem.is_none()
+        {
+            tokio::select! {
+                unreadable = old_keys.read_sample(wait) => problem = unreadable.map(final_reads::problem),
+                () = self.long_after_interrupt() => {}
+            }
+        }
+
         // A probe and one write do not reach every shard.
-        if let Some(problem) = done.problem.filter(|_| has_recovered) {
+        if let Some(problem) = problem.filter(|_| has_recovered) {
             let failed = FailedRecovery::of(problem, self.cluster, began).await;
             failed.write_into(ending);
             ending.recovered_after_ns = None;

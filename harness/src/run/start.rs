@@ -41,10 +41,15 @@ pub(super) async fn start(
     tokio::select! {
         ready = until_ready(cluster, within) => ready,
         never = say_waits(cluster, progress) => never,
-        _ = stopped.wait_for(|stop| *stop) => {
-            Err(Error::new(RunVerdict::Unknown, "interrupted before anything happened: nothing to check"))
-        }
+        _ = stopped.wait_for(|stop| *stop) => Err(interrupted()),
     }
+}
+
+pub(super) fn interrupted() -> Error {
+    Error::new(
+        RunVerdict::Unknown,
+        "interrupted before anything happened: nothing to check",
+    )
 }
 
 async fn until_ready(cluster: &Cluster, within: Duration) -> Result<(), Error> {

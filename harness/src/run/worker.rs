@@ -18,7 +18,7 @@ use crate::run::outcome::{Completion, ending};
 use crate::run::readers::{Purpose, Readers};
 
 /// Factor for the timeout of a final read. No fault needs a quick answer then, and a database may be busy catching up.
-const FINAL_PATIENCE: u32 = 5;
+pub(super) const FINAL_PATIENCE: u32 = 5;
 
 /// Share of its time limit after which a failed operation counts as timed out. Clients give up a little early.
 const TIMED_OUT: f64 = 0.8;

@@ -7,7 +7,9 @@ use crate::nemesis::swarm::Swarm;
 use crate::run::options::{RunOptions, SharedSetups};
 use crate::scheduler::Outcome;
 use crate::series::{Job, Slot};
+use crate::store;
 use crate::store::record::{Purpose, Record};
+use crate::store::seen::{self, Seen};
 use crate::util::exit::{self, RunVerdict};
 
 /// Time that a run needs beyond its plan, until one has measured it.
@@ -168,8 +170,11 @@ impl Draws {
     }
 
     /// Notes that the run which [`Draws::job`] has just returned begins.
-    pub fn job_begins(&mut self) {
-        self.options.swarm.iter_mut().for_each(Swarm::note_planned);
+    pub fn job_begins(&mut self, job: &Job) {
+        if let Some(swarm) = &mut self.options.swarm {
+            swarm.note_planned();
+            swarm.profile.old_data.begins(&job.options.plan);
+        }
     }
 
     /// Learns from a drawn run. Returns `None` if it only showed that the database does not start as a single node.
@@ -177,6 +182,17 @@ impl Draws {
         self.has_searched |= job.purpose == Purpose::Search;
         self.has_surveyed |= job.purpose == Purpose::Survey;
         record.avoided.clone_from(&job.avoids);
+
+        if let Some(swarm) = &mut self.options.swarm {
+            let plan = &job.options.plan;
+            let read = |_| {
+                store::read_json::<Seen>(&outcome.folder.join(seen::FILE))
+                    .ok()?
+                    .old_data
+            };
+            let effort = plan.stimulus.load.preload.and_then(read);
+            swarm.profile.old_data.ended(plan, outcome.took, effort);
+        }
 
         let was_stopped = outcome.interrupted || outcome.cut_short.is_some();
         if was_stopped {

@@ -146,7 +146,7 @@ impl<O: Observer> Source for Episodes<O> {
         let mut job = self
             .draws
             .job(format!("episode {}", self.begun), 0, seed, longest);
-        self.draws.job_begins();
+        self.draws.job_begins(&job);
         self.observer.begins(&mut job);
         Some(job)
     }

@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::findings::Night;
+use crate::os::sparse_files::disk_use;
+use crate::run::options::SETUPS;
 use crate::series::copies;
 use crate::store::record::Purpose;
 use crate::store::{self, cannot_write, keep};
@@ -127,7 +128,7 @@ impl Retention {
         }
 
         // Runs and findings each get half of the room, and what the others leave.
-        let room = self.limit_bytes / 2;
+        let room = (self.limit_bytes / 2).saturating_sub(self.shared_bytes());
         let for_findings = room.saturating_sub(self.bytes()).max(room / 2);
         let room = room.saturating_sub(copies::thin(&self.out, night, for_findings)?);
 
@@ -158,6 +159,15 @@ impl Retention {
             self.thin(&name.clone(), less)?;
         }
         Ok(())
+    }
+
+    /// Returns the size of the copies of old data that episodes share.
+    fn shared_bytes(&self) -> u64 {
+        let entries = fs::read_dir(&self.out).into_iter().flatten().flatten();
+        entries
+            .filter(|entry| entry.file_name().to_string_lossy().starts_with(SETUPS))
+            .map(|entry| disk_use(&entry.path().join(store::old_data::COPIES)))
+            .sum()
     }
 
     fn bytes(&self) -> u64 {
@@ -226,22 +236,6 @@ fn worths(night: &Night) -> BTreeMap<&str, Option<Worth>> {
             .map(|name| (name, Some(Worth::FirstExample))),
     );
     worths
-}
-
-/// Returns the bytes that a tree takes on the disk. It follows no links.
-fn disk_use(path: &Path) -> u64 {
-    let Ok(metadata) = path.symlink_metadata() else {
-        return 0;
-    };
-
-    let entries = metadata.is_dir().then(|| fs::read_dir(path).ok()).flatten();
-    let below: u64 = entries
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| disk_use(&entry.path()))
-        .sum();
-    metadata.blocks() * 512 + below
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! What clients do in a run, apart from the workload's name.
 
+use crate::store::old_data::Preload;
+
 /// Load that clients put on the database.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClientLoad {
@@ -27,6 +29,8 @@ pub struct ClientLoad {
     pub lasting_writes: bool,
     /// True if clients also work without a rate limit for a moment, after the recovery.
     pub measures_peak: bool,
+    /// Old data with which the database begins.
+    pub preload: Option<Preload>,
 }
 
 impl ClientLoad {
@@ -39,6 +43,7 @@ impl ClientLoad {
             value_size,
             lasting_writes,
             measures_peak,
+            preload,
             // These are the shape.
             txn_length: _,
             writes_per_key: _,
@@ -55,6 +60,7 @@ impl ClientLoad {
             (value_size > 0).then(|| format!(" --value-size {value_size}")),
             lasting_writes.then(|| " --lasting-writes".into()),
             measures_peak.then(|| " --measure-peak".into()),
+            preload.map(Preload::flags),
         ];
         String::from_iter(flags.into_iter().flatten()) + &self.shape_flags()
     }

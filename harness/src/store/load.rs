@@ -72,7 +72,16 @@ pub fn plan(folder: &Path) -> Result<Plan, Error> {
     let plan: Plan = store::read_json(&path)?;
     let layout = plan.layout();
     let has_nodes = layout.total() == plan.stimulus.nodes && layout.serving() > 0;
-    if !has_nodes || plan.stimulus.nodes > MOST_NODES || plan.stimulus.keys > MOST_KEYS {
+    let has_too_much = plan
+        .stimulus
+        .load
+        .preload
+        .is_some_and(|old| !old.is_within_limits());
+    if !has_nodes
+        || has_too_much
+        || plan.stimulus.nodes > MOST_NODES
+        || plan.stimulus.keys > MOST_KEYS
+    {
         let message = format!("{} is damaged: no run has such a plan", path.display());
         return Err(Error::new(exit::DAMAGED, message));
     }

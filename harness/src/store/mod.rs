@@ -31,6 +31,7 @@ pub mod node_names;
 pub mod not_tested;
 pub mod obligations;
 pub mod observation;
+pub mod old_data;
 pub mod plan;
 pub mod promises;
 pub mod recall;

@@ -33,6 +33,8 @@ pub enum NotTested {
     },
     /// The database promises that a healthy core serves, and the run had no client.
     Service,
+    /// The database did not take the old data.
+    OldData,
     /// After the first fault, reads or writes succeeded only once the load had ended.
     UnderFaults {
         /// `read` or `write`.
@@ -131,6 +133,7 @@ impl NotTested {
                 "serves_through".into(),
                 "a run without a client does not show who was served",
             ),
+            NotTested::OldData => ("", "old data".into(), "a run could not load it"),
             NotTested::UnderFaults { name } => (
                 "",
                 format!("{name}s after a fault"),

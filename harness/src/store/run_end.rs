@@ -11,6 +11,7 @@ use crate::store::account::NodeSetup;
 use crate::store::calls::CheckResult;
 use crate::store::cause::{Cause, Obstacle};
 use crate::store::obligations::{NotTested, Obligation};
+use crate::store::old_data::OldData;
 use crate::store::{self, evidence};
 
 /// Facts about the end of a run that are in no other file.
@@ -70,6 +71,12 @@ pub struct RunEnd {
     /// `None` unless clients drained a queue. Files of earlier releases lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<Drain>,
+    /// `None` unless the plan has old data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub old_data: Option<OldData>,
+    /// Disk space of the largest data directory, in bytes. Files of earlier releases lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_bytes: Option<u64>,
     /// Nodes that ended by themselves, each with a description of how.
     pub node_failures: Vec<String>,
     /// Causes of the crashes, and of a failed recovery.

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use crate::store::old_data::Effort;
+
 /// Name of the file in the run's folder.
 pub const FILE: &str = "seen.json";
 
@@ -95,6 +97,9 @@ pub struct Seen {
     pub peak_cpu_s: Option<f64>,
     /// Operations that met no fault.
     pub undisturbed: Undisturbed,
+    /// Cost of its old data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub old_data: Option<Effort>,
 }
 
 /// Counts of the operations that began some time after the last heal, and ended before the next fault.

@@ -188,6 +188,12 @@ pub struct Figures {
     pub outage_ms: f64,
     /// Number of times that another node became leader.
     pub leader_changes: u64,
+    /// Number of old keys that were loaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub old_keys: Option<u32>,
+    /// Disk space of the largest data directory at the end, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_bytes: Option<u64>,
     /// Figures for each kind of fault.
     pub faults: Vec<FaultFigures>,
 }

@@ -2,6 +2,7 @@
 
 mod causes;
 mod findings;
+mod old_data;
 mod table;
 mod values;
 

@@ -22,6 +22,8 @@ use std::{env, process, thread};
 const HEALTHY_WRITES: u32 = 15;
 /// With the switch `tears`, an overwrite replaces only so many bytes.
 const PAGE: usize = 4096;
+/// Number of keys that stay when the store tidies up with the switch `evicts`.
+const MOST_KEYS: usize = 100;
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// File in which the drivers note their keys.
 const ACKNOWLEDGED: &str = "acknowledged";
@@ -198,6 +200,12 @@ impl Store {
             return Err(io::ErrorKind::ReadOnlyFilesystem.into());
         }
         self.writes += 1;
+
+        if is_on("evicts") && self.writes == 1 + 10 * HEALTHY_WRITES {
+            let files = fs::read_dir(&self.keys)?.flatten();
+            let keys = files.filter(|file| file.file_name().to_string_lossy().starts_with("key-"));
+            keys.skip(MOST_KEYS).try_for_each(|file| fs::remove_file(file.path()))?;
+        }
 
         if is_on("two-copies") {
             let line = format!("{key} {}", String::from_utf8_lossy(value));

@@ -159,6 +159,11 @@ pub fn idle(
             why: why.into(),
             is_claimed: true,
         }));
+        found.extend(plan.why_no_lasting_writes().map(|why| Idle {
+            flag: "preload",
+            why: why.into(),
+            is_claimed: plan.stimulus.load.preload.is_some(),
+        }));
     }
     let mut notes = Vec::new();
     for idle in found.into_iter().filter(|idle| given.has(idle.flag)) {

@@ -9,9 +9,13 @@ use crate::commands::args::{plan, usage};
 use crate::databases::Database;
 use crate::databases::isolation::Isolation;
 use crate::store::client_load::ClientLoad;
+use crate::store::old_data::{self, Preload};
 use crate::store::plan::Contract;
 use crate::util::exit::{self, Error};
 use crate::util::values::{time, whole};
+
+/// Usual size of the values of old keys, in bytes.
+const OLD_VALUE_SIZE: usize = 100;
 
 /// Flags about the load.
 #[derive(Clone, Debug, Default, Args)]
@@ -69,6 +73,16 @@ pub struct LoadArgs {
     /// After the recovery, let the clients work for one second without a rate limit, and print their rate.
     #[arg(long, hide_short_help = true)]
     pub measure_peak: bool,
+    /// Load this many old keys first, change some of them beside the workload, and check a sample at the end
+    /// [default: none; a swarm draws it].
+    #[arg(long, value_name = "KEYS", allow_negative_numbers = true, value_parser = whole::<u32>(0, old_data::MOST_KEYS.into()), hide_short_help = true)]
+    pub preload: Option<u32>,
+    /// Pad the values of old keys to this many bytes [default: 100, if the clients can].
+    #[arg(long, value_name = "BYTES", allow_negative_numbers = true, value_parser = whole::<usize>(0, old_data::LARGEST_VALUE as u64), hide_short_help = true)]
+    pub preload_value_size: Option<usize>,
+    /// Seed of the values of old keys [default: --seed].
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u64>(0, u64::MAX), hide_short_help = true)]
+    pub preload_seed: Option<u64>,
 }
 
 fn skew(text: &str) -> Result<f64, String> {
@@ -93,7 +107,12 @@ pub fn choose_level(args: &mut LoadArgs, workload: &str, system: &dyn Database) 
 ///
 /// # Errors
 /// Exit code 64 if the database or another flag rules a flag out.
-pub fn of(args: &LoadArgs, rate: f64, system: &dyn Database) -> Result<ClientLoad, Error> {
+pub fn of(
+    args: &LoadArgs,
+    rate: f64,
+    seed: u64,
+    system: &dyn Database,
+) -> Result<ClientLoad, Error> {
     if args.open_loop && rate == 0.0 {
         let text = "--open-loop needs the times at which operations begin: give a --rate above 0";
         return Err(usage(text));
@@ -113,7 +132,49 @@ pub fn of(args: &LoadArgs, rate: f64, system: &dyn Database) -> Result<ClientLoa
         open_watches: args.open_watches,
         lasting_writes: args.lasting_writes,
         measures_peak: args.measure_peak,
+        preload: preload(args, seed, system)?,
     })
+}
+
+fn preload(args: &LoadArgs, seed: u64, system: &dyn Database) -> Result<Option<Preload>, Error> {
+    let Some(keys) = args.preload.filter(|keys| *keys > 0) else {
+        if args.preload_value_size.is_some() || args.preload_seed.is_some() {
+            return Err(usage(
+                "--preload-value-size and --preload-seed describe old data: add --preload KEYS",
+            ));
+        }
+        return Ok(None);
+    };
+
+    let can = system.capabilities();
+    let name = system.name();
+    if !can.speaks("read") || !can.speaks("write") {
+        return Err(usage(format!(
+            "--preload does not work with {name}, which has no client that reads and writes keys: drop it"
+        )));
+    }
+
+    let largest = can.features.fitted_value_size(usize::MAX);
+    let value_size = args
+        .preload_value_size
+        .unwrap_or(OLD_VALUE_SIZE.min(largest));
+    if value_size > largest {
+        return Err(usage(format!(
+            "the client of {name} cannot pad values to {value_size} bytes: give a --preload-value-size of at most {largest}"
+        )));
+    }
+
+    let preload = Preload {
+        keys,
+        value_size,
+        seed: args.preload_seed.unwrap_or(seed),
+    };
+    if !preload.is_within_limits() {
+        return Err(usage(
+            "old data may have 10 GB at most: lower --preload or --preload-value-size",
+        ));
+    }
+    Ok(Some(preload))
 }
 
 /// Puts the isolation level and the consistency models into a contract. It keeps the choices that no flag replaces.

@@ -134,9 +134,10 @@ fn stimulus(args: &RunArgs, system: &dyn Database, view: &faults::View) -> Resul
     let layout = system.capabilities().layout(args.nodes);
     let has_services = !system.capabilities().services.is_empty();
     let usual_clients = 3 * usize::from(layout.serving()).max(layout.led().len());
+    let seed = args.seed.unwrap_or_else(|| rand::random::<u32>().into());
 
     Ok(Stimulus {
-        seed: args.seed.unwrap_or_else(|| rand::random::<u32>().into()),
+        seed,
         time: args.time,
         nodes: layout.total(),
         services: if has_services {
@@ -149,7 +150,7 @@ fn stimulus(args: &RunArgs, system: &dyn Database, view: &faults::View) -> Resul
         concurrency: args.concurrency.unwrap_or(usual_clients),
         rate: args.rate,
         keys: args.keys,
-        load: load::of(&args.load, args.rate, system)?,
+        load: load::of(&args.load, args.rate, seed, system)?,
         commands: calls::of(args, system)?,
 
         needs_each_fault: !nemesis.is_empty() && is_aimed && !args.any_effect,

@@ -13,7 +13,7 @@ use crate::series;
 use crate::store::plan::{CrashModel, Plan};
 
 /// Choices of a user, of which each case takes some.
-const OWN_FLAGS: [&str; 14] = [
+const OWN_FLAGS: [&str; 15] = [
     "--crash-model process",
     "--node-flag=--election-timeout=400-900ms",
     "--operation-timeout 2.5s",
@@ -28,6 +28,7 @@ const OWN_FLAGS: [&str; 14] = [
     "--stop-on-violation",
     "--interrupted-is unknown",
     "--replication async",
+    "--preload 500",
 ];
 const FAULTS: [&str; 6] = [
     "--nemesis swarm",

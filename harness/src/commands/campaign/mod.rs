@@ -83,9 +83,20 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
     let mut morning = Morning::new(&out, &source.name, journal.earlier());
     morning.shard = args.shard;
     morning.left_out = combinations.left_out;
+    let swarms = combinations
+        .all
+        .iter()
+        .flat_map(|combination| combination.draws.fitted_swarm())
+        .count();
     for Combination { draws, .. } in &mut combinations.all {
         draws.options.known = ci.known.clone();
         morning.expect(&draws.options);
+
+        // Running episodes have half of the limit, and need a part of that for their other files.
+        if let Some(swarm) = &mut draws.options.swarm {
+            swarm.profile.old_data.disk_bytes =
+                Some(args.disk_limit * 1_000_000 / 3 / swarms.max(1) as u64);
+        }
     }
 
     let names = combinations.all.iter().map(Combination::name).collect();

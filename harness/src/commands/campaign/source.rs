@@ -336,7 +336,7 @@ impl Source for Campaign<'_> {
             return None;
         }
         if job.purpose == Purpose::Search {
-            self.combinations[job.position].draws.job_begins();
+            self.combinations[job.position].draws.job_begins(&job);
         }
         self.names.insert(job.name.clone());
         Some(job)

@@ -2,6 +2,7 @@
 
 mod liveness;
 mod mistakes;
+mod old_data;
 mod padding;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -232,6 +233,7 @@ pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
         }
     }
     steps.redraw(can)?;
+    steps.old_data(&calm.plan)?;
     steps.services(&calm)?;
     steps.programs_and_actions(can)?;
     // A file that fails the steps above would only waste the minutes that these take.

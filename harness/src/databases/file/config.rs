@@ -77,6 +77,8 @@ pub struct Config {
     pub client: Client,
     /// How to find the leader. Without it, faults choose nodes at random.
     pub leader: Option<Leader>,
+    /// A quick way to load old data.
+    pub preload: Option<super::preload::PreloadTable>,
     /// What an operator can do.
     #[serde(default)]
     pub actions: Actions,

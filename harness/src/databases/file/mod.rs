@@ -28,6 +28,7 @@ mod node_setup;
 mod operator;
 mod places;
 mod ports;
+mod preload;
 mod program;
 mod programs;
 mod reader;

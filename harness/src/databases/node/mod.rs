@@ -274,15 +274,37 @@ impl Deployment for Cluster {
     }
 
     fn client(&self, node: NodeId, timeout: Duration) -> Box<dyn Client> {
-        self.connect(clients::Node::default(), node, timeout, false)
+        self.connect(
+            clients::Node::default(),
+            node,
+            timeout,
+            false,
+            self.value_size,
+        )
     }
 
     fn leader_client(&self, first: NodeId, timeout: Duration) -> Box<dyn Client> {
-        self.connect(clients::Node::of_leader(), first, timeout, true)
+        self.connect(
+            clients::Node::of_leader(),
+            first,
+            timeout,
+            true,
+            self.value_size,
+        )
+    }
+
+    fn loader(&self, first: NodeId, timeout: Duration, value_size: usize) -> Box<dyn Client> {
+        self.connect(clients::Node::of_leader(), first, timeout, true, value_size)
     }
 
     fn session_client(&self, first: NodeId, timeout: Duration) -> Box<dyn Client> {
-        self.connect(clients::Node::roaming(), first, timeout, false)
+        self.connect(
+            clients::Node::roaming(),
+            first,
+            timeout,
+            false,
+            self.value_size,
+        )
     }
 
     fn use_binary(&self, node: NodeId, binary: &Path, _data: &Path) -> std::io::Result<()> {
@@ -346,6 +368,7 @@ impl Cluster {
         node: NodeId,
         timeout: Duration,
         follows_leader: bool,
+        value_size: usize,
     ) -> Box<dyn Client> {
         let addresses = &self.addresses;
         let named = |node: NodeId| (node.to_string(), addresses.client_address(node).to_string());
@@ -354,7 +377,7 @@ impl Cluster {
             nodes: addresses.nodes().map(named).collect(),
             timeout_ms: timeout.as_millis() as u64,
             follows_leader,
-            value_size: self.value_size,
+            value_size,
             ..Default::default()
         };
         let client = clients::Client::of(store, greeting, addresses.workers());

@@ -244,13 +244,13 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn connection(&self, home: NodeId) -> Box<dyn Client> {
+    fn connection(&self, home: NodeId, value_size: usize) -> Box<dyn Client> {
         Box::new(Connection {
             shared: self.shared.clone(),
             home,
             level: self.level,
             reads_anywhere: self.reads_anywhere,
-            value_size: self.value_size,
+            value_size,
             open: None,
             reader: None,
             asked: None,
@@ -274,11 +274,15 @@ impl Deployment for Cluster {
     }
 
     fn client(&self, node: NodeId, _timeout: Duration) -> Box<dyn Client> {
-        self.connection(node)
+        self.connection(node, self.value_size)
     }
 
     fn leader_client(&self, first: NodeId, _timeout: Duration) -> Box<dyn Client> {
-        self.connection(first)
+        self.connection(first, self.value_size)
+    }
+
+    fn loader(&self, first: NodeId, _timeout: Duration, value_size: usize) -> Box<dyn Client> {
+        self.connection(first, value_size)
     }
 
     fn status(&self, node: NodeId) -> BoxFuture<'_, Option<NodeStatus>> {

@@ -150,6 +150,7 @@ impl Swarm {
         let theme = recipe.theme;
         let longest = plan.stimulus.time;
         varied::draw(&self.varied, plan, rng);
+        self.profile.old_data.adopt_settings(&mut plan.stimulus);
         if let Some(white_box) = self.white_box {
             let mut flags = white_box.draw_flags(theme, &plan.node_flags(), rng);
             flags.retain(|flag| !plan.target.node_flags.contains(flag));

@@ -8,6 +8,7 @@ mod calls;
 mod capacity;
 mod episode;
 mod load;
+mod old_data;
 mod profile;
 pub(crate) mod sizes;
 mod steering;
@@ -224,6 +225,7 @@ impl Swarm {
         self.put_load(&load, &mut plan);
         self.draw_shape(&mut plan, rng);
         self.draw_commands(&mut plan, rng);
+        self.draw_old_data(base.stimulus.time, &mut plan);
 
         // A crashed node shows what it has lost only when it serves clients again.
         plan.stimulus.restart_crashed = true;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::capacity::Capacity;
+use super::old_data::OldDataBudget;
 use crate::os::memory;
 use crate::store::plan::Plan;
 use crate::store::seen::Seen;
@@ -63,6 +64,7 @@ pub struct Profile {
     usage: Usage,
     /// The load that it serves.
     pub capacity: Capacity,
+    pub(crate) old_data: OldDataBudget,
 }
 
 fn cores() -> usize {

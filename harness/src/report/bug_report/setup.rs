@@ -58,7 +58,13 @@ pub(super) fn steps_of_run(account: &Account) -> String {
 }
 
 fn load(load: &Load, verbs: &[String]) -> String {
-    let start = format!("Start {}, and run", counted(load.nodes, "node"));
+    let preload = load.old_keys.map_or(String::new(), |keys| {
+        format!(
+            " load {} (a further client changes some of them later),",
+            counted(keys, "old key")
+        )
+    });
+    let start = format!("Start {},{preload} and run", counted(load.nodes, "node"));
     let sent = match verbs {
         [] => String::new(),
         verbs => format!(

@@ -1,6 +1,6 @@
 //! The work behind a night's result. "Nothing found" is worth only as much as that.
 
-use crate::report::units::{count, counted};
+use crate::report::units::{bytes, count, counted};
 use crate::store::record::Record;
 use crate::store::verdict::Figures;
 
@@ -19,7 +19,24 @@ pub fn work(runs: &[&Record]) -> Option<String> {
     let mut parts = vec![counted(served, "successful operation"), faults(&all)];
     parts.extend(load(&all));
 
-    Some(parts.join(", "))
+    Some(parts.join(", ") + &data(&all).unwrap_or_default())
+}
+
+/// Returns `None` for runs that did not record the size of their data.
+fn data(all: &[&Figures]) -> Option<String> {
+    let largest = bytes(all.iter().filter_map(|run| run.data_bytes).max()?);
+    let old_keys = || all.iter().filter_map(|run| run.old_keys);
+
+    let old = old_keys()
+        .max()
+        .map_or("no run had old data".into(), |most| {
+            format!(
+                "{} began with up to {}",
+                counted(old_keys().count(), "run"),
+                counted(most, "old key")
+            )
+        });
+    Some(format!("; the data of a node grew to {largest}, and {old}"))
 }
 
 fn faults(all: &[&Figures]) -> String {

@@ -50,6 +50,9 @@ pub struct Load {
     pub clients: usize,
     /// Number of keys.
     pub keys: usize,
+    /// Number of old keys with which the database begins.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub old_keys: Option<u32>,
 }
 
 impl Load {
@@ -60,6 +63,7 @@ impl Load {
             workload: plan.stimulus.workload.clone(),
             clients: plan.stimulus.concurrency,
             keys: plan.stimulus.keys,
+            old_keys: plan.stimulus.load.preload.map(|preload| preload.keys),
         }
     }
 }

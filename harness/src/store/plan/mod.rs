@@ -212,7 +212,7 @@ impl Plan {
         }
     }
 
-    /// Says why the load cannot have lasting writes. `None` if it can.
+    /// Says why the load cannot have lasting writes, nor old data. `None` if it can.
     pub fn why_no_lasting_writes(&self) -> Option<&'static str> {
         match workloads::find(&self.stimulus.workload) {
             Some(workload) => lasting::obstacle(workload, &self.for_workload()),

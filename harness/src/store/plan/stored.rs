@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::network::layout::Service;
 use crate::store::calls::CommandLoad;
 use crate::store::client_load::ClientLoad;
+use crate::store::old_data::Preload;
 use crate::store::plan::{
     Cadence, Contract, CrashModel, FaultSpec, MaxDown, MilderCrashes, Origin, Plan, ScheduledFault,
     Spared, Stimulus, Target, TimeLimits,
@@ -137,6 +138,8 @@ struct StoredLoad {
     lasting_writes: bool,
     #[serde(skip_serializing_if = "is_default")]
     measures_peak: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    preload: Option<Preload>,
 }
 
 /// The values among the other fields that the user did not choose.
@@ -251,6 +254,7 @@ impl From<Plan> for StoredPlan {
             open_watches,
             lasting_writes,
             measures_peak,
+            preload,
         } = load;
         let Origin {
             version,
@@ -325,6 +329,7 @@ impl From<Plan> for StoredPlan {
                 open_watches,
                 lasting_writes,
                 measures_peak,
+                preload,
             },
             commands: acting_commands,
             checks,
@@ -409,6 +414,7 @@ impl From<StoredPlan> for Plan {
                     open_watches: load.open_watches,
                     lasting_writes: load.lasting_writes,
                     measures_peak: load.measures_peak,
+                    preload: load.preload,
                 },
                 commands,
                 nemesis: stored.nemesis,

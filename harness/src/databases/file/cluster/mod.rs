@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use futures_util::future::{join_all, try_join_all};
-use sandbox::links::Links;
+use sandbox::links::{LinkBackend, Links};
 use serde_json::Value;
 use tracing::debug;
 use workloads::native_lock::LockAct;
@@ -52,6 +52,7 @@ use crate::store::account::NodeSetup;
 use crate::store::client_load::ClientLoad;
 use crate::store::not_tested::NotTested;
 use crate::store::observation::NodeStatus;
+use crate::store::old_data::DataSet;
 use crate::store::plan::TimeLimits;
 use crate::util::exit::{self, RunVerdict};
 use crate::util::sync::lock;
@@ -85,6 +86,8 @@ pub struct Cluster {
     probes: BTreeMap<NodeId, Arc<Probe>>,
     /// Error of a setup, or of the start of a node that had to wait.
     failed_start: Arc<OnceLock<String>>,
+    /// True if the nodes begin with the files of a cluster that was set up.
+    skips_setup: Arc<AtomicBool>,
     /// When the client program began to fail, and its last mistake.
     mistake: Arc<Mutex<Option<(Instant, String)>>>,
     remarks: Arc<Mutex<Remarks>>,
@@ -186,6 +189,7 @@ impl Cluster {
             roles: Arc::default(),
             hosts: Arc::default(),
             failed_start: Arc::default(),
+            skips_setup: Arc::default(),
             mistake: Arc::default(),
             remarks: Arc::default(),
         };
@@ -637,6 +641,40 @@ impl Deployment for Cluster {
             true => Box::new(ToLeader::new(self, None, timeout)),
             false => Box::new(self.connection(first, timeout, true, false)),
         }
+    }
+
+    fn loader(&self, first: NodeId, timeout: Duration, value_size: usize) -> Box<dyn Client> {
+        let mut cluster = self.clone();
+        cluster.load = Arc::new(ClientLoad {
+            value_size,
+            ..ClientLoad::default()
+        });
+        cluster.leader_client(first, timeout)
+    }
+
+    fn load_by_command(
+        &self,
+        node: NodeId,
+        data: DataSet,
+    ) -> Option<BoxFuture<'_, Result<(), String>>> {
+        let table = self.commands.config.preload.as_ref()?;
+        Some(Box::pin(table.run(&self.commands, node, data)))
+    }
+
+    fn has_portable_files(&self) -> bool {
+        let Commands {
+            addresses, config, ..
+        } = &*self.commands;
+
+        // Only packets give each run the same addresses. A cluster with repairs may need one after a stop of all nodes.
+        addresses.way() == LinkBackend::Packets
+            && config.actions.values().all(|action| action.when.is_none())
+            && matches!(&config.services[..], [only] if only.image.is_none())
+            && self.commands.shared().is_none()
+    }
+
+    fn skip_setup(&self) {
+        self.skips_setup.store(true, Relaxed);
     }
 
     fn trusts_status(&self, status: u16) -> bool {

@@ -1,6 +1,7 @@
 //! Setup of each group of services, which runs once after its nodes have started.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use sandbox::container::Entry;
@@ -30,7 +31,9 @@ impl Cluster {
         nodes: &[NodeId],
     ) -> Result<(), String> {
         let first = nodes[0];
-        let has_commands = first == NodeId(1) && !self.commands.config.cluster.setup.is_empty();
+        let is_new = !self.skips_setup.load(Relaxed);
+        let has_commands =
+            is_new && first == NodeId(1) && !self.commands.config.cluster.setup.is_empty();
         let has_verb = self.speaks("setup") && self.is_asked(first);
         while (has_commands || has_verb)
             && !nodes

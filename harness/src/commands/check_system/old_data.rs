@@ -1,0 +1,26 @@
+//! The step of `check-system` that loads old data, with the command of `[preload]` if the file has one.
+
+use super::{QUICK, Trials, report};
+use crate::store::plan::Plan;
+use crate::util::exit::Error;
+use crate::util::stdout::print_line;
+
+impl Trials<'_> {
+    /// `plan` is that of an earlier step.
+    pub(super) fn old_data(&mut self, plan: &Plan) -> Result<(), Error> {
+        if let Some(why) = plan.why_no_lasting_writes() {
+            print_line!("--  old data is not tried, because {why}");
+            return Ok(());
+        }
+
+        let done = self.run(self.workload, "none", QUICK, &["--preload=300".into()])?;
+        self.verdicts.push(done.verdict);
+        report(
+            "old data is loaded, changed and read again",
+            &done,
+            &[],
+            &mut self.known,
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,194 @@
+//! Old data: the keys that a run loads before its clients begin, and the record of what became of a sample of them.
+//!
+//! Names and values follow from a key's number and the seed, so the history needs none of these writes.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use smol_str::{SmolStr, format_smolstr};
+
+/// Most old keys, and most bytes of one value and of all.
+pub(crate) const MOST_KEYS: u32 = 10_000_000;
+pub(crate) const LARGEST_VALUE: usize = 60_000;
+const MOST_BYTES: u64 = 10_000_000_000;
+
+/// Name of the directory in which episodes share files with old data, beside the results of their setups.
+pub(crate) const COPIES: &str = "old-data";
+
+/// The values are above those of all workloads, and fit into 32 bits.
+const VALUES_ABOVE: i64 = 1_600_000_000;
+/// Distance from the loaded value of a key to the one that overwrites it.
+const OVERWRITE: i64 = 200_000_000;
+
+/// Number of hot keys after each of which old keys sort.
+const HOT_KEYS: u32 = 20;
+
+/// The old data of a plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Preload {
+    /// Number of keys.
+    pub keys: u32,
+    /// Length to which values are padded, in bytes. 0 for none.
+    pub value_size: usize,
+    /// Seed of the values. Episodes that share their data share this too.
+    pub seed: u64,
+}
+
+impl Preload {
+    pub(crate) fn is_within_limits(self) -> bool {
+        (1..=MOST_KEYS).contains(&self.keys)
+            && self.value_size <= LARGEST_VALUE
+            && u64::from(self.keys) * self.value_size as u64 <= MOST_BYTES
+    }
+
+    /// Returns the flags that ask for it, with a space before them.
+    pub(crate) fn flags(self) -> String {
+        format!(
+            " --preload {} --preload-value-size {} --preload-seed {}",
+            self.keys, self.value_size, self.seed
+        )
+    }
+}
+
+/// Names and values of the old keys of a run.
+#[derive(Clone, Copy, Debug)]
+pub struct DataSet {
+    pub(crate) preload: Preload,
+    /// True if clients watch all keys that begin with `k`, and must see no others than their own.
+    is_watched: bool,
+}
+
+impl DataSet {
+    pub(crate) fn new(preload: Preload, workload: &str) -> DataSet {
+        DataSet {
+            preload,
+            is_watched: workload == "watch",
+        }
+    }
+
+    /// Returns a name that sorts among those of the workloads, so that old and hot keys share pages.
+    pub(crate) fn key(self, number: u32) -> SmolStr {
+        let stem = match number % 8 {
+            0 | 1 => return format_smolstr!("lasting-{number}-old"),
+            2 => "register-k",
+            3 => "append-k",
+            4 => "a",
+            _ if self.is_watched => "j",
+            _ => "k",
+        };
+        format_smolstr!("{stem}{}-{number}-old", number / 8 % HOT_KEYS)
+    }
+
+    /// Returns the loaded value. No two keys have the same.
+    pub(crate) fn value(self, number: u32) -> i64 {
+        let offset = i64::from(crc32c::crc32c(&self.preload.seed.to_le_bytes()));
+        VALUES_ABOVE + (offset + i64::from(number)) % OVERWRITE
+    }
+
+    /// Returns the value of an overwrite.
+    pub(crate) fn new_value(self, number: u32) -> i64 {
+        self.value(number) + OVERWRITE
+    }
+
+    /// Returns a key that nobody has changed or read yet.
+    pub(crate) fn untouched(self, number: u32) -> OldKey {
+        OldKey {
+            key: self.key(number).into(),
+            loaded: self.value(number),
+            change: None,
+            found: BTreeMap::new(),
+        }
+    }
+}
+
+/// Result of a run's old data. Part of `ending.json`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OldData {
+    /// The database did not get all keys, for this reason.
+    NotLoaded(String),
+    /// It got them.
+    Loaded {
+        /// End of the loading, in nanoseconds since the run began.
+        at_ns: u64,
+        /// The keys that were read at the end. Empty if the run did not come so far.
+        sample: Vec<OldKey>,
+    },
+}
+
+/// The whole life of one old key.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct OldKey {
+    pub(crate) key: String,
+    pub(crate) loaded: i64,
+    /// Its only later write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) change: Option<Change>,
+    /// The last answer of each node that gave one.
+    pub(crate) found: BTreeMap<String, Option<i64>>,
+}
+
+/// An overwrite or a delete. Times are nanoseconds since the run began.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Change {
+    /// `None` for a delete.
+    pub(crate) value: Option<i64>,
+    pub(crate) began_ns: u64,
+    /// `None` if it may or may not have happened.
+    pub(crate) acknowledged_ns: Option<u64>,
+}
+
+impl OldKey {
+    /// Returns true if a database that loses nothing may give this answer.
+    pub(crate) fn may_hold(&self, value: Option<i64>) -> bool {
+        let is_loaded = value == Some(self.loaded);
+
+        self.change.map_or(is_loaded, |change| {
+            value == change.value || is_loaded && change.acknowledged_ns.is_none()
+        })
+    }
+
+    /// Returns true if some node has answered, and none wrongly.
+    pub(crate) fn is_right(&self) -> bool {
+        !self.found.is_empty() && self.found.values().all(|value| self.may_hold(*value))
+    }
+
+    /// Returns true if two nodes gave different answers.
+    pub(crate) fn is_disputed(&self) -> bool {
+        self.found.values().min() != self.found.values().max()
+    }
+}
+
+/// Cost of the old data of an episode. Part of `seen.json`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Effort {
+    /// Seconds for writing the keys. `None` if they came from a copy, or if that failed.
+    pub(crate) write_s: Option<f64>,
+    /// Seconds for all, with copies, waits and reads.
+    pub(crate) total_s: f64,
+    pub(crate) has_failed: bool,
+    /// True if later episodes can begin with a copy of the files.
+    pub(crate) has_copy: bool,
+}
+
+#[test]
+fn old_keys_lie_between_hot_ones_but_outside_watches() {
+    let preload = Preload {
+        keys: 5000,
+        value_size: 0,
+        seed: 1,
+    };
+    let keys = |workload| (0..5000).map(move |number| DataSet::new(preload, workload).key(number));
+
+    for [low, high] in [
+        ["k0", "k1"],
+        ["k3-1", "k3-2"],
+        ["lasting-16", "lasting-17"],
+        ["register-k4", "register-k5"],
+    ] {
+        assert!(keys("mix").any(|key| low < key.as_str() && key.as_str() < high));
+    }
+    assert!(!keys("mix").any(|key| key.starts_with("watch-k")));
+    assert!(!keys("watch").any(|key| key.starts_with('k')));
+}

@@ -1,0 +1,42 @@
+//! Old data reveals flaws that an empty store does not have.
+
+use super::{CLIENT, directory_with, run, run_in, system_file};
+
+const FLAGS: &str =
+    "--system db.toml --nodes 1 --nemesis none --time 3 --rate 200 --seed 1 --preload 200";
+
+fn file(switches: &str, more: &str) -> String {
+    format!(
+        "{}\n{CLIENT}\ncluster.recovers_within = 3\n{more}",
+        system_file(switches)
+    )
+}
+
+#[test]
+fn a_lost_old_key_is_a_lost_write_also_in_a_later_check() {
+    let directory = directory_with(&[("db.toml", &file("evicts", ""))]);
+
+    for flags in [FLAGS, "check results/latest"] {
+        let (code, said) = run_in(directory.path(), flags);
+        assert_eq!(code, 1, "{said}");
+        assert!(said.contains("The key is absent at n1"), "{said}");
+    }
+    let verdict = std::fs::read_to_string(directory.path().join("results/latest/verdict.json"));
+    assert!(verdict.expect("a verdict").contains("\"lost-write\""));
+}
+
+#[test]
+fn a_command_loads_old_data_and_its_mistake_is_no_lost_write() {
+    for (name, expected, text) in [
+        ("key-0-", 0, "old keys is right at n1"),
+        ("other-", 2, "preload.command succeeded, but"),
+    ] {
+        let table = format!(
+            "preload.command = ['sh', '-c', 'while read k v; do printf $v >{{data}}/{name}$k; done']"
+        );
+        let (code, said) = run(&[("db.toml", &file("healthy", &table))], FLAGS);
+
+        assert_eq!(code, expected, "{said}");
+        assert!(said.contains(text), "{said}");
+    }
+}
