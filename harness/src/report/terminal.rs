@@ -7,6 +7,7 @@ use checker::{Valid, Verdict};
 
 use crate::accounts::{self, losses};
 use crate::checks::plain;
+use crate::os::sparse_files::disk_use;
 use crate::report::account::{core, request_words, words};
 use crate::report::{self, Run, stacks};
 use crate::store;
@@ -16,6 +17,9 @@ use crate::util::exit::RunVerdict;
 use crate::util::program;
 use crate::util::stdout::shown;
 use crate::util::terminal::{Colour, paint};
+
+/// Size of the nodes' data and evidence above which the verdict says how to save that space.
+const LARGE_BYTES: u64 = 150_000_000;
 
 /// Prints the verdict, the result of each check, and the path of the report.
 pub(crate) fn print(run: &Run, folder: &Path) {
@@ -106,6 +110,17 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
     for untested in &run.not_tested {
         line(out, &format!("  not tested: {untested}"))?;
     }
+
+    let spare = store::keep::spare_bytes(folder);
+    if run.verdict == RunVerdict::Valid && spare > LARGE_BYTES {
+        writeln!(
+            out,
+            "  size: {}, of which --keep failed deletes {} after a valid run",
+            report::units::bytes(disk_use(folder)),
+            report::units::bytes(spare)
+        )?;
+    }
+
     let report = folder.join(store::REPORT);
     // A path that is not valid UTF-8 must be quoted, or users could not paste it into a shell.
     let report = match report.to_str() {

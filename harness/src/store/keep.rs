@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::{fs, io};
 
+use crate::os::sparse_files::disk_use;
 use crate::store::verdict::VerdictFile;
 use crate::store::{self, logs, seen};
 use crate::util::exit::{self, Error, RunVerdict};
@@ -73,6 +74,12 @@ pub fn apply(folder: &Path, keep: Keep, verdict: RunVerdict) -> Result<(), Error
 pub fn trim(folder: &Path, keep: Keep) -> Result<(), Error> {
     let going = going(folder, keep).map_err(|error| cannot_delete(folder, &error))?;
     delete(folder, going)
+}
+
+/// Returns the bytes that `--keep failed` frees in the folder of a valid run.
+pub(crate) fn spare_bytes(folder: &Path) -> u64 {
+    let going = going(folder, Keep::Failed).unwrap_or_default();
+    going.iter().map(|name| disk_use(&folder.join(name))).sum()
 }
 
 /// Deletes all files of a run but these.
