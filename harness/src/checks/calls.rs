@@ -1,5 +1,7 @@
 //! Checks how the user's own commands and checks ended.
 
+use std::collections::BTreeSet;
+
 use checker::{Operation, Outcome, Valid, Verdict};
 use serde_json::json;
 
@@ -7,6 +9,7 @@ use crate::checks::{Input, Output, failed_calls, verdict};
 use crate::failures::Detection;
 use crate::store::calls::{self, Prefix};
 use crate::store::load::StoredRun;
+use crate::store::observation::Observation;
 use crate::util::counts::counted;
 use crate::util::exit::{self, Error};
 
@@ -67,6 +70,18 @@ pub(super) fn commands(on: &Input<'_>) -> Option<Output> {
     })
 }
 
+/// Names the tasks of a run. Damage that shows only at the end has no moment, so no account points to one of them.
+fn earlier_tasks(run: &StoredRun) -> Option<String> {
+    let names = run.observations.iter().filter_map(|seen| match seen {
+        Observation::Action(action) => Some(action.name.as_str()),
+        _ => None,
+    });
+    let names: BTreeSet<&str> = names.collect();
+    let names: Vec<&str> = names.into_iter().collect();
+
+    (!names.is_empty()).then(|| format!(" (after the operator ran {})", names.join(", ")))
+}
+
 /// Returns a verdict for each command of `[checks]`.
 pub(super) fn checks(on: &Input<'_>) -> Vec<Output> {
     let of = |name: &String| -> Output {
@@ -90,6 +105,9 @@ pub(super) fn checks(on: &Input<'_>) -> Vec<Output> {
         };
         if let Some(node) = &result.node {
             summary = format!("on {node}: {summary}");
+        }
+        if result.needs_nodes && result.valid == Valid::No {
+            summary.extend(earlier_tasks(on.run));
         }
 
         Output {

@@ -81,7 +81,7 @@ pub trait Deployment: Send + Sync {
         command.args(flags);
         command
     }
-    /// Draws the values of `--redraw` for a restart of a node. Returns them as `NAME=VALUE`.
+    /// Draws the values of `--vary-at-restart` for a restart of a node. Returns them as `NAME=VALUE`.
     fn redraw(&self, _node: NodeId) -> Vec<String> {
         Vec::new()
     }

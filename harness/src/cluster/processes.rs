@@ -66,7 +66,8 @@ impl ProcessControl<'_> {
         let was_running = member.is_running();
         let mut redrawn = Vec::new();
         if !was_running {
-            if member.process.is_some() && self.0.was_ready.load(Relaxed) {
+            // A replay may need other restarts for its preparation.
+            if self.0.serving.has_begun() {
                 redrawn = self.0.deployment.redraw(node);
             }
             member.process = Some(Processes::new(self.0.programs[&node].clone()));

@@ -21,6 +21,7 @@ pub struct Serving {
     writes_asked: AtomicU64,
     /// Time since which the workload must begin no operation.
     quiet_since_ns: Mutex<Option<u64>>,
+    has_begun: AtomicBool,
     is_awaited: AtomicBool,
     is_stopped: AtomicBool,
     is_repair_due: AtomicBool,
@@ -31,6 +32,17 @@ pub struct Serving {
 }
 
 impl Serving {
+    /// Notes the beginning of the main phase.
+    pub(crate) fn begin(&self, now: Instant) {
+        self.has_begun.store(true, Relaxed);
+        self.set_undisturbed_from(Some(now));
+    }
+
+    /// Returns false while the cluster is prepared.
+    pub(super) fn has_begun(&self) -> bool {
+        self.has_begun.load(Relaxed)
+    }
+
     /// Notes that an operation has succeeded.
     pub fn succeed(&self) {
         self.succeeded.fetch_add(1, Relaxed);

@@ -178,7 +178,7 @@ impl Nemesis {
         let mut tasks = Vec::new();
         let seed = |number: usize| plan.stimulus.seed.wrapping_add(0x6e65_6d00 + number as u64);
         let began = Instant::now();
-        self.cluster.serving().set_undisturbed_from(Some(began));
+        self.cluster.serving().begin(began);
         for (number, entry) in plan.stimulus.schedule.iter().cloned().enumerate() {
             let rng = StdRng::seed_from_u64(seed(number));
             let scheduled = self.clone().follow(entry, rng, began, until, stop.clone());

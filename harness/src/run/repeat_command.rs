@@ -150,7 +150,7 @@ impl RepeatCommand {
         flags.extend(stop_on_violation.then_some(" --stop-on-violation"));
         flags.extend(restart_crashed.then_some(" --restart-crashed"));
         if !redrawn.is_empty() {
-            flags += &format!(" --redraw={}", quoted(redrawn.join(",").as_ref()));
+            flags += &format!(" --vary-at-restart={}", quoted(redrawn.join(",").as_ref()));
         }
         flags
     }

@@ -135,9 +135,9 @@ pub struct RunArgs {
     /// Start nodes that end by themselves again after a moment, as a service manager does. The run still fails.
     #[arg(long, hide_short_help = true, help_heading = FAULTS)]
     pub restart_crashed: bool,
-    /// Draw these flags and settings of the system file's `vary` again at each restart of a node: --redraw=--cache,threads.
+    /// Draw these flags and settings of the system file's `vary` again at each restart of a node: --vary-at-restart=--cache,threads.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', hide_short_help = true, help_heading = FAULTS)]
-    pub redraw: Vec<String>,
+    pub vary_at_restart: Vec<String>,
     /// Demand an effect of one fault, not of each, as in an episode of the swarm. Needs --cadence aimed or a named schedule.
     #[arg(long, hide_short_help = true, help_heading = FAULTS)]
     pub any_effect: bool,

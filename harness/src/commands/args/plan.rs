@@ -170,11 +170,15 @@ fn stimulus(args: &RunArgs, system: &dyn Database, view: &faults::View) -> Resul
     })
 }
 
-/// Returns the names of `--redraw`, if the system file allows each.
+/// Returns the names of `--vary-at-restart`, if the system file allows each.
 fn redrawn(args: &RunArgs, system: &dyn Database) -> Result<Vec<String>, Error> {
     let allowed = &system.capabilities().varied.at_restarts;
-    let Some(name) = args.redraw.iter().find(|name| !allowed.contains(name)) else {
-        return Ok(args.redraw.clone());
+    let Some(name) = args
+        .vary_at_restart
+        .iter()
+        .find(|name| !allowed.contains(name))
+    else {
+        return Ok(args.vary_at_restart.clone());
     };
 
     let advice = if allowed.is_empty() {
@@ -183,7 +187,7 @@ fn redrawn(args: &RunArgs, system: &dyn Database) -> Result<Vec<String>, Error> 
         format!("choose from {}", allowed.join(", "))
     };
     Err(usage(format!(
-        "--redraw: a restart may not change '{name}': {advice}"
+        "--vary-at-restart: a restart may not change '{name}': {advice}"
     )))
 }
 

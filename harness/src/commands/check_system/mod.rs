@@ -337,7 +337,7 @@ impl Trials<'_> {
             return Ok(());
         }
 
-        let flags = [format!("--redraw={names}")];
+        let flags = [format!("--vary-at-restart={names}")];
         self.step(
             self.workload,
             "kill",

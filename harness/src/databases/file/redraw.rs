@@ -1,4 +1,4 @@
-//! Draws values of `[vary]` again at each restart of a node (`--redraw`).
+//! Draws values of `[vary]` again at each restart of a node (`--vary-at-restart`).
 //!
 //! They follow from the seed, the node and the number of its restart. So a replay has the same ones, in whatever order its nodes start.
 
