@@ -2,6 +2,8 @@
 //!
 //! Before 3.6 the JSON gateway cannot reach that call. So this asks the peer port, as members do: see `etcdserver/corrupt.go`.
 
+use std::hash::{DefaultHasher, Hasher as _};
+
 use reqwest::Method;
 use serde_json::json;
 
@@ -71,25 +73,25 @@ async fn of_histories(members: &mut [Member], revision: u64) -> Option<Vec<u64>>
 async fn of_keys(members: &mut [Member], revision: u64) -> Outcome<Vec<u64>> {
     let mut hashes = Vec::new();
     for member in members {
-        hashes.push(hash_keys(&mut member.client, revision).await?.into());
+        hashes.push(hash_keys(&mut member.client, revision).await?);
     }
     Ok(hashes)
 }
 
-async fn hash_keys(http: &mut Http, revision: u64) -> Outcome<u32> {
+async fn hash_keys(http: &mut Http, revision: u64) -> Outcome<u64> {
     let mut range = json!({
         "key": code([0]), "range_end": code([0]), "revision": revision.to_string(),
         "keys_only": true, "serializable": true, "limit": PAGE_KEYS,
     });
 
-    let mut hash = 0;
+    let mut hasher = DefaultHasher::new();
     loop {
         let page = post(http, "kv/range", range.clone()).await?;
-        hash = crc32c::crc32c_append(hash, page["kvs"].to_string().as_bytes());
+        hasher.write(page["kvs"].to_string().as_bytes());
 
         match items(&page["kvs"]).last() {
             Some(last) if page["more"] == true => range["key"] = last["key"].clone(),
-            _ => return Ok(hash),
+            _ => return Ok(hasher.finish()),
         }
     }
 }
