@@ -18,9 +18,10 @@ pub fn duration(ns: u64) -> String {
     match ns {
         0 => "0 s".into(),
         1..1_000 => format!("{ns} ns"),
-        1_000..1_000_000 => three(ns as f64 / 1e3, "µs"),
-        1_000_000..1_000_000_000 => three(ns as f64 / 1e6, "ms"),
-        1_000_000_000..120_000_000_000 => three(ns as f64 / 1e9, "s"),
+        // The bounds are where three digits round up to the next unit.
+        1_000..999_500 => three(ns as f64 / 1e3, "µs"),
+        999_500..999_500_000 => three(ns as f64 / 1e6, "ms"),
+        999_500_000..120_000_000_000 => three(ns as f64 / 1e9, "s"),
         _ => {
             let seconds = (ns as f64 / 1e9).round() as u64;
             match (seconds / 3600, seconds / 60 % 60, seconds % 60) {
@@ -148,6 +149,7 @@ mod tests {
         assert_eq!(duration(512), "512 ns");
         assert_eq!(duration(340_000), "340 µs");
         assert_eq!(duration(8_120_000), "8.12 ms");
+        assert_eq!(duration(999_700_000), "1.00 s");
         assert_eq!(duration(1_240_000_000), "1.24 s");
         assert_eq!(duration(125_000_000_000), "2 min 5 s");
         assert_eq!(duration(300_000_000_000), "5 min");

@@ -81,7 +81,7 @@ function took(us) {
   const three = (value, unit) => `${value >= 99.95 ? value.toFixed(0) : value >= 9.995 ? value.toFixed(1) : value.toFixed(2)} ${unit}`;
   if (!us) return '0 s';
   if (us < 1e3) return `${Math.round(us)} µs`;
-  if (us < 1e6) return three(us / 1e3, 'ms');
+  if (us < 999500) return three(us / 1e3, 'ms');
   return us < 12e7 ? three(us / 1e6, 's') : `${Math.floor(us / 6e7)} min ${Math.round(us % 6e7 / 1e6)} s`;
 }
 
