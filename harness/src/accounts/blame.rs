@@ -44,12 +44,18 @@ pub(super) fn windows(run: &Run) -> Vec<Window<'_>> {
 }
 
 /// Describes a fault with its real times. The planned end of a scenario is only a limit.
-pub(super) fn fault(window: &Window<'_>) -> Fault {
+pub(super) fn fault(run: &Run, window: &Window<'_>) -> Fault {
     let injection = window.injection;
+    let names = run.names();
 
     Fault {
         name: injection.fault.clone(),
         words: injection.words(),
+        targets: injection
+            .targets
+            .iter()
+            .map(|node| names.of(node).into())
+            .collect(),
         effect: (injection.effect.as_deref()).map(|effect| shortened(effect, LONGEST_EFFECT)),
         from_ns: window.from_ns,
         to_ns: injection.healed_ns.map(|_| window.to_ns),
@@ -57,7 +63,7 @@ pub(super) fn fault(window: &Window<'_>) -> Fault {
 }
 
 /// Returns how an incident relates to the faults.
-pub(super) fn of(incident: &Incident, windows: &[Window<'_>]) -> Blame {
+pub(super) fn of(run: &Run, incident: &Incident, windows: &[Window<'_>]) -> Blame {
     let Some(began_ns) = incident
         .began_ns()
         .filter(|_| incident.kind != Kind::FailedStart)
@@ -75,7 +81,7 @@ pub(super) fn of(incident: &Incident, windows: &[Window<'_>]) -> Blame {
         .iter()
         .filter(|window| window.meets(began_ns, began_ns));
     Blame::Fault {
-        fault: fault(closest),
+        fault: fault(run, closest),
         others: acting
             .filter(|window| !std::ptr::eq(*window, closest))
             .count(),

@@ -74,7 +74,7 @@ pub(super) fn around(run: &Run, incident: &Incident) -> Option<Vec<Leader>> {
     Some(then)
 }
 
-fn claims(leaders: &Leaders) -> Vec<Reign> {
+pub(super) fn claims(leaders: &Leaders) -> Vec<Reign> {
     if leaders.highest_term > 0 {
         return leaders.in_terms();
     }

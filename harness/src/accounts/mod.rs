@@ -6,15 +6,18 @@
 
 mod blame;
 mod core;
+mod first_miss;
 pub(crate) mod focus;
+mod gist;
 mod held;
 mod leaders;
 pub(crate) mod lines;
 pub(crate) mod losses;
 mod naming;
-pub(crate) mod operations;
+mod operations;
 mod requests;
 mod run;
+mod scene;
 pub(crate) mod stacks;
 
 use std::collections::BTreeSet;
@@ -22,7 +25,9 @@ use std::collections::BTreeSet;
 use crate::failures::RunFailure;
 use crate::metrics::fault_windows::Window;
 use crate::os::host_info;
-use crate::store::account::{Account, Fault, Incident, Load, OfFailure, ProcessChange, Setup};
+use crate::store::account::{
+    Account, Fault, Incident, Load, OfFailure, ProcessChange, Scene, Setup,
+};
 use crate::store::observation::Observation;
 use crate::util::secrets;
 
@@ -43,6 +48,7 @@ pub fn of(run: &Run, incident: &Incident) -> Account {
         .into_iter()
         .partition(|window| window.from_ns <= certain_ns);
     let faults = nearest_faults(
+        run,
         &before,
         incident.began_ns().unwrap_or(certain_ns),
         incident.fault(),
@@ -53,18 +59,36 @@ pub fn of(run: &Run, incident: &Incident) -> Account {
         operations: operations::around(run, incident),
         earlier_faults: before.len() - faults.len(),
         later_faults: later.len(),
-        next_fault: later.first().map(blame::fault),
+        next_fault: later.first().map(|window| blame::fault(run, window)),
         processes: processes(run, &faults, certain_ns),
         faults,
         losses: losses::before(run, incident),
         requests: requests::suspects(run, incident),
         leaders: leaders::around(run, incident),
         core: core::during(run, incident),
+        scene: Scene {
+            end_ns: scene::end_ns(run),
+            ..Scene::default()
+        },
         lines: lines::decisive_lines(run, incident),
         stacks: stacks::of_incident(run, incident),
         held: held::guarantees(run, incident),
         setup: setup(run),
     };
+
+    for own in [&mut account.incident.wrong, &mut account.incident.missed]
+        .into_iter()
+        .flatten()
+    {
+        if let Some(short) = account
+            .operations
+            .iter()
+            .find(|short| short.invoke == own.invoke)
+        {
+            own.words.clone_from(&short.words);
+        }
+    }
+    account.scene = scene::of(run, &account);
 
     // Markdown escapes some letters, after which nobody could find a secret.
     secrets::current().mask_in(&mut account);
@@ -83,13 +107,18 @@ pub fn of_failures(run: &Run) -> Vec<OfFailure> {
 }
 
 /// Returns the faults that are nearest to a moment, and the blamed one in any case.
-fn nearest_faults(windows: &[Window<'_>], at_ns: u64, blamed: Option<&Fault>) -> Vec<Fault> {
+fn nearest_faults(
+    run: &Run,
+    windows: &[Window<'_>],
+    at_ns: u64,
+    blamed: Option<&Fault>,
+) -> Vec<Fault> {
     let distance = |fault: &Fault| {
         let since_end = at_ns.saturating_sub(fault.to_ns.unwrap_or(u64::MAX));
         since_end.max(fault.from_ns.saturating_sub(at_ns))
     };
 
-    let mut faults = Vec::from_iter(windows.iter().map(blame::fault));
+    let mut faults = Vec::from_iter(windows.iter().map(|window| blame::fault(run, window)));
     faults.sort_by_key(|fault| (Some(fault) != blamed, distance(fault)));
     faults.truncate(MOST_FAULTS);
     faults.sort_by_key(|fault| fault.from_ns);

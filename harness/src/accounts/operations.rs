@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use checker::{History, Involved};
 
 use crate::accounts::Run;
+use crate::accounts::gist::Gist;
 use crate::failures::operations::{describe, on_key};
 use crate::store::account::{Incident, Operation, Role};
 
@@ -77,5 +78,43 @@ pub fn around(run: &Run, incident: &Incident) -> Vec<Operation> {
     {
         chosen.insert(operation.invoke, operation);
     }
-    chosen.into_values().collect()
+
+    let mut operations: Vec<Operation> = chosen.into_values().collect();
+    shorten(run, incident, &mut operations);
+    operations
+}
+
+/// Returns the operation that began with this event.
+pub(super) fn invoked_by(run: &Run, event: u64) -> Option<Involved> {
+    let number = run
+        .history
+        .operations()
+        .binary_search_by_key(&event, |operation| operation.invoke() as u64);
+    Some(Involved::new(&run.history, number.ok()?, true))
+}
+
+/// Leaves out the steps and elements that have no part in the incident.
+fn shorten(run: &Run, incident: &Incident, operations: &mut [Operation]) {
+    let Some(violation) = run.violation_of(incident) else {
+        return;
+    };
+    let whole = |operation: &Operation| {
+        let named = violation
+            .operations
+            .iter()
+            .find(|named| named.invoke == operation.invoke);
+        named.cloned().or_else(|| invoked_by(run, operation.invoke))
+    };
+
+    let proof: Vec<Involved> = operations
+        .iter()
+        .filter(|operation| operation.role != Role::Context)
+        .filter_map(whole)
+        .collect();
+    let gist = Gist::of(&proof, incident.key.as_deref(), &violation.explanation);
+    for operation in operations {
+        if let Some(words) = whole(operation).and_then(|whole| gist.words(&whole)) {
+            operation.words = words;
+        }
+    }
 }

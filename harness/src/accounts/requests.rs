@@ -56,7 +56,7 @@ pub(super) fn blame_suspect(run: &Run, incident: &mut Incident, windows: &[Windo
     });
     if let Some(window) = hits.find(|window| window.meets(at_ns, at_ns)) {
         incident.blame = Blame::Fault {
-            fault: blame::fault(window),
+            fault: blame::fault(run, window),
             others: 0,
         };
     }

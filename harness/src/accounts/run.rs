@@ -5,7 +5,7 @@ use std::path::Path;
 use checker::whitebox::Judgement;
 use checker::{History, Verdict, Violation};
 
-use crate::accounts::{blame, focus, requests};
+use crate::accounts::{blame, first_miss, focus, requests};
 use crate::checks::JudgedRun;
 use crate::failures::{self, Records, RunFailure, operations};
 use crate::store::account::{Incident, NodeSetup};
@@ -183,8 +183,18 @@ impl Run {
         let mut incidents = std::mem::take(&mut run.incidents);
 
         let windows = blame::windows(&run);
-        for incident in &mut incidents {
-            incident.blame = blame::of(incident, &windows);
+        for (position, incident) in incidents.iter_mut().enumerate() {
+            // The search is too slow for each of a hundred lost writes.
+            if position == 0
+                || run
+                    .failures
+                    .iter()
+                    .any(|failure| failure.incident == Some(position))
+            {
+                first_miss::date(&run, incident);
+            }
+
+            incident.blame = blame::of(&run, incident, &windows);
             requests::blame_suspect(&run, incident, &windows);
         }
         Run { incidents, ..run }

@@ -32,6 +32,9 @@ impl LinkControl<'_> {
             self.0.record_harm(owner, from, Harm::Partition);
             self.0.record_harm(owner, to, Harm::Partition);
         }
+        if from != CLIENTS && to != CLIENTS {
+            self.0.record_block(owner, from, Some(to), rule.cuts());
+        }
         self.0.cores.note_rule((from, to), &rule);
         self.0.links.want(owner, from.0, to.0, rule);
     }

@@ -112,6 +112,7 @@ pub struct Cluster {
     unsilenced: Mutex<BTreeMap<u64, silence::Answers>>,
     /// Harms that are on record, by id of the injected fault.
     harms: Mutex<BTreeSet<(u64, NodeId, Harm)>>,
+    blocks: Mutex<harms::Blocks>,
     /// True once the cluster has been ready.
     was_ready: AtomicBool,
     /// True if no node may start any more.
@@ -281,6 +282,7 @@ impl Cluster {
             shims,
             unsilenced: Mutex::default(),
             harms: Mutex::default(),
+            blocks: Mutex::default(),
             was_ready: AtomicBool::new(false),
             is_over: AtomicBool::new(false),
             pending: actions::Pending::default(),

@@ -460,6 +460,7 @@ impl ProcessControl<'_> {
         }
         if has_stopped {
             self.0.record_harm(owner, node, Harm::Pause);
+            self.0.record_block(owner, node, None, true);
             member.tally.stops += 1;
             member.stopped_since.get_or_insert_with(Instant::now);
             let whole_since = aim.is_none().then(Instant::now);
@@ -472,6 +473,7 @@ impl ProcessControl<'_> {
     pub fn resume(self, owner: u64, node: NodeId) {
         let mut member = self.0.member(node);
         member.trees().for_each(|tree| tree.resume(owner));
+        self.0.record_block(owner, node, None, false);
         member.paused.remove(&owner);
         if member.paused.is_empty() {
             member.goes_on();

@@ -13,6 +13,7 @@ use crate::failures::detection::{
 use crate::failures::{
     Circumstances, Class, Detection, Records, Report, RunFailure, Symptom, output, wording,
 };
+use crate::store::account;
 use crate::store::assertions::{Assertion, Assertions};
 use crate::store::cause::{self, Cause, End, Kind, LogLine, Obstacle, Sign, Status, Unrecovered};
 use crate::store::details::Kept;
@@ -21,7 +22,7 @@ use crate::store::liveness::{Breach, Liveness};
 use crate::store::load;
 use crate::store::observation::Harm;
 use crate::store::plan::Plan;
-use crate::store::verdict::{LOST_WRITE, VerdictFile};
+use crate::store::verdict::{FAULTS_THEN, LOST_WRITE, VerdictFile};
 use crate::util::counts::counted;
 
 /// The first release called every failure so that had neither an anomaly nor a log line.
@@ -211,7 +212,20 @@ fn output_in(explanation: &str) -> &str {
     let (_, rest) = explanation
         .split_once("and ends with:\n")
         .unwrap_or_default();
-    rest.split("\nFaults at that time: ").next().unwrap_or(rest)
+    without_faults(rest)
+}
+
+/// Returns the end of what the failed call of an incident printed. Verdicts and journals have it only within a sentence.
+pub(crate) fn output_of(incident: &account::Incident) -> Option<&str> {
+    let output = output_in(incident.explanation.as_deref()?);
+    (matches!(incident.kind, account::Kind::OwnTest(_)) && !output.is_empty()).then_some(output)
+}
+
+/// Returns the explanation of a failed call or assertion without the list of faults at its end.
+pub(crate) fn without_faults(explanation: &str) -> &str {
+    explanation
+        .rsplit_once(FAULTS_THEN)
+        .map_or(explanation, |(own, _)| own)
 }
 
 /// Reads a sentence about a failed recovery.

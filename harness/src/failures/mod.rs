@@ -53,10 +53,12 @@ pub use entry::Entry;
 pub use identity::Identity;
 pub use known::Known;
 pub use legacy::complete;
+pub(crate) use legacy::{output_of, without_faults};
 pub use offer::Offer;
 #[cfg(test)]
 pub use offer::entry_for;
 pub use output::cause_in_details;
+pub(crate) use output::message_in_output;
 pub use standing::Standing;
 pub use varying::KeyPattern;
 pub(crate) use wording::with_exception_names;

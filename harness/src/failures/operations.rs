@@ -295,7 +295,7 @@ fn steps(steps: &[Value], is_answered: bool) -> String {
 }
 
 /// Formats a value. Text has no quotes, and long values are shortened.
-fn value(value: &Value) -> String {
+pub(crate) fn value(value: &Value) -> String {
     const LONGEST: usize = 80;
     let words = match value {
         Value::Null => "no value".to_string(),

@@ -50,6 +50,25 @@ pub(super) fn cause_in_output(output: &str) -> String {
     cause_beside(output, &source_lines(output))
 }
 
+/// Returns the line in which a failed command says why: its last error, or else its last line that says anything.
+pub(crate) fn message_in_output(output: &str) -> Option<&str> {
+    let source = source_lines(output);
+    let mut lines = output
+        .lines()
+        .rev()
+        .map(str::trim)
+        .filter(|line| says_something(line) && !source.contains(line));
+    let last = lines.clone().next()?;
+
+    // Every fault causes errors of connections, so an earlier one explains nothing.
+    let is_error = |line: &&str| {
+        ERROR.is_match(line)
+            && !SURVIVED.is_match(line)
+            && (*line == last || !CONNECTION_ERROR.is_match(line))
+    };
+    lines.find(is_error).or(Some(last))
+}
+
 /// Returns the cause as earlier releases saw it. They took a line of source with a word such as `missing` for an error.
 pub(super) fn former_cause_in_output(output: &str) -> String {
     cause_beside(output, &BTreeSet::new())

@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use checker::terminal;
+use maud::{Markup, PreEscaped, html};
 use sandbox::disk::{DiskCall, LoggedCall, Outcome, WHOLE_DISK};
 use serde_json::{Value, json};
 
 use crate::findings::{Finding, Gap, Inspected, RootCause};
-use crate::report::html::{self, Html, Table};
+use crate::report::html::Table;
 use crate::store::culprits;
 use crate::store::inspection::{
     CrashCalls, DATA, Damage, LARGEST_PROOF_MIB, NoProof, PROOF, Proof, SCRIPT,
@@ -19,28 +20,30 @@ use crate::util::markdown;
 const MOST_CALLERS: usize = 4;
 /// Most changes, files or pages that a sentence lists.
 const MOST_LISTED: usize = 4;
+/// Number of the first sentences, which name the files and both rates.
+const IN_SHORT: usize = 2;
 
 /// The way in which one output keeps names and log lines as text.
 #[derive(Clone, Copy)]
-struct Markup {
+struct Notation {
     text: fn(&str) -> String,
     code: fn(&str) -> String,
 }
 
-const TERMINAL: Markup = Markup {
+const TERMINAL: Notation = Notation {
     text: |text| terminal::one_line(text).to_string(),
     code: |text| format!("`{}`", terminal::one_line(text)),
 };
-const MARKDOWN: Markup = Markup {
+const MARKDOWN: Notation = Notation {
     text: markdown::cell,
     code: markdown::code,
 };
-const HTML: Markup = Markup {
-    text: |text| html::text(text).to_string(),
-    code: |text| html::code(text).to_string(),
+const HTML: Notation = Notation {
+    text: |text| html! { (text) }.into_string(),
+    code: |text| html! { code { (text) } }.into_string(),
 };
 
-/// What a finding says about its cause, in one markup.
+/// What a finding says about its cause, in one notation.
 #[derive(Default)]
 struct Statements {
     /// Sentences that experiments have shown.
@@ -85,50 +88,61 @@ pub fn lines(finding: &Finding) -> Vec<String> {
     .concat()
 }
 
-/// Returns the body of a section of `report.md`. The labels mark what experiments have shown, and what one run has.
-pub(super) fn markdown(finding: &Finding, [shown, observed]: [&str; 2]) -> String {
-    let said = Statements::of(finding, MARKDOWN);
-    let mut paragraphs = Vec::new();
-    let paragraph = |label: &str, sentences: &[String]| {
-        (!sentences.is_empty()).then(|| {
-            format!("{label} {}\n", sentences.join(" "))
-                .trim_start()
-                .to_owned()
-        })
-    };
+/// Returns the cause in two sentences of Markdown. It is empty until experiments have shown one.
+pub(super) fn short_markdown(finding: &Finding) -> String {
+    Statements::of(finding, MARKDOWN).in_short()
+}
 
-    paragraphs.extend(paragraph(shown, &said.shown));
-    paragraphs.extend(paragraph(observed, &said.observed));
-    if !said.calls.is_empty() {
-        let rows = said
-            .calls
-            .iter()
-            .map(|row| format!("| {} |\n", row.join(" | ")));
-        let head = "| before the kill | call | made by |\n|--:|---|---|\n";
-        paragraphs.push(head.to_owned() + &String::from_iter(rows));
-    }
-    paragraphs.extend(paragraph(shown, &said.proof));
-    paragraphs.extend(paragraph("", &said.gaps));
-    paragraphs.join("\n")
+/// Returns the same for a card.
+pub(super) fn short_html(finding: &Finding) -> Markup {
+    PreEscaped(Statements::of(finding, HTML).in_short())
+}
+
+/// Returns all that [`short_markdown`] leaves out.
+pub(super) fn markdown(finding: &Finding) -> String {
+    let said = Statements::of(finding, MARKDOWN);
+    let paragraph =
+        |sentences: &[String]| (!sentences.is_empty()).then(|| sentences.join(" ") + "\n");
+
+    let rows: String = said
+        .calls
+        .iter()
+        .map(|row| format!("| {} |\n", row.join(" | ")))
+        .collect();
+    let calls = (!rows.is_empty())
+        .then(|| format!("| before the kill | call | made by |\n|--:|---|---|\n{rows}"));
+
+    let paragraphs = [
+        said.shown.get(IN_SHORT..).and_then(paragraph),
+        paragraph(&said.observed),
+        calls,
+        paragraph(&said.proof),
+        paragraph(&said.gaps),
+    ];
+    paragraphs
+        .into_iter()
+        .flatten()
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// Returns the answer for a card. It is empty if there is nothing to say.
-pub fn html(finding: &Finding) -> String {
+pub fn html(finding: &Finding) -> Markup {
     let said = Statements::of(finding, HTML);
-    let paragraph = |sentences: &[String]| match sentences {
-        [] => String::new(),
-        _ => format!("<p>{}</p>\n", sentences.join(" ")),
-    };
+    let paragraph = |sentences: &[String]| html! { @if !sentences.is_empty() { p { (PreEscaped(sentences.join(" "))) } } };
 
-    let mut out = paragraph(&said.shown) + &paragraph(&said.observed);
-    if !said.calls.is_empty() {
-        let mut table = Table::new("The last calls", &["#Before the kill", "Call", "Made by"]);
-        for row in &said.calls {
-            table.row(row.iter().map(Html::raw).collect());
-        }
-        out += &table.to_string();
+    let mut calls = Table::new("The last calls", &["#Before the kill", "Call", "Made by"]);
+    for [time, call, stack] in &said.calls {
+        calls.push(&[time, &PreEscaped(call), &PreEscaped(stack)]);
     }
-    out + &paragraph(&said.proof) + &paragraph(&said.gaps)
+
+    html! {
+        (paragraph(&said.shown))
+        (paragraph(&said.observed))
+        @if !calls.is_empty() { (calls) }
+        (paragraph(&said.proof))
+        (paragraph(&said.gaps))
+    }
 }
 
 /// Returns the field `cause` of `findings.json`.
@@ -154,7 +168,11 @@ pub fn json(finding: &Finding) -> Value {
 }
 
 impl Statements {
-    fn of(finding: &Finding, markup: Markup) -> Statements {
+    fn in_short(&self) -> String {
+        self.shown[..self.shown.len().min(IN_SHORT)].join(" ")
+    }
+
+    fn of(finding: &Finding, notation: Notation) -> Statements {
         let mut said = Statements::default();
         let Some(inquiry) = finding.examination.inquiry() else {
             return said;
@@ -165,9 +183,9 @@ impl Statements {
             Gap::Undecided => "No file is named, because sparing files has proven nothing.".to_owned(),
         }));
         if let Some(cause) = inquiry.cause() {
-            said.shown = markup.experiments(&cause);
+            said.shown = notation.experiments(&cause);
             if let Some(inspected) = cause.inspected {
-                said.add_inspection(inspected, markup);
+                said.add_inspection(inspected, notation);
             }
 
             if cause.spared.is_some() && said.calls.is_empty() {
@@ -181,7 +199,7 @@ impl Statements {
         said
     }
 
-    fn add_inspection(&mut self, inspected: &Inspected, markup: Markup) {
+    fn add_inspection(&mut self, inspected: &Inspected, notation: Notation) {
         let inspection = &inspected.inspection;
 
         if let Some(crash) = &inspection.crash {
@@ -190,8 +208,8 @@ impl Statements {
             } else {
                 "A further run has traced the calls, but did not fail."
             };
-            self.observed = [vec![run.into()], markup.observations(crash)].concat();
-            self.calls = crash.calls.iter().map(|call| markup.row(call)).collect();
+            self.observed = [vec![run.into()], notation.observations(crash)].concat();
+            self.calls = crash.calls.iter().map(|call| notation.row(call)).collect();
 
             if inspection.crashes > 1 {
                 let crashes = inspection.crashes;
@@ -207,14 +225,14 @@ impl Statements {
         }
 
         match &inspection.proof {
-            Some(Ok(proof)) => self.proof = markup.proof(proof),
-            Some(Err(reason)) => self.gaps.push(markup.no_proof(reason)),
+            Some(Ok(proof)) => self.proof = notation.proof(proof),
+            Some(Err(reason)) => self.gaps.push(notation.no_proof(reason)),
             None => {}
         }
     }
 }
 
-impl Markup {
+impl Notation {
     fn experiments(self, cause: &RootCause<'_>) -> Vec<String> {
         let Some(spared) = cause.spared else {
             return vec!["No unsynced write needs to be lost: a killed process is enough.".into()];

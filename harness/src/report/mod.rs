@@ -23,6 +23,7 @@ mod plots;
 mod sections;
 mod small_page;
 pub mod stacks;
+mod story;
 mod timeline;
 mod units;
 
@@ -47,6 +48,7 @@ pub use ci_job::{CiFinding, CiJob, CiRun};
 pub use junit::junit;
 pub use modes::modes;
 pub use sections::planted;
+pub(crate) use story::picture;
 pub use units::{counted, duration, round};
 
 /// Returns the whole page. It loads nothing, and it can be read without JavaScript. The script only

@@ -53,12 +53,12 @@ fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Markup, Vec<String>)) -
         false => "What is wrong",
         true => "What was checked",
     };
-    let verdict = Markup::from(sections::verdict(data));
+    let verdict = sections::verdict(data);
     let mut named: Vec<(&str, &str, Markup)> = [
         (
             "anomaly",
             wrong,
-            sections::anomaly(data, &mut left_out).map(Markup::from),
+            Some(sections::anomaly(data, &mut left_out)),
         ),
         (
             "assertions",

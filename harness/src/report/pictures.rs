@@ -1,7 +1,11 @@
 //! Static plots as separate SVG files, for papers and issues. Each file works by itself.
 
+use maud::{Markup, PreEscaped, html};
+
 use crate::report::data::Data;
-use crate::report::{html, palette, plots};
+use crate::report::html::finish;
+use crate::report::{palette, plots, story};
+use crate::store::campaign::PICTURE;
 
 /// Styles of drawings. The page's style sheet contains the same ones.
 const STYLE: &str = ":root{--ground:#fbfbfa;--card:#fff;background:var(--ground);font-family:system-ui,sans-serif}\
@@ -12,19 +16,36 @@ const STYLE: &str = ":root{--ground:#fbfbfa;--card:#fff;background:var(--ground)
 
 /// Returns all plots for which the run has data, each with its file name and its SVG.
 pub fn pictures(data: &Data<'_>) -> Vec<(String, String)> {
-    let style = format!("<style>{}{STYLE}</style>", palette::style_sheet());
-    let definitions = plots::definitions(data).into_string();
-    (data.panels().iter())
-        .filter_map(|panel| {
-            let svg = panel.svg.as_ref().ok()?;
-            let (open, content) = svg.split_once('>')?;
-            let open = open.replacen("<svg", "<svg xmlns=\"http://www.w3.org/2000/svg\"", 1);
-            let title = html::text(&panel.title);
-            let picture =
-                format!("{open}>\n<title>{title}</title>\n{style}\n{definitions}{content}\n");
-            Some((format!("{}.svg", name(&panel.title)), picture))
-        })
-        .collect()
+    let definitions = plots::definitions(data);
+    let plots = data.panels().iter().filter_map(|panel| {
+        let (open, content) = panel.svg.as_ref().ok()?.split_once('>')?;
+        let (content, _) = content.rsplit_once("</svg>")?;
+        let view_box = open.split_once("viewBox=\"")?.1.split('"').next()?;
+
+        let picture = file(
+            &panel.title,
+            view_box,
+            &html! { (definitions) (PreEscaped(content)) },
+        );
+        Some((format!("{}.svg", name(&panel.title)), picture))
+    });
+
+    let failure = data
+        .account
+        .as_ref()
+        .map(|account| (PICTURE.into(), story::picture(account)));
+    plots.chain(failure).collect()
+}
+
+/// Returns an SVG file with the colours that its content refers to.
+pub(super) fn file(title: &str, view_box: &str, content: &Markup) -> String {
+    finish(html! {
+        svg xmlns="http://www.w3.org/2000/svg" viewBox=(view_box) role="img" {
+            title { (title) }
+            style { (PreEscaped(palette::style_sheet())) (PreEscaped(STYLE)) }
+            (content)
+        }
+    })
 }
 
 /// Converts a title to a file name, such as `latency-of-read`.

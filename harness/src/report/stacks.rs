@@ -1,6 +1,7 @@
 //! Shows where a node waited or crashed: in a few lines for the terminal, and with whole stacks for pages and reports.
 
-use crate::report::html::text;
+use maud::{Markup, html};
+
 use crate::store::stacks::{self, Dump, Group};
 use crate::util::counts::counted;
 use crate::util::markdown;
@@ -24,23 +25,20 @@ pub fn lines(dumps: &[Dump]) -> Vec<String> {
 }
 
 /// Returns markup for a page. It is empty without dumps.
-pub fn html(dumps: &[Dump]) -> String {
-    let section = |dump: &Dump| {
-        format!(
-            "<p>{}:</p>\n<blockquote><pre tabindex=\"0\">{}</pre><small>{}</small></blockquote>\n",
-            text(dump.heading()),
-            text(block(dump)),
-            text(rest(dump))
-        )
-    };
-    dumps.iter().map(section).collect()
+pub fn html(dumps: &[Dump]) -> Markup {
+    html! {
+        @for dump in dumps {
+            p { (dump.heading()) ":" }
+            blockquote { pre tabindex="0" { (block(dump)) } small { (rest(dump)) } }
+        }
+    }
 }
 
-/// Returns paragraphs for a bug report, each after a `mark`. They are empty without dumps.
-pub fn markdown(dumps: &[Dump], mark: &str) -> String {
+/// Returns paragraphs for a bug report. They are empty without dumps.
+pub fn markdown(dumps: &[Dump]) -> String {
     let section = |dump: &Dump| {
         format!(
-            "{mark} {}. The innermost call comes first.\n\n{}\n{}\n",
+            "{}. The innermost call comes first.\n\n{}\n{}\n",
             markdown::cell(&dump.heading()),
             markdown::block("text", &block(dump)),
             rest(dump)
@@ -154,7 +152,7 @@ mod tests {
             vec![group(Kind::Thread, "<b>\n```", "main")],
         );
 
-        assert!(!html(&dumps).contains("<b>"));
-        assert!(markdown(&dumps, "").contains("````text\n<b>"));
+        assert!(!html(&dumps).0.contains("<b>"));
+        assert!(markdown(&dumps).contains("````text\n<b>"));
     }
 }

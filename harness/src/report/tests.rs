@@ -86,7 +86,7 @@ fn an_invalid_run_says_what_broke_when_and_under_which_fault() {
         &page,
         &[
             "<body class=\"invalid\">",
-            "<strong>Invalid:</strong> stale read at 1",
+            "<strong>Invalid:</strong> stale read on n",
             "(key k",
             "while n",
             "was cut off from all other nodes",
@@ -98,7 +98,7 @@ fn an_invalid_run_says_what_broke_when_and_under_which_fault() {
             "planted bugs (leader-local-read: the leader",
             "class=\"wrong\"",
             "class=\"moment\"",
-            "class=\"lanes\"",
+            "class=\"story\"",
             "Who led then",
             "<pattern id=\"look-kill\"",
             "fill=\"url(#look-kill)\"",
@@ -299,7 +299,7 @@ fn what_comes_from_outside_is_never_markup() {
     let page = page(&run);
     assert!(!page.contains("<script>alert"));
     assert!(!page.contains("\" onload="));
-    assert!(page.contains("&lt;script&gt;alert(&#39;x&#39;)"));
+    assert!(page.contains("&lt;script&gt;alert('x')"));
 }
 
 #[test]

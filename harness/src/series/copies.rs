@@ -7,14 +7,15 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::findings::{Night, State, words};
-use crate::store::campaign::{BUG_REPORT, FINDING, SCHEDULE};
+use crate::store::campaign::{BUG_REPORT, FINDING, PICTURE, SCHEDULE};
 use crate::store::{self, cannot_write};
 use crate::util::exit::Error;
 
 /// Small files that a replay or a bug report needs.
-const KEPT: [&str; 7] = [
+const KEPT: [&str; 8] = [
     FINDING,
     BUG_REPORT,
+    PICTURE,
     SCHEDULE,
     store::SLO,
     store::PLAN,

@@ -13,6 +13,8 @@ pub const KNOWN: &str = "known.copy.toml";
 pub const INDEX: &str = "index.html";
 /// File name of the bug report in the directory of a finding.
 pub const BUG_REPORT: &str = "report.md";
+/// The picture of a failure, beside its bug report or among the plots of its run.
+pub const PICTURE: &str = "failure.svg";
 /// File name of the finding itself in its directory, which `--replay` reads.
 pub const FINDING: &str = "finding.json";
 /// File name of the faults of its smallest plan.

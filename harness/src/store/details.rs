@@ -1,8 +1,8 @@
 //! The tables and counts in the `details` of a check's result, as types. Only `store` reads them by their keys.
 
-use checker::Verdict;
-use checker::isolation::drawing::Drawn;
+use checker::isolation::drawing::{Drawn, DrawnStep};
 use checker::promises::Promises;
+use checker::{Verdict, Violation};
 use serde::{Deserialize, Serialize};
 use workloads::allowances::Allowed;
 
@@ -25,9 +25,24 @@ impl Kept {
     }
 }
 
-/// Returns the cycles of transactions that a check has drawn.
-pub(crate) fn cycles(verdict: &Verdict) -> Vec<Drawn> {
-    Vec::deserialize(&verdict.details["cycles"]).unwrap_or_default()
+/// Returns the cycle of transactions of which a violation consists. Other violations have no steps.
+pub(crate) fn cycle(verdict: &Verdict, violation: &Violation) -> Vec<DrawnStep> {
+    // The workload `mix` has the details of each part, and two parts may have the same anomaly.
+    let parts = verdict.details.as_object().into_iter().flatten();
+    let all = parts
+        .map(|(_, part)| &part["details"])
+        .chain([&verdict.details]);
+    let is_own = |cycle: &Drawn| {
+        cycle.anomaly == violation.anomaly
+            && cycle
+                .steps
+                .iter()
+                .all(|step| violation.explanation.contains(&step.because))
+    };
+
+    let mut cycles =
+        all.flat_map(|details| Vec::<Drawn>::deserialize(&details["cycles"]).unwrap_or_default());
+    cycles.find(is_own).unwrap_or_default().steps
 }
 
 /// Returns the anomalies that a check has allowed.

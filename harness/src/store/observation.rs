@@ -106,6 +106,20 @@ pub enum Observation {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<String>,
     },
+    /// Start or end of a node's pause, or of the cut of one link.
+    Block {
+        /// Time of the change.
+        time_ns: u64,
+        /// Id of the injected fault.
+        fault: u64,
+        /// The paused node, or the link's sender.
+        node: String,
+        /// The link's receiver. `None` for a pause.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        receiver: Option<String>,
+        /// True for the start.
+        is_blocked: bool,
+    },
     /// HTTP request that a fault has hit, or a neighbour of it on the same path. Its caller 0 stands for the clients.
     Request(Exchange),
     /// Change of the healthy core, or of the faults outside it.
@@ -281,6 +295,7 @@ pub fn time_ns(observation: &Observation) -> u64 {
         | Observation::Transition { time_ns, .. }
         | Observation::RolledBack { time_ns, .. }
         | Observation::PowerLoss { time_ns, .. }
+        | Observation::Block { time_ns, .. }
         | Observation::Harm { time_ns, .. }
         | Observation::Majority(Period { time_ns, .. })
         | Observation::Action(ActionRun { time_ns, .. })

@@ -10,7 +10,7 @@ use crate::findings::{Finding, is_by_roles};
 use crate::nemesis::portable;
 use crate::report;
 pub use crate::store::campaign::SCHEDULE;
-use crate::store::campaign::{BUG_REPORT, FINDING};
+use crate::store::campaign::{BUG_REPORT, FINDING, PICTURE};
 use crate::store::inspection::{DATA, PROOF, SCRIPT};
 use crate::store::plan::Plan;
 use crate::store::{self, cannot_write, logs};
@@ -18,7 +18,7 @@ use crate::util::exit::{self, Error};
 use crate::util::files;
 
 /// Files without which a finding is of no use elsewhere.
-pub const ESSENTIAL: [&str; 3] = [FINDING, BUG_REPORT, store::SLO];
+pub const ESSENTIAL: [&str; 4] = [FINDING, BUG_REPORT, PICTURE, store::SLO];
 /// Version of the format of `finding.json`.
 const FORMAT: u32 = 1;
 /// Larger files of a run are not copied, and no larger finding is read.
@@ -77,6 +77,9 @@ pub fn describe(finding: &Finding, directory: &Path) -> Result<(), Error> {
     )
     .map_err(unwritable)?;
     write(&directory.join(BUG_REPORT), &report::bug_report(finding))?;
+    if let Some(account) = &finding.example().account {
+        write(&directory.join(PICTURE), &report::picture(account))?;
+    }
 
     let plan = finding.examination.smallest().map(|case| &case.plan);
     match plan.filter(|plan| !plan.stimulus.schedule.is_empty() && is_by_roles(&plan.stimulus)) {

@@ -1,41 +1,36 @@
-//! An account in HTML. The report of a run and the card of a finding share these parts.
+//! The details of an account in HTML. The report of a run and the card of a finding share these parts.
 
-use checker::explain::lanes_svg;
-use checker::{Involved, NO_EVENT, Violation};
+use maud::{Markup, Render, html};
 
-use crate::report::account::core;
-use crate::report::account::{request_words, words};
-use crate::report::html::{Html, Table, code, text};
+use crate::failures;
+use crate::report::account::{core, request_words, words};
+use crate::report::html::Table;
 use crate::report::units;
-use crate::store::account::{Account, Incident, Kind, Operation, Outcome, PowerLoss, Role};
+use crate::store::account::{Account, Incident, PowerLoss, Role};
+use crate::store::calls;
 
-/// Most operations in a picture that are not part of the contradiction. The table has the others.
-const DRAWN_CONTEXT: usize = 3;
-
-/// Returns why an incident is a failure, with the line of the log that says more.
-pub fn explanation(incident: &Incident) -> String {
-    let mut out = match (words::explanation(incident), &incident.kind) {
-        (Some(output), Kind::OwnTest(_)) => format!(
-            "<blockquote><pre tabindex=\"0\">{}</pre></blockquote>\n",
-            text(output)
-        ),
-        (Some(words), _) => format!("<p class=\"prose\">{}</p>\n", text(words)),
-        (None, _) => String::new(),
-    };
-
-    if let Some(line) = &incident.line {
-        out += &format!(
-            "<blockquote><pre>{}</pre><small>{}, line {}</small></blockquote>\n",
-            text(&line.text),
-            code(&line.log),
-            units::count(line.number)
-        );
+/// Returns why an incident is a failure, with the output or the line of the log that says more.
+pub fn explanation(incident: &Incident) -> Markup {
+    html! {
+        @if let Some(output) = failures::output_of(incident) {
+            blockquote {
+                pre tabindex="0" { (output) }
+                small { "The end of the call's output, from " code { (calls::LOG) } }
+            }
+        } @else if let Some(words) = words::explanation(incident) {
+            p.prose { (words) }
+        }
+        @if let Some(line) = &incident.line {
+            blockquote {
+                pre { (line.text) }
+                small { code { (line.log) } ", line " (units::count(line.number)) }
+            }
+        }
     }
-    out
 }
 
 /// Returns the last operations on the key and the faults between them, and then the failed requests. Empty if there are none.
-pub fn table(account: &Account) -> String {
+pub fn table(account: &Account) -> Markup {
     let caption = match &account.incident.key {
         Some(key) => format!("The last operations on key {key}"),
         None => "The operations involved".into(),
@@ -49,136 +44,55 @@ pub fn table(account: &Account) -> String {
             Some(Role::Context) => "around",
             None => "fault",
         };
-        table.classed(
-            class,
-            vec![row.time.into(), row.node.into(), row.words.into()],
-        );
+        table.push_with_class(class, &[&row.time, &row.node, &row.words]);
     }
 
-    if table.is_empty() {
-        return request_words::html(account);
+    html! {
+        @if !table.is_empty() { div.account { (table) } }
+        (request_words::html(account))
     }
-    format!("<div class=\"account\">{table}</div>\n") + &request_words::html(account)
 }
 
 /// Returns the short answers about an account, each with its question.
-pub fn answers(account: &Account) -> Vec<(&'static str, Html)> {
+pub fn answers(account: &Account) -> Vec<(&'static str, Markup)> {
     let certain =
         (account.incident.certain_ns).map(|at_ns| format!("{} into the run", units::moment(at_ns)));
+    let losses = account.losses.iter().filter(|loss| loss.is_suspect);
     let answers = [
+        ("In full", vec![words::headline(&account.incident)]),
         ("Became certain", Vec::from_iter(certain)),
         ("Nearest faults", words::faults(account)),
+        ("Power losses", losses.map(words::loss).collect()),
         ("Who led then", words::leaders(account)),
         ("What worked then", core::clauses(account)),
         ("What still held", Vec::from_iter(words::held(account))),
     ];
 
-    let markup = |clauses: Vec<String>| match &clauses[..] {
-        [] => None,
-        [only] => Some(text(only)),
-        several => {
-            let items: String = several
-                .iter()
-                .map(|clause| format!("<li>{}</li>", text(clause)))
-                .collect();
-            Some(Html::raw(format!("<ul>{items}</ul>")))
+    answers
+        .map(|(question, clauses)| (question, list(clauses)))
+        .into()
+}
+
+/// Returns the items of an answer. It is empty without any.
+pub(crate) fn list(items: impl IntoIterator<Item: Render>) -> Markup {
+    let items: Vec<_> = items.into_iter().collect();
+
+    match &items[..] {
+        [] => html! {},
+        [only] => only.render(),
+        several => html! { ul { @for item in several { li { (item) } } } },
+    }
+}
+
+/// Returns the questions that have an answer.
+pub(crate) fn questions(answers: &[(&str, Markup)]) -> Markup {
+    html! {
+        dl.answers {
+            @for (question, answer) in answers {
+                @if !answer.0.is_empty() { div { dt { (question) } dd { (answer) } } }
+            }
         }
-    };
-    (answers.into_iter())
-        .filter_map(|(question, clauses)| Some((question, markup(clauses)?)))
-        .collect()
-}
-
-/// Returns a picture of an incident's operations, with a lane for each client. Empty if there are none.
-pub fn picture(incident: &Incident, operations: &[Operation]) -> String {
-    let is_context = |operation: &&Operation| operation.role == Role::Context;
-    let context = operations
-        .iter()
-        .filter(is_context)
-        .rev()
-        .take(DRAWN_CONTEXT);
-    let mut drawn = Vec::from_iter(
-        operations
-            .iter()
-            .filter(|operation| !is_context(operation))
-            .chain(context),
-    );
-    drawn.sort_by_key(|operation| operation.invoke);
-    if drawn.is_empty() {
-        return String::new();
     }
-
-    let svg = lanes_svg(&Violation {
-        key: None,
-        anomaly: words::name(incident),
-        explanation: words::explanation(incident).unwrap_or_default(),
-        prefix_end: (incident.wrong.as_ref())
-            .and_then(|wrong| wrong.complete)
-            .unwrap_or(NO_EVENT),
-        operations: drawn.iter().copied().map(involved).collect(),
-    });
-    let legend = legend(&drawn, svg.contains(">//</text>"));
-
-    // SVG inside HTML needs no namespace, which would look like an address that the page loads.
-    let svg = svg.replacen(" xmlns=\"http://www.w3.org/2000/svg\"", "", 1);
-    format!(
-        "<figure class=\"lanes\"><div class=\"scroll\" tabindex=\"0\" role=\"group\" aria-label=\"drawing\">{svg}</div><figcaption>{}</figcaption></figure>\n",
-        text(legend)
-    )
-}
-
-/// Returns an operation as the checker draws it.
-fn involved(operation: &Operation) -> Involved {
-    let outcome = match operation.outcome {
-        Outcome::Acknowledged | Outcome::Answered => "ok",
-        Outcome::Failed => "fail",
-        Outcome::Unknown => "info",
-    };
-
-    Involved {
-        invoke: operation.invoke,
-        complete: operation.complete,
-        process: operation.process,
-        node: operation.node.as_deref().map(Into::into),
-        f: Default::default(),
-        value: Default::default(),
-        words: Some(operation.words.clone()),
-        current: None,
-        outcome: outcome.into(),
-        start_ns: operation.start_ns,
-        end_ns: operation.end_ns,
-        essential: operation.role != Role::Context,
-    }
-}
-
-/// Explains the colours and signs that a picture has. `is_cut` is true if it leaves out periods without events.
-fn legend(drawn: &[&Operation], is_cut: bool) -> String {
-    let has = |role: Role| drawn.iter().any(|operation| operation.role == role);
-    let says = |sign: &str| drawn.iter().any(|operation| operation.words.contains(sign));
-    let has_unknown = drawn
-        .iter()
-        .any(|operation| operation.outcome == Outcome::Unknown);
-
-    let signs = [
-        (true, "Each row is one client; time runs from left to right"),
-        (is_cut, ", and // stands for time that is left out"),
-        (true, "."),
-        (has(Role::Wrong), " Red: the wrong operation."),
-        (has(Role::Involved), " Orange: what it contradicts."),
-        (has(Role::Context), " Outlined: what happened around them."),
-        (has_unknown, " ?: the outcome is unknown."),
-        (says(" → "), " → v: the reply was v."),
-        (says(" := "), " k := v: k was set to v."),
-        (
-            says("[made revision") || says("[at revision"),
-            " A revision counts the transactions that wrote: one that wrote made its own, one that only read tells at which it looked.",
-        ),
-    ];
-    signs
-        .iter()
-        .filter(|(occurs, _)| *occurs)
-        .map(|(_, words)| *words)
-        .collect()
 }
 
 /// Returns a table of the changes that a power loss took.
@@ -196,12 +110,15 @@ pub fn changes(loss: &PowerLoss) -> Table {
         } else {
             ""
         };
-        let cells = vec![
-            code(&change.path),
-            words::lost(&change.lost).into(),
-            words::disk_models(change).into(),
-        ];
-        table.classed(class, cells);
+        let path = html! { code { (change.path) } };
+        table.push_with_class(
+            class,
+            &[
+                &path,
+                &words::lost(&change.lost),
+                &words::disk_models(change),
+            ],
+        );
     }
     table
 }

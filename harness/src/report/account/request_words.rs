@@ -1,6 +1,7 @@
 //! The failed requests of an account, for the terminal, the pages and `report.md`.
 
 use http_proxy::Means;
+use maud::{Markup, html};
 
 use crate::report::html::Table;
 use crate::report::units::moment;
@@ -26,31 +27,33 @@ pub fn lines(account: &Account) -> Vec<String> {
 }
 
 /// Returns a table for each suspect.
-pub fn html(account: &Account) -> String {
+pub fn html(account: &Account) -> Markup {
     let table = |failed: &FailedRequest| {
         let caption = "A request that a fault hit, and the others on its path";
         let mut table = Table::new(caption, &["Time", "Between", "Request", "Outcome"]);
 
         for (request, is_own) in rows(failed) {
-            let cells = [
-                moment(request.at_ns),
-                ends(request),
-                request.words.clone(),
-                outcome(request),
-            ];
             let class = if is_own { "essential" } else { "around" };
-            table.classed(class, cells.map(Into::into).into());
+            table.push_with_class(
+                class,
+                &[
+                    &moment(request.at_ns),
+                    &ends(request),
+                    &request.words,
+                    &outcome(request),
+                ],
+            );
         }
-        format!("<div class=\"account\">{table}</div>\n")
+        table
     };
-    account.requests.iter().map(table).collect()
+    html! { @for failed in &account.requests { div.account { (table(failed)) } } }
 }
 
-/// Returns the same in Markdown. `mark` begins each paragraph.
-pub fn markdown(account: &Account, mark: &str) -> String {
+/// Returns the same in Markdown.
+pub fn markdown(account: &Account) -> String {
     let table = |failed: &FailedRequest| {
         let mut table = format!(
-            "{mark} before the failure, a fault hit the request {}. These were the requests on its path.\n\n\
+            "Before the failure, a fault hit the request {}. These were the requests on its path.\n\n\
              | time | between | request | outcome |\n|--:|---|---|---|\n",
             code(&failed.request.words)
         );
@@ -83,7 +86,8 @@ fn ends(request: &Request) -> String {
     format!("{caller} to {}", request.server)
 }
 
-fn outcome(request: &Request) -> String {
+/// Says how a request ended.
+pub(crate) fn outcome(request: &Request) -> String {
     let answer = match request.status {
         Some(status) => format!("the server answered {status}"),
         None => "no answer".into(),

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use sandbox::disk::{Change, LostChange};
 
+use crate::failures;
 use crate::report::units::{count, counted, duration, moment};
 use crate::store::account::{
     Account, Blame, Fault, Held, Incident, Kind, Leader, Operation, Outcome, PowerLoss, Role,
@@ -136,7 +137,7 @@ pub fn explanation(incident: &Incident) -> Option<String> {
     }
 
     let sentence = match (&incident.explanation, &incident.wrong, &incident.missed) {
-        (Some(own), ..) => own.clone(),
+        (Some(own), ..) => failures::without_faults(own).into(),
         (None, Some(wrong), Some(missed)) => format!(
             "{} {} \"{}\" at {}, although {} had {} \"{}\" at {}, before that request began.",
             node(wrong),
@@ -168,11 +169,13 @@ fn deed(operation: &Operation) -> &'static str {
     }
 }
 
-fn node(operation: &Operation) -> &str {
+/// Returns the node that answered an operation.
+pub(crate) fn node(operation: &Operation) -> &str {
     operation.node.as_deref().unwrap_or("the database")
 }
 
-fn end_ns(operation: &Operation) -> u64 {
+/// Returns the end of an operation, or its start if it has none.
+pub(crate) fn end_ns(operation: &Operation) -> u64 {
     operation.end_ns.unwrap_or(operation.start_ns)
 }
 
@@ -207,7 +210,7 @@ pub fn table(account: &Account) -> Vec<Row> {
     )
 }
 
-/// Returns what was done to the cluster until the failure, with the real times.
+/// Returns what was done to the cluster until the failure, and the last operations on its key.
 pub fn steps(account: &Account) -> Vec<Row> {
     let incident = &account.incident;
     let at = |at_ns, node: &str, words: String| Row {
@@ -252,16 +255,11 @@ pub fn steps(account: &Account) -> Vec<Row> {
     }
     rows.extend(account.losses.iter().map(of_loss));
 
-    rows.extend(incident.lost_write().map(of_operation));
-    if let Some(certain_ns) = incident.certain_ns {
-        let (node, words) = match (&incident.kind, &incident.wrong) {
-            (Kind::NoRecovery, _) => (None, "the cluster had still not recovered".into()),
-            (Kind::Other, _) => (None, headline(incident)),
-            (Kind::OwnTest(_), _) => (incident.node.as_deref(), name(incident)),
-            (_, Some(wrong)) => (
-                wrong.node.as_deref(),
-                format!("{}: {}", name(incident), wrong.words),
-            ),
+    rows.extend(account.operations.iter().map(of_operation));
+    if let Some(certain_ns) = incident.certain_ns.filter(|_| incident.wrong.is_none()) {
+        let (node, words) = match &incident.kind {
+            Kind::NoRecovery => (None, "the cluster had still not recovered".into()),
+            Kind::Other => (None, headline(incident)),
             _ => (incident.node.as_deref(), name(incident)),
         };
         rows.push(Row {
@@ -288,7 +286,8 @@ fn period(from_ns: u64, to_ns: Option<u64>) -> String {
     }
 }
 
-fn of_operation(operation: &Operation) -> Row {
+/// Describes an operation with its outcome: `write 5: acknowledged`.
+pub(crate) fn with_outcome(operation: &Operation) -> String {
     let error = (operation.error.as_ref()).map_or(String::new(), |error| format!(" ({error})"));
     let outcome = match operation.outcome {
         Outcome::Acknowledged => ": acknowledged".into(),
@@ -297,11 +296,15 @@ fn of_operation(operation: &Operation) -> Row {
         Outcome::Unknown => format!(": outcome unknown{error}"),
     };
 
+    format!("{}{outcome}", operation.words)
+}
+
+fn of_operation(operation: &Operation) -> Row {
     Row {
         at_ns: operation.start_ns,
         time: period(operation.start_ns, operation.end_ns),
         node: operation.node.clone().unwrap_or_default(),
-        words: format!("{}{outcome}", operation.words),
+        words: with_outcome(operation),
         role: Some(operation.role),
     }
 }

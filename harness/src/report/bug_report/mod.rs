@@ -7,77 +7,133 @@ mod tests;
 
 use checker::terminal;
 
-use crate::failures::{Class, RunFailure};
+use crate::failures::{Class, RunFailure, Symptom};
 use crate::findings::{Claim, Finding};
 use crate::nemesis::faults;
-use crate::report::account::words;
-use crate::report::cause;
+use crate::report::{cause, story};
+use crate::store::PLOTS;
 use crate::store::account::Account;
+use crate::store::campaign::PICTURE;
 use crate::store::plan::Spared;
 use crate::util::markdown::{block, cell, code};
 
-/// Marks a statement about one failed run. It proves no cause.
-const OBSERVED: &str = "**Observed:**";
-/// Marks a statement that repeated runs support.
-const SHOWN: &str = "**Shown by experiment:**";
-/// Marks an experiment that had too few results.
-const UNDECIDED: &str = "**Tried, without a result:**";
+/// All above this heading is proven, by the run or by experiments.
+const SUSPECTED: &str = "Suspected, but not proven";
 
 const INTRODUCTION: &str = "Ordeal, a fault-injection tester, ran this database on one machine, recorded every request and reply, \
-and checked them. Nodes have names such as n1, and times count from the start of the nodes. \
-\"Observed\" marks what one failed run showed, and \"Shown by experiment\" what further runs confirmed.\n";
+and checked them. Nodes have names such as n1, and times count from the start of the nodes.\n";
 
 /// Returns the report of a finding. It needs nothing but the journal.
 pub fn bug_report(finding: &Finding) -> String {
     let failure = finding.example();
     let account = failure.account.as_deref();
+    let of_account = |part: fn(&Account) -> String| account.map(part).unwrap_or_default();
 
-    let has_placeholder = (finding
-        .title()
-        .split(|letter: char| !letter.is_alphanumeric()))
-    .any(|word| word == "N");
-    let legend = if has_placeholder {
-        "In the title, N stands for a number or a name that may differ between runs.\n"
+    let opening = match account {
+        Some(account) => opening(
+            &failure.circumstances.full_system(),
+            account,
+            Some(&failure.symptom),
+            PICTURE,
+        ),
+        None => format!(
+            "# {}\n\nA check reported this. A process is a client.\n\n{}",
+            cell(&failure.to_string()),
+            quotation(failure.evidence())
+        ),
+    };
+    let (proven, suspects) = if finding.cause().is_some() {
+        (
+            format!("**Cause:** {}\n", cause::short_markdown(finding)),
+            String::new(),
+        )
     } else {
-        ""
+        (String::new(), of_account(observed::suspects))
     };
 
-    let sections = [
-        (
-            "What happened",
-            paragraphs([what_happened(failure), legend.into()]),
-        ),
-        ("Cause", cause(finding)),
-        ("Steps", setup::steps(finding)),
-        ("Log lines", account.map(observed::log).unwrap_or_default()),
-        ("Version and configuration", setup::of_finding(finding)),
-        ("How to repeat it", repetition(finding)),
-    ];
-    document(&failure.to_string(), &sections)
+    paragraphs([
+        opening,
+        format!("**Expected:** {}\n", expectation(failure)),
+        unsurvivable(failure),
+        proven,
+        command(finding),
+        section("##", SUSPECTED, &suspects),
+        details(&[
+            ("Evidence", of_account(observed::evidence)),
+            ("Steps", setup::steps(finding)),
+            (
+                "Experiments",
+                paragraphs([
+                    cause::markdown(finding),
+                    controls(finding.examination.claims()),
+                ]),
+            ),
+            ("Log lines", of_account(observed::log)),
+            ("Version and configuration", setup::of_finding(finding)),
+            ("How to repeat it", repetition(finding)),
+        ]),
+    ])
 }
 
 /// Returns the report of a single run, on which no experiment was made.
-pub(super) fn of_run(system: &str, account: &Account, command: &str) -> String {
-    let sections = [
-        ("What happened", observed::what_happened(account)),
-        ("Cause", observed::suspects(account)),
-        ("Steps", setup::steps_of_run(account)),
-        ("Log lines", observed::log(account)),
-        ("Version and configuration", setup::of_run(account)),
-        ("How to repeat it", block("sh", command)),
-    ];
-    document(
-        &format!("{system}: {}", words::name(&account.incident)),
-        &sections,
+pub(super) fn of_run(
+    system: &str,
+    account: &Account,
+    symptom: Option<&Symptom>,
+    command: &str,
+) -> String {
+    paragraphs([
+        opening(system, account, symptom, &format!("{PLOTS}/{PICTURE}")),
+        block("sh", command),
+        section("##", SUSPECTED, &observed::suspects(account)),
+        details(&[
+            ("Evidence", observed::evidence(account)),
+            ("Steps", setup::steps_of_run(account)),
+            ("Log lines", observed::log(account)),
+            ("Version and configuration", setup::of_run(account)),
+        ]),
+    ])
+}
+
+fn opening(system: &str, account: &Account, symptom: Option<&Symptom>, picture: &str) -> String {
+    let system = story::clipped(
+        system.rsplit('/').next().unwrap_or(system),
+        story::LONGEST_HEADLINE / 3,
+    );
+    let room = story::LONGEST_HEADLINE - system.chars().count() - ": ".len();
+
+    paragraphs([
+        format!(
+            "# {}: {}\n",
+            cell(&system),
+            cell(&story::headline(account, symptom, room))
+        ),
+        format!("**Found:** {}\n", cell(&story::sentence(account))),
+        story::quotation(&account.incident)
+            .as_deref()
+            .map(quotation)
+            .unwrap_or_default(),
+        format!("![The failure over time, with a lane for each node]({picture})\n"),
+    ])
+}
+
+fn details(sections: &[(&str, String)]) -> String {
+    let sections = sections
+        .iter()
+        .map(|(heading, body)| section("###", heading, body));
+    paragraphs(
+        [section("##", "Details", INTRODUCTION)]
+            .into_iter()
+            .chain(sections),
     )
 }
 
-fn document(title: &str, sections: &[(&str, String)]) -> String {
-    let mut report = format!("# {}\n\n{INTRODUCTION}", cell(title));
-    for (heading, body) in sections.iter().filter(|(_, body)| !body.is_empty()) {
-        report += &format!("\n## {heading}\n\n{body}");
+/// It is empty without a body.
+fn section(level: &str, heading: &str, body: &str) -> String {
+    if body.is_empty() {
+        return String::new();
     }
-    report
+    format!("{level} {heading}\n\n{body}")
 }
 
 /// Joins the parts that are not empty. Each ends with a line feed.
@@ -91,21 +147,6 @@ fn quotation(text: &str) -> String {
         .lines()
         .map(|line| terminal::one_line(&line.replace('\t', "    ")).into_owned());
     block("text", &Vec::from_iter(lines).join("\n"))
-}
-
-fn what_happened(failure: &RunFailure) -> String {
-    let happened = match &failure.account {
-        Some(account) => observed::what_happened(account),
-        None => format!(
-            "{OBSERVED} a check reported this. A process is a client.\n\n{}",
-            quotation(failure.evidence())
-        ),
-    };
-
-    paragraphs([
-        happened,
-        format!("**Expected:** {}\n", expectation(failure)),
-    ])
 }
 
 fn expectation(failure: &RunFailure) -> &'static str {
@@ -140,19 +181,6 @@ fn expectation(failure: &RunFailure) -> &'static str {
     }
 }
 
-/// Returns what experiments have shown, and the suspects of the run while they have proven no cause.
-fn cause(finding: &Finding) -> String {
-    let account = finding.example().account.as_deref();
-    let account = account.filter(|_| finding.cause().is_none());
-
-    paragraphs([
-        unsurvivable(finding.example()),
-        cause::markdown(finding, [SHOWN, OBSERVED]),
-        controls(finding.examination.claims()),
-        account.map(observed::suspects).unwrap_or_default(),
-    ])
-}
-
 /// Warns that a fault of the run is one that no database is expected to survive. Empty if there is none.
 fn unsurvivable(failure: &RunFailure) -> String {
     let mut rows = (failure.circumstances.faults.iter()).filter_map(|name| faults::find(name));
@@ -174,27 +202,34 @@ fn controls(claims: &[Claim]) -> String {
 
     let item = |claim: &Claim| {
         let is_decided = claim.shows_need() || claim.rate.failed > 0;
-        format!(
-            "- {} {}\n",
-            if is_decided { SHOWN } else { UNDECIDED },
-            claim.sentence()
-        )
+        let mark = if is_decided { "" } else { "Without a result: " };
+        format!("- {mark}{}\n", claim.sentence())
     };
     let items: String = claims.iter().map(item).collect();
     format!("The test was repeated with one thing changed at a time.\n\n{items}")
 }
 
-fn repetition(finding: &Finding) -> String {
+fn command(finding: &Finding) -> String {
     if finding.examination.smallest().is_none() {
         return String::new();
     }
 
     let rate = finding.examination.reproduced();
     let result = if rate.tries == 0 {
-        "These steps have not been repeated yet.\n".into()
+        "It has not been repeated yet".into()
     } else {
-        format!("{SHOWN} when these steps were repeated, they failed in {rate}.\n")
+        format!("It failed in {rate}")
     };
+    format!(
+        "**Repeat it** with Ordeal, in the directory of this report. {result}.\n\n{}",
+        block("sh", "ordeal --replay . --out ../repeats")
+    )
+}
+
+fn repetition(finding: &Finding) -> String {
+    if finding.examination.smallest().is_none() {
+        return String::new();
+    }
 
     let unfinished = finding
         .unfinished()
@@ -215,12 +250,10 @@ fn repetition(finding: &Finding) -> String {
     };
 
     paragraphs([
-        result,
         spared,
         unfinished.unwrap_or_default(),
         absence.unwrap_or_default(),
-        "With Ordeal, in the directory of this report:\n".into(),
-        block("sh", "ordeal --replay . --out ../repeats"),
+
         "`system.toml` tells Ordeal how to start the database. Add `--system FILE` if that file has another path on your machine. Add `--binary PATH` to test another build. \
          If the run was kept, `report.html` shows it, and `nodes/` has its logs.\n"
             .into(),

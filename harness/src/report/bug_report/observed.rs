@@ -1,49 +1,59 @@
 //! The parts of a bug report that say what one failed run showed.
 
+use crate::failures;
 use crate::report::account::core;
 use crate::report::account::request_words;
 use crate::report::account::words::{self, Row};
-use crate::report::bug_report::{OBSERVED, paragraphs, quotation};
-use crate::report::stacks;
+use crate::report::bug_report::{paragraphs, quotation};
 use crate::report::units::{counted, moment};
-use crate::store::account::{Account, Incident, Kind, Operation, Outcome, PowerLoss, Role};
+use crate::report::{stacks, story};
+use crate::store::account::{Account, Kind, Operation, Outcome, PowerLoss, Role};
 use crate::store::verdict::DOUBT;
 use crate::util::markdown::{cell, code};
 
-/// Returns the failure, the operations that show it, and what still held.
-pub(super) fn what_happened(account: &Account) -> String {
-    let incident = &account.incident;
-    let observed = |clause: &str| format!("{OBSERVED} {}.\n", cell(clause));
-
-    let rows = words::table(account);
-    let caption = match &incident.key {
-        _ if rows.is_empty() => String::new(),
-        Some(key) => observed(&format!("these were the last operations on key {key}")),
-        None if matches!(incident.kind, Kind::OwnTest(_)) => observed("this call failed"),
-        None => observed("these operations contradict each other"),
-    };
-    let leaders = Some(words::leaders(account).join("; ")).filter(|leaders| !leaders.is_empty());
-    let links = Some(core::clauses(account).join("; ")).filter(|links| !links.is_empty());
-    let held = words::held(account).map(|held| format!("in that run, {held}"));
+/// Returns what the run showed, beyond the first screen and the steps.
+pub(super) fn evidence(account: &Account) -> String {
+    let losses = account
+        .losses
+        .iter()
+        .filter(|loss| loss.is_suspect)
+        .map(lost_files);
+    let held = words::held(account).map(|held| format!("In that run, {held}"));
+    let clauses = words::leaders(account)
+        .into_iter()
+        .chain(core::clauses(account))
+        .chain(held);
+    let facts = losses.chain(clauses.map(|clause| format!("{}.", cell(&clause))));
 
     paragraphs([
-        observed(&words::headline(incident)),
-        explanation(incident),
-        (incident.line.as_ref()).map_or(String::new(), |line| quotation(&line.text)),
-        stacks::markdown(&account.stacks, OBSERVED),
-        caption,
-        table(&rows),
-        request_words::markdown(account, OBSERVED),
-        leaders.as_deref().map(observed).unwrap_or_default(),
-        links.as_deref().map(observed).unwrap_or_default(),
-        held.as_deref().map(observed).unwrap_or_default(),
+        explanation(account),
+        facts.map(|fact| format!("- {fact}\n")).collect(),
+        stacks::markdown(&account.stacks),
+        request_words::markdown(account),
     ])
 }
 
-fn explanation(incident: &Incident) -> String {
-    let Some(explanation) = words::explanation(incident) else {
-        return String::new();
-    };
+/// Returns the words of the check or the command, unless the first screen has them all.
+fn explanation(account: &Account) -> String {
+    let incident = &account.incident;
+    if let Some(output) = failures::output_of(incident) {
+        if story::quotation(incident).as_deref() == Some(output.trim()) {
+            return String::new();
+        }
+        return format!("The output of the call ends with:\n\n{}", quotation(output));
+    }
+
+    let sentence = story::sentence(account).to_lowercase();
+    let whole = words::explanation(incident)
+        .or_else(|| incident.explanation.clone())
+        .unwrap_or_default();
+    let untold = whole
+        .lines()
+        .filter(|line| !sentence.contains(line.to_lowercase().trim_end_matches('.')));
+    let explanation = untold.collect::<Vec<_>>().join("\n");
+    if explanation.is_empty() {
+        return explanation;
+    }
     if matches!(incident.kind, Kind::OwnTest(_) | Kind::Invariant(_)) {
         return quotation(&explanation);
     }
@@ -59,7 +69,7 @@ fn explanation(incident: &Incident) -> String {
         None => line.into(),
     };
     let lines = explanation.lines().map(|line| cell(&for_makers(line)));
-    format!("{OBSERVED} {}\n", Vec::from_iter(lines).join(" "))
+    format!("The check says: {}\n", Vec::from_iter(lines).join(" "))
 }
 
 /// Returns rows as a table. Empty if there are none.
@@ -82,22 +92,16 @@ pub(super) fn table(rows: &[Row]) -> String {
 
 /// Returns what came just before the failure, and so may be its cause.
 pub(super) fn suspects(account: &Account) -> String {
-    let mut items = Vec::from_iter(
-        account
-            .losses
-            .iter()
-            .filter(|loss| loss.is_suspect)
-            .map(lost_files),
-    );
-
-    let faults = words::faults(account);
-    if account.incident.fault().is_some() {
+    let mut items: Vec<String> = story::suspect(account)
+        .iter()
+        .map(|fault| cell(fault))
+        .collect();
+    if let Some(loss) = account.suspect_losses().next() {
         items.push(format!(
-            "the likeliest fault was {}.",
-            cell(&faults.join("; beside it "))
+            "The power loss of {} took {}.",
+            cell(&loss.node),
+            cell(&story::first_change(loss))
         ));
-    } else {
-        items.extend(faults.iter().map(|none| format!("{}.", cell(none))));
     }
 
     let is_unanswered = |operation: &&Operation| {
@@ -106,7 +110,7 @@ pub(super) fn suspects(account: &Account) -> String {
     let unanswered = Vec::from_iter(account.operations.iter().filter(is_unanswered));
     if let Some(last) = unanswered.last() {
         items.push(format!(
-            "before it, {} on this key had an unknown outcome. The last was {} at {}.",
+            "Before it, {} on this key had an unknown outcome. The last was {} at {}.",
             counted(unanswered.len(), "operation"),
             code(&last.words),
             moment(last.start_ns)
@@ -123,14 +127,7 @@ pub(super) fn suspects(account: &Account) -> String {
         }
     }
 
-    if items.is_empty() {
-        return String::new();
-    }
-    let items: String = items
-        .iter()
-        .map(|item| format!("- {OBSERVED} {item}\n"))
-        .collect();
-    format!("These are suspects. One run cannot prove them.\n\n{items}")
+    items.iter().map(|item| format!("- {item}\n")).collect()
 }
 
 fn lost_files(loss: &PowerLoss) -> String {
@@ -163,7 +160,7 @@ pub(super) fn log(account: &Account) -> String {
     }
 
     format!(
-        "{OBSERVED} the nodes logged these lines around the failure.\n\n{}",
+        "The nodes logged these lines around the failure.\n\n{}",
         quotation(&words::log(account))
     )
 }

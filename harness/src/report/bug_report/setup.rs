@@ -3,7 +3,7 @@
 use crate::findings::Finding;
 use crate::nemesis::faults;
 use crate::report::account::words;
-use crate::report::bug_report::{OBSERVED, observed, paragraphs, quotation};
+use crate::report::bug_report::{observed, paragraphs, quotation};
 use crate::store::account::{Account, Load, NodeSetup};
 use crate::store::observation::Harm;
 use crate::store::plan::{Plan, ScheduledFault};
@@ -40,9 +40,17 @@ pub(super) fn steps_of_run(account: &Account) -> String {
     let rows = words::steps(account);
 
     let mut caption = match account.faults.len() + account.earlier_faults {
-        0 => format!("{OBSERVED} no fault came before the failure."),
-        _ => format!("{OBSERVED} these steps came before the failure."),
+        0 => "No fault came before the failure.".to_owned(),
+        _ => "These steps came before the failure.".to_owned(),
     };
+    if let Some(key) = account
+        .incident
+        .key
+        .as_deref()
+        .filter(|key| !key.is_empty())
+    {
+        caption += &format!(" The operations are the last ones on key {}.", cell(key));
+    }
     if account.earlier_faults > 0 {
         caption += &format!(
             " The table lacks {} further from it.",

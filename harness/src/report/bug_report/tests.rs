@@ -24,7 +24,7 @@ fn a_journal_without_accounts_gives_the_smallest_plan_and_the_controls() {
             "Start 1 node",
             "--cache=on",
             "| power-loss",
-            "- **Shown by experiment:** Much rarer with three nodes",
+            "- Much rarer with three nodes",
             "ordeal --replay .",
         ],
     );
@@ -45,7 +45,8 @@ fn the_report_of_a_journal_has_the_whole_account() {
         &[
             "**read → no value** ← the failure",
             "write 519: outcome unknown (timed out)",
-            "- **Observed:** the likeliest fault was pause",
+            "](failure.svg)",
+            "## Suspected, but not proven\n\n- pause at 15.000 s",
             "| 15.000 – 15.500 s |",
             "- Version: db git:31415ad",
             "db --sync=off",
@@ -56,7 +57,7 @@ fn the_report_of_a_journal_has_the_whole_account() {
 
 #[test]
 fn a_run_alone_claims_no_experiment() {
-    let report = of_run("db", &account_of(&fixture::invalid()), "ordeal");
+    let report = of_run("db", &account_of(&fixture::invalid()), None, "ordeal");
 
     assert_has(
         &report,
@@ -65,7 +66,7 @@ fn a_run_alone_claims_no_experiment() {
             "was cut off from all other nodes",
         ],
     );
-    assert!(!report.contains(SHOWN), "{report}");
+    assert!(!report.contains("Experiments"), "{report}");
 }
 
 #[test]

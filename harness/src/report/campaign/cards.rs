@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::failures::RunFailure;
+use maud::{Markup, html};
+
 use crate::findings::{Claim, Counts, Finding, State, Summary};
-use crate::report::account::{html, words};
+use crate::report::account::html::{self as account, list};
 use crate::report::campaign::CampaignPage;
-use crate::report::cause;
-use crate::report::html::{Html, Table, code, text};
-use crate::report::stacks;
+use crate::report::html::Table;
+use crate::report::story::{self, LONGEST_HEADLINE, to_copy};
+use crate::report::{cause, stacks};
 use crate::store;
 use crate::store::campaign::BUG_REPORT;
 use crate::util::counts::counted;
@@ -21,50 +22,37 @@ const MOST_LINKS: usize = 5;
 
 const LEGEND: &str = "Each square is a night, and the last is this one: × seen, ✓ its repeats were valid, · neither.";
 
-pub(super) fn section(page: &CampaignPage<'_>) -> String {
+pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
     let summary = page.summary;
-    let mut out = summary
-        .headline()
-        .map(|headline| format!("<p class=\"note\">{}. {LEGEND}</p>\n", text(headline)))
-        .unwrap_or_default();
-
     let unfolded = if summary.findings.len() > UNFOLDED {
         1
     } else {
         UNFOLDED
     };
-    for (position, finding) in summary.findings.iter().enumerate() {
-        out += &card(page, finding, position < unfolded);
-    }
-
-    for broad in summary.broad_entries() {
-        out += &format!(
-            "<details><summary>Line {} of the known failures: {}</summary>\n\
-             <p class=\"note\">These narrower entries can replace it.</p>\n{}</details>\n",
-            broad.entry.begins_at,
-            text(broad.clause()),
-            to_copy(&broad.narrower.join("\n\n"))
-        );
-    }
 
     let mut unused = Table::new(
         "Known failures that did not occur",
         &["Entry", "#Line", "Reason"],
     );
     for entry in summary.unused_entries() {
-        unused.row(vec![
-            entry.name().into(),
-            entry.begins_at.to_string().into(),
-            entry.reason.as_str().into(),
-        ]);
+        unused.push(&[&entry.name(), &entry.begins_at, &entry.reason]);
     }
-    if !unused.is_empty() {
-        out += &unused.to_string();
+
+    html! {
+        @for (position, finding) in summary.findings.iter().enumerate() { (card(page, finding, position < unfolded)) }
+        @if let Some(headline) = summary.headline() { p.note { (headline) ". " (LEGEND) } }
+        @for broad in summary.broad_entries() {
+            details {
+                summary { "Line " (broad.entry.begins_at) " of the known failures: " (broad.clause()) }
+                p.note { "These narrower entries can replace it." }
+                (to_copy(&broad.narrower.join("\n\n")))
+            }
+        }
+        @if !unused.is_empty() { (unused) }
     }
-    out
 }
 
-fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> String {
+fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> Markup {
     let summary = page.summary;
     let tone = if summary.fails(finding) {
         "failing"
@@ -76,39 +64,57 @@ fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> String
         "pending"
     };
 
-    let mut title = finding.title();
+    let failure = finding.example();
+    let headline = match &failure.account {
+        Some(account) => story::headline(account, Some(&failure.symptom), LONGEST_HEADLINE),
+        None => story::clipped(&finding.title(), LONGEST_HEADLINE),
+    };
     let own_runs = summary
         .runs
         .iter()
         .filter(|run| run.system == finding.system)
         .count();
-    if own_runs < summary.runs.len() {
-        title += &format!(" ({})", summary.name_of(&finding.system));
-    }
-    let share = share(summary, finding, own_runs);
 
-    let mut out = format!(
-        "<details class=\"finding {tone}\" id=\"{}\"{}>\n\
-         <summary><b>{}</b><h3>{}</h3><small>{share}</small>{}</summary>\n\
-         {}{}{}",
-        text(&finding.id),
-        if is_unfolded { " open" } else { "" },
-        summary.label(finding),
-        text(title),
-        nights(finding),
-        what_happened(finding.example()),
-        answers(page, finding),
-        to_copy(&finding.command(page.out)),
-    );
-
-    if let Some(entry) = summary.offered_entry(finding) {
-        out += &format!(
-            "<details><summary>Accept it as a known failure</summary>\n\
-             <p class=\"note\">Paste this into the file of known failures, and give the reason.</p>\n{}</details>\n",
-            to_copy(&entry)
-        );
+    html! {
+        details class={ "finding " (tone) } id=(finding.id) open[is_unfolded] {
+            summary {
+                b { (summary.label(finding)) }
+                h3 { (headline) }
+                @if own_runs < summary.runs.len() { small { (summary.name_of(&finding.system)) } }
+                small { (share(summary, finding, own_runs)) }
+                (nights(finding))
+            }
+            @if let Some(account) = &failure.account {
+                (story::opening(account, &headline, proven(finding)))
+                (story::figure(account))
+            } @else {
+                // The journal of an earlier release has only the words of its check.
+                blockquote { pre tabindex="0" { (failure.evidence()) } }
+            }
+            (to_copy(&finding.command(page.out)))
+            p.note { (links(page, finding)) }
+            details.more open[failure.account.is_none()] {
+                summary { "Experiments and history" }
+                (answers(page, finding))
+            }
+            @if let Some(account) = &failure.account {
+                details.more {
+                    summary { "Details of the failure" }
+                    (account::explanation(&account.incident))
+                    (account::table(account))
+                    (account::questions(&account::answers(account)))
+                    (stacks::html(&account.stacks))
+                }
+            }
+            @if let Some(entry) = summary.offered_entry(finding) {
+                details.more {
+                    summary { "Accept it as a known failure" }
+                    p.note { "Paste this into the file of known failures, and give the reason." }
+                    (to_copy(&entry))
+                }
+            }
+        }
     }
-    out + "</details>\n"
 }
 
 /// Says how many of its system's runs have shown a finding. Experiments that do not count for the job are not among those.
@@ -130,44 +136,22 @@ fn share(summary: &Summary<'_>, finding: &Finding, own_runs: usize) -> String {
     }
 }
 
-/// Returns the account of a failure. The journal of an earlier release has only the words of its check.
-fn what_happened(failure: &RunFailure) -> String {
-    let Some(account) = &failure.account else {
-        return format!(
-            "<blockquote><pre tabindex=\"0\">{}</pre></blockquote>\n",
-            text(failure.evidence())
-        );
-    };
-    let incident = &account.incident;
-
-    format!(
-        "<p class=\"headline\">{}.</p>\n{}{}{}{}",
-        text(words::headline(incident)),
-        html::explanation(incident),
-        html::picture(incident, &account.operations),
-        html::table(account),
-        stacks::html(&account.stacks)
-    )
-}
-
-/// Returns the suspects of a finding's example, while no experiment has proven a cause.
-fn suspects(finding: &Finding) -> String {
+/// Returns the best result of the experiments, with its label: the cause, or else something that the failure needs.
+fn proven(finding: &Finding) -> Option<(&'static str, Markup)> {
     if finding.cause().is_some() {
-        return String::new();
+        return Some(("Cause", cause::short_html(finding)));
     }
 
-    let losses = finding
-        .example()
-        .account
+    let need = finding
+        .examination
+        .claims()
         .iter()
-        .flat_map(|account| &account.losses);
-    let suspects = losses.filter(|loss| loss.is_suspect);
-
-    list(suspects.map(|loss| format!("Suspect: {}.", words::loss(loss))))
+        .find(|claim| claim.shows_need())?;
+    Some(("Proven", html! { (need.sentence()) }))
 }
 
 /// Answers the questions of the morning, as far as the campaign can.
-fn answers(page: &CampaignPage<'_>, finding: &Finding) -> String {
+fn answers(page: &CampaignPage<'_>, finding: &Finding) -> Markup {
     let entry = finding.entry(page.summary.known);
 
     let mut reproduction = Vec::from_iter(finding.reproduction());
@@ -182,14 +166,9 @@ fn answers(page: &CampaignPage<'_>, finding: &Finding) -> String {
         .sightings()
         .unwrap_or_else(|| format!("First seen: {}.", finding.first));
 
-    let observed = finding.example().account.as_deref().map(html::answers);
-    let observed = observed
-        .into_iter()
-        .flatten()
-        .map(|(question, answer)| (question, answer.to_string()));
-
     let rows = [
-        ("Cause", cause::html(finding) + &suspects(finding)),
+        ("Symptom", list([finding.title()])),
+        ("Cause", cause::html(finding)),
         (
             "Accepted because",
             list(entry.map(|entry| entry.reason.as_str())),
@@ -213,22 +192,13 @@ fn answers(page: &CampaignPage<'_>, finding: &Finding) -> String {
             list(page.summary.night.avoidance_of(finding, page.summary.known)),
         ),
         ("Since when", list([sightings])),
-        ("More", links(page, finding)),
     ];
-    let rows: String = observed
-        .chain(rows)
-        .filter(|(_, answer)| !answer.is_empty())
-        .map(|(question, answer)| format!("<div><dt>{question}</dt><dd>{answer}</dd></div>\n"))
-        .collect();
-    format!("<dl class=\"answers\">\n{rows}</dl>\n")
+    account::questions(&rows)
 }
 
-fn claim(claim: &Claim) -> Html {
-    let sentence = text(claim.sentence());
-    if claim.shows_need() {
-        Html::raw(format!("<strong>{sentence}</strong>"))
-    } else {
-        sentence
+fn claim(claim: &Claim) -> Markup {
+    html! {
+        @if claim.shows_need() { strong { (claim.sentence()) } } @else { (claim.sentence()) }
     }
 }
 
@@ -255,10 +225,9 @@ fn circumstances(finding: &Finding) -> Option<String> {
         .reduce(|all, next| format!("{all} {next}"))
 }
 
-fn links(page: &CampaignPage<'_>, finding: &Finding) -> String {
+fn links(page: &CampaignPage<'_>, finding: &Finding) -> Markup {
     let directory = finding.directory();
     let own = [
-        Some(code(&finding.id).into()),
         page.link(
             &directory.join(store::REPORT),
             "report of its smallest stored run",
@@ -275,12 +244,15 @@ fn links(page: &CampaignPage<'_>, finding: &Finding) -> String {
     });
 
     let links = own.into_iter().flatten().chain(runs.take(MOST_LINKS));
-    Vec::from_iter(links.map(maud::Markup::into_string)).join(" · ")
+    html! {
+        code { (finding.id) }
+        @for link in links { " · " (link) }
+    }
 }
 
 /// Returns the strip of the last nights, which ends with this one. Signs repeat what the colours say.
-fn nights(finding: &Finding) -> String {
-    let mut cells = String::new();
+fn nights(finding: &Finding) -> Markup {
+    let mut cells = Vec::new();
     for (position, counts) in finding.nights.iter().chain([&finding.tonight]).enumerate() {
         let (class, sign, result) = match *counts {
             Counts {
@@ -296,19 +268,7 @@ fn nights(finding: &Finding) -> String {
             age => format!("{} ago", counted(age, "night")),
         };
 
-        cells +=
-            &format!("<i class=\"{class}\" role=\"img\" title=\"{when}: {result}\">{sign}</i>");
+        cells.push(html! { i class=(class) role="img" title={ (when) ": " (result) } { (sign) } });
     }
-    format!("<span class=\"nights\">{cells}</span>")
-}
-
-fn to_copy(content: &str) -> String {
-    format!(
-        "<div class=\"repeat\"><div><pre tabindex=\"0\">{}</pre><button class=\"copy\" type=\"button\" hidden>Copy</button></div></div>\n",
-        code(content)
-    )
-}
-
-fn list(items: impl IntoIterator<Item: maud::Render>) -> String {
-    super::list(items).into_string()
+    html! { span.nights { @for cell in cells { (cell) } } }
 }

@@ -4,12 +4,13 @@ use maud::{Markup, Render, html};
 
 use crate::findings::{State, Tolerance};
 use crate::report::campaign::{CampaignPage, tally, work};
+use crate::report::story;
 use crate::util::counts::counted;
 use crate::util::excerpt::excerpt;
 use crate::util::exit::RunVerdict;
 
-/// Most characters of a finding's title in the heading.
-const LONGEST_TITLE: usize = 120;
+/// Most characters of a run's sentence in the heading.
+const LONGEST_REASON: usize = 240;
 
 pub(super) struct Header<'a> {
     page: &'a CampaignPage<'a>,
@@ -35,10 +36,12 @@ impl<'a> Header<'a> {
             .filter(|finding| summary.fails(finding))
             .collect();
         if let [gravest, others @ ..] = failing.as_slice() {
-            let mut title = excerpt(&gravest.title(), LONGEST_TITLE);
-            if !others.is_empty() {
-                title += &format!(", and {}", counted(others.len(), "more finding"));
-            }
+            let more = match others.len() {
+                0 => String::new(),
+                count => format!(", and {}", counted(count, "more finding")),
+            };
+            let room = story::LONGEST_HEADLINE - format!("{}: {more}", gravest.state()).len();
+            let title = story::clipped(&gravest.title(), room) + &more;
             return header("invalid", &gravest.state().to_string(), title);
         }
 
@@ -54,7 +57,7 @@ impl<'a> Header<'a> {
                 (None, Some(undecided)) => undecided.to_string(),
                 (None, None) => "no run has a verdict".into(),
             };
-            return header(tone, verdict.word(), excerpt(&reason, 2 * LONGEST_TITLE));
+            return header(tone, verdict.word(), excerpt(&reason, LONGEST_REASON));
         }
 
         if let Some(unproven) = summary.unproven().filter(|_| page.is_strict) {

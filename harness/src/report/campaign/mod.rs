@@ -65,7 +65,7 @@ impl CampaignPage<'_> {
 /// Returns the whole page. It loads nothing, and needs its script only to copy commands.
 pub fn campaign(page: &CampaignPage<'_>) -> String {
     let mut sections = vec![
-        ("findings", "Findings", PreEscaped(cards::section(page))),
+        ("findings", "Findings", cards::section(page)),
         ("cores", "Healthy cores", liveness::section(page)),
         ("tested", "What was tested", coverage::section(page)),
         ("runs", "Runs", runs::section(page)),

@@ -62,7 +62,7 @@ fn a_card_has_needs_nights_and_the_command() {
         &[
             "<strong>new:</strong> an acknowledged write is lost",
             "<strong>Much rarer with three nodes (0 of 4, against 5 of 5)",
-            "--replay &#39;out/findings/lost-write-",
+            "--replay 'out/findings/lost-write-",
             "nodes = 1",
         ],
     );

@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use checker::Valid;
+use maud::{Markup, Render};
 
 use crate::checks::catalogue;
 use crate::metrics::outages::Outage;
 use crate::report::account::{html, words};
 use crate::report::data::Data;
-use crate::report::html::{Html, text};
 use crate::report::units;
 use crate::store::account::Incident;
 
@@ -17,29 +17,18 @@ use crate::store::account::Incident;
 const NAMED: usize = 10;
 
 /// Returns the questions with their answers.
-pub fn answers(data: &Data<'_>) -> Html {
+pub fn answers(data: &Data<'_>) -> Markup {
     let mut answers = data.account.as_ref().map(html::answers).unwrap_or_default();
 
     let moment_ns = data
         .first()
         .and_then(|first| first.violation.and(first.at_ns));
-    let without_service = text(without_service(data, moment_ns));
+    let without_service = without_service(data, moment_ns).render();
     if data.run.plan.has_clients() {
         answers.push(("Clients without service", without_service));
     }
-    let others = others(data);
-    if !others.is_empty() {
-        answers.push(("Also wrong", text(others.join("; "))));
-    }
-    let mut out = String::from("<dl class=\"answers\">\n");
-    for (question, answer) in answers {
-        out.push_str(&format!(
-            "<div><dt>{}</dt><dd>{answer}</dd></div>\n",
-            text(question)
-        ));
-    }
-    out.push_str("</dl>\n");
-    Html::raw(out)
+    answers.push(("Also wrong", html::list(others(data))));
+    html::questions(&answers)
 }
 
 /// Returns what else went wrong, apart from the incident of the headline.

@@ -1,8 +1,10 @@
 //! Acknowledged writes that the database lost.
 
+use maud::{Markup, Render, html};
+
 use crate::checks::catalogue;
 use crate::report::data::Data;
-use crate::report::html::{Html, Table};
+use crate::report::html::Table;
 use crate::report::units;
 use crate::store::details::Kept;
 use crate::store::verdict::LostWrite;
@@ -11,19 +13,19 @@ use crate::store::verdict::LostWrite;
 const ROWS: usize = 500;
 
 /// Returns a table of the lost writes. Empty if there are none.
-pub fn lost(data: &Data<'_>, left_out: &mut Vec<String>) -> String {
+pub fn lost(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
     let Some(verdict) = data
         .run
         .verdicts
         .iter()
         .find(|v| v.checker == catalogue::KEPT.name)
     else {
-        return String::new();
+        return html! {};
     };
     let mut lost = Kept::of(verdict).lost;
     lost.sort_by_key(|lost| lost.beyond.is_none());
     if lost.is_empty() {
-        return String::new();
+        return html! {};
     }
     if let Some(rest) = lost.len().checked_sub(ROWS).filter(|rest| *rest > 0) {
         let rest = units::counted(rest as u64, "lost write");
@@ -38,11 +40,11 @@ pub fn lost(data: &Data<'_>, left_out: &mut Vec<String>) -> String {
             *node = data.names.of(node).into();
         }
     }
-    table(&caption, &lost).to_string()
+    table(&caption, &lost)
 }
 
 /// Returns a table of the first lost writes.
-pub fn table(caption: &str, lost: &[LostWrite]) -> Html {
+pub fn table(caption: &str, lost: &[LostWrite]) -> Markup {
     let columns = [
         "Key",
         "Write",
@@ -65,22 +67,22 @@ pub fn table(caption: &str, lost: &[LostWrite]) -> Html {
         let dropped = lost.dropped_by.iter();
         let dropped = dropped.map(|(node, ns)| format!("{node} at {}", units::moment(*ns)));
         let dropped: Vec<String> = dropped.collect();
-        let mut row = vec![
+        let mut row: Vec<String> = vec![
             lost.key.as_str().into(),
-            format!("{} {}", lost.f, lost.value).into(),
+            format!("{} {}", lost.f, lost.value),
             lost.asked.as_str().into(),
-            units::moment(lost.time_ns).into(),
+            units::moment(lost.time_ns),
             lost.index.map_or("–".into(), units::count).into(),
             lost.entry.as_deref().unwrap_or("–").into(),
             lost.led_by.as_deref().unwrap_or("–").into(),
-            dropped.join(", ").into(),
+            dropped.join(", "),
         ];
         row.truncate(shown);
         let allowed = (lost.beyond.as_ref()).map_or("yes".into(), |why| format!("no: {why}"));
-        row.extend(has_allowed.then(|| allowed.into()));
-        table.row(row);
+        row.extend(has_allowed.then_some(allowed));
+        table.push_series(&row[0], &row[1..]);
     }
-    Html::raw(table.to_string())
+    table.render()
 }
 
 #[cfg(test)]
@@ -115,7 +117,7 @@ mod tests {
             details: json!({ "lost": vec![one; ROWS + 1] }),
         });
         let mut left_out = Vec::new();
-        let section = lost(&Data::new(&run), &mut left_out);
+        let section = lost(&Data::new(&run), &mut left_out).into_string();
         assert_eq!(section.matches("318@2").count(), ROWS);
         assert!(section.contains("&lt;k&gt;") && !section.contains("<k>"));
         assert!(

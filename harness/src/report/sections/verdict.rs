@@ -2,19 +2,22 @@
 //! the command that repeats the run.
 
 use checker::Valid;
+use maud::{Markup, html};
 
 use crate::databases::STORE;
 use crate::os::host_info;
-use crate::report::account::{html, words};
+use crate::report::account::html;
 use crate::report::data::Data;
-use crate::report::html::{Html, text};
 use crate::report::sections::explanation::answers;
 use crate::report::sections::tiles::tiles;
-use crate::report::{bug_report, plots, stacks, units};
+use crate::report::{bug_report, plots, stacks, story, units};
+use crate::store::account::Account;
 use crate::store::liveness::Liveness;
 use crate::store::plan::Plan;
 use crate::util::exit::{self, RunVerdict};
-use crate::util::markdown::{block, cell};
+
+const MAY_DIFFER: &str =
+    "This command repeats the plan. Real processes are not deterministic, so it can end otherwise.";
 
 /// Returns the word for a verdict.
 pub fn word(valid: Valid) -> &'static str {
@@ -36,66 +39,99 @@ pub fn headline(data: &Data<'_>) -> &'static str {
 }
 
 /// Returns the section.
-pub fn verdict(data: &Data<'_>) -> Html {
+pub fn verdict(data: &Data<'_>) -> Markup {
+    match &data.account {
+        Some(account) => of_failure(data, account),
+        None => without_failure(data),
+    }
+}
+
+fn of_failure(data: &Data<'_>, account: &Account) -> Markup {
     let plan = &data.run.plan;
-    let mut out = format!(
-        "<div class=\"verdict\">\n<p class=\"run\">{}</p>\n<h1><strong>{}:</strong> {}</h1>\n",
-        text(facts(data).join(" · ")),
-        headline(data),
-        text(sentence(data)),
-    );
-    if let Some(account) = &data.account {
-        out.push_str(&html::explanation(&account.incident));
-        if let Some(loss) = account.losses.first().filter(|loss| loss.is_suspect) {
-            out += &format!(
-                "<p class=\"loss\">{}. <a href=\"#anomaly\">All files</a></p>\n",
-                text(words::loss(loss))
-            );
-        }
-    } else if let Some(warning) = beyond(data.run.verdict) {
-        out.push_str(&format!("<p class=\"warning\">{}</p>\n", text(warning)));
-    }
-    if !plan.target.bugs.is_empty() {
-        let bugs = text(planted(plan, data.valid()));
-        out.push_str(&format!("<p class=\"planted\">{bugs}</p>\n"));
-    }
-    for note in &data.run.notes {
-        out.push_str(&format!("<p class=\"warning\">{}</p>\n", text(note)));
-    }
-    for verdict in data
+    let command = to_repeat(plan);
+    let failure = data
         .run
+        .failures
+        .iter()
+        .find(|failure| failure.incident == Some(0));
+    let symptom = failure.map(|failure| &failure.symptom);
+    let room = story::LONGEST_HEADLINE - headline(data).len() - ": ".len();
+    let what = story::headline(account, symptom, room);
+
+    html! {
+        div.verdict {
+            p.run {
+                (plan.target.system) " · " (plan.stimulus.workload) " · " (units::counted(plan.stimulus.nodes, "node"))
+                @for bug in &plan.target.bugs { " · planted bug " (bug) }
+            }
+            h1 { strong { (headline(data)) ":" } " " (what) }
+            (story::opening(account, &what, None))
+        }
+        (story::figure(account))
+        (story::to_copy(&command))
+        p.note { (MAY_DIFFER) }
+        details.more {
+            summary { "Details of the failure" }
+            (html::explanation(&account.incident))
+            (html::table(account))
+            (answers(data))
+            (stacks::html(&stacks::of_run(data.run)))
+        }
+        details.more {
+            summary { "Bug report as Markdown" }
+            (story::to_copy(&bug_report::of_run(&plan.target.system, account, symptom, &command)))
+        }
+        h2 { "The whole run" }
+        p.note { (facts(data).join(" · ")) }
+        (remarks(data))
+        (tiles(data))
+        (plots::overview(data))
+    }
+}
+
+fn without_failure(data: &Data<'_>) -> Markup {
+    html! {
+        div.verdict {
+            p.run { (facts(data).join(" · ")) }
+            h1 { strong { (headline(data)) ":" } " " (sentence(data)) }
+            @if let Some(warning) = beyond(data.run.verdict) { p.warning { (warning) } }
+            (remarks(data))
+        }
+        (answers(data))
+        (stacks::html(&stacks::of_run(data.run)))
+        (tiles(data))
+        (plots::overview(data))
+        details {
+            summary { "Repeat this plan" }
+            (story::to_copy(&to_repeat(&data.run.plan)))
+            p.note { (MAY_DIFFER) }
+        }
+    }
+}
+
+/// Returns what limits the verdict.
+fn remarks(data: &Data<'_>) -> Markup {
+    let run = data.run;
+    let passed = run
         .verdicts
         .iter()
-        .filter(|verdict| verdict.valid == Valid::Yes)
-    {
-        if Liveness::of([verdict]).unpromised().next().is_some() {
-            out += &format!("<p class=\"note\">Seen: {}.</p>\n", text(&verdict.summary));
-        }
+        .filter(|verdict| verdict.valid == Valid::Yes);
+    let unpromised =
+        passed.filter(|verdict| Liveness::of([*verdict]).unpromised().next().is_some());
+
+    // A short run weakens a valid verdict, but not a failure.
+    let class = if data.account.is_some() {
+        "note"
+    } else {
+        "warning"
+    };
+
+    html! {
+        @if !run.plan.target.bugs.is_empty() { p.planted { (planted(&run.plan, data.valid())) } }
+        @for note in &run.notes { p class=(class) { (note) } }
+        @for verdict in unpromised { p.note { "Seen: " (verdict.summary) "." } }
+        @for untested in &run.not_tested { p.note { "Not tested: " (untested) "." } }
     }
-    for untested in &data.run.not_tested {
-        out.push_str(&format!(
-            "<p class=\"note\">Not tested: {}.</p>\n",
-            text(untested)
-        ));
-    }
-    out.push_str("</div>\n");
-    if let Some(account) = &data.account {
-        out.push_str(&html::picture(&account.incident, &account.operations));
-        out.push_str(&html::table(account));
-    }
-    out.push_str(&answers(data).to_string());
-    out.push_str(&stacks::html(&stacks::of_run(data.run)));
-    out.push_str(&tiles(data).into_string());
-    out.push_str(&plots::overview(data).into_string());
-    out.push_str(&format!(
-        "<details class=\"repeat\"><summary>Repeat this plan</summary>\n<p class=\"note\">The same seed draws the same operations and faults, but real processes, disks and networks are not deterministic: the same plan can end otherwise.</p>\n<div><pre tabindex=\"0\"><code>{}</code></pre><button class=\"copy\" type=\"button\" hidden>Copy</button></div></details>\n",
-        text(to_repeat(plan))
-    ));
-    out.push_str(&format!(
-        "<details class=\"repeat\"><summary>Bug report as Markdown</summary>\n<div><pre tabindex=\"0\"><code>{}</code></pre><button class=\"copy\" type=\"button\" hidden>Copy</button></div></details>\n",
-        text(markdown(data))
-    ));
-    Html::raw(out)
 }
 
 /// Returns the main facts about a run: build, workload, nodes, faults, duration, end time, seed,
@@ -126,22 +162,6 @@ fn facts(data: &Data<'_>) -> Vec<String> {
     let labels = plan.origin.labels.iter();
     facts.extend(labels.map(|(name, value)| format!("{name}: {value}")));
     facts
-}
-
-/// Returns the verdict as Markdown for an issue tracker.
-fn markdown(data: &Data<'_>) -> String {
-    let (plan, command) = (&data.run.plan, to_repeat(&data.run.plan));
-    if let Some(account) = &data.account {
-        return bug_report::of_run(&plan.target.system, account, &command);
-    }
-
-    format!(
-        "**{}:** {}\n\n{}\n\nRepeat it:\n\n{}",
-        headline(data),
-        cell(&sentence(data)),
-        cell(&facts(data).join(" · ")),
-        block("sh", &command)
-    )
 }
 
 /// Returns the command of the plan without flags that are not needed to repeat the run. These are
@@ -180,11 +200,8 @@ pub fn planted(plan: &Plan, valid: Valid) -> String {
     }
 }
 
-/// Returns the verdict in one sentence, without its first word.
+/// Returns the verdict of a run without a failure in one sentence, without its first word.
 fn sentence(data: &Data<'_>) -> String {
-    if let Some(first) = data.first() {
-        return words::headline(first);
-    }
     let summary = data.worst().map_or_else(
         || "nothing was checked, because no check ran.".to_string(),
         |verdict| verdict.summary.clone(),

@@ -3,7 +3,9 @@
 //! The module `accounts` builds it from the files of a run. A failure takes it along into the journal, so every list here has a
 //! limit. Times are nanoseconds since the run began, and nodes have the names that readers see.
 
+mod outline;
 mod requests;
+mod scene;
 mod setup;
 
 use std::path::Path;
@@ -21,6 +23,7 @@ use crate::util::exit::Error;
 use crate::util::files;
 
 pub use requests::{FailedRequest, Request};
+pub use scene::{Cut, NodeState, Scene, State};
 pub use setup::{Load, NodeSetup, Setup};
 
 /// Version of the format of `accounts.json`.
@@ -53,6 +56,9 @@ pub struct Account {
     /// The nodes and links that worked, if a healthy core broke a promise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub core: Option<Period>,
+    /// The state of nodes and links at that time. It is empty in the accounts of earlier releases.
+    #[serde(default)]
+    pub scene: Scene,
     /// The decisive lines of the logs.
     pub lines: Vec<Line>,
     /// Where its nodes waited or crashed: the most telling stacks.
@@ -216,6 +222,9 @@ pub struct Fault {
     pub name: String,
     /// A clause that can follow "while": `n1 was cut off from n2`.
     pub words: String,
+    /// The nodes that it was aimed at.
+    #[serde(default)]
+    pub targets: Vec<String>,
     /// Its measured effect. `None` if it had none.
     pub effect: Option<String>,
     /// Start of its injection.

@@ -1,0 +1,149 @@
+//! Shortens operations to what a failure is about: the steps on its keys, and its elements with their neighbours.
+
+use std::collections::BTreeSet;
+
+use checker::Involved;
+use serde_json::Value;
+
+use crate::failures::operations::value;
+
+/// Most steps of a transaction.
+const MOST_STEPS: usize = 5;
+/// Most elements in question that one list shows.
+const MOST_ELEMENTS: usize = 2;
+
+/// A step of a transaction on lists or registers.
+#[derive(Clone, Copy)]
+pub(super) struct Step<'a> {
+    pub(super) verb: &'a str,
+    pub(super) key: &'a Value,
+    pub(super) value: &'a Value,
+}
+
+/// Returns the steps of a transaction. Other operations have none.
+pub(super) fn steps(operation: &Involved) -> impl Iterator<Item = Step<'_>> {
+    let all = operation.value.as_array().filter(|_| operation.f == "txn");
+    all.into_iter().flatten().filter_map(|step| {
+        Some(Step {
+            verb: step[0].as_str()?,
+            key: &step[1],
+            value: &step[2],
+        })
+    })
+}
+
+/// Returns the elements of a list. A key without a value has none.
+pub(super) fn elements(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The keys and elements that a failure is about.
+pub(super) struct Gist<'a> {
+    /// The steps of the proof on those keys.
+    steps: Vec<Step<'a>>,
+    /// The elements that the proof adds to a set or a list outside of transactions.
+    added: Vec<&'a Value>,
+}
+
+impl<'a> Gist<'a> {
+    /// Without a `key`, the keys are those of the proof that its `explanation` mentions.
+    pub(super) fn of(proof: &'a [Involved], key: Option<&str>, explanation: &str) -> Gist<'a> {
+        let mentioned: BTreeSet<&str> = explanation
+            .split([' ', ',', ';', '.', ':'])
+            .chain(key)
+            .collect();
+        let all = proof.iter().flat_map(steps);
+        let additions = proof
+            .iter()
+            .filter(|operation| ["add", "append"].contains(&operation.f.as_str()));
+
+        Gist {
+            steps: all
+                .filter(|step| mentioned.contains(value(step.key).as_str()))
+                .collect(),
+            added: additions.map(|operation| &operation.value).collect(),
+        }
+    }
+
+    /// Describes an operation. `None` if nothing can be left out of it.
+    pub(super) fn words(&self, operation: &Involved) -> Option<String> {
+        let is_answered = operation.outcome == "ok";
+        if operation.f == "read" && is_answered && !self.added.is_empty() {
+            return Some(format!(
+                "read → {}",
+                excerpt(operation.value.as_array()?, &self.added)
+            ));
+        }
+
+        let is_involved = |step: &Step<'_>| self.steps.iter().any(|own| own.key == step.key);
+        let mut words: Vec<String> = steps(operation)
+            .filter(is_involved)
+            .map(|step| self.step(step, is_answered))
+            .collect();
+        words.dedup();
+        if words.is_empty() {
+            return None;
+        }
+        if words.len() > MOST_STEPS {
+            words.truncate(MOST_STEPS);
+            words.push("…".into());
+        }
+
+        // The checker's explanation calls its transactions T1, T2 and so on.
+        let named = operation
+            .words
+            .as_ref()
+            .and_then(|words| words.split_once(": "));
+        Some(named.map_or(String::new(), |(name, _)| format!("{name}: ")) + &words.join(", "))
+    }
+
+    fn step(&self, step: Step<'_>, is_answered: bool) -> String {
+        let key = value(step.key);
+
+        match (step.verb, step.value) {
+            ("r", _) if !is_answered => format!("read {key}"),
+            ("r", Value::Array(list)) => format!(
+                "read {key} → {}",
+                excerpt(list, &self.in_question(step.key, list))
+            ),
+            ("r", found) => format!("read {key} → {}", value(found)),
+            ("w", written) => format!("write {} to {key}", value(written)),
+            (verb, written) => format!("{verb} {} to {key}", value(written)),
+        }
+    }
+
+    /// Returns the elements that the proof appends to a list, and those at which its other reads depart from this one.
+    fn in_question<'b>(&'b self, key: &Value, list: &'b [Value]) -> Vec<&'b Value> {
+        let element = |step: &Step<'a>| {
+            if step.verb != "r" {
+                return Some(step.value);
+            }
+            let mut pairs = list.iter().zip(elements(step.value));
+            pairs.find(|(own, other)| own != other).map(|(own, _)| own)
+        };
+        self.steps
+            .iter()
+            .filter(|step| step.key == key)
+            .filter_map(element)
+            .collect()
+    }
+}
+
+/// Returns `[…, 6, 7, 8, …]` for the element 7. A list that has none of the `wanted` shows its end, where they would be.
+fn excerpt(list: &[Value], wanted: &[&Value]) -> String {
+    let found = (0..list.len()).filter(|position| wanted.contains(&&list[*position]));
+    let mut centres: Vec<usize> = found.take(MOST_ELEMENTS).collect();
+    if centres.is_empty() {
+        centres.push(list.len().saturating_sub(1));
+    }
+
+    let mut shown: Vec<String> = Vec::new();
+    for (position, element) in list.iter().enumerate() {
+        if centres.iter().any(|centre| centre.abs_diff(position) <= 1) {
+            shown.push(value(element));
+        } else if shown.last().is_none_or(|last| last != "…") {
+            shown.push("…".into());
+        }
+    }
+    format!("[{}]", shown.join(", "))
+}
