@@ -7,7 +7,7 @@ use crate::metrics::fault_windows::Window;
 use crate::nemesis::faults::{self, took_power};
 use crate::store::account::{Blame, Fault, Incident, Kind};
 use crate::store::injection::LEFT_OUT;
-use crate::store::observation::Observation;
+use crate::store::observation::{Harm, Observation};
 use crate::util::excerpt::shortened;
 
 /// Time that a slow database may need after a restart until it reads a damaged file.
@@ -31,6 +31,19 @@ pub(super) fn windows(run: &Run) -> Vec<Window<'_>> {
             losses_ns.entry(*fault).or_insert(*time_ns);
         }
     }
+
+    // A fault that also cuts links has acted before that.
+    for observation in &run.observations {
+        if let Observation::Harm {
+            fault,
+            harm: Harm::Partition,
+            ..
+        } = observation
+        {
+            losses_ns.remove(fault);
+        }
+    }
+
     for window in &mut windows {
         let is_plain = faults::find(&window.injection.fault)
             .is_some_and(|row| row.is_survivable && row.scenarios.is_empty());

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
 
 use crate::accounts::{Run, leaders};
-use crate::metrics::leaders::Leaders;
+use crate::metrics::leaders::{Leaders, Role};
 use crate::network::addresses;
 use crate::store::account::{Account, Cut, NodeState, Scene, State};
 use crate::store::details;
@@ -14,8 +14,8 @@ use crate::store::observation::{self, Observation};
 const MOST_STATES: usize = 40;
 /// Most cuts of an account.
 const MOST_CUTS: usize = 12;
-/// A fault cuts its links one after the other. Changes that follow each other so closely count as one.
-const AT_ONCE_NS: u64 = 10_000_000;
+/// A fault cuts and heals its links one after the other. A busy machine may take this long for one step.
+const STEP_NS: u64 = 150_000_000;
 
 /// A time in which a node was paused, or its link to a `receiver` was cut.
 struct Block<'a> {
@@ -101,29 +101,16 @@ fn states(run: &Run, blocks: &[Block<'_>]) -> Vec<NodeState> {
         add(&claim.node, State::Leads(term), claim.from_ns, claim.to_ns);
     }
 
-    let changes: Vec<_> = run
-        .observations
-        .iter()
-        .filter_map(Observation::start_or_end)
-        .collect();
-    let mut down_since_ns = BTreeMap::new();
-    for &(at_ns, node, is_up) in &changes {
-        if !is_up {
-            down_since_ns.entry(node).or_insert(at_ns);
-        } else if let Some(from_ns) = down_since_ns.remove(node) {
-            add(node, State::Down, from_ns, at_ns);
-        }
-    }
-    for (node, from_ns) in down_since_ns {
-        add(node, State::Down, from_ns, u64::MAX);
+    let downs = || roles.reigns.iter().filter(|reign| reign.role == Role::Down);
+    for down in downs() {
+        add(&down.node, State::Down, down.from_ns, down.to_ns);
     }
 
     for pause in blocks.iter().filter(|block| block.receiver.is_none()) {
         // A pause ends with its process.
-        let end = changes
-            .iter()
-            .find(|(at_ns, node, _)| *node == pause.node && pause.time_ns.contains(at_ns));
-        let killed_ns = end.map(|(at_ns, ..)| *at_ns);
+        let end =
+            downs().find(|down| down.node == pause.node && pause.time_ns.contains(&down.from_ns));
+        let killed_ns = end.map(|down| down.from_ns);
         add(
             pause.node,
             State::Paused,
@@ -205,10 +192,6 @@ fn cuts(blocks: &[Block<'_>]) -> Vec<Cut> {
 
     let mut cuts: Vec<Cut> = Vec::new();
     for (&from_ns, &to_ns) in changes_ns.iter().zip(changes_ns.iter().skip(1)) {
-        if to_ns - from_ns < AT_ONCE_NS {
-            continue;
-        }
-
         let active = blocks
             .iter()
             .filter(|block| block.time_ns.contains(&from_ns));
@@ -224,8 +207,18 @@ fn cuts(blocks: &[Block<'_>]) -> Vec<Cut> {
         }
     }
 
-    cuts.retain(|cut| !cut.links.is_empty());
-    cuts
+    let is_step = |position: usize, cut: &Cut| {
+        let mut neighbours = [position.wrapping_sub(1), position + 1]
+            .into_iter()
+            .filter_map(|next| cuts.get(next));
+        cut.to_ns - cut.from_ns < STEP_NS
+            && neighbours.any(|whole| cut.links.iter().all(|link| whole.links.contains(link)))
+    };
+    let lasting = cuts
+        .iter()
+        .enumerate()
+        .filter(|(position, cut)| !cut.links.is_empty() && !is_step(*position, cut));
+    lasting.map(|(_, cut)| cut.clone()).collect()
 }
 
 #[test]

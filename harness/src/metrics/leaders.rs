@@ -273,14 +273,10 @@ fn change(observation: &Observation) -> Option<Change<'_>> {
             node,
             status: Some(status),
         } => (time_ns, node, role_of(&status.role), status.term),
-        Observation::Process {
-            time_ns,
-            node,
-            event,
-            ..
-        } => {
-            let is_down = matches!(event.as_str(), "killed" | "ended" | "exited");
-            (time_ns, node, is_down.then_some(Role::Down), 0)
+        Observation::Process { time_ns, node, .. } => {
+            // Other events, such as the power loss after a kill, leave a node as it is.
+            let (.., is_up) = observation.start_or_end()?;
+            (time_ns, node, (!is_up).then_some(Role::Down), 0)
         }
         _ => return None,
     };
@@ -330,6 +326,7 @@ mod tests {
                 &[
                     becomes(10, "n1", "leader", 1),
                     process(20, "n1", end),
+                    process(21, "n1", "lost power"),
                     becomes(25, "n2", "candidate", 2),
                     becomes(30, "n2", "leader", 2),
                     process(40, "n1", "started"),

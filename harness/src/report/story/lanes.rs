@@ -14,7 +14,7 @@ use crate::store::account::{Account, Cut, Fault, Kind, NodeState, Outcome, Reque
 /// Most faults that are drawn.
 const MOST_FAULTS: usize = 4;
 /// Most cuts that get a diagram.
-const MOST_DIAGRAMS: usize = 3;
+const MOST_DIAGRAMS: usize = 2;
 /// A larger cluster has lanes only for the nodes that take part, and no diagrams.
 const MOST_NODES: usize = 7;
 /// Most characters of a label.

@@ -112,7 +112,7 @@ impl Canvas<'_> {
             @for cut in &lane.cuts {
                 @let x = axis.x(cut.from_ns);
                 rect x=(x) y=(self.y + 2) width=((axis.x(cut.to_ns) - x).max(1)) height=(bottom - self.y - 3) rx="4"
-                    fill="var(--cut)" fill-opacity=".11" stroke="var(--cut)" stroke-dasharray="5 3" {}
+                    fill="var(--cut)" fill-opacity=".11" stroke="var(--cut)" stroke-opacity=".5" stroke-dasharray="5 3" {}
             }
             @if let Some(node) = lane.node {
                 circle cx=(MARGIN + 4) cy=(top + LINE / 2) r="4.5" fill=(Colour::node(node).css()) {}

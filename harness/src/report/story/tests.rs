@@ -120,18 +120,18 @@ fn no_label_leaves_the_picture_or_covers_another() {
         account.incident.explanation = Some(String::new());
 
         // Names of this length are not repeated in the diagrams, which have their own coordinates.
-        account.scene.nodes = (0..rng.random_range(2..10))
+        account.scene.nodes = (0..rng.random_range(2..10usize))
             .map(|node| format!("{}{node}", "store-".repeat(rng.random_range(1..6))))
             .collect();
         for operation in &mut account.operations {
             operation.role = Role::Involved;
-            operation.node = Some(account.scene.nodes[rng.random_range(0..2)].clone());
+            operation.node = Some(account.scene.nodes[rng.random_range(0..2usize)].clone());
             operation.words =
-                ["W", "read ", "値"][rng.random_range(0..3)].repeat(rng.random_range(1..90));
-            operation.start_ns = 1 << rng.random_range(0..35);
+                ["W", "read ", "値"][rng.random_range(0..3usize)].repeat(rng.random_range(1..90));
+            operation.start_ns = 1u64 << rng.random_range(0..35u32);
             operation.end_ns = rng
                 .random_bool(0.8)
-                .then(|| operation.start_ns + (1 << rng.random_range(0..35)));
+                .then(|| operation.start_ns + (1u64 << rng.random_range(0..35u32)));
 
             account.scene.cuts.push(Cut {
                 links: vec![[0, rng.random_range(1..account.scene.nodes.len())]],
