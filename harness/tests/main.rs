@@ -2,6 +2,7 @@
 
 mod actions;
 mod after_the_heal;
+mod backups;
 mod browser;
 mod causes;
 mod ci_output;

@@ -169,6 +169,24 @@ fn each_workload_that_a_system_accepts_is_valid_without_faults() {
 
 #[test]
 #[ignore = "needs all databases, and the built drivers"]
+fn shipped_backups_are_valid_without_faults() {
+    let ordeal = Installed::new();
+    for (system, nodes) in [
+        ("etcd", 3),
+        ("mysql-single", 1),
+        ("postgres-single", 1),
+        ("redis", 3),
+    ] {
+        let (code, said) = ordeal.harness(&format!(
+            "--system {system} --nodes {nodes} --workload append --nemesis backup --time 10 --rate 100"
+        ));
+        assert_eq!(code, 0, "{said}");
+        assert!(said.contains("backup: restored"), "{said}");
+    }
+}
+
+#[test]
+#[ignore = "needs all databases, and the built drivers"]
 fn flags_reach_a_server_behind_a_start_script() {
     let ordeal = Installed::new();
     // The server is a stub that prints its arguments and ends.

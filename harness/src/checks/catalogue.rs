@@ -3,7 +3,7 @@
 use checker::Verdict;
 
 use crate::checks::{
-    Input, Output, assertions, calls, clients, convergence, faults, forbidden_lines, kept,
+    Input, Output, assertions, backup, calls, clients, convergence, faults, forbidden_lines, kept,
     liveness, machine, old_data, promises, revisions, rollback, run_end, slo, upgrade,
 };
 use crate::failures::Class;
@@ -100,6 +100,9 @@ checks! {
     PROGRESS = "progress", Some(Class::Stuck), [], |on| Some(Output::of_class(Class::Stuck, (on.inside)()?.progress.clone()?));
     /// Checks that the data directories were intact at the end.
     FILES = "files", Some(Class::Damage), [ENDING], |on| run_end::files(on.run.ending.as_ref()?);
+    /// Checks that restored backups start, and have the earlier writes in whole transactions.
+    BACKUP = "backup", Some(Class::Backup), [HISTORY, INJECTIONS, OBSERVATIONS, BACKUPS, ENDING], backup::check;
+
     /// Checks that clients got the service that `--slo` demands.
     SERVICE_LEVEL = "service-level", Some(Class::ServiceLevel), [SLO, HISTORY, INJECTIONS, ENDING], slo::check;
     /// Checks that the harness itself had enough file descriptors and disk space, and that its kills acted.
@@ -144,6 +147,7 @@ pub(super) fn is_unknown_by_chance(name: &str) -> bool {
         FAULTS,
         UPGRADE,
         AVAILABILITY,
+        BACKUP,
         SERVICE_LEVEL,
         INTERRUPTED,
     ]
@@ -188,7 +192,7 @@ pub(super) fn of(verdict: &Verdict, own: &[String]) -> Check {
 }
 
 /// Returns the name that a check of Ordeal has in a run whose user has the checks `own`.
-pub(super) fn name_beside(name: &str, own: &[String]) -> String {
+pub(crate) fn name_beside(name: &str, own: &[String]) -> String {
     if own.iter().any(|own| own == name) {
         format!("{QUALIFIER}{name}")
     } else {

@@ -1,6 +1,7 @@
 //! Judges a run folder: reads it, runs all checks, decides its verdict and writes `verdict.json`.
 
 pub mod assertions;
+pub(crate) mod backup;
 pub mod catalogue;
 mod obligations;
 mod run_end;
@@ -379,7 +380,8 @@ fn run_all(
         }
     }
 
-    let coverage = obligations::Coverage::of(run).with_conditions(run);
+    let mut coverage = obligations::Coverage::of(run).with_conditions(run);
+    coverage.not_tested.extend(backup::not_tested(&input));
     Ok(Checked {
         answers: [obligations::answers(&input), coverage.obligations].concat(),
         not_tested: coverage.not_tested,

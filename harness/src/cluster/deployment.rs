@@ -16,6 +16,7 @@ use sandbox::links::Links;
 use workloads::{Op, Reply};
 
 use crate::cluster::actions::Operator;
+use crate::cluster::backups::Backups;
 use crate::cluster::log_search::Patterns;
 use crate::cluster::programs::Program;
 use crate::cluster::storage::Storage;
@@ -208,6 +209,11 @@ pub trait Deployment: Send + Sync {
     fn held_messages(&self) -> Option<u64> {
         None
     }
+    /// Returns `None` unless its system file has the table `[backup]`.
+    fn backups(&self) -> Option<&dyn Backups> {
+        None
+    }
+
     /// Returns the means to do operator actions. `None` if the database has no actions.
     fn operator(&self) -> Option<&dyn Operator> {
         None

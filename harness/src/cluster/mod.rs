@@ -2,6 +2,7 @@
 //! each node.
 
 pub mod actions;
+pub(crate) mod backups;
 pub mod behaviour;
 mod callers;
 mod causes;
@@ -90,7 +91,7 @@ pub struct Cluster {
     /// Programs at which faults aim, by id of the injected fault. All others act on whole nodes.
     aims: Mutex<BTreeMap<u64, Program>>,
     library: Library,
-    links: Links,
+    links: Arc<Links>,
     /// Proxy of the HTTP ports, or the reason why there is none.
     http_proxy: Result<http_proxy::Proxy, String>,
     /// Calls of the user's commands, each with its node.
@@ -246,6 +247,42 @@ impl Cluster {
                 format!("cannot set up the networks of the containers: {error}"),
             )
         })?;
+        Cluster::on_links(
+            Arc::new(links),
+            addresses,
+            deployment,
+            shim,
+            disks,
+            observations,
+        )
+    }
+
+    /// Creates another cluster on the links of this one, whose nodes must have ended for good.
+    pub(crate) fn successor(
+        &self,
+        addresses: Arc<RunAddresses>,
+        deployment: Arc<dyn Deployment>,
+        shim: &Path,
+        observations: Arc<Lines>,
+    ) -> Result<Cluster, Error> {
+        Cluster::on_links(
+            self.links.clone(),
+            addresses,
+            deployment,
+            shim,
+            Disks::default(),
+            observations,
+        )
+    }
+
+    fn on_links(
+        links: Arc<Links>,
+        addresses: Arc<RunAddresses>,
+        deployment: Arc<dyn Deployment>,
+        shim: &Path,
+        disks: Disks,
+        observations: Arc<Lines>,
+    ) -> Result<Cluster, Error> {
         deployment.put_clients_into(links.namespace(CLIENTS.0));
         let library =
             Library::at(shim).map_err(|error| Error::new(exit::MISSING, error.to_string()))?;

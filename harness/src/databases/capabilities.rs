@@ -59,6 +59,8 @@ pub struct Capabilities {
     pub recovers_within: Duration,
     /// What an operator can do.
     pub actions: Actions,
+    /// True if its system file has the table `[backup]`.
+    pub has_backups: bool,
     /// Names of the user's own checks.
     pub checks: Vec<String>,
     /// The user's own commands, after [`super::Database::with_roles`].
@@ -99,6 +101,7 @@ impl Default for Capabilities {
             limits: TimeLimits::default(),
             recovers_within: recovery::BOUND,
             actions: Actions::new(),
+            has_backups: false,
             checks: Vec::new(),
             templates: Vec::new(),
             upgrades: false,

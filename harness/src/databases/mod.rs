@@ -136,6 +136,11 @@ pub trait Database: Send + Sync {
     fn missing_server(&self) -> Option<String> {
         None
     }
+    /// Says which tools are missing for backups with this value of `--binary`. It then lacks the action.
+    fn missing_backup_tools(&self, _binary: Option<&Path>) -> Option<String> {
+        None
+    }
+
     /// Checks whether the database could work in a run's folder below `out`. The harness calls this
     /// before it creates that folder.
     ///

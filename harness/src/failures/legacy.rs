@@ -15,6 +15,7 @@ use crate::failures::{
 };
 use crate::store::account;
 use crate::store::assertions::{Assertion, Assertions};
+use crate::store::backups::Flaw;
 use crate::store::cause::{self, Cause, End, Kind, LogLine, Obstacle, Sign, Status, Unrecovered};
 use crate::store::details::Kept;
 use crate::store::injection::Injection;
@@ -134,6 +135,10 @@ impl Detection {
                 };
                 assertions.iter().zip(violations).flat_map(detect).collect()
             }
+            Class::Backup => Flaw::all_in(verdict)
+                .iter()
+                .map(Detection::backup)
+                .collect(),
             Class::Damage => {
                 let key = if details["unnoticed"].is_null() {
                     "at the end"
@@ -196,6 +201,7 @@ pub(super) fn class_of_check(check: &str) -> Class {
         "commands" => Class::Command,
         "white-box" => Class::Invariant,
         "files" => Class::Damage,
+        "backup" | "ordeal:backup" => Class::Backup,
         "nodes" => Class::Crash,
         "log-lines" => Class::Logged,
         "progress" => Class::Stuck,
@@ -454,7 +460,7 @@ impl Signature {
 
         let key = match class {
             // Only the user's own checks had a name of their own, and no anomaly.
-            Class::Anomaly if self.report.former.is_some() => {
+            Class::Anomaly | Class::Backup if self.report.former.is_some() => {
                 let cause = output::cause_in_output(&explanation.replace("; ", "\n"));
                 return Symptom::new(Class::Command, with_cause(check, &cause));
             }
@@ -471,9 +477,12 @@ impl Signature {
             Class::NoRecovery => wording::key(what),
             Class::Outage => return Symptom::only(class),
             Class::ServiceLevel => what.trim_end_matches(" beyond the limit").into(),
-            Class::Invariant | Class::Damage | Class::Stuck | Class::Calm | Class::Logged => {
-                what.clone()
-            }
+            Class::Invariant
+            | Class::Damage
+            | Class::Backup
+            | Class::Stuck
+            | Class::Calm
+            | Class::Logged => what.clone(),
         };
         Symptom::new(class, key)
     }

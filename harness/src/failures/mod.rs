@@ -7,6 +7,7 @@
 //! Two failures are the same if their symptoms are equal. Faults, workload and size are only circumstances.
 
 mod anomalies;
+mod backup;
 mod circumstances;
 mod detection;
 mod entry;
@@ -317,9 +318,11 @@ impl RunFailure {
         match self.symptom.class {
             Class::Assertion => Assertion::message_in(&report.what).map(Witness::Assertion),
             Class::Command => Some(command.map_or(Witness::Check(&report.check), Witness::Command)),
-            Class::LostWrite | Class::Anomaly | Class::Invariant | Class::ServiceLevel => {
-                Some(Witness::Check(&report.check))
-            }
+            Class::LostWrite
+            | Class::Anomaly
+            | Class::Invariant
+            | Class::Backup
+            | Class::ServiceLevel => Some(Witness::Check(&report.check)),
             // The checks for these may say nothing if they find nothing.
             Class::Damage
             | Class::Crash

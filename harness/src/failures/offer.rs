@@ -118,6 +118,9 @@ impl fmt::Display for Offer<'_> {
 
 fn quotes_cause(failure: &RunFailure) -> bool {
     let class = failure.symptom.class;
+    if class == Class::Backup {
+        return failure.symptom.key.contains(": ");
+    }
     !class.is_deadline() && !matches!(class, Class::LostWrite | Class::Anomaly | Class::Damage)
 }
 

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use crate::checks::catalogue;
 use crate::failures::{Entry, Known, Standing};
 use crate::findings::finding::{Finding, State};
 use crate::findings::night::Night;
@@ -190,7 +191,7 @@ impl<'a> Summary<'a> {
             .unused(self.night.records.iter().flat_map(|run| &run.failures))
     }
 
-    /// Returns what the night did not test. A command counts only if no run called it.
+    /// Returns what the night did not test. A command counts only if no run called it, and so do backups.
     pub fn not_tested(&self) -> Vec<String> {
         let called = BTreeSet::from_iter(
             self.night
@@ -200,7 +201,15 @@ impl<'a> Summary<'a> {
                 .map(String::as_str),
         );
 
-        let all = self.runs.iter().flat_map(|run| &run.not_tested);
+        let mut exercises = self.night.records.iter().flat_map(|run| &run.exercise);
+        let has_backups =
+            exercises.any(|exercise| exercise.checks.contains(catalogue::BACKUP.name));
+
+        let all = self
+            .runs
+            .iter()
+            .flat_map(|run| &run.not_tested)
+            .filter(|gap| !(has_backups && matches!(gap, NotTested::Backups { .. })));
         let gaps = all.filter(|gap| gap.command().is_none_or(|name| !called.contains(name)));
         NotTested::lines(BTreeSet::from_iter(gaps))
     }

@@ -58,6 +58,8 @@ pub struct RunAddresses {
     prepared: Option<PathBuf>,
     /// Directory with the temporary directories of the programs.
     temporary: Option<PathBuf>,
+    /// Number of the backup that this cluster restores.
+    restored_backup: Option<u32>,
     _marks: Vec<TcpListener>,
 }
 
@@ -81,6 +83,7 @@ impl RunAddresses {
                 variables: Variables::default(),
                 prepared: None,
                 temporary: None,
+                restored_backup: None,
                 _marks: Vec::new(),
             });
         }
@@ -102,6 +105,7 @@ impl RunAddresses {
                     variables: Variables::default(),
                     prepared: None,
                     temporary: None,
+                    restored_backup: None,
                     _marks: marks,
                 });
             }
@@ -110,6 +114,27 @@ impl RunAddresses {
             exit::UNAVAILABLE,
             "no free loopback addresses among 127.64-127.x.y: stop other runs, or check that 127.0.0.0/8 is up",
         ))
+    }
+
+    /// Returns the same addresses for a cluster in `folder` that restores a backup. No fault reaches its clients.
+    pub(crate) fn for_restore(&self, folder: &Path, backup: u32) -> RunAddresses {
+        RunAddresses {
+            layout: self.layout.clone(),
+            folder: folder.into(),
+            client_links: false,
+            http_routes: Vec::new(),
+            variables: self.variables.clone(),
+            prepared: self.prepared.clone(),
+            temporary: self.temporary.clone(),
+            restored_backup: Some(backup),
+            _marks: Vec::new(),
+            ..*self
+        }
+    }
+
+    /// Returns the number of that backup. `None` for the run's own cluster.
+    pub(crate) fn restored_backup(&self) -> Option<u32> {
+        self.restored_backup
     }
 
     /// Divides the nodes into services.

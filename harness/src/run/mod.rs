@@ -1,6 +1,7 @@
 //! One run, phase by phase: build, start, inject faults, heal, wait, read, judge, report.
 
 mod after_heals;
+mod backups;
 pub mod binaries;
 pub mod build_watch;
 mod calls;
@@ -348,6 +349,11 @@ fn run_in_sandbox(
             let path = folder.join(inspection::FILE);
             store::write_json(&path, &found).map_err(|error| store::cannot_write(&path, &error))?;
         }
+        if error.is_none() {
+            let restores = backups::Restores { options, database, binaries, original: &cluster, progress, stop: &stop };
+            panics::forbid(restores.run(&mut ending)).await?;
+            write(&mut ending)?;
+        }
         error.map_or(Ok(()), Err)
     });
     for_clients.shutdown_background();
@@ -365,6 +371,7 @@ fn run_in_sandbox(
     progress.say("checking");
     // Keep the runtime until the run is judged, because it handles interrupts.
     let verdict = crate::run::conclude::conclude(folder, progress, crate::checks::USUAL_BUDGET)
+        .inspect(|_| backups::discard(folder))
         .and_then(|verdict| keep::apply(folder, options.keep, verdict).map(|()| verdict));
     if live.is_some() {
         // Give the live page time to receive the verdict.

@@ -4,6 +4,7 @@
 
 pub mod account;
 pub mod assertions;
+pub(crate) mod backups;
 pub mod build;
 pub mod calls;
 pub mod campaign;
@@ -109,6 +110,8 @@ pub const PLOTS: &str = "plots";
 pub const SLO: &str = "slo.json";
 /// End of the main phase, and the state of the cluster after it.
 pub const ENDING: &str = "ending.json";
+/// File with the results of the restores of backups.
+pub const BACKUPS: &str = "backups.json";
 /// Copy of the system file, if the run has one.
 pub const SYSTEM: &str = "system.toml";
 /// Copy of the Compose file.

@@ -62,6 +62,11 @@ pub enum NotTested {
         /// True if it never accepted one.
         is_true: bool,
     },
+    /// No backup was restored and compared.
+    Backups {
+        /// The reason as a clause.
+        reason: String,
+    },
     /// No call of a command ended by itself.
     Command {
         /// Its file name.
@@ -168,6 +173,7 @@ impl NotTested {
                 format!("'{form}'"),
                 "none was refused in a run",
             ),
+            NotTested::Backups { reason } => ("", "backups".into(), reason),
             NotTested::Command { name, reason } => {
                 let reason = match reason {
                     Omission::NoTurn => "never got a turn",

@@ -188,6 +188,7 @@ pub fn sizes(folder: &Path, nodes: u16) -> BTreeMap<String, u64> {
         store::OBSERVATIONS,
         store::SLO,
         store::ASSERTIONS,
+        store::BACKUPS,
     ];
     (records.into_iter().map(String::from))
         .chain((1..=nodes).map(evidence::name))

@@ -73,6 +73,11 @@ impl Route {
     }
 }
 
+/// Returns the operation that reads a key which this invocation has written.
+pub fn read_after(invocation: &Event, key: &str) -> Op {
+    Route::of(invocation).read(key.into())
+}
+
 fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
@@ -86,7 +91,7 @@ fn acts<'a>(invocation: &'a Event, end: &Event) -> impl Iterator<Item = &'a Valu
 }
 
 /// Returns the changes that an operation made or may have made, in their order.
-pub(crate) fn writes<'a>(invocation: &'a Event, end: &Event) -> Vec<(&'a str, Effect)> {
+pub fn writes<'a>(invocation: &'a Event, end: &Event) -> Vec<(&'a str, Effect)> {
     let of_step = |step: &'a Value| {
         let effect = match step[0].as_str()? {
             "w" | "put" => Effect::Set(step[2].as_i64()?),
@@ -119,7 +124,7 @@ pub(crate) fn writes<'a>(invocation: &'a Event, end: &Event) -> Vec<(&'a str, Ef
 }
 
 /// Returns the keys that a successful operation read, each with a number, a list or `null`.
-pub(crate) fn reads<'a>(invocation: &'a Event, end: &'a Event) -> Vec<(&'a str, &'a Value)> {
+pub fn reads<'a>(invocation: &'a Event, end: &'a Event) -> Vec<(&'a str, &'a Value)> {
     match Route::of(invocation) {
         Route::Plain => (invocation.key.as_deref().into_iter())
             .filter(|_| invocation.f == "read")

@@ -162,6 +162,7 @@ impl MemberControl<'_> {
             leader: Some(at),
             members: Some(members),
             input: String::new(),
+            backup: None,
         };
         // A command needs longer to start than an impatient fault waits.
         let calls = self.0.actions().calls(name, scope);
@@ -216,6 +217,7 @@ impl MemberControl<'_> {
             leader: self.leader(),
             members: members.cloned(),
             input: String::new(),
+            backup: None,
         };
         let is_member = members.is_some_and(|members| has(members, node));
         let is_settled = members.is_some_and(|members| members.settled);

@@ -250,6 +250,8 @@ pub struct Scope {
     pub members: Option<Members>,
     /// Output of [`Action::input`].
     pub input: String,
+    /// Number of the backup that the call takes.
+    pub backup: Option<u32>,
 }
 
 /// Line of `[log] never` that an action has printed.

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::cluster::actions::{Action, Call, Effect, Operator, Restart, Scope, TRANSFER_LEADER};
+use crate::cluster::backups::BACKUP;
 use crate::cluster::behaviour::Cue;
 use crate::cluster::deployment::{BoxFuture, Members};
 use crate::cluster::{ActionControl, SUPERVISOR};
@@ -61,6 +62,7 @@ impl<'a> ActionControl<'a> {
             leader,
             members: self.0.deployment.members(leader.unwrap_or(node)).await,
             input: String::new(),
+            backup: None,
         }
     }
 
@@ -77,10 +79,20 @@ impl<'a> ActionControl<'a> {
         let lengths = self.0.pending.lengths.clone();
 
         lock(&self.0.pending.latest).clone_from(&name);
+
+        let run_began = self.0.began;
         self.0.behaviour.cue(Cue::Action, scope.node);
         Box::pin(async move {
             let action = action?;
             let operator = deployment.operator().ok_or("the system has no actions")?;
+
+            let backups = deployment.backups().filter(|_| name == BACKUP);
+            let attempt = backups
+                .map(|backups| backups.archive().begin(scope.node, run_began))
+                .transpose()
+                .map_err(|error| format!("cannot create the directory of the backup: {error}"))?;
+            scope.backup = attempt.as_ref().map(|attempt| attempt.backup.number);
+
             // The run may end before the call does.
             lock(&failures)
                 .entry(name.clone())
@@ -100,6 +112,9 @@ impl<'a> ActionControl<'a> {
                 lock(&lengths).insert(name.clone(), began.elapsed());
             }
 
+            if let Some(attempt) = attempt.filter(|_| done.is_ok()) {
+                attempt.succeed();
+            }
             match &done {
                 Ok(_) => lock(&failures).remove(&name),
                 Err(problem) => lock(&failures).insert(name, problem.clone()),

@@ -11,6 +11,7 @@ use sandbox::links::LinkBackend;
 use super::flags::RunArgs;
 use super::{calls, load, swarm, usage};
 use crate::cluster::actions::names::is_reserved;
+use crate::cluster::backups::BACKUP;
 use crate::databases::{Database, STORE};
 use crate::nemesis::faults::Move;
 use crate::nemesis::support::{self, Unsupported};
@@ -51,12 +52,19 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
     }
     check_settings(&stimulus, args, system, &view)?;
 
-    Ok(Plan {
+    let mut plan = Plan {
         target,
         contract: contract(args, system, crash_model)?,
         stimulus,
         origin: Origin::new(),
-    })
+    };
+
+    // Most workloads soon overwrite a write, and so hide that a backup lacks it.
+    if system.capabilities().has_backups && plan.stimulus.nemesis.iter().any(|name| name == BACKUP)
+    {
+        plan.stimulus.load.lasting_writes |= plan.why_no_lasting_writes().is_none();
+    }
+    Ok(plan)
 }
 
 fn target(args: &RunArgs, system: &dyn Database, links: LinkBackend) -> Result<Target, Error> {
@@ -115,6 +123,16 @@ fn stimulus(args: &RunArgs, system: &dyn Database, view: &faults::View) -> Resul
     }
 
     // A run has either a schedule or faults to draw from.
+    let mut names = args
+        .nemesis
+        .split(',')
+        .filter_map(|spec| spec.split(':').next());
+    if names.any(|name| name == BACKUP)
+        && let Some(problem) = system.missing_backup_tools(args.binary.as_deref())
+    {
+        return Err(Error::new(exit::MISSING, problem));
+    }
+
     let actions = actions(system)?;
     let mut schedule = Vec::new();
     let mut drawn_from = Vec::new();

@@ -1,5 +1,6 @@
 //! `ordeal check-system FILE`: tries a system file step by step, with short runs.
 
+mod backup;
 mod liveness;
 mod mistakes;
 mod old_data;
@@ -14,6 +15,7 @@ use sandbox::process::last_lines;
 use workloads::Workload;
 
 use crate::cluster::actions;
+use crate::cluster::backups::BACKUP;
 use crate::cluster::deployment::Capability;
 use crate::databases::Capabilities;
 use crate::databases::file::{Guess, compose};
@@ -236,6 +238,7 @@ pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
     steps.old_data(&calm.plan)?;
     steps.services(&calm)?;
     steps.programs_and_actions(can)?;
+    steps.backup(&*system)?;
     // A file that fails the steps above would only waste the minutes that these take.
     let works = steps
         .verdicts
@@ -378,6 +381,9 @@ impl Trials<'_> {
 
         let is_alone = self.layout.size() == 1;
         for name in actions::faults(&can.actions) {
+            if can.has_backups && name == BACKUP {
+                continue;
+            }
             if is_alone && name == actions::TRANSFER_LEADER {
                 print_line!("--  {name} needs a second node, so it is not tried");
                 continue;

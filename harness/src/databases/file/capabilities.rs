@@ -64,6 +64,7 @@ pub(super) fn of(file: &Arc<File>) -> Capabilities {
         variants: file.config.variants.clone(),
         varied: super::settings::varied(&file.config.vary),
         actions: file.config.actions.clone(),
+        has_backups: config.backup.is_some(),
         checks: config.checks.keys().cloned().collect(),
         upgrades: true,
         promises: file.config.promises.clone(),

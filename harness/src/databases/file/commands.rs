@@ -25,7 +25,7 @@ use crate::databases::prepared::Prepared;
 use crate::databases::server_user::ServerUser;
 use crate::network::addresses::{CLIENTS, NodeId, RunAddresses};
 use crate::os::environment::{BACKTRACES, ask_for_backtraces};
-use crate::store;
+use crate::store::{self, backups};
 use crate::util::debug_log;
 use crate::util::exit::{self, Error};
 use crate::util::sync::lock;
@@ -117,19 +117,37 @@ impl Commands {
         is_used.then(|| self.nodes.join(SHARED))
     }
 
-    /// Creates that directory. It is on no node's disk, so no fault reaches it.
+    /// Returns that directory and the one of the backups, as far as the file uses them.
+    pub(super) fn shared_directories(&self) -> impl Iterator<Item = PathBuf> {
+        let of_backups = self
+            .config
+            .backup
+            .as_ref()
+            .map(|_| self.nodes.join(backups::DIRECTORY));
+        self.shared().into_iter().chain(of_backups)
+    }
+
+    /// Creates those directories. They are on no node's disk, so no fault reaches them.
     ///
     /// # Errors
     /// Exit code 73.
     pub(super) fn create_shared(&self) -> Result<(), Error> {
-        let Some(shared) = self.shared() else {
-            return Ok(());
-        };
-
         // Each service may have a user of its own.
-        std::fs::create_dir_all(&shared)
-            .and_then(|()| std::fs::set_permissions(&shared, Permissions::from_mode(0o777)))
-            .map_err(|error| store::cannot_write(&shared, &error))
+        self.shared_directories().try_for_each(|shared| {
+            std::fs::create_dir_all(&shared)
+                .and_then(|()| std::fs::set_permissions(&shared, Permissions::from_mode(0o777)))
+                .map_err(|error| store::cannot_write(&shared, &error))
+        })
+    }
+
+    /// Returns the value of `{backup}`.
+    pub(super) fn backup_path(&self, number: u32) -> String {
+        format!("{}/{}/{number}", self.nodes.display(), backups::DIRECTORY)
+    }
+
+    /// Returns true if the cluster was made to restore a backup.
+    pub(super) fn is_restore(&self) -> bool {
+        self.addresses.restored_backup().is_some()
     }
 
     /// Returns the image that a node runs now, if it has one.

@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 
+use super::backup::BackupTable;
 use super::http_ports::Marks;
 use super::image_fields::Hook;
 use super::install::Install;
@@ -82,6 +83,8 @@ pub struct Config {
     /// What an operator can do.
     #[serde(default)]
     pub actions: Actions,
+    /// How to take a backup, and how to restore it.
+    pub(super) backup: Option<BackupTable>,
     /// The user's own load.
     #[serde(default)]
     pub commands: CommandsTable,

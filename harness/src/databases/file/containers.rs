@@ -179,7 +179,10 @@ impl Commands {
                 .filter(|one| one.node == node)
                 .map(Placed::mount),
         );
-        all.extend(self.shared().map(|path| bind(path.clone(), path)));
+        all.extend(
+            self.shared_directories()
+                .map(|path| bind(path.clone(), path)),
+        );
         let files = self.files(node).filter(|(path, _)| !path.starts_with(DATA));
         all.extend(files.map(|(path, _)| bind(self.outside(&path, node), path)));
         all.extend(self.described(node).tmpfs.iter().map(|text| {

@@ -3,6 +3,7 @@
 mod action_log;
 mod actions;
 mod advertised;
+mod backup;
 mod capabilities;
 mod check;
 mod child;
@@ -56,6 +57,7 @@ use self::install::Search;
 use super::messages::Hello;
 use sandbox::isolation::Wanted;
 
+use crate::cluster::backups::BACKUP;
 use crate::cluster::deployment::Deployment;
 
 use crate::databases::isolation::{Isolation, Terms};
@@ -349,6 +351,9 @@ impl Database for Described {
                 .map_err(|problem| Error::new(exit::USAGE, format!("--may-kill: {problem}")))?;
         }
 
+        if file.backup_tools(binary).is_err() {
+            capabilities.actions.remove(BACKUP);
+        }
         capabilities.templates = file.discover(binary)?;
         capabilities.limits.start = file.start_limit(binary)?;
         let roles = file.roles(binary, &capabilities.templates)?;
@@ -428,7 +433,14 @@ impl Database for Described {
                 })
             })
         };
-        self.missing_server().or_else(of_client).or_else(of_actions)
+        self.missing_server()
+            .or_else(of_client)
+            .or_else(|| self.file.missing_for_backups())
+            .or_else(of_actions)
+    }
+
+    fn missing_backup_tools(&self, binary: Option<&Path>) -> Option<String> {
+        self.file.backup_tools(binary).err()
     }
 
     fn missing_server(&self) -> Option<String> {
@@ -513,6 +525,8 @@ impl Database for Described {
             client: self.file.config.client.at(level),
             ..Config::clone(&self.file.config)
         };
+        self.file
+            .fill_backup_tools(&mut config, plan.target.binary.as_deref());
         let chosen = plan.settings().into_iter();
         config
             .settings
@@ -542,13 +556,16 @@ impl Database for Described {
         commands.try_kernel_settings()?;
         let commands = Arc::new(commands);
         let suite = suite::OwnSuite::new(&self.file, commands.clone(), &templates)?;
-        commands.publish_names()?;
+        // A restored cluster keeps the names of the first one.
+        if !commands.is_restore() {
+            commands.publish_names()?;
+        }
         commands.create_shared()?;
         commands.create_volumes(|_| true)?;
         // The others are prepared when their wait is over.
         for node in addresses
             .nodes()
-            .filter(|node| commands.described(*node).after.0.is_empty())
+            .filter(|node| commands.described(*node).after.0.is_empty() && !commands.is_restore())
         {
             commands.prepare(node)?;
         }

@@ -44,6 +44,7 @@ impl Commands {
         let members = || scope.members.as_ref().ok_or("no node lists the members");
         Ok(Some(match name {
             "input" => scope.input.clone(),
+            "backup" => return Ok(scope.backup.map(|number| self.backup_path(number))),
             "member" => (members()?.ids.get(&node).cloned())
                 .ok_or_else(|| format!("the list of members has no id of {node}"))?,
             "voters" => {

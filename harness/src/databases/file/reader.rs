@@ -9,7 +9,7 @@ use toml::de::{DeTable, Deserializer};
 
 use super::config::Config;
 use super::places::{Places, Source, quoted};
-use super::{check, compose, http_ports, services, variants};
+use super::{backup, check, compose, http_ports, services, variants};
 use crate::util::closest::no_such;
 use crate::util::exit::{self, Error};
 
@@ -194,7 +194,9 @@ fn checked(source: &Arc<Source>, root: Spanned<DeTable<'_>>) -> Result<Config, W
         return Err((places.position("format", None), problem));
     }
     config.places = places;
-    let settled = services::settle(&mut config).and_then(|()| check::check(&config));
+    let settled = services::settle(&mut config)
+        .and_then(|()| check::check(&config))
+        .and_then(|()| backup::settle(&mut config));
     settled.map_err(|mistake| {
         let word = mistake.word.as_deref().or(quoted(&mistake.problem));
         let problem = format!("{}: {}", mistake.field, mistake.problem);

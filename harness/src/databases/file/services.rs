@@ -243,6 +243,13 @@ fn check_names(config: &Config) -> Result<(), Mistake> {
         "leader.service",
         config.leader.as_ref().and_then(|one| one.service.as_ref()),
     )?;
+    lasts(
+        "backup.service",
+        config
+            .backup
+            .as_ref()
+            .and_then(|table| table.service.as_ref()),
+    )?;
     lasts("promises.service", config.promises.service.as_ref())?;
     for name in config.promises.services.keys() {
         lasts(&format!("promises.services.{name}"), Some(name))?;

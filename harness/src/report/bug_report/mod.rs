@@ -168,6 +168,9 @@ fn expectation(failure: &RunFailure) -> &'static str {
         Class::Command => "The command succeeds.",
         Class::Invariant => "The nodes keep the invariants of their protocol.",
         Class::Damage => "The nodes keep their files intact, and notice damage.",
+        Class::Backup => {
+            "A backup that has reported success can be restored, and has the earlier writes in whole transactions."
+        }
         Class::Logged => "No node logs such a report.",
         Class::Crash => "No node ends by itself, and a node that was stopped starts again.",
         Class::Stuck | Class::NoRecovery => {

@@ -25,6 +25,8 @@ word_enum! {
         Invariant = "invariant",
         /// Files of a node are damaged.
         Damage = "damage",
+        /// A backup reported success, but its restore fails or has wrong data. The key says which.
+        Backup = "backup",
         /// A node ended by itself. The key is the cause in its log, or else its exit status.
         Crash = "crash",
         /// A node went on after the report of a sanitizer, or a line of `[log] never`. The key is that line.
@@ -60,7 +62,8 @@ impl Class {
             | Class::Assertion
             | Class::Command
             | Class::Invariant
-            | Class::Damage => RunVerdict::Invalid,
+            | Class::Damage
+            | Class::Backup => RunVerdict::Invalid,
             Class::Crash | Class::Logged => RunVerdict::NodeFailed,
             Class::Stuck
             | Class::NoRecovery
@@ -124,6 +127,7 @@ impl Symptom {
             Class::Command => format!("a command fails{place}: {key}"),
             Class::Invariant => format!("an invariant is broken: {key}"),
             Class::Damage => format!("files are damaged: {key}"),
+            Class::Backup => format!("a backup {key}"),
             Class::Crash => format!("{node} crashes: {key}"),
             Class::Logged => format!("{node} reports a bug: {key}"),
             Class::Stuck => format!("{cluster} is stuck: {key}"),

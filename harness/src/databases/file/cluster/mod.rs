@@ -5,6 +5,7 @@ mod hooks;
 mod journal;
 mod order;
 mod readiness;
+mod restore;
 mod setup;
 mod status;
 mod step;
@@ -29,6 +30,7 @@ use workloads::{Op, Reply};
 use super::remarks::Remarks;
 use crate::cluster;
 use crate::cluster::actions::Operator;
+use crate::cluster::backups::{Archive, Backups};
 use crate::cluster::deployment::{
     BoxFuture, Client, Deployment, Error, Lifecycle, Members, Reports, Witness,
 };
@@ -49,6 +51,7 @@ use crate::databases::http::http_from;
 use crate::databases::messages;
 use crate::network::addresses::NodeId;
 use crate::store::account::NodeSetup;
+use crate::store::backups::{self, Outcome};
 use crate::store::client_load::ClientLoad;
 use crate::store::not_tested::NotTested;
 use crate::store::observation::NodeStatus;
@@ -91,6 +94,8 @@ pub struct Cluster {
     /// When the client program began to fail, and its last mistake.
     mistake: Arc<Mutex<Option<(Instant, String)>>>,
     remarks: Arc<Mutex<Remarks>>,
+    archive: Arc<Archive>,
+    failed_restore: Arc<OnceLock<Outcome>>,
 }
 
 /// State of the checks of one node.
@@ -180,6 +185,14 @@ impl Cluster {
                 .map(|node| (node, Arc::default()))
                 .collect(),
             verbs: verbs.into(),
+            archive: Arc::new(Archive::new(
+                commands
+                    .addresses
+                    .folder()
+                    .join("nodes")
+                    .join(backups::DIRECTORY),
+            )),
+            failed_restore: Arc::default(),
             limits,
             load: Arc::new(load),
             commands,
@@ -471,7 +484,7 @@ impl Deployment for Cluster {
     fn lifecycle(&self, node: NodeId) -> Lifecycle {
         let service = self.commands.described(node);
         Lifecycle {
-            waits: !service.after.0.is_empty(),
+            waits: !service.after.0.is_empty() || self.commands.is_restore(),
             may_complete: service.once
                 || service.may_complete == Some(true) && !self.is_asked(node),
             restart: service.restart,
@@ -738,6 +751,10 @@ impl Deployment for Cluster {
 
     fn suite(&self) -> Option<&dyn Suite> {
         Some(&*self.suite)
+    }
+
+    fn backups(&self) -> Option<&dyn Backups> {
+        self.commands.config.backup.is_some().then_some(self)
     }
 
     fn operator(&self) -> Option<&dyn Operator> {

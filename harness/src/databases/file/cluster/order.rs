@@ -32,6 +32,7 @@ impl Cluster {
         prepared
             .map_err(|error| error.to_string())?
             .map_err(|failure| failure.message)?;
+        self.restore_files(node).await?;
         hosts.disks().set_up_late(node)?;
         hosts.processes().start(node)
     }

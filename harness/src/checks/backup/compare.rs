@@ -1,0 +1,168 @@
+//! Compares the contents of a restored cluster with the writes of the run.
+
+use std::collections::HashMap;
+
+use serde_json::Value;
+use workloads::ledger::Effect;
+
+use super::writes::{self, Fate, Write, Writes};
+use crate::store::backups::{Contents, FlawKind};
+use crate::util::counts::{count, counted};
+
+/// The demands on one backup.
+#[derive(Clone, Copy)]
+pub(super) struct Demands {
+    /// It owes the writes that were acknowledged before this time.
+    pub(super) before_ns: u64,
+    /// True if it owes only those that the final reads have shown, because the cluster itself may have lost others.
+    pub(super) only_survivors: bool,
+    /// False if the cluster itself has had wrong values or broken transactions, or may have them.
+    pub(super) is_consistent: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Comparison {
+    /// Number of writes that the backup owes.
+    pub(super) owed: usize,
+    /// True if a part of a transaction could have shown.
+    pub(super) has_transactions: bool,
+    /// At most one of each kind, with words that follow the name of the backup.
+    pub(super) flaws: Vec<(FlawKind, String)>,
+}
+
+/// A write with its key.
+type Keyed<'a> = (&'a str, &'a Write);
+
+pub(super) fn compare(contents: &Contents, writes: &Writes, demands: Demands) -> Comparison {
+    let mut comparison = Comparison::default();
+    let mut unwritten = None;
+    let mut lacked: Vec<Keyed<'_>> = Vec::new();
+    let mut all_fates = Vec::new();
+
+    for (key, found) in contents
+        .iter()
+        .filter(|(key, _)| !writes.accounts.contains(*key))
+    {
+        let own = writes.of_key(key);
+        if let Some(number) = writes::unwritten(found, own) {
+            unwritten.get_or_insert((key.as_str(), number));
+            continue;
+        }
+
+        let at_end = writes::fates(writes.at_end.get(key).unwrap_or(&Value::Null), own);
+        for ((write, fate), at_end) in own.iter().zip(writes::fates(found, own)).zip(at_end) {
+            let keyed = (key.as_str(), write);
+            if write.acknowledged_ns < demands.before_ns
+                && (at_end == Fate::Shown || !demands.only_survivors)
+            {
+                comparison.owed += 1;
+                lacked.extend((fate == Fate::Missing).then_some(keyed));
+            }
+            all_fates.push((keyed, fate));
+        }
+    }
+
+    comparison.note_lacked(&lacked, contents);
+    if demands.is_consistent {
+        comparison.note_unwritten(unwritten);
+        comparison.check_transactions(&all_fates, contents);
+        comparison.check_total(contents, writes);
+    }
+    comparison
+}
+
+impl Comparison {
+    fn note_lacked(&mut self, lacked: &[Keyed<'_>], contents: &Contents) {
+        let Some(&(key, write)) = lacked.iter().min_by_key(|(_, write)| write.acknowledged_ns)
+        else {
+            return;
+        };
+        let words = format!(
+            "lacks {} of {}. The first is {}, acknowledged at {}{}",
+            count(lacked.len() as u64),
+            counted(self.owed, "earlier write"),
+            describe((key, write)),
+            moment(write.acknowledged_ns),
+            instead(&contents[key]),
+        );
+        self.flaws.push((FlawKind::MissingWrites, words));
+    }
+
+    fn note_unwritten(&mut self, unwritten: Option<(&str, i64)>) {
+        let words = match unwritten {
+            None => return,
+            Some((key, protocol::TORN)) => format!("has a torn or mixed value in {key}"),
+            Some((key, number)) => {
+                format!("has {number} in {key} more often than a write can have put it there")
+            }
+        };
+        self.flaws.push((FlawKind::UnwrittenValue, words));
+    }
+
+    fn check_transactions(&mut self, fates: &[(Keyed<'_>, Fate)], contents: &Contents) {
+        let shown: HashMap<usize, Keyed<'_>> = fates
+            .iter()
+            .filter(|(_, fate)| *fate == Fate::Shown)
+            .filter_map(|&((key, write), _)| Some((write.transaction?, (key, write))))
+            .collect();
+
+        for &((key, write), fate) in fates {
+            let Some(&(other_key, other)) = write.transaction.and_then(|number| shown.get(&number))
+            else {
+                continue;
+            };
+            self.has_transactions |= key != other_key;
+            if fate == Fate::Missing {
+                let words = format!(
+                    "has {}, but not {} from the same transaction at {}{}",
+                    describe((other_key, other)),
+                    describe((key, write)),
+                    moment(write.began_ns),
+                    instead(&contents[key]),
+                );
+                return self.flaws.push((FlawKind::PartialTransaction, words));
+            }
+        }
+    }
+
+    fn check_total(&mut self, contents: &Contents, writes: &Writes) {
+        let mut total = 0_i128;
+        for account in &writes.accounts {
+            match contents.get(account).and_then(Value::as_i64) {
+                Some(protocol::TORN) => {
+                    return self.note_unwritten(Some((account, protocol::TORN)));
+                }
+                Some(balance) => {
+                    self.has_transactions = true;
+                    total += i128::from(balance);
+                }
+                None => {}
+            }
+        }
+        if total != 0 {
+            let words =
+                format!("has accounts with a total of {total}, but each transfer keeps it at 0");
+            self.flaws.push((FlawKind::PartialTransaction, words));
+        }
+    }
+}
+
+fn describe((key, write): Keyed<'_>) -> String {
+    match (write.effect, write.effect.value()) {
+        (Effect::Append(element), _) => format!("the append of {element} to {key}"),
+        (_, Some(value)) => format!("the write of {value} to {key}"),
+        (_, None) => format!("the delete of {key}"),
+    }
+}
+
+fn instead(found: &Value) -> String {
+    match found {
+        Value::Null => ". That key is absent".into(),
+        Value::Array(_) => String::new(),
+        value => format!(". That key holds the older {value}"),
+    }
+}
+
+fn moment(time_ns: u64) -> String {
+    format!("{:.3} s", time_ns as f64 / 1e9)
+}

@@ -1,0 +1,53 @@
+//! The step of `check-system` that takes and restores backups.
+
+use super::{QUICK, SLOW, Trials, report};
+use crate::checks::catalogue;
+use crate::cluster::backups::BACKUP;
+use crate::databases::Database;
+use crate::store;
+use crate::store::verdict::VerdictFile;
+use crate::util::exit::{Error, RunVerdict};
+use crate::util::stdout::print_line;
+
+impl Trials<'_> {
+    pub(super) fn backup(&mut self, system: &dyn Database) -> Result<(), Error> {
+        let can = system.capabilities();
+        if !can.has_backups {
+            return Ok(());
+        }
+        if let Some(problem) = system.missing_backup_tools(self.args.binary.as_deref()) {
+            print_line!("--  backups are not tried, because {problem}");
+            return Ok(());
+        }
+
+        // Lists show every transaction of which a backup has only a part.
+        let workload = if self.args.workload.is_none() && can.speaks("txn") {
+            "append"
+        } else {
+            self.workload
+        };
+        let mut done = self.run(workload, BACKUP, QUICK, &[])?;
+        if done.verdict == RunVerdict::Unknown {
+            done = self.run(workload, BACKUP, SLOW, &[])?;
+        }
+        self.verdicts.push(done.verdict);
+        report(
+            "a backup is restored into a fresh cluster",
+            &done,
+            &[],
+            &mut self.known,
+        );
+
+        if done.verdict == RunVerdict::Valid {
+            let file: VerdictFile = store::read_json(&done.folder.join(store::VERDICT))?;
+            let name = catalogue::name_beside(catalogue::BACKUP.name, &can.checks);
+            match file.verdicts.iter().find(|verdict| verdict.checker == name) {
+                Some(verdict) => print_line!("      {}", verdict.summary),
+                None => {
+                    print_line!("--  no write of the workload {workload} could be compared with it")
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,120 @@
+//! Chooses the keys to ask a restored cluster for, and reads them.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use checker::{Event, Kind, Process};
+use serde_json::Value;
+use workloads::{Op, ReadWriteTxn, Step, ledger};
+
+use crate::checks::backup::accounts;
+use crate::cluster::Cluster;
+use crate::cluster::deployment::{Client, Error};
+use crate::network::addresses::NodeId;
+use crate::run::outcome;
+use crate::run::worker::FINAL_PATIENCE;
+use crate::store;
+use crate::store::backups::{Backup, Contents, Outcome};
+use crate::store::old_data::OldData;
+use crate::store::run_end::RunEnd;
+use crate::util::clock::nanos;
+use crate::util::exit;
+
+/// Most keys that were written last before the end of the backup, and most others.
+const SAMPLE: usize = 1000;
+/// Time between two tries of a read.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Returns the keys to read, each with its operation.
+pub(super) fn choose(
+    run: &Path,
+    backup: &Backup,
+    ending: &RunEnd,
+) -> Result<Vec<(String, Op)>, exit::Error> {
+    let mut written = HashMap::<String, (u64, Op)>::new();
+    store::each_line(&run.join(store::HISTORY), |event: Event| {
+        if event.kind != Kind::Invoke || nanos(event.time) > backup.ended_ns {
+            return;
+        }
+        for (key, _) in ledger::writes(&event, &event) {
+            written.insert(key.into(), (event.index, ledger::read_after(&event, key)));
+        }
+        // The total needs every account.
+        for key in accounts(&event) {
+            written.insert(
+                key.into(),
+                (u64::MAX, ReadWriteTxn(vec![Step::Read(key.into())])),
+            );
+        }
+    })?;
+
+    let mut newest: Vec<_> = written.into_iter().collect();
+    newest.sort_by_key(|(_, (index, _))| Reverse(*index));
+    let older = newest.split_off(SAMPLE.min(newest.len()));
+    let step = older.len().div_ceil(SAMPLE).max(1);
+    let chosen = newest.into_iter().chain(older.into_iter().step_by(step));
+    let mut reads: Vec<_> = chosen.map(|(key, (_, op))| (key, op)).collect();
+
+    if let Some(OldData::Loaded { sample, .. }) = &ending.old_data {
+        reads.extend(sample.iter().map(|old| {
+            (
+                old.key.clone(),
+                Op::Read {
+                    key: old.key.as_str().into(),
+                },
+            )
+        }));
+    }
+    Ok(reads)
+}
+
+/// Reads at the leader. `timeout` is the time limit of a usual operation.
+pub(super) async fn run(cluster: &Cluster, reads: Vec<(String, Op)>, timeout: Duration) -> Outcome {
+    let timeout = timeout * FINAL_PATIENCE;
+    let serves = |node: &NodeId| cluster.addresses().layout().service_of(*node).has_clients;
+    let first = cluster
+        .members()
+        .leader()
+        .filter(serves)
+        .unwrap_or(NodeId(1));
+    let mut client = cluster.deployment().leader_client(first, timeout);
+    client.prepare().await;
+
+    let mut contents = Contents::new();
+    for (key, op) in reads {
+        let end = Instant::now() + cluster.deployment().recovers_within();
+        let value = loop {
+            match read(&mut *client, &op, timeout).await {
+                Ok(value) => break value,
+                Err(error) if Instant::now() > end => return Outcome::Unreadable { key, error },
+                Err(_) => tokio::time::sleep(PAUSE).await,
+            }
+        };
+        contents.insert(key, value);
+    }
+    Outcome::Read(contents)
+}
+
+async fn read(client: &mut dyn Client, op: &Op, timeout: Duration) -> Result<Value, String> {
+    let reply = tokio::time::timeout(3 * timeout, client.invoke(op)).await;
+    let end = outcome::ending(
+        op,
+        reply.unwrap_or_else(|_| Err(Error::Indefinite("timed out".into()))),
+    );
+    if let Some(error) = end.error {
+        return Err(error.into());
+    }
+
+    let event = |kind, value| Event {
+        key: op.key().cloned(),
+        ..Event::new(0, Process::Nemesis, kind, op.f(), value)
+    };
+    let invocation = event(Kind::Invoke, op.value());
+    let completion = event(Kind::Ok, end.value);
+    let found = ledger::reads(&invocation, &completion).pop();
+    found
+        .map(|(_, value)| value.clone())
+        .ok_or_else(|| "the reply has no value".into())
+}

@@ -1,0 +1,111 @@
+//! The backups of a run, and what the restored clusters held (`backups.json`).
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use checker::Verdict;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use workloads::allowances::When;
+
+/// Directory with a numbered directory for each backup, beside those of the nodes.
+pub(crate) const DIRECTORY: &str = "backups";
+
+/// Content of the file.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct BackupsFile {
+    /// Number of backups that reported success.
+    pub(crate) taken: usize,
+    /// When a backup may lack acknowledged writes.
+    pub(crate) may_lag: When,
+    pub(crate) restores: Vec<Restore>,
+}
+
+/// A backup that reported success. Times are nanoseconds since the run began.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Backup {
+    pub(crate) number: u32,
+    pub(crate) node: String,
+    pub(crate) began_ns: u64,
+    pub(crate) ended_ns: u64,
+}
+
+impl fmt::Display for Backup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [began, ended] = [self.began_ns, self.ended_ns].map(|ns| ns as f64 / 1e9);
+        write!(
+            f,
+            "backup {} (taken on {} from {began:.3} s to {ended:.3} s)",
+            self.number, self.node
+        )
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Restore {
+    pub(crate) backup: Backup,
+    pub(crate) outcome: Outcome,
+}
+
+/// Keys, each with a number, a list or `null`.
+pub(crate) type Contents = BTreeMap<String, Value>;
+
+/// End of a restore.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    /// The cluster started, and answered all reads.
+    Read(Contents),
+    /// The command `restore` failed.
+    Refused { status: String, output: String },
+    /// The cluster did not start. `cause` is the message of a node that has ended.
+    NoStart {
+        words: String,
+        cause: Option<String>,
+    },
+    /// The read of a key kept failing.
+    Unreadable { key: String, error: String },
+    /// The machine or the system file may be to blame, for this reason.
+    Undecided(String),
+}
+
+/// Something that is wrong with a backup. The details of the check list them as `flaws`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Flaw {
+    pub(crate) backup: Backup,
+    pub(crate) kind: FlawKind,
+    /// The database's own words, if it has said why.
+    pub(crate) cause: Option<String>,
+    pub(crate) explanation: String,
+}
+
+impl Flaw {
+    pub(crate) fn all_in(verdict: &Verdict) -> Vec<Flaw> {
+        Vec::deserialize(&verdict.details["flaws"]).unwrap_or_default()
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FlawKind {
+    Refused,
+    NoStart,
+    Unreadable,
+    MissingWrites,
+    UnwrittenValue,
+    PartialTransaction,
+}
+
+impl FlawKind {
+    /// Returns the words that follow "a backup". They begin the key of the failure, so they never change.
+    pub(crate) fn words(self) -> &'static str {
+        match self {
+            FlawKind::Refused => "cannot be restored",
+            FlawKind::NoStart => "does not start",
+            FlawKind::Unreadable => "cannot be read",
+            FlawKind::MissingWrites => "lacks acknowledged writes",
+            FlawKind::UnwrittenValue => "has a value that nobody wrote",
+            FlawKind::PartialTransaction => "has a part of a transaction",
+        }
+    }
+}
