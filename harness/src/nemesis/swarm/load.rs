@@ -108,7 +108,10 @@ impl Swarm {
                 .txn_pause_ms
                 .or(one([None, Some(2.0), Some(10.0)], rng));
         }
-        if can.has_tables {
+
+        // An operator's tasks know only the table of the system file.
+        let has_tasks = plan.stimulus.nemesis.iter().any(|name| self.is_task(name));
+        if can.has_tables && !has_tasks {
             load.tables = load.tables.or(one([None, Some(3)], rng));
             load.keys_per_table = load
                 .keys_per_table

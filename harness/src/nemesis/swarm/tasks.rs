@@ -30,7 +30,7 @@ const UNDISTURBED: [bool; 11] = [
 const BUSY_WORKLOADS: [(&str, u32); 3] = [("register", 24), (mix::NAME, 8), ("append", 8)];
 
 impl Swarm {
-    fn is_task(&self, name: &str) -> bool {
+    pub(super) fn is_task(&self, name: &str) -> bool {
         self.view.actions.get(name).is_some_and(Action::is_task)
     }
 
