@@ -10,7 +10,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::{Swarm, sizes};
 use crate::databases::Features;
-use crate::nemesis::faults::HEALTHY_CORE;
+use crate::nemesis::faults::record;
 use crate::store::old_data::{Effort, Preload};
 use crate::store::plan::{Plan, Stimulus};
 
@@ -246,7 +246,10 @@ impl OldDataBudget {
             self.seconds_per_key
                 .insert(preload.value_size, write_s / f64::from(preload.keys));
 
-            if effort.has_copy && self.uses_left == 0 {
+            // The first estimates are too low. Their copies would keep the data small for many episodes.
+            let is_full =
+                SHAPES.iter().any(|shape| shape.keys == preload.keys) || write_s >= SLOW_S;
+            if effort.has_copy && is_full && self.uses_left == 0 {
                 self.copied = plan.stimulus.clone();
                 self.uses_left = USES_OF_COPY;
             }
@@ -264,7 +267,7 @@ impl Swarm {
 
         // The deadlines of a healthy core were measured on an empty database.
         let faults = || plan.stimulus.nemesis.iter();
-        let has_core = faults().any(|name| name == HEALTHY_CORE.name);
+        let has_core = faults().any(|name| record(name).comes_last);
         if has_core || !self.measures() || self.needs_survey() || self.given.contains("preload") {
             return;
         }
