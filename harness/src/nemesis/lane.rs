@@ -20,8 +20,8 @@ const HALF_PATIENT: Duration = Duration::from_secs(4);
 const INTO_RECOVERY: f64 = 0.25;
 /// Share of the aimed faults that wait for a task, if the run has any.
 const INTO_TASK: f64 = 0.75;
-/// Longest such wait.
-const TASK_BEGINS_WITHIN: Duration = Duration::from_secs(1);
+/// Longest such wait. The next task begins only after the recovery from the last fault.
+const TASK_BEGINS_WITHIN: Duration = Duration::from_secs(4);
 /// Time between two looks at the work of the clients.
 const LOOK: Duration = Duration::from_millis(10);
 
