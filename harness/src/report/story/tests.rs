@@ -9,6 +9,7 @@ use regex::Regex;
 use serde_json::json;
 
 use super::*;
+use crate::failures::{Class, Symptom};
 use crate::report::account::tests::{account_of, vanished_key};
 use crate::report::{bug_report, fixture, render};
 use crate::store::account::{Cut, Kind, Role};
@@ -161,5 +162,26 @@ fn no_label_leaves_the_picture_or_covers_another() {
                 }
             }
         }
+    }
+}
+
+#[test]
+fn any_other_failure_is_headed_by_its_first_clause_or_its_symptom() {
+    let mut account = account_of(&vanished_key(15));
+    account.incident.kind = Kind::Other;
+    let symptom = Symptom::only(Class::LostWrite);
+
+    for (summary, expected) in [
+        (
+            "the backup lacks 3 writes: k, l, m",
+            "the backup lacks 3 writes",
+        ),
+        (
+            "The key was loaded with 7. It is gone.",
+            "an acknowledged write is lost (key k)",
+        ),
+    ] {
+        account.incident.explanation = Some(summary.into());
+        assert_eq!(headline(&account, Some(&symptom), 80), expected);
     }
 }

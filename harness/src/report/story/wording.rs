@@ -81,18 +81,24 @@ fn innermost(message: &str, most: usize) -> &str {
 /// Returns the first clause of a check's own words if it can stand alone, and else the title of the symptom.
 fn from_summary(incident: &Incident, symptom: Option<&Symptom>, most: usize) -> String {
     let summary = incident.explanation.as_deref().unwrap_or_default();
-    let ends = [": ", "; ", ". ", ", although ", "\n"]
+    let ends = [": ", "; ", ", although ", "\n"]
         .iter()
         .filter_map(|sign| summary.find(sign));
     let clause = summary[..ends.min().unwrap_or(summary.len())].trim_end_matches('.');
-    let stands_alone = clause.split(' ').count() >= TELLING_WORDS && clause.chars().count() <= most;
+
+    // The first of several sentences only begins a story.
+    let stands_alone = !clause.contains(". ")
+        && clause.split(' ').count() >= TELLING_WORDS
+        && clause.chars().count() <= most;
 
     match symptom {
         Some(symptom) if symptom.class == Class::Command => {
             format!("the check {} failed: {summary}", incident.check)
         }
         _ if stands_alone => clause.into(),
-        Some(symptom) => symptom.title(),
+        Some(symptom) => {
+            symptom.title() + &key(incident).map_or(String::new(), |key| format!(" (key {key})"))
+        }
         None => format!("the check {} failed", incident.check),
     }
 }
@@ -210,7 +216,7 @@ pub(crate) fn suspect(account: &Account) -> Option<String> {
             let last = account.faults.last()?;
             let faults = counted(account.faults.len() + account.earlier_faults, "fault");
             return Some(format!(
-                "The check names no moment. It came after {faults}; in the last, {}.",
+                "Unknown: the check cannot tell when it happened. The run had {faults}; in the last, {}.",
                 clipped(&last.words, LONGEST / 2)
             ));
         }
