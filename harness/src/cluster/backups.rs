@@ -21,7 +21,7 @@ use crate::util::sync::lock;
 /// Name of the action that the table `[backup]` adds.
 pub(crate) const BACKUP: &str = "backup";
 /// Most backups on the disk, and their most bytes. The newest stays whatever its size.
-const MOST_KEPT: usize = 4;
+const MOST_KEPT: usize = 6;
 const MOST_BYTES: u64 = 500_000_000;
 
 /// The backups of a deployment. One that was made for a restore has just that backup.
@@ -136,13 +136,17 @@ impl Archive {
     }
 }
 
-/// The newest backup owes the most writes. The slowest has met a fault, or the most changes. The rest are a fair sample.
+/// The newest backup owes the most writes. The slowest has met a fault, or the most changes. The quickest has left the
+/// database the least time to flush by itself. The rest are a fair sample.
 fn rank(kept: &mut [(Backup, u64)]) {
     kept.sort_by_key(|(backup, _)| Reverse(backup.number));
     if let [_, others @ ..] = kept {
         others.sort_by_key(|(backup, _)| Reverse(backup.ended_ns - backup.began_ns));
     }
-    if let [_, _, rest @ ..] = kept {
+    if let [_, _, others @ ..] = kept {
+        others.reverse();
+    }
+    if let [_, _, _, rest @ ..] = kept {
         rest.sort_by_key(|(backup, _)| crc32c::crc32c(&backup.began_ns.to_le_bytes()));
     }
 }
@@ -167,13 +171,13 @@ impl Drop for Attempt<'_> {
 }
 
 #[test]
-fn only_four_backups_stay_with_the_newest_and_the_slowest_first() {
+fn only_a_few_backups_stay_with_the_newest_slowest_and_quickest_first() {
     let directory = tempfile::tempdir().unwrap();
     let archive = Archive::new(directory.path().into());
 
     for number in 1..=20 {
         let attempt = archive.begin(NodeId(1), Instant::now()).unwrap();
-        let ended_ns = attempt.backup.began_ns + if number == 7 { 9 } else { 1 };
+        let ended_ns = attempt.backup.began_ns + (number + 12) % 20;
         if number < 20 {
             archive.add(Backup {
                 ended_ns,
@@ -183,7 +187,7 @@ fn only_four_backups_stay_with_the_newest_and_the_slowest_first() {
     }
 
     let kept: Vec<u32> = archive.kept().iter().map(|backup| backup.number).collect();
-    assert_eq!(kept[..2], [19, 7]);
+    assert_eq!(kept[..3], [19, 7, 8]);
     assert_eq!(archive.taken(), 19);
     assert!(kept.iter().all(|number| archive.path(*number).is_dir()));
     assert_eq!(fs::read_dir(&directory).unwrap().count(), MOST_KEPT);

@@ -16,7 +16,15 @@ use crate::{checks, store};
 /// # Errors
 /// The folder's files are missing or damaged, or it cannot be written to.
 pub fn conclude(folder: &Path, progress: &Progress, budget: u32) -> Result<RunVerdict, Error> {
-    let judged = checks::judge_folder(folder, budget)?;
+    announce(checks::judge_folder(folder, budget)?, folder, progress)
+}
+
+/// Does the same for a run that is judged already.
+pub(super) fn announce(
+    judged: checks::JudgedRun,
+    folder: &Path,
+    progress: &Progress,
+) -> Result<RunVerdict, Error> {
     let interrupted = judged.file.interrupted;
     let run = Run::new(judged, folder);
     report::draw(&run, folder)?;

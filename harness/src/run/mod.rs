@@ -370,8 +370,9 @@ fn run_in_sandbox(
     }
     progress.say("checking");
     // Keep the runtime until the run is judged, because it handles interrupts.
-    let verdict = crate::run::conclude::conclude(folder, progress, crate::checks::USUAL_BUDGET)
-        .inspect(|_| backups::discard(folder))
+    let verdict = crate::checks::judge_folder(folder, crate::checks::USUAL_BUDGET)
+        .inspect(|judged| backups::discard(folder, &judged.file))
+        .and_then(|judged| conclude::announce(judged, folder, progress))
         .and_then(|verdict| keep::apply(folder, options.keep, verdict).map(|()| verdict));
     if live.is_some() {
         // Give the live page time to receive the verdict.

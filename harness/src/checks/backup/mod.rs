@@ -149,6 +149,10 @@ fn due_ns(backup: &Backup, failovers: &[Range<u64>]) -> u64 {
 impl Tally {
     fn add(&mut self, Restore { backup, outcome }: &Restore, writes: &Writes, demands: Demands) {
         let mut note = |kind: FlawKind, cause: Option<&String>, words: String| {
+            // A wrong script spoils every backup, and one example is enough.
+            if self.flaws.iter().any(|flaw| flaw.kind == kind) {
+                return;
+            }
             self.flaws.push(Flaw {
                 backup: backup.clone(),
                 kind,

@@ -321,16 +321,11 @@ fn was_starved(cluster: &Cluster) -> bool {
 }
 
 /// Deletes all backups of a judged run but the first bad one. An error only leaves files behind.
-pub(super) fn discard(run: &Path) {
+pub(super) fn discard(run: &Path, file: &VerdictFile) {
     let Ok(backups) = fs::read_dir(run.join("nodes").join(DIRECTORY)) else {
         return;
     };
-    let file = store::read_json::<VerdictFile>(&run.join(store::VERDICT));
-    let flaw = file
-        .iter()
-        .flat_map(|file| &file.verdicts)
-        .flat_map(Flaw::all_in)
-        .next();
+    let flaw = file.verdicts.iter().flat_map(Flaw::all_in).next();
     let evidence = flaw.map(|flaw| flaw.backup.number.to_string());
 
     for entry in backups.flatten() {

@@ -365,6 +365,8 @@ impl Cluster {
         };
         // Workloads with conditional transactions account for every revision of the store.
         let write = Some(write).filter(|_| !self.speaks("conditional-txn"));
+        // A dump has this key too, and its insert would fail.
+        let write = write.filter(|_| !self.commands.is_restore());
         for op in [Op::Read { key: PROBE.into() }].into_iter().chain(write) {
             let result = client.invoke(&op).await;
             self.note(client);
