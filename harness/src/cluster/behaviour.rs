@@ -83,6 +83,11 @@ impl Behaviour {
         median(times).map(Duration::from_secs_f64)
     }
 
+    /// Returns how often the operator's tasks have had an effect in this run.
+    pub(crate) fn task_effects(&self) -> u32 {
+        lock(&self.seen).kinds.tasks.values().sum()
+    }
+
     /// Changes the record of this run.
     pub fn note(&self, change: impl FnOnce(&mut Seen)) {
         change(&mut lock(&self.seen));

@@ -22,6 +22,8 @@ const INTO_RECOVERY: f64 = 0.25;
 const INTO_TASK: f64 = 0.75;
 /// Longest such wait. The next task begins only after the recovery from the last fault.
 const TASK_BEGINS_WITHIN: Duration = Duration::from_secs(4);
+/// Share of those that first let one task end. Half-done work often does its harm only in the next attempt.
+const AFTER_SUCCESS: f64 = 0.6;
 /// Time between two looks at the work of the clients.
 const LOOK: Duration = Duration::from_millis(10);
 
@@ -152,9 +154,14 @@ impl Lane {
     ) -> Option<Came> {
         let cluster = &self.nemesis.cluster;
 
-        // Tasks begin all the time. If each ended the pause, none would ever finish.
         if self.has_operator && self.rng.random_bool(INTO_TASK) {
-            sleep(pause, until, stop).await.then_some(())?;
+            let began = Instant::now();
+            if self.rng.random_bool(AFTER_SUCCESS) {
+                self.nemesis.let_task_succeed(until, stop).await;
+            }
+            let rest = pause.saturating_sub(began.elapsed());
+            sleep(rest, until, stop).await.then_some(())?;
+
             let moment = Moment::within_action(&mut self.rng);
             return moment.wait(cluster, TASK_BEGINS_WITHIN, until, stop).await;
         }

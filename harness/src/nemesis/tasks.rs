@@ -21,6 +21,8 @@ const LOOK: Duration = Duration::from_millis(10);
 const SERVES_WITHIN: Duration = Duration::from_secs(3);
 /// Pauses between tasks are this many times shorter than those between faults, so that a fault soon finds a task to hit.
 const HASTE: u32 = 4;
+/// Longest time for which a fault lets the operator work in peace.
+const SUCCEEDS_WITHIN: Duration = Duration::from_secs(8);
 
 impl Nemesis {
     pub(super) fn is_task(&self, name: &str) -> bool {
@@ -69,6 +71,15 @@ impl Nemesis {
             took = began.elapsed();
             deck.dealt(task, had_effect);
         }
+    }
+
+    /// Waits until another task has had its effect, or for [`SUCCEEDS_WITHIN`].
+    pub(super) async fn let_task_succeed(&self, until: Instant, stop: &mut watch::Receiver<bool>) {
+        let effects = || self.cluster.behaviour().task_effects();
+        let before = effects();
+        let until = until.min(Instant::now() + SUCCEEDS_WITHIN);
+
+        while effects() == before && sleep(LOOK, until, stop).await {}
     }
 
     /// Waits until one of the nodes of a task serves. Returns false if none does in time.

@@ -225,6 +225,7 @@ impl<'a> ActionControl<'a> {
             }
             (None, None) => Ok(None),
         };
+        let ends = self.0.processes().tally(scope.node).ends;
         let before = read(scope).await.map_err(Problem::Failed)?;
         self.act(name, scope).await.map_err(Problem::Failed)?;
         let Some(before) = before else {
@@ -238,6 +239,14 @@ impl<'a> ActionControl<'a> {
             {
                 return Ok(change);
             }
+
+            // A restart resets counters, so the probe may never change.
+            let has_ended = self.0.processes().tally(scope.node).ends > ends;
+            if has_ended && action.probe.is_some() && action.restart.is_none() {
+                let text = format!("{} ended before the effect showed", scope.node);
+                return Err(Problem::Failed(text));
+            }
+
             if Instant::now() >= end {
                 let (node, same) = (scope.node, now.err().unwrap_or_else(|| before.unchanged()));
                 let time = humantime::format_duration(action.timeout);
