@@ -257,8 +257,8 @@ fn repetition(finding: &Finding) -> String {
         unfinished.unwrap_or_default(),
         absence.unwrap_or_default(),
 
-        "`system.toml` tells Ordeal how to start the database. Add `--system FILE` if that file has another path on your machine. Add `--binary PATH` to test another build. \
-         If the run was kept, `report.html` shows it, and `nodes/` has its logs.\n"
+        "A system file tells Ordeal how to start the database. Add `--system FILE` if that file has another path on your machine. Add `--binary PATH` to test another build. \
+         If the run was kept, its system file, report and logs are in this directory, or in `latest/` after `ordeal shrink`.\n"
             .into(),
     ])
 }

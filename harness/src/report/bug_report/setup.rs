@@ -4,6 +4,7 @@ use crate::findings::Finding;
 use crate::nemesis::faults;
 use crate::report::account::words;
 use crate::report::bug_report::{observed, paragraphs, quotation};
+use crate::report::units::moment;
 use crate::store::account::{Account, Load, NodeSetup};
 use crate::store::observation::Harm;
 use crate::store::plan::{Plan, ScheduledFault};
@@ -43,6 +44,17 @@ pub(super) fn steps_of_run(account: &Account) -> String {
         0 => "No fault came before the failure.".to_owned(),
         _ => "These steps came before the failure.".to_owned(),
     };
+    if let Some(next) = account
+        .next_fault
+        .as_ref()
+        .filter(|_| account.faults.is_empty())
+    {
+        caption += &format!(
+            " The first began at {}: {}.",
+            moment(next.from_ns),
+            cell(&next.words)
+        );
+    }
     if let Some(key) = account
         .incident
         .key
