@@ -4,6 +4,7 @@ use checker::isolation::drawing::{Drawn, DrawnStep};
 use checker::promises::Promises;
 use checker::{Verdict, Violation};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use workloads::allowances::Allowed;
 
 use crate::store::verdict::LostWrite;
@@ -27,22 +28,22 @@ impl Kept {
 
 /// Returns the cycle of transactions of which a violation consists. Other violations have no steps.
 pub(crate) fn cycle(verdict: &Verdict, violation: &Violation) -> Vec<DrawnStep> {
-    // The workload `mix` has the details of each part, and two parts may have the same anomaly.
-    let parts = verdict.details.as_object().into_iter().flatten();
-    let all = parts
-        .map(|(_, part)| &part["details"])
-        .chain([&verdict.details]);
-    let is_own = |cycle: &Drawn| {
-        cycle.anomaly == violation.anomaly
-            && cycle
-                .steps
-                .iter()
-                .all(|step| violation.explanation.contains(&step.because))
-    };
+    let first = violation.operations.first();
+    let key = first.and_then(|transaction| transaction.value[0][1].as_str());
+    let cycles = Vec::<Drawn>::deserialize(&of_part(verdict, key)["cycles"]).unwrap_or_default();
 
-    let mut cycles =
-        all.flat_map(|details| Vec::<Drawn>::deserialize(&details["cycles"]).unwrap_or_default());
-    cycles.find(is_own).unwrap_or_default().steps
+    let own = cycles
+        .into_iter()
+        .find(|cycle| cycle.anomaly == violation.anomaly);
+    own.unwrap_or_default().steps
+}
+
+/// The workload `mix` has the details of each part under the name with which its keys begin.
+fn of_part<'a>(verdict: &'a Verdict, key: Option<&str>) -> &'a Value {
+    let part = key.and_then(|key| key.split_once('-'));
+    let details = part.and_then(|(part, _)| verdict.details[part].get("details"));
+
+    details.unwrap_or(&verdict.details)
 }
 
 /// Returns the anomalies that a check has allowed.
@@ -62,9 +63,5 @@ pub(crate) fn has_gaps(verdict: &Verdict) -> bool {
 
 /// Returns what the checker has found about the weaker guarantees of the registers, of which `key` is one.
 pub(crate) fn promises(verdict: &Verdict, key: Option<&str>) -> Promises {
-    // The workload `mix` has the details of each part under the name with which its keys begin.
-    let part = key.and_then(|key| key.split_once('-'));
-    let of_part = part.and_then(|(part, _)| verdict.details[part].get("details"));
-
-    Promises::deserialize(&of_part.unwrap_or(&verdict.details)["promises"]).unwrap_or_default()
+    Promises::deserialize(&of_part(verdict, key)["promises"]).unwrap_or_default()
 }
