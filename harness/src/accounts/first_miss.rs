@@ -4,7 +4,7 @@ use checker::isolation::Model;
 use checker::{Involved, Outcome};
 
 use crate::accounts::gist::{self, Step};
-use crate::accounts::{Run, operations};
+use crate::accounts::{Run, blame, operations};
 use crate::failures::operations::{describe, value};
 use crate::store::account::{Incident, Kind, Role};
 
@@ -60,6 +60,12 @@ fn find(run: &Run, incident: &Incident) -> Option<(Involved, String)> {
             .promise
             .is_none_or(|model| model == Model::STRICT_SERIALIZABLE);
 
+    // Even that node may lag, so its reads must not clear the next fault.
+    let next_fault_ns = blame::windows(run)
+        .iter()
+        .find(|window| window.to_ns >= last_seen.start_ns)
+        .map_or(0, |window| window.from_ns);
+
     let all = run.history.operations();
     let first =
         all.partition_point(|operation| Some(operation.invoke() as u64) <= last_seen.complete);
@@ -70,7 +76,9 @@ fn find(run: &Run, incident: &Incident) -> Option<(Involved, String)> {
         }
 
         let read = Involved::new(&run.history, number, true);
-        if !are_reads_fresh && read.node.as_deref() != incident.holder_id.as_deref() {
+        let may_lag =
+            read.node.as_deref() != incident.holder_id.as_deref() || read.start_ns < next_fault_ns;
+        if !are_reads_fresh && may_lag {
             return None;
         }
 

@@ -1,6 +1,6 @@
 //! Shortens operations to what a failure is about: the steps on its keys, and its elements with their neighbours.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use checker::Involved;
 use serde_json::Value;
@@ -129,11 +129,12 @@ impl<'a> Gist<'a> {
     }
 }
 
-/// Returns `[…, 6, 7, 8, …]` for the element 7. A list that has none of the `wanted` shows its end, where they would be.
+/// Returns `[…, 6, 7, 8, …]` for the element 7. A list that lacks one of the `wanted` shows its end, where it would be.
 fn excerpt(list: &[Value], wanted: &[&Value]) -> String {
     let found = (0..list.len()).filter(|position| wanted.contains(&&list[*position]));
     let mut centres: Vec<usize> = found.take(MOST_ELEMENTS).collect();
-    if centres.is_empty() {
+    centres.extend(first_duplicate(list).into_iter().flatten());
+    if centres.is_empty() || wanted.iter().any(|element| !list.contains(element)) {
         centres.push(list.len().saturating_sub(1));
     }
 
@@ -146,4 +147,24 @@ fn excerpt(list: &[Value], wanted: &[&Value]) -> String {
         }
     }
     format!("[{}]", shown.join(", "))
+}
+
+/// Returns both positions of the first element that a list has twice.
+fn first_duplicate(list: &[Value]) -> Option<[usize; 2]> {
+    let mut seen = BTreeMap::new();
+    list.iter().enumerate().find_map(|(position, element)| {
+        Some([seen.insert(element.to_string(), position)?, position])
+    })
+}
+
+#[test]
+fn an_excerpt_shows_a_duplicate_and_the_place_of_a_missing_element() {
+    let twice = [1, 2, 2, 3, 4, 5, 6].map(Value::from);
+    assert_eq!(excerpt(&twice, &[]), "[1, 2, 2, 3, …]");
+
+    let list = [1, 2, 3, 4, 5, 6].map(Value::from);
+    assert_eq!(
+        excerpt(&list, &[&list[0], &Value::from(7)]),
+        "[1, 2, …, 5, 6]"
+    );
 }

@@ -74,7 +74,7 @@ pub(super) fn around(run: &Run, incident: &Incident) -> Option<Vec<Leader>> {
     Some(then)
 }
 
-pub(super) fn claims(leaders: &Leaders) -> Vec<Reign> {
+fn claims(leaders: &Leaders) -> Vec<Reign> {
     if leaders.highest_term > 0 {
         return leaders.in_terms();
     }

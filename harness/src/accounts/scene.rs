@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
 
-use crate::accounts::{Run, leaders};
+use crate::accounts::Run;
 use crate::metrics::leaders::{Leaders, Role};
 use crate::network::addresses;
 use crate::store::account::{Account, Cut, NodeState, Scene, State};
@@ -96,7 +96,12 @@ fn states(run: &Run, blocks: &[Block<'_>]) -> Vec<NodeState> {
         });
     };
 
-    for claim in leaders::claims(&roles) {
+    // A node may follow another between two claims in one term, so they stay apart.
+    for claim in roles
+        .reigns
+        .iter()
+        .filter(|reign| reign.role == Role::Leader)
+    {
         let term = (claim.term > 0).then_some(claim.term);
         add(&claim.node, State::Leads(term), claim.from_ns, claim.to_ns);
     }

@@ -212,7 +212,14 @@ fn sentence(data: &Data<'_>) -> String {
         .filter(|begin| begin.eq_ignore_ascii_case(&word))
         .map(|_| summary[word.len()..].trim_start_matches([':', ' ']));
     let rest = rest.filter(|rest| !rest.is_empty()).unwrap_or(&summary);
-    units::with_separators(rest.trim_end_matches('.'))
+    let rest = rest.trim_end_matches('.');
+
+    // Any other summary may quote an error, whose numbers are no counts.
+    if data.valid() == Valid::Yes {
+        units::with_separators(rest)
+    } else {
+        rest.into()
+    }
 }
 
 /// Returns an explanation of an exit code that means more than the verdict. `None` for other codes.

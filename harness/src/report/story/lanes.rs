@@ -19,6 +19,8 @@ const MOST_DIAGRAMS: usize = 2;
 const MOST_NODES: usize = 7;
 /// Most characters of a label.
 const LONGEST_LABEL: usize = 220;
+/// Time in which a fault cuts or heals all its links.
+const CUTS_WITHIN_NS: u64 = 250_000_000;
 
 /// Lanes that belong to no node.
 const NETWORK: &str = "network";
@@ -178,12 +180,7 @@ impl<'a> Lanes<'a> {
         let end_ns = |fault: &Fault| fault.to_ns.unwrap_or(u64::MAX);
 
         let is_drawn_otherwise = |fault: &Fault| {
-            let has_cut = account
-                .scene
-                .cuts
-                .iter()
-                .any(|cut| fault.meets(cut.from_ns, cut.from_ns));
-            has_cut && fault_styles::family(&fault.name) == Family::Cut
+            is_shown_by(&account.scene.cuts, fault, *period.end())
                 || account.suspect_request().is_some() && Some(fault) == blamed
         };
         let mut faults: Vec<&Fault> = account.faults.iter().collect();
@@ -243,8 +240,13 @@ impl<'a> Lanes<'a> {
 
         // Clients share one address, so the next such request need not be a retry.
         let is_alike = |later: &&Request| later.words == hit.words && later.caller == hit.caller;
-        if let Some(next) = failed.later.iter().find(is_alike) {
-            let label = format!("the next such request: {}", request_words::outcome(next));
+        let mut alike: Vec<&Request> = failed.later.iter().filter(is_alike).collect();
+        alike.dedup_by_key(|later| later.status);
+        for (which, next) in ["the next such request", "a later one"]
+            .into_iter()
+            .zip(alike)
+        {
+            let label = format!("{which}: {}", request_words::outcome(next));
             self.mark(Some(&next.server), Tone::Proof, [next.at_ns; 2], &label);
         }
     }
@@ -330,6 +332,20 @@ impl<'a> Lanes<'a> {
                 .push(counted(count - self.all.len(), "other node"));
         }
     }
+}
+
+/// Returns true if cuts show a fault from its start on, and until its end or `until_ns`. Other cuts in its time may be
+/// those of another fault, and a link that flaps records only its first ones.
+fn is_shown_by(cuts: &[Cut], fault: &Fault, until_ns: u64) -> bool {
+    let end_ns = fault.to_ns.unwrap_or(u64::MAX).min(until_ns);
+    let within = || {
+        cuts.iter()
+            .filter(|cut| fault.meets(cut.from_ns, cut.from_ns))
+    };
+
+    fault_styles::family(&fault.name) == Family::Cut
+        && within().any(|cut| cut.from_ns - fault.from_ns <= CUTS_WITHIN_NS)
+        && within().any(|cut| end_ns.saturating_sub(cut.to_ns) <= CUTS_WITHIN_NS)
 }
 
 /// Nodes that have lost the same links.

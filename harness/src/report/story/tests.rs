@@ -185,3 +185,67 @@ fn any_other_failure_is_headed_by_its_first_clause_or_its_symptom() {
         assert_eq!(headline(&account, Some(&symptom), 80), expected);
     }
 }
+
+#[test]
+fn a_killed_command_is_not_headed_by_its_progress() {
+    let mut account = account_of(&vanished_key(15));
+    account.incident.kind = Kind::OwnTest("check.py killed by signal 11".into());
+    account.incident.explanation = Some("It is in a log, and ends with:\nrow 7 is fine".into());
+    account.earlier_faults = 2;
+
+    assert_eq!(
+        headline(&account, None, 80),
+        "check.py killed by signal 11 on n1"
+    );
+    assert!(
+        suspect(&account)
+            .unwrap()
+            .ends_with("cannot rule out 2 other faults.")
+    );
+}
+
+#[test]
+fn only_its_own_cuts_stand_for_a_fault() {
+    const MS: u64 = 1_000_000;
+    let mut account = account_of(&vanished_key(15));
+    account.scene.nodes = vec!["n1".into(), "n2".into()];
+    account.faults[0].name = "flaky".into();
+    account.faults[0].to_ns = Some(21_000 * MS);
+
+    for (from_ms, to_ms, is_named) in [
+        (15_010, 20_990, false),
+        (15_010, 16_000, true),
+        (20_000, 21_000, true),
+    ] {
+        account.scene.cuts = vec![Cut {
+            links: vec![[0, 1]],
+            from_ns: from_ms * MS,
+            to_ns: to_ms * MS,
+        }];
+        assert_eq!(
+            picture(&account).contains(">flaky<"),
+            is_named,
+            "{from_ms} to {to_ms}"
+        );
+    }
+}
+
+#[test]
+fn a_node_is_not_drawn_as_the_leader_while_it_follows() {
+    let mut run = vanished_key(15);
+    for (second, role) in [(1, "leader"), (16, "follower"), (19, "leader")] {
+        run.observations.push(Observation::Transition {
+            time_ns: second * 1_000_000_000,
+            node: "n1".into(),
+            role: role.into(),
+            term: 1,
+            leader: None,
+        });
+    }
+
+    let states = account_of(&run).scene.states;
+    assert!(
+        states.iter().any(|state| state.from_ns == 19_000_000_000),
+        "{states:?}"
+    );
+}

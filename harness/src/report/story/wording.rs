@@ -56,7 +56,11 @@ pub(crate) fn headline(account: &Account, symptom: Option<&Symptom>, most: usize
             (None, None) => format!("{name}{on_node}"),
         },
         Kind::Invariant(_) => format!("{} broke the invariant {name}", node.unwrap_or("a node")),
-        Kind::OwnTest(_) => message(incident).map_or(name + &on_node, String::from),
+        // A command that hung or was killed had no chance to say why.
+        Kind::OwnTest(_) => match message(incident) {
+            Some(message) if name.contains(" exited with ") => message.into(),
+            _ => name + &on_node,
+        },
         Kind::Crash | Kind::Logged | Kind::FailedStart => with_line(name),
         Kind::NoRecovery => with_line(format!("{} did not recover", node.unwrap_or("the cluster"))),
         Kind::Other => from_summary(incident, symptom, most),
@@ -66,9 +70,11 @@ pub(crate) fn headline(account: &Account, symptom: Option<&Symptom>, most: usize
 
 /// Drops the context before an error until it fits, as in `Server - cannot start: page 7 is torn`.
 fn innermost(message: &str, most: usize) -> &str {
-    let signs = message
-        .match_indices(": ")
-        .chain(message.match_indices(" - "));
+    // Only the name of a logger ends with a dash. A later one may be a minus.
+    let after_logger = message
+        .match_indices(" - ")
+        .filter(|(at, _)| !message[..*at].contains([' ', '(']));
+    let signs = message.match_indices(": ").chain(after_logger);
     let ends = signs
         .map(|(at, sign)| &message[at + sign.len()..])
         .chain([message]);
@@ -144,7 +150,7 @@ pub(crate) fn sentence(account: &Account) -> String {
 
     let sentence = match (&incident.kind, lost_write(account)) {
         (Kind::Gone { .. }, Some(write)) => of_loss(incident, write),
-(Kind::Undone(name), Some(write)) if name == AnomalyKind::LostAppend.name() => of_loss(incident, write),
+        (Kind::Undone(name), Some(write)) if name == AnomalyKind::LostAppend.name() => of_loss(incident, write),
         _ if !account.scene.cycle.is_empty() => "Each of these transactions must have come before the next, and the last before the first".into(),
         (Kind::OwnTest(name), _) if incident.wrong.is_some() => {
             let place = incident.node.as_ref().map_or(String::new(), |node| format!(" on {node}"));
@@ -255,6 +261,19 @@ pub(crate) fn suspect(account: &Account) -> Option<String> {
             names.into_iter().collect::<Vec<_>>().join(", ")
         );
     }
+
+    // A command that began after the last fault may have found the damage of any.
+    let is_afterwards = |call: &Operation| fault.to_ns.is_some_and(|to_ns| to_ns < call.start_ns);
+    let earlier = (account.faults.len() + account.earlier_faults).saturating_sub(1);
+    if matches!(incident.kind, Kind::OwnTest(_))
+        && incident.wrong.as_ref().is_some_and(is_afterwards)
+        && earlier > 0
+    {
+        suspect += &format!(
+            " The command cannot rule out {}.",
+            counted(earlier, "other fault")
+        );
+    }
     Some(suspect)
 }
 
@@ -267,4 +286,15 @@ pub(crate) fn first_change(loss: &PowerLoss) -> String {
         Some(first) => format!("{first}, and {}", counted(total - 1, "more change")),
         None => counted(total, "change"),
     }
+}
+
+#[test]
+fn a_headline_drops_the_name_of_a_logger_but_no_half_of_a_difference() {
+    assert_eq!(
+        innermost("org.db.Server - page 7 is torn", 20),
+        "page 7 is torn"
+    );
+
+    let assertion = "failed: last_index - first_index > 0";
+    assert_eq!(innermost(assertion, 20), assertion);
 }
