@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::accounts::Run;
 use crate::metrics::fault_windows::Window;
-use crate::nemesis::faults::{self, took_power};
+use crate::nemesis::faults::{self, Family, took_power};
 use crate::store::account::{Blame, Fault, Incident, Kind};
 use crate::store::injection::LEFT_OUT;
 use crate::store::observation::{Harm, Observation};
@@ -27,7 +27,14 @@ pub(super) fn windows(run: &Run) -> Vec<Window<'_>> {
     // A power loss may wait for its moment, and its words are about that moment.
     let mut losses_ns = BTreeMap::new();
     for observation in &run.observations {
-        if let Observation::PowerLoss { fault, time_ns, .. } = observation {
+        if let Observation::PowerLoss { fault, time_ns, .. }
+        | Observation::Harm {
+            fault,
+            time_ns,
+            harm: Harm::PowerLoss,
+            ..
+        } = observation
+        {
             losses_ns.entry(*fault).or_insert(*time_ns);
         }
     }
@@ -89,6 +96,7 @@ pub(super) fn of(run: &Run, incident: &Incident, windows: &[Window<'_>]) -> Blam
     let Some(closest) = closest(incident, began_ns, windows) else {
         return Blame::BeforeAnyFault;
     };
+    let closest = split(run, incident, closest, windows).unwrap_or(closest);
 
     let acting = windows
         .iter()
@@ -99,6 +107,38 @@ pub(super) fn of(run: &Run, incident: &Incident, windows: &[Window<'_>]) -> Blam
             .filter(|window| !std::ptr::eq(*window, closest))
             .count(),
     }
+}
+
+/// Returns the partition in which a node acknowledged a write that another node lacks, unless the `closest` fault hit
+/// one of the two. Such a node may go its own way long after the heal.
+fn split<'w>(
+    run: &Run,
+    incident: &Incident,
+    closest: &Window<'_>,
+    windows: &'w [Window<'w>],
+) -> Option<&'w Window<'w>> {
+    let holder = incident.holder_id.as_ref()?;
+    let replier = incident.node_id.as_ref().filter(|node| *node != holder)?;
+    let targets = &closest.injection.targets;
+    if targets.contains(holder) || targets.contains(replier) {
+        return None;
+    }
+
+    let wrong = incident.wrong.as_ref()?;
+    let proof = &run.violation_of(incident)?.operations;
+    let writes = proof.iter().filter(|operation| {
+        operation.essential
+            && operation.f != "read"
+            && operation.outcome == "ok"
+            && operation.invoke < wrong.invoke
+    });
+    let written_ns = writes.filter_map(|write| write.end_ns).max()?;
+
+    windows.iter().find(|window| {
+        window.meets(written_ns, written_ns)
+            && window.injection.targets.contains(holder)
+            && faults::record(&window.injection.fault).style.0 == Family::Cut
+    })
 }
 
 /// Returns a fault that acted, if possible on the incident's node. Otherwise the next one after a lost write or a last

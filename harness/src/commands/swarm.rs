@@ -134,7 +134,7 @@ fn announce(episodes: &Episodes<Results<'_>>, swarm: &Swarm) {
 
     let budget = episodes.budget;
     episodes.observer.note(&format!(
-        "the swarm is planned for {} s, and runs over by at most {} s",
+        "the swarm is planned for {} s; even if a run hangs, it ends at most {} s later",
         budget.planned.as_secs(),
         (budget.kill - budget.planned).as_secs()
     ));

@@ -62,7 +62,7 @@ impl SwarmProgress {
         let about = if colour == Colour::Good {
             drawn(plan)
         } else {
-            trouble(record, known)
+            format!("{} ({})", trouble(record, known), faults(plan))
         };
         let line = format!("[{:>3.0} s] {name}: {about}", record.took_s);
 
@@ -126,12 +126,17 @@ fn drawn(plan: &Plan) -> String {
             .and_then(|commands| commands.template.clone()),
     );
 
-    parts.push(match &stimulus.schedule_name {
+    parts.push(faults(plan));
+    parts.join(", ")
+}
+
+fn faults(plan: &Plan) -> String {
+    let stimulus = &plan.stimulus;
+    match &stimulus.schedule_name {
         Some(name) => format!("the schedule {name}"),
         None if stimulus.nemesis.is_empty() => "no faults".into(),
         None => stimulus.nemesis.join(" + "),
-    });
-    parts.join(", ")
+    }
 }
 
 fn status(worked: Duration, planned: Duration, records: &[Record]) -> String {

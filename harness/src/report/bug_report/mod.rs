@@ -8,7 +8,7 @@ mod tests;
 use checker::terminal;
 
 use crate::failures::{Class, RunFailure, Symptom};
-use crate::findings::{Claim, Finding};
+use crate::findings::{Claim, Control, Finding};
 use crate::nemesis::faults;
 use crate::report::{cause, story};
 use crate::store::PLOTS;
@@ -48,7 +48,7 @@ pub fn bug_report(finding: &Finding) -> String {
             String::new(),
         )
     } else {
-        (String::new(), of_account(observed::suspects))
+        (String::new(), suspects(finding))
     };
 
     paragraphs([
@@ -73,6 +73,19 @@ pub fn bug_report(finding: &Finding) -> String {
             ("How to repeat it", repetition(finding)),
         ]),
     ])
+}
+
+/// Returns the suspects that no experiment has cleared. If a kill is enough, no unsynced file is one.
+fn suspects(finding: &Finding) -> String {
+    let Some(mut account) = finding.example().account.as_deref().cloned() else {
+        return String::new();
+    };
+
+    let mut claims = finding.examination.claims().iter();
+    if claims.any(|claim| claim.control == Control::KilledProcess && claim.rate.failed > 0) {
+        account.losses.clear();
+    }
+    observed::suspects(&account)
 }
 
 /// Returns the report of a single run, on which no experiment was made.

@@ -100,7 +100,7 @@ pub(super) fn suspects(account: &Account) -> String {
         items.push(format!(
             "The power loss of {} took {}.",
             cell(&loss.node),
-            cell(&story::first_change(loss))
+            cell(&story::taken(&account.incident, loss))
         ));
     }
 

@@ -90,10 +90,19 @@ fn of_failure(data: &Data<'_>, account: &Account) -> Markup {
 }
 
 fn without_failure(data: &Data<'_>) -> Markup {
+    let whole = sentence(data);
+    let room = story::LONGEST_HEADLINE - headline(data).len() - ": ".len();
+    let ends = ["; ", ": ", " (", ", and "]
+        .iter()
+        .filter_map(|sign| whole.find(sign));
+    let end = ends.min().filter(|_| whole.chars().count() > room);
+    let what = story::clipped(&whole[..end.unwrap_or(whole.len())], room);
+
     html! {
         div.verdict {
             p.run { (facts(data).join(" · ")) }
-            h1 { strong { (headline(data)) ":" } " " (sentence(data)) }
+            h1 { strong { (headline(data)) ":" } " " (what) }
+            @if what != whole { p.lead { "In full: " (whole) "." } }
             @if let Some(warning) = beyond(data.run.verdict) { p.warning { (warning) } }
             (remarks(data))
         }

@@ -190,6 +190,7 @@ impl<'a> Lanes<'a> {
         faults.sort_by_key(|fault| {
             (
                 Some(*fault) != blamed,
+                fault.was_idle(),
                 account.distance_ns(fault.from_ns, end_ns(fault)),
             )
         });
@@ -209,6 +210,16 @@ impl<'a> Lanes<'a> {
                 for target in &fault.targets {
                     self.mark(Some(target), tone, time_ns, &fault.name);
                 }
+            } else if fault.is_by_role() {
+                self.mark(
+                    None,
+                    tone,
+                    time_ns,
+                    &clipped(
+                        &format!("{}: {}", fault.name, fault.words),
+                        LONGEST_LABEL / 2,
+                    ),
+                );
             } else if fault.targets.is_empty() {
                 self.mark(None, tone, time_ns, &fault.name);
             } else {
@@ -225,7 +236,10 @@ impl<'a> Lanes<'a> {
             .suspect_losses()
             .filter(|loss| period.contains(&loss.at_ns))
         {
-            let label = format!("power loss took {}", wording::first_change(loss));
+            let label = format!(
+                "power loss took {}",
+                wording::taken(&account.incident, loss)
+            );
             self.mark(Some(&loss.node), Tone::Suspect, [loss.at_ns; 2], &label);
         }
     }

@@ -20,7 +20,7 @@ use crate::report::pictures;
 use crate::store::account::Account;
 
 pub(super) use text::clipped;
-pub(super) use wording::{LONGEST_HEADLINE, first_change, headline, quotation, sentence, suspect};
+pub(super) use wording::{LONGEST_HEADLINE, headline, quotation, sentence, suspect, taken};
 
 /// Widths of the picture in pixels: on a page, on a phone, and in an issue tracker.
 const ROOMY: i32 = 1060;

@@ -249,3 +249,52 @@ fn a_node_is_not_drawn_as_the_leader_while_it_follows() {
         "{states:?}"
     );
 }
+
+#[test]
+fn a_split_brain_is_blamed_on_the_partition_in_which_it_began() {
+    let mut run = vanished_key(15);
+    let mut events = Vec::new();
+    for (second, node, verb, value) in [
+        (1, "n1", "write", 1),
+        (5, "n1", "write", 2),
+        (19, "n1", "read", 2),
+        (20, "n2", "read", 1),
+    ] {
+        for kind in [checker::Kind::Invoke, checker::Kind::Ok] {
+            let index = events.len() as u64;
+            let value = (kind == checker::Kind::Ok || verb == "write").then_some(value);
+            events.push(Event {
+                time: Duration::from_millis(second * 1_000 + index),
+                key: Some("k".into()),
+                node: Some(node.into()),
+                ..Event::new(index, Process::Client(0), kind, verb, json!(value))
+            });
+        }
+    }
+    run.history = History::new(events).unwrap();
+    run.verdicts[0].violations = vec![Violation {
+        key: Some("k".into()),
+        anomaly: AnomalyKind::LostWrite.into(),
+        explanation: "It is undone.".into(),
+        prefix_end: 7,
+        operations: [0, 1, 3]
+            .map(|number| Involved::new(&run.history, number, true))
+            .into(),
+    }];
+
+    let mut split = run.injections[0].clone();
+    split.id = 1;
+    split.fault = "partition".into();
+    split.targets = vec!["n1".into()];
+    split.injected_ns = Some([4_000_000_000; 2]);
+    split.healed_ns = Some([6_000_000_000; 2]);
+    run.injections.push(split);
+
+    let account = account_of(&fixture::judged(run));
+    assert!(
+        suspect(&account)
+            .unwrap()
+            .starts_with("partition at 4.000 s")
+    );
+    assert!(picture(&account).contains(">write 2: acknowledged<"));
+}

@@ -249,17 +249,21 @@ pub(crate) fn suspect(account: &Account) -> Option<String> {
         clipped(&fault.words, LONGEST)
     );
 
+    if let Some(effect) = fault.effect.as_ref().filter(|_| fault.is_by_role()) {
+        suspect += &format!(" Its effect: {}.", clipped(effect, LONGEST / 3));
+    }
+
     let until_ns = incident.certain_ns.unwrap_or(u64::MAX);
-    let others = account
-        .faults
-        .iter()
-        .filter(|other| other.name != fault.name && other.meets(began_ns, until_ns));
-    let names: BTreeSet<&str> = others.map(|other| other.name.as_str()).collect();
-    if !names.is_empty() {
-        suspect += &format!(
-            " Also in that time: {}.",
-            names.into_iter().collect::<Vec<_>>().join(", ")
-        );
+    let mut names = BTreeSet::from([fault.name.as_str()]);
+    let mut others = Vec::new();
+    for other in &account.faults {
+        if !other.was_idle() && other.meets(began_ns, until_ns) && names.insert(other.name.as_str())
+        {
+            others.push(format!("{} at {}", other.name, moment(other.from_ns)));
+        }
+    }
+    if !others.is_empty() {
+        suspect += &format!(" Also possible: {}.", others.join(", "));
     }
 
     // A command that began after the last fault may have found the damage of any.
@@ -277,14 +281,15 @@ pub(crate) fn suspect(account: &Account) -> Option<String> {
     Some(suspect)
 }
 
-/// Names the likeliest change that a power loss took, and counts the others.
-pub(crate) fn first_change(loss: &PowerLoss) -> String {
+/// Says what a power loss took. It names a file only if the error does, or if nothing points elsewhere.
+pub(crate) fn taken(incident: &Incident, loss: &PowerLoss) -> String {
     let total = loss.changes.len() as u64 + loss.unlisted;
+    let is_telling = loss.named_in_log > 0 || total == 1 && incident.line.is_none();
 
-    match loss.changes.first() {
+    match loss.changes.first().filter(|_| is_telling) {
         Some(first) if total == 1 => first.to_string(),
         Some(first) => format!("{first}, and {}", counted(total - 1, "more change")),
-        None => counted(total, "change"),
+        None => counted(total, "unsynced change"),
     }
 }
 

@@ -333,6 +333,20 @@ impl Incident {
 }
 
 impl Fault {
+    /// Returns true if it has ended without a measured effect.
+    pub(crate) fn was_idle(&self) -> bool {
+        self.effect.is_none() && self.to_ns.is_some()
+    }
+
+    /// Returns true if it chose its victim by role while it acted. Its targets are then only the candidates.
+    pub(crate) fn is_by_role(&self) -> bool {
+        self.targets.len() > 2
+            && !self
+                .targets
+                .iter()
+                .any(|node| self.words.contains(node.as_str()))
+    }
+
     /// Returns true if it acted at some time from `from_ns` to `to_ns`.
     pub fn meets(&self, from_ns: u64, to_ns: u64) -> bool {
         self.from_ns <= to_ns && self.to_ns.is_none_or(|end_ns| from_ns <= end_ns)

@@ -20,23 +20,27 @@ impl Account {
         let missed = incident.missed.as_ref();
         let sufficient = missed.filter(|_| incident.explanation.is_none());
         let since_ns = sufficient.map_or(0, |missed| missed.start_ns.saturating_sub(RECENT_NS));
+        let since_ns = incident
+            .fault()
+            .map_or(since_ns, |fault| fault.from_ns.min(since_ns));
 
         let mut proof: Vec<&Operation> = self.operations.iter().rev().collect();
         proof.retain(|operation| operation.role != Role::Context && operation.start_ns >= since_ns);
         proof.sort_by_key(|operation| operation.role != Role::Wrong && Some(*operation) != missed);
 
-        // A reader also asks where the missed value came from, and which write was left open after it.
+        // A reader also asks where the missed value came from, and which writes were left open after it.
         if let Some(missed) = sufficient {
-            let last = |outcome| {
-                self.operations
-                    .iter()
-                    .rfind(|other| other.outcome == outcome && other.role != Role::Wrong)
-            };
-            let write = last(Outcome::Acknowledged).filter(|write| {
-                write.invoke < missed.invoke && missed.outcome == Outcome::Answered
+            let newest_first = || self.operations.iter().rev();
+            let write = newest_first()
+                .find(|other| other.outcome == Outcome::Acknowledged && other.role != Role::Wrong)
+                .filter(|write| {
+                    write.invoke < missed.invoke && missed.outcome == Outcome::Answered
+                });
+            let open = newest_first().filter(|open| {
+                open.outcome == Outcome::Unknown
+                    && open.invoke > missed.invoke
+                    && incident.lost_write().is_some()
             });
-            let open = last(Outcome::Unknown)
-                .filter(|open| open.invoke > missed.invoke && incident.lost_write().is_some());
             proof.extend(
                 write
                     .into_iter()
