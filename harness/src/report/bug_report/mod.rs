@@ -42,32 +42,30 @@ pub fn bug_report(finding: &Finding) -> String {
             quotation(failure.evidence())
         ),
     };
-    let (proven, suspects) = if finding.cause().is_some() {
-        (
-            format!("**Cause:** {}\n", cause::short_markdown(finding)),
-            String::new(),
-        )
+
+    // Until a cause is proven, the controls are the best answer.
+    let controls = controls(finding.examination.claims());
+    let mut experiments = cause::markdown(finding);
+    let answer = if finding.cause().is_some() {
+        experiments = paragraphs([experiments, controls]);
+        section("Cause", &(cause::short_markdown(finding) + "\n"))
     } else {
-        (String::new(), suspects(finding))
+        paragraphs([
+            section("Cause, as far as known", &controls),
+            section(SUSPECTED, &suspects(finding)),
+        ])
     };
 
     paragraphs([
         opening,
         format!("**Expected:** {}\n", expectation(failure)),
         unsurvivable(failure),
-        proven,
         command(finding),
-        section("##", SUSPECTED, &suspects),
+        answer,
         details(&[
-            ("Evidence", of_account(observed::evidence)),
+            ("Experiments", experiments),
             ("Steps", setup::steps(finding)),
-            (
-                "Experiments",
-                paragraphs([
-                    cause::markdown(finding),
-                    controls(finding.examination.claims()),
-                ]),
-            ),
+            ("Evidence", of_account(observed::evidence)),
             ("Log lines", of_account(observed::log)),
             ("Version and configuration", setup::of_finding(finding)),
             ("How to repeat it", repetition(finding)),
@@ -98,10 +96,10 @@ pub(super) fn of_run(
     paragraphs([
         opening(system, account, symptom, &format!("{PLOTS}/{PICTURE}")),
         block("sh", command),
-        section("##", SUSPECTED, &observed::suspects(account)),
+        section(SUSPECTED, &observed::suspects(account)),
         details(&[
-            ("Evidence", observed::evidence(account)),
             ("Steps", setup::steps_of_run(account)),
+            ("Evidence", observed::evidence(account)),
             ("Log lines", observed::log(account)),
             ("Version and configuration", setup::of_run(account)),
         ]),
@@ -133,20 +131,20 @@ fn opening(system: &str, account: &Account, symptom: Option<&Symptom>, picture: 
 fn details(sections: &[(&str, String)]) -> String {
     let sections = sections
         .iter()
-        .map(|(heading, body)| section("###", heading, body));
+        .map(|(heading, body)| section(heading, body));
     paragraphs(
-        [section("##", "Details", INTRODUCTION)]
+        [section("Details", INTRODUCTION)]
             .into_iter()
             .chain(sections),
     )
 }
 
 /// It is empty without a body.
-fn section(level: &str, heading: &str, body: &str) -> String {
+fn section(heading: &str, body: &str) -> String {
     if body.is_empty() {
         return String::new();
     }
-    format!("{level} {heading}\n\n{body}")
+    format!("## {heading}\n\n{body}")
 }
 
 /// Joins the parts that are not empty. Each ends with a line feed.
@@ -218,7 +216,11 @@ fn controls(claims: &[Claim]) -> String {
 
     let item = |claim: &Claim| {
         let is_decided = claim.shows_need() || claim.rate.failed > 0;
-        let mark = if is_decided { "" } else { "Without a result: " };
+        let mark = if is_decided {
+            "By experiment: "
+        } else {
+            "Without a result: "
+        };
         format!("- {mark}{}\n", claim.sentence())
     };
     let items: String = claims.iter().map(item).collect();

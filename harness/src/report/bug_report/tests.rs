@@ -24,7 +24,7 @@ fn a_journal_without_accounts_gives_the_smallest_plan_and_the_controls() {
             "Start 1 node",
             "--cache=on",
             "| power-loss",
-            "- Much rarer with three nodes",
+            "- By experiment: Much rarer with three nodes",
             "ordeal --replay .",
         ],
     );
