@@ -1,7 +1,7 @@
-//! Finds the first read that lacks a lost write. The check knows only the final reads, which may come much later.
+//! Finds the first read that lacks a lost write. A check may name one that comes much later, such as a final read.
 
 use checker::isolation::Model;
-use checker::{Involved, Outcome};
+use checker::{AnomalyKind, Involved, Outcome};
 
 use crate::accounts::gist::{self, Step};
 use crate::accounts::{Run, blame, operations};
@@ -18,17 +18,32 @@ pub(super) fn date(run: &Run, incident: &mut Incident) {
     };
 
     if read.end_ns < incident.certain_ns.or(Some(u64::MAX)) {
+        let wrong = describe(&run.history, &run.names(), &read, Role::Wrong);
+        if is_lost_append(incident) {
+            incident.node.clone_from(&wrong.node);
+            incident.node_id = read.node.as_deref().map(String::from);
+            incident.at_ns = read.end_ns;
+        }
+
         incident.key = Some(key);
         incident.certain_ns = read.end_ns;
-        incident.wrong = Some(describe(&run.history, &run.names(), &read, Role::Wrong));
+        incident.wrong = Some(wrong);
     }
+}
+
+fn is_lost_append(incident: &Incident) -> bool {
+    matches!(&incident.kind, Kind::Undone(name) if name == AnomalyKind::LostAppend.name())
+}
+
+fn lacks(step: &Step<'_>, append: &Step<'_>) -> bool {
+    step.verb == "r" && append.key == step.key && !gist::elements(step.value).contains(append.value)
 }
 
 fn find(run: &Run, incident: &Incident) -> Option<(Involved, String)> {
     let last_seen = incident
         .missed
         .as_ref()
-        .filter(|_| matches!(incident.kind, Kind::Gone { .. }))?;
+        .filter(|_| matches!(incident.kind, Kind::Gone { .. }) || is_lost_append(incident))?;
     let proof = &run.violation_of(incident)?.operations;
     let write = proof
         .first()
@@ -36,15 +51,18 @@ fn find(run: &Run, incident: &Incident) -> Option<(Involved, String)> {
         .or_else(|| operations::invoked_by(run, last_seen.invoke))?;
     let key = incident.key.as_deref().filter(|key| !key.is_empty());
 
-    let is_lost =
-        |step: &Step<'_>| step.verb == "append" && key.is_none_or(|key| value(step.key) == key);
-    let appends: Vec<Step<'_>> = gist::steps(&write).filter(is_lost).collect();
-    let lacks_append = |step: &Step<'_>| {
-        let lacks = |append: &Step<'_>| {
-            append.key == step.key && !gist::elements(step.value).contains(append.value)
-        };
-        step.verb == "r" && appends.iter().any(lacks)
+    // Other appends of that transaction may have survived.
+    let is_missed = |append: &Step<'_>| {
+        let mut steps = proof.iter().skip(1).flat_map(gist::steps);
+        steps.any(|step| lacks(&step, append))
     };
+    let is_lost = |step: &Step<'_>| {
+        step.verb == "append"
+            && key.is_none_or(|key| value(step.key) == key)
+            && (!is_lost_append(incident) || is_missed(step))
+    };
+    let appends: Vec<Step<'_>> = gist::steps(&write).filter(is_lost).collect();
+    let lacks_append = |step: &Step<'_>| appends.iter().any(|append| lacks(step, append));
 
     // The check has shown that the final value of a register cannot have followed the write.
     let final_read = proof.last().filter(|last| last.f == "read");
