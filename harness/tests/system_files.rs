@@ -111,7 +111,7 @@ fn a_database_with_only_read_and_write_is_tested_and_other_workloads_say_what_it
     let refused = run(&file, &out, "--workload counter");
     ended(&refused, 64);
     let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(said.contains("--workload: register, mix"), "{said}");
+    assert!(said.contains("--workload: register, delete, mix"), "{said}");
 }
 
 #[test]

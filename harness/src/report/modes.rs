@@ -54,7 +54,7 @@ fn table(rows: &[Row]) -> Table {
     let mut line = |name: &str, value: &dyn Fn(&Row) -> String| {
         table.push_series(name, rows.iter().map(value))
     };
-    line("Verdict", &|row| word(row.verdict).into());
+    line("Verdict", &|row| word(row.verdict));
     line("Acknowledged writes", &|row| units::count(row.acknowledged));
     line("Of these lost", &lost_in_words);
     line("Writes, median", &|row| time(row.writes.p50_ns));

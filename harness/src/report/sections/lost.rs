@@ -72,7 +72,7 @@ pub fn table(caption: &str, lost: &[LostWrite]) -> Markup {
             format!("{} {}", lost.f, lost.value),
             lost.asked.as_str().into(),
             units::moment(lost.time_ns),
-            lost.index.map_or("–".into(), units::count).into(),
+            lost.index.map_or("–".into(), units::count),
             lost.entry.as_deref().unwrap_or("–").into(),
             lost.led_by.as_deref().unwrap_or("–").into(),
             dropped.join(", "),
