@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use checker::{Operation, Outcome, Valid, Verdict};
 use serde_json::json;
 
-use crate::checks::{Input, Output, failed_calls, verdict};
+use crate::checks::{Input, Output, failed_calls, injected_damage, verdict};
 use crate::failures::Detection;
 use crate::store::calls::{self, Prefix};
 use crate::store::load::StoredRun;
@@ -110,13 +110,17 @@ pub(super) fn checks(on: &Input<'_>) -> Vec<Output> {
             summary.extend(earlier_tasks(on.run));
         }
 
-        Output {
+        let mut output = Output {
             detections: vec![Detection::own_check(name, &result.output, &summary)],
             verdict: Verdict {
                 details: json!({"output": result.output}),
                 ..verdict(result.valid, summary)
             },
+        };
+        if result.needs_nodes {
+            injected_damage::doubt(&mut output.verdict, &on.run.injections);
         }
+        output
     };
 
     let named = |name: &String| {

@@ -18,6 +18,7 @@ mod failovers;
 mod faults;
 mod forbidden_lines;
 mod gaps;
+mod injected_damage;
 mod kept;
 mod liveness;
 mod losses;

@@ -11,7 +11,7 @@ use checker::{Valid, Verdict};
 use serde_json::json;
 use workloads::allowances::When;
 
-use crate::checks::{Input, Output, catalogue, failovers, verdict};
+use crate::checks::{Input, Output, catalogue, failovers, injected_damage, verdict};
 use crate::failures::{Class, Detection};
 use crate::store;
 use crate::store::backups::{Backup, BackupsFile, Flaw, FlawKind, Outcome, Restore};
@@ -82,7 +82,10 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
             demands(input, &restore.backup, file.may_lag),
         );
     }
-    tally.output(file.taken)
+
+    let mut output = tally.output(file.taken)?;
+    injected_damage::doubt(&mut output.verdict, &input.run.injections);
+    Some(output)
 }
 
 /// Names the backups if restores have led to no verdict. A run without any gives its own reason.

@@ -42,6 +42,8 @@ pub struct Fault {
     pub is_exclusive: bool,
     /// Whether it gives nodes a new disk, for which the run must copy their first files.
     pub replaces_disks: bool,
+    /// Whether it damages files that a node may copy before the heal mends them.
+    pub leaves_damage: bool,
     /// Whether it can take votes from nodes, which the run must give back at its end.
     pub changes_members: bool,
     /// How its harm shows. The harness needs to know which nodes are healthy under it.
@@ -91,6 +93,7 @@ impl Fault {
             is_survivable: true,
             is_exclusive: false,
             replaces_disks: false,
+            leaves_damage: false,
             changes_members: false,
             trace: Trace::Unknown,
             comes_last: false,

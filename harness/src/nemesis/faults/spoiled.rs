@@ -36,6 +36,7 @@ pub const BIT_ROT: Fault = Fault {
     ],
     least_nodes: (3, "it needs at least three nodes"),
     ends_nodes: true,
+    leaves_damage: true,
     ..Fault::of::<Spoiled<BitRot>>()
 };
 
