@@ -150,7 +150,10 @@ impl Swarm {
         let theme = recipe.theme;
         let longest = plan.stimulus.time;
         varied::draw(&self.varied, plan, rng);
-        self.profile.old_data.adopt_settings(&mut plan.stimulus);
+        let has_tasks = matches!(theme, Theme::Tasks | Theme::InterruptedTasks);
+        self.profile
+            .old_data
+            .adopt_settings(&mut plan.stimulus, has_tasks);
         if let Some(white_box) = self.white_box {
             let mut flags = white_box.draw_flags(theme, &plan.node_flags(), rng);
             flags.retain(|flag| !plan.target.node_flags.contains(flag));

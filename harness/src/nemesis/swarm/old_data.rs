@@ -86,6 +86,8 @@ pub(crate) struct OldDataBudget {
     /// The episode whose files later ones begin with, and how many more may.
     copied: Stimulus,
     uses_left: u32,
+    /// The last copied episode with many keys. Tasks need those more often than the time allows to load them.
+    for_tasks: Option<Stimulus>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -103,24 +105,33 @@ fn bytes_per_key(value_size: usize, plan: &Plan) -> u64 {
     3 * (value_size as u64 + 100) * u64::from(plan.layout().serving())
 }
 
+/// Returns the old data of a copied episode, if its files fit the plan.
+fn data_of_copy(copied: &Stimulus, plan: &Plan) -> Option<Preload> {
+    let fits = plan.stimulus.nodes == copied.nodes && plan.stimulus.drawn() == copied.drawn();
+    copied.load.preload.filter(|_| fits)
+}
+
 impl OldDataBudget {
     /// Gives an episode the settings that the copy was made with, so that it can use that.
-    pub(super) fn adopt_settings(&self, stimulus: &mut Stimulus) {
-        if self.uses_left > 0 && is_chosen(stimulus.seed) {
-            stimulus.drawn_flags.clone_from(&self.copied.drawn_flags);
-            stimulus
-                .drawn_settings
-                .clone_from(&self.copied.drawn_settings);
+    pub(super) fn adopt_settings(&self, stimulus: &mut Stimulus, has_tasks: bool) {
+        let copied = self.for_tasks.as_ref().filter(|_| has_tasks);
+
+        if let Some(copied) = copied.or(self.current_copy())
+            && is_chosen(stimulus.seed)
+        {
+            stimulus.drawn_flags.clone_from(&copied.drawn_flags);
+            stimulus.drawn_settings.clone_from(&copied.drawn_settings);
         }
     }
 
-    fn copy_for(&self, plan: &Plan) -> Option<Preload> {
-        let fits = plan.stimulus.nodes == self.copied.nodes
-            && plan.stimulus.drawn() == self.copied.drawn();
-        self.copied
-            .load
-            .preload
-            .filter(|_| fits && self.uses_left > 0)
+    fn current_copy(&self) -> Option<&Stimulus> {
+        (self.uses_left > 0).then_some(&self.copied)
+    }
+
+    /// Returns true if an episode can begin with a copy of this data.
+    fn has_copy(&self, preload: Preload, plan: &Plan) -> bool {
+        let mut copies = self.for_tasks.iter().chain(self.current_copy());
+        copies.any(|copied| data_of_copy(copied, plan) == Some(preload))
     }
 
     fn seconds_per_key(&self, value_size: usize) -> Option<f64> {
@@ -133,7 +144,7 @@ impl OldDataBudget {
 
     fn cost(&self, preload: Preload, plan: &Plan) -> Cost {
         let write_s = match self.seconds_per_key(preload.value_size) {
-            _ if self.copy_for(plan) == Some(preload) => 0.0,
+            _ if self.has_copy(preload, plan) => 0.0,
             Some(seconds) => seconds * f64::from(preload.keys),
             None => SLOW_S,
         };
@@ -193,8 +204,12 @@ impl OldDataBudget {
         let in_turn = SHAPES.iter().cycle().skip(self.turn).take(SHAPES.len());
         let mut shapes = preferred.into_iter().chain(in_turn);
         let preload = self
-            .copy_for(plan)
-            .filter(|copy| preferred.is_none_or(|shape| copy.value_size <= shape.value_size))
+            .for_tasks
+            .iter()
+            .filter(|_| has_action)
+            .chain(self.current_copy())
+            .filter_map(|copied| data_of_copy(copied, plan))
+            .find(|copy| preferred.is_none_or(|shape| copy.value_size <= shape.value_size))
             .or_else(|| shapes.find_map(|shape| self.fit(*shape, features, longest_s, plan)))?;
 
         let cost = self.cost(preload, plan);
@@ -214,7 +229,7 @@ impl OldDataBudget {
         if let Some(preload) = plan.stimulus.load.preload {
             self.running
                 .insert(plan.stimulus.seed, self.cost(preload, plan));
-            self.turn += usize::from(self.copy_for(plan) != Some(preload));
+            self.turn += usize::from(!self.has_copy(preload, plan));
             self.uses_left = self.uses_left.saturating_sub(1);
         }
     }
@@ -229,6 +244,7 @@ impl OldDataBudget {
         let Some(effort) = effort else {
             self.spent_s += took.as_secs_f64();
             self.uses_left = 0;
+            self.for_tasks = None;
             return;
         };
         self.spent_s += effort.total_s;
@@ -249,6 +265,14 @@ impl OldDataBudget {
             // The first estimates are too low. Their copies would keep the data small for many episodes.
             let is_full =
                 SHAPES.iter().any(|shape| shape.keys == preload.keys) || write_s >= SLOW_S;
+            if !effort.has_copy {
+                // An episode that had to load this data anew shows that its copy is gone.
+                self.for_tasks
+                    .take_if(|copied| copied.load.preload == Some(preload));
+            } else if is_full && preload.keys > FEW.keys {
+                self.for_tasks = Some(plan.stimulus.clone());
+            }
+
             if effort.has_copy && is_full && self.uses_left == 0 {
                 self.copied = plan.stimulus.clone();
                 self.uses_left = USES_OF_COPY;
@@ -352,6 +376,30 @@ mod tests {
                     .any(|preload| preload.value_size == LARGE.value_size)
             );
         }
+    }
+
+    #[test]
+    fn tasks_keep_a_copy_with_many_keys_beside_one_with_large_values() {
+        let mut budget = OldDataBudget::default();
+        let effort = Effort {
+            write_s: Some(5.0),
+            has_copy: true,
+            ..Effort::default()
+        };
+        for shape in [LARGE, MANY] {
+            let mut plan = Plan::default();
+            plan.stimulus.load.preload = Some(Preload {
+                keys: shape.keys,
+                value_size: shape.value_size,
+                seed: 77,
+            });
+            budget.ended(&plan, Duration::from_secs(100), Some(effort));
+        }
+
+        let drawn = budget
+            .draw(&Plan::default(), Features::ALL, 100.0, true)
+            .unwrap();
+        assert_eq!((drawn.keys, drawn.seed), (MANY.keys, 77));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures_util::future::try_join_all;
 use regex::bytes::Regex;
@@ -22,8 +22,8 @@ use crate::store::old_data::{COPIES, DataSet};
 use crate::store::plan::Plan;
 use crate::util::files;
 
-/// Most copies at a time: one for the search, and one for the experiments on a finding.
-const MOST_COPIES: usize = 2;
+/// Most copies at a time: one for the search, one for tasks, and one for the experiments on a finding.
+const MOST_COPIES: usize = 3;
 
 /// File that rules copies out.
 const FORBIDDEN: &str = "forbidden";
@@ -96,6 +96,7 @@ impl<'a> SharedCopy<'a> {
         if !self.exists() {
             return Ok(false);
         }
+        File::open(&self.directory)?.set_modified(SystemTime::now())?;
 
         for node in self.cluster.nodes() {
             self.cluster.disks().replace_files(node, |data| {
@@ -170,7 +171,7 @@ impl<'a> SharedCopy<'a> {
         Ok(())
     }
 
-    /// Deletes the oldest copies.
+    /// Deletes the least recently used copies.
     fn make_room(&self) -> io::Result<()> {
         let entries = fs::read_dir(&self.store)?.flatten();
         let mut copies: Vec<PathBuf> = entries
