@@ -43,7 +43,7 @@ const HTML: Notation = Notation {
     code: |text| html! { code { (text) } }.into_string(),
 };
 
-/// What a finding says about its cause, in one notation.
+/// The statements of a finding about its cause, in one notation.
 #[derive(Default)]
 struct Statements {
     /// Sentences that experiments have shown.
