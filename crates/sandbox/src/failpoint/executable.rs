@@ -29,6 +29,7 @@ pub(super) struct Executable {
     /// True if a tracer would break it.
     pub(super) traces: bool,
     pub(super) is_virtual_machine: bool,
+    pub(super) is_go: bool,
     /// True if it is large, or listens on a socket.
     pub(super) is_like_server: bool,
     /// Digest of its build. `None` for a tool.
@@ -84,10 +85,12 @@ fn read(file: &File, metadata: &Metadata, path: &Path) -> Option<Executable> {
     let is_tool = is_small && TOOLS.iter().any(|directory| path.starts_with(directory));
     let path = path.to_string_lossy();
     let name = file_name(&path);
+    let is_go = go::is_go(&elf);
 
     Some(Executable {
-        is_spared: traces || go::is_go(&elf) || runtimes::uses_signals(name),
+        is_spared: traces || is_go || runtimes::uses_signals(name),
         traces,
+        is_go,
         is_virtual_machine: runtimes::is_virtual_machine(name)
             || runtimes::uses_signals(name)
             || imports(&[NODE_JS]),

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use nix::unistd::Pid;
 
 use super::breakpoints::CodeId;
+use super::executable::Executable;
 use super::signals::OnTrap;
 use super::{Role, calls};
 use crate::processor::Registers;
@@ -68,6 +69,8 @@ pub(super) struct Process {
     pub(super) loads_left: Option<u8>,
     /// A thread whose system calls are watched, and the number of stops that are left.
     pub(super) watched: Option<(Pid, u32)>,
+    /// True if that watch ends once the program has set its action for SIGTRAP.
+    awaits_only_action: bool,
     pub(super) began: Instant,
     pub(super) next_search: Instant,
 }
@@ -92,6 +95,7 @@ impl Process {
             stops_at_calls: false,
             on_trap: OnTrap::Default,
             watched: None,
+            awaits_only_action: false,
             began: now,
             next_search: now,
         };
@@ -134,8 +138,10 @@ impl Process {
         self.measured.iter().rev().chain(&self.code).copied()
     }
 
-    pub(super) fn watch_start(&mut self, thread: Pid) {
+    pub(super) fn watch_start(&mut self, thread: Pid, program: Executable) {
         self.watched = Some((thread, STARTING_STOPS));
+        // Its runtime spends the next hundred calls on the other signals: see `initsig` in runtime/signal_unix.go.
+        self.awaits_only_action = program.is_go;
     }
 
     /// Gives a watched thread the stops of a start again.
@@ -148,6 +154,7 @@ impl Process {
     /// Begins to watch the system calls of a thread.
     pub(super) fn watch(&mut self, thread: Pid) {
         self.watched = Some((thread, WATCHED_STOPS));
+        self.awaits_only_action = false;
     }
 
     pub(super) fn watches(&self, thread: Pid) -> bool {
@@ -162,6 +169,9 @@ impl Process {
             *left = left.saturating_sub(1);
         }
         self.on_trap.observe(&call, &self.memory);
+        if self.awaits_only_action && self.on_trap.has_handler() {
+            self.watched = None;
+        }
 
         if calls::has_mapped_code(&call) {
             self.search_now();

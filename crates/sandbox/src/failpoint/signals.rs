@@ -106,6 +106,10 @@ impl OnTrap {
         matches!(self, OnTrap::Own { action: [handler, ..], .. } if handler == libc::SIG_IGN as u64)
     }
 
+    pub(super) fn has_handler(self) -> bool {
+        matches!(self, OnTrap::Own { .. }) && !self.ignores()
+    }
+
     /// Returns true if the kernel no longer has the program's action.
     pub(super) fn is_reset(self, thread: Pid) -> bool {
         matches!(self, OnTrap::Own { .. }) && !has_own_action(thread)

@@ -11,6 +11,8 @@ mod turns;
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::fs::File;
+use std::io::Read as _;
 
 use nix::errno::Errno;
 use nix::sys::ptrace::{self, Options};
@@ -150,8 +152,15 @@ pub(crate) fn send_trap(thread: Pid) {
 
 /// Returns a file of a thread in /proc. It is empty if the thread is gone.
 pub(crate) fn proc_file(thread: Pid, name: &str) -> String {
-    let bytes = std::fs::read(format!("/proc/{thread}/{name}")).unwrap_or_default();
-    String::from_utf8_lossy(&bytes).into_owned()
+    // These files claim to be empty, so a buffer would grow in many small reads. A thread at a breakpoint waits for each.
+    let mut bytes = Vec::with_capacity(8 << 10);
+    let file = File::open(format!("/proc/{thread}/{name}"));
+
+    match file.and_then(|file| file.take(u64::MAX).read_to_end(&mut bytes)) {
+        Ok(_) => String::from_utf8(bytes)
+            .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into()),
+        Err(_) => String::new(),
+    }
 }
 
 pub(crate) fn has_ended(thread: Pid) -> bool {

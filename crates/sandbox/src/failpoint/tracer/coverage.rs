@@ -111,7 +111,7 @@ impl Tracer<'_> {
             process.loads_left = Some(1);
         }
         if is_measured || is_loader {
-            process.watch_start(id);
+            process.watch_start(id, program);
         }
 
         if (is_measured || may_load_own_code)
