@@ -268,9 +268,12 @@ impl<'a> Phases<'a> {
             start::start(cluster, supervisor, stopped, self.progress, within).await?;
             let took_s = cluster.began().elapsed().as_secs_f64();
             let reading_s = cluster.reading_time().as_secs_f64();
-            cluster
-                .behaviour()
-                .note(|seen| seen.start_s += (took_s - reading_s).max(0.0));
+            let cpu_s = own_cpu_time().as_secs_f64();
+
+            cluster.behaviour().note(|seen| {
+                seen.start_s += (took_s - reading_s).max(0.0);
+                seen.start_cpu_s = cpu_s;
+            });
             Ok(())
         };
         let started = match &self.old_keys {

@@ -92,6 +92,8 @@ pub struct Seen {
     pub kinds: Kinds,
     /// Time until the cluster was ready, with its setup.
     pub start_s: f64,
+    /// CPU time of the run until then.
+    pub start_cpu_s: f64,
     /// Times from the start of a node that had ended to its first answer.
     pub restarts_s: Vec<f64>,
     /// Times from the loss of a leader to the next one, or to an acknowledged write.

@@ -75,6 +75,10 @@ pub(super) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
+fn seconds(time_s: f64) -> Duration {
+    Duration::try_from_secs_f64(time_s).unwrap_or_default()
+}
+
 fn shortest(times_s: &[f64]) -> Option<Duration> {
     let shortest = times_s.iter().copied().reduce(f64::min);
     shortest.map(Duration::from_secs_f64)
@@ -88,13 +92,23 @@ impl Profile {
 
     /// Adds the measurements of an episode.
     pub(super) fn add(&mut self, plan: &Plan, seen: &Seen, mut usage: Usage) {
-        // Mostly the survey alone reads the programs. That must not make all episodes seem long and costly.
-        let reading = Duration::try_from_secs_f64(seen.reading_s).unwrap_or_default();
-        usage.time = usage.time.saturating_sub(reading);
-        usage.cpu_time = usage.cpu_time.saturating_sub(reading);
+        let planned = plan.stimulus.time + seconds(seen.reading_s);
+        self.extras_s
+            .push(usage.time.saturating_sub(planned).as_secs_f64());
+
+        // The first start reads the programs, prepares the data directories and hits most breakpoints of coverage. If
+        // that counted, all other episodes would get less room and a lower rate.
+        let is_survey = self.is_empty();
+        let (once_s, once_cpu_s) = if is_survey {
+            (seen.reading_s + seen.start_s, seen.start_cpu_s)
+        } else {
+            (seen.reading_s, seen.reading_s)
+        };
+        usage.time = usage.time.saturating_sub(seconds(once_s));
+        usage.cpu_time = usage.cpu_time.saturating_sub(seconds(once_cpu_s));
 
         // Timeouts with large values say nothing about the rate for small ones.
-        if self.is_empty() || plan.stimulus.load.value_size <= super::sizes::SMALL {
+        if is_survey || plan.stimulus.load.value_size <= super::sizes::SMALL {
             self.capacity
                 .add(plan.stimulus.rate, seen, usage.overloaded);
         }
@@ -113,7 +127,6 @@ impl Profile {
         }
 
         // Heavy loads and the loading of old data work as fast as they can. The others must not make room for them all the time.
-        let is_survey = self.starts_s.len() == 1;
         let is_heavy = self.capacity.cores_for(plan.stimulus.rate).is_some()
             || seen.old_data.is_some_and(|effort| effort.write_s.is_some())
             || plan.stimulus.nemesis.is_empty() && plan.stimulus.nodes > 1;
@@ -128,12 +141,10 @@ impl Profile {
             };
 
             // The survey's second without a rate limit would make all episodes seem costly, so too few would begin.
-            let of_peak = Duration::try_from_secs_f64(seen.peak_cpu_s.unwrap_or(0.0));
-            self.usage.cpu_time += usage.cpu_time.saturating_sub(of_peak.unwrap_or_default());
+            let of_peak = seconds(seen.peak_cpu_s.unwrap_or(0.0));
+            self.usage.cpu_time += usage.cpu_time.saturating_sub(of_peak);
         }
         self.usage.memory = self.usage.memory.max(usage.memory);
-        self.extras_s
-            .push(usage.time.saturating_sub(plan.stimulus.time).as_secs_f64());
         if is_survey {
             self.usual_cores = self.cores_used();
         }
@@ -330,15 +341,16 @@ mod tests {
     }
 
     #[test]
-    fn reading_the_program_takes_no_room_from_episodes() {
+    fn the_first_start_takes_no_room_from_episodes() {
         let mut profile = Profile::default();
         let usage = Usage {
-            time: Duration::from_secs(15),
-            cpu_time: Duration::from_secs(9),
+            time: Duration::from_secs(16),
+            cpu_time: Duration::from_secs(11),
             ..Usage::default()
         };
         let with_reading = Seen {
             reading_s: 5.0,
+            start_cpu_s: 7.0,
             ..seen(1.0, 1.0)
         };
 
