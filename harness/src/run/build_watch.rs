@@ -17,7 +17,7 @@ use crate::os::program_files;
 use crate::run::images;
 use crate::run::options::RunOptions;
 use crate::store::build::{self, Build};
-use crate::store::{self, cannot_write};
+use crate::store::{self, campaign, cannot_write};
 use crate::util::digest;
 use crate::util::exit::Error;
 use crate::util::sync::lock;
@@ -250,7 +250,11 @@ fn files_below(directory: &Path, results: &Path) -> Vec<PathBuf> {
 
         let is_source = |entry: &fs::DirEntry| {
             let name = entry.file_name();
-            !name.as_bytes().starts_with(b".") && name != "__pycache__" && entry.path() != results
+            let path = entry.path();
+            !name.as_bytes().starts_with(b".")
+                && name != "__pycache__"
+                && path != results
+                && !is_result(&path)
         };
         let mut below = Vec::from_iter(
             entries
@@ -266,6 +270,12 @@ fn files_below(directory: &Path, results: &Path) -> Vec<PathBuf> {
     files
 }
 
+/// Returns true for the directory of a run, a finding or a campaign. Each may have copies of the user's scripts.
+fn is_result(directory: &Path) -> bool {
+    let has = |name: &str| directory.join(name).exists();
+    has(store::PLAN) && has(store::SYSTEM) || has(campaign::FINDING) || has(campaign::JOURNAL)
+}
+
 /// Returns a digest of the contents, which depends neither on the paths nor on their order.
 fn digest_of_all<'a>(paths: impl IntoIterator<Item = &'a PathBuf>) -> u32 {
     let digests = paths.into_iter().filter_map(|path| digest(path));
@@ -279,4 +289,26 @@ fn digest(path: &Path) -> Option<u32> {
     }
 
     digest::with_file(0, path)
+}
+
+#[test]
+fn the_copies_in_other_results_are_no_part_of_a_build() {
+    let root = tempfile::tempdir().unwrap();
+    let own = ["lib/helper.py", "lib/plan.json", "store.py"];
+    let results = [
+        "old/run/plan.json",
+        "old/run/system.toml",
+        "old/run/scripts/store.py",
+        "shrunk/finding.json",
+        "shrunk/proof/store.py",
+    ];
+    for name in own.iter().chain(&results) {
+        let path = root.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, "").unwrap();
+    }
+
+    let mut found = files_below(root.path(), &root.path().join("results"));
+    found.sort();
+    assert_eq!(found, own.map(|name| root.path().join(name)));
 }
