@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
-use sandbox::disk::{Change, DiskCall, Lost, LostChange, pattern};
+use sandbox::disk::{Change, DiskCall, Lost, LostChange, SyncCounts, pattern};
 use sandbox::stacks::Missing;
 
 use crate::cluster::proof::Snapshot;
@@ -30,6 +30,7 @@ pub(super) struct Inspector {
     file: OnceLock<Option<Lines>>,
     /// The crashes that hit the traced files.
     crashes: Mutex<Vec<CrashCalls>>,
+    sync_counts: Mutex<BTreeMap<String, SyncCounts>>,
     /// The files of each node after its last power loss.
     snapshots: Mutex<BTreeMap<NodeId, Result<Snapshot, NoProof>>>,
 }
@@ -42,6 +43,9 @@ impl<'a> DiskControl<'a> {
     /// Makes this a run that inspects a finding: calls on files with these patterns get their stacks.
     pub fn inspect(self, patterns: &[String]) {
         self.inspector().traced.get_or_init(|| patterns.to_vec());
+
+        let uncounted = |files: &String| (files.clone(), SyncCounts::default());
+        lock(&self.inspector().sync_counts).extend(patterns.iter().map(uncounted));
 
         for node in self.0.nodes().into_iter().filter(|_| self.are_mounted()) {
             let stacks = self.0.processes().stacks(node);
@@ -88,6 +92,11 @@ impl<'a> DiskControl<'a> {
                 .take(MOST_FILES)
                 .cloned(),
         );
+
+        if traced.is_some() {
+            self.of(node)
+                .count_syncs(&mut lock(&self.inspector().sync_counts));
+        }
 
         let paths = Vec::from_iter(files.iter().map(PathBuf::from));
         let calls = self.of(node).take_calls(&paths, crashed_at);
@@ -140,6 +149,7 @@ impl<'a> DiskControl<'a> {
             crash: decisive(&crashes, failed_node.as_deref()).cloned(),
             crash_with_lost_name: with_lost_name(&crashes).cloned(),
             crashes: crashes.len(),
+            sync_counts: lock(&inspector.sync_counts).clone(),
             no_stacks: inspector.no_stacks.get().copied(),
             proof,
         })

@@ -1,6 +1,6 @@
 //! Names the flaw in the files of a cause. A file whose loss causes a failure may still have had its sync.
 
-use sandbox::disk::{DiskCall, LoggedCall, Outcome, WHOLE_DISK};
+use sandbox::disk::{DiskCall, LoggedCall, Outcome, SyncCounts, WHOLE_DISK, pattern};
 
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
@@ -10,8 +10,10 @@ use crate::findings::rate::{CHANCE, Rate};
 use crate::store::account::Fault;
 use crate::store::inspection::CrashCalls;
 
-/// Number of syncs among the last calls on a file that show a habit. A single one may belong to its creation.
+/// Number of syncs of a file that show a habit. A single one may belong to its creation.
 const HABIT: usize = 2;
+/// Unsynced writes for each synced one, above which the syncs are exceptions, such as those of a header.
+const UNSYNCED_PER_SYNCED: u64 = 4;
 
 /// The flaw that experiments and calls show in the files of a cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +49,7 @@ impl<'a> RootCause<'a> {
             crash
                 .files
                 .iter()
-                .all(|file| syncs(crash, file) == Some(habit))
+                .all(|file| syncs(crash, file, self.sync_counts(file)) == Some(habit))
         };
 
         if all_are(false) {
@@ -56,9 +58,18 @@ impl<'a> RootCause<'a> {
             Flaw::Unknown
         } else if self.as_cure(self.untorn).is_some() {
             Flaw::TornWrite
-        } else {
+        } else if self.untorn.is_some_and(|rate| rate.failed > 0) {
             Flaw::WriteBeforeSync
+        } else {
+            Flaw::Unknown
         }
+    }
+
+    fn sync_counts(&self, file: &str) -> SyncCounts {
+        let files = pattern(file.as_ref());
+        self.inspected
+            .and_then(|inspected| inspected.inspection.sync_counts.get(&files).copied())
+            .unwrap_or_default()
     }
 
     /// Returns the traced crash that shows it best.
@@ -77,7 +88,7 @@ impl<'a> RootCause<'a> {
 }
 
 /// Returns whether the program syncs a file as it writes it. `None` if the calls show no unsynced data.
-fn syncs(crash: &CrashCalls, file: &str) -> Option<bool> {
+fn syncs(crash: &CrashCalls, file: &str, in_run: SyncCounts) -> Option<bool> {
     let renames = crash.calls.iter().filter(|call| call.path == file);
     let mut names = vec![file, WHOLE_DISK];
     names.extend(renames.filter_map(|call| call.from.as_deref()));
@@ -104,7 +115,11 @@ fn syncs(crash: &CrashCalls, file: &str) -> Option<bool> {
         .iter()
         .filter(is_sync)
         .any(|sync| sync.outcome != Outcome::Done);
-    Some(is_under_way || calls.iter().filter(is_sync).count() >= HABIT)
+    let are_recent = calls.iter().filter(is_sync).count() >= HABIT;
+    let are_usual = in_run.syncs >= in_run.unsynced.max(HABIT as u64);
+    let are_exceptions = in_run.unsynced > UNSYNCED_PER_SYNCED * in_run.synced;
+
+    Some(is_under_way || are_usual || are_recent && !are_exceptions)
 }
 
 impl Finding {

@@ -1,7 +1,9 @@
 //! What the disks tell about a crash: its calls (`disk-calls.jsonl`), and what a run that inspects a finding adds
 //! (`inspection.json`, `proof/`).
 
-use sandbox::disk::{Change, DiskCall, LoggedCall, LostChange, Outcome};
+use std::collections::BTreeMap;
+
+use sandbox::disk::{Change, DiskCall, LoggedCall, LostChange, Outcome, SyncCounts};
 use sandbox::stacks::Missing;
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +45,9 @@ pub struct Inspection {
     pub crash_with_lost_name: Option<CrashCalls>,
     /// Number of crashes that hit them.
     pub crashes: usize,
+    /// Their writes and syncs before all crashes, by their patterns.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sync_counts: BTreeMap<String, SyncCounts>,
     /// Why this machine allows no stacks. `None` if it does.
     pub no_stacks: Option<Missing>,
     /// `None` unless a node could not start after a crash.

@@ -239,6 +239,10 @@ impl CallLog {
         self.0.push_back(entry);
     }
 
+    pub(super) fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.0.iter()
+    }
+
     /// Notes that the last sync of a thread has made its file durable.
     pub(super) fn finish_sync(&mut self, thread: u32) {
         if let Some(sync) = self
@@ -386,6 +390,7 @@ fn merge(earlier: &LoggedCall, later: &mut LoggedCall) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::disk::sync_counts::{self, SyncCounts};
 
     /// Reads calls such as `rename tmp meta`. One that ends with `!` is held, and a sync with `?` does not finish.
     fn log(calls: &[&str]) -> CallLog {
@@ -413,6 +418,25 @@ mod tests {
     fn excerpt(log: &CallLog, files: &[PathBuf], is_trapped: bool) -> Vec<String> {
         let calls = log.excerpt(files, is_trapped, Instant::now()).into_iter();
         Vec::from_iter(calls.map(|call| format!("{call} x{} {:?}", call.times, call.outcome)))
+    }
+
+    #[test]
+    fn syncs_count_for_all_files_of_a_pattern() {
+        for (calls, expected) in [
+            ("write s-1, write s-1, sync s-1, write s-2", [1, 2, 1]),
+            ("sync s-1, write s-1, sync s-1?, sync other", [0, 0, 1]),
+            ("write s-1, write s-2, write other, sync *", [2, 2, 0]),
+            ("write s-1, write s-1, write t, rename t s-1", [0, 0, 1]),
+            ("write s-1, delete s-1", [0, 0, 0]),
+        ] {
+            let log = log(&Vec::from_iter(calls.split(", ")));
+            let mut by_pattern = BTreeMap::from([("s-*".into(), SyncCounts::default())]);
+            sync_counts::add(log.entries(), &mut by_pattern);
+
+            let counts = by_pattern["s-*"];
+            let found = [counts.syncs, counts.synced, counts.unsynced];
+            assert_eq!(found, expected, "{calls}");
+        }
     }
 
     #[test]

@@ -24,6 +24,7 @@ mod replaced;
 mod rules;
 mod shared;
 mod steps;
+mod sync_counts;
 mod syncs;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ mod trap;
 mod tree;
 mod unsynced;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -55,6 +57,7 @@ pub use patterns::pattern;
 pub use rules::{Call, Rule, Trouble};
 pub use shared::Written;
 pub use steps::{DiskCall, Step, StepKind};
+pub use sync_counts::SyncCounts;
 pub use syncs::Syncs;
 pub use trap::{Means, Sprung, Trap};
 
@@ -181,6 +184,11 @@ impl Disk {
         self.files
             .tracer
             .get_or_init(|| Tracer::new(patterns, take));
+    }
+
+    /// Adds the calls since the last crash to the counts of these [patterns](pattern).
+    pub fn count_syncs(&self, by_pattern: &mut BTreeMap<String, SyncCounts>) {
+        sync_counts::add(lock(&self.files.calls).entries(), by_pattern);
     }
 
     /// Empties the log of calls after a `crash`. Returns the last calls on these files with the syncs between them, and the

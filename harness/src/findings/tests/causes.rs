@@ -1,9 +1,10 @@
 //! Tests that an examination takes the short way to a cause, and says of it only what it has shown.
 
-use sandbox::disk::{Change, LostChange};
+use sandbox::disk::{Change, LostChange, SyncCounts};
 
 use super::identity::{culprits, follow_up, next_night, stimulus, with_unsynced};
 use super::*;
+use crate::findings::flaw::Flaw;
 use crate::report::{account_of, bug_report, vanished_key};
 use crate::store::account::{Blame, PowerLoss};
 use crate::store::inspection::{CrashCalls, Inspection};
@@ -183,6 +184,38 @@ fn a_cause_tells_data_a_directory_and_a_torn_write_apart() {
             expected == missing_sync,
             "{report}"
         );
+    }
+}
+
+#[test]
+fn the_whole_run_shows_whether_a_file_is_synced() {
+    let header = "write wal, sync wal, write wal, sync wal, write wal";
+
+    for (calls, [synced, unsynced], at_end, before_end) in [
+        (header, [2, 35], Flaw::UnsyncedData, Flaw::UnsyncedData),
+        (header, [90, 35], Flaw::WriteBeforeSync, Flaw::Unknown),
+        ("write wal", [9, 3], Flaw::WriteBeforeSync, Flaw::Unknown),
+        ("write wal", [1, 1], Flaw::UnsyncedData, Flaw::UnsyncedData),
+    ] {
+        let counts = SyncCounts {
+            syncs: synced,
+            synced,
+            unsynced,
+        };
+        let crash = scripted::crash(calls);
+        let (night, _) = examined(|stimulus| {
+            let mut record = traced(with_unsynced(&["wal"], stimulus), stimulus, &crash);
+            if let Some(inspection) = &mut record.inspection {
+                inspection.sync_counts.insert("wal".into(), counts);
+            }
+            record
+        });
+
+        let mut cause = night.findings[0].cause().unwrap();
+        assert_eq!(cause.flaw(), at_end, "{calls}, {counts:?}");
+
+        cause.untorn = None;
+        assert_eq!(cause.flaw(), before_end, "{calls}, {counts:?}");
     }
 }
 
