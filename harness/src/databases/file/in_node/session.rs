@@ -116,6 +116,7 @@ impl Reader {
         {
             let message: Value = serde_json::from_slice(&line).unwrap_or_default();
             if !self.deliver(message) {
+                self.refuse_answer_behind_text(&line);
                 // Libraries print to standard output too. A full disk loses such a line, as it would the node's own.
                 let _ = self.log.write_all(&line);
             }
@@ -139,6 +140,12 @@ impl Reader {
             return is_hello;
         }
 
+        // A structured log may name the id of a request.
+        let has = |field: &str| message.get(field).is_some();
+        if !has("type") && (has("level") || has("msg")) {
+            return false;
+        }
+
         let mut requests = lock(&self.requests);
         if let Some(id) = message["id"].as_u64()
             && let Some(caller) = requests.open.remove(&id)
@@ -151,12 +158,29 @@ impl Reader {
 
         if message["type"] == "ok" {
             let problem = format!(
-                "the node's program answered {message}: answer each request once, with its id"
+                "the client program answered {message}: answer each request once, with its id"
             );
             for caller in std::mem::take(&mut requests.open).into_values() {
                 let _ = caller.send(Err(problem.clone()));
             }
         }
         false
+    }
+
+    /// Ends the request whose answer follows other text on this line. That is no acknowledgement: a log may quote an
+    /// answer before its commit.
+    fn refuse_answer_behind_text(&self, line: &[u8]) {
+        let Some(start @ 1..) = line.iter().position(|byte| *byte == b'{') else {
+            return;
+        };
+        let answer: Value = serde_json::from_slice(&line[start..]).unwrap_or_default();
+
+        if answer.get("type").is_some()
+            && let Some(id) = answer["id"].as_u64()
+            && let Some(caller) = lock(&self.requests).open.remove(&id)
+        {
+            let problem = "the client program printed other text on the line of an answer: print that to standard error";
+            let _ = caller.send(Err(problem.into()));
+        }
     }
 }

@@ -64,7 +64,9 @@ async fn answers_come_in_any_order_and_other_lines_go_to_the_log() {
     let large = read(&endpoint, 2);
 
     let requests = [node.next(), node.next()];
+    let structured = json!({"id": requests[0]["id"], "level": "debug"});
     node.print(&json!("compacting"));
+    node.print(&structured);
     node.answer(&requests[1]);
     node.answer(&requests[0]);
 
@@ -72,7 +74,7 @@ async fn answers_come_in_any_order_and_other_lines_go_to_the_log() {
     assert_eq!(large.await.unwrap(), Ok(Reply::Value(Some(2))));
     assert_eq!(
         std::fs::read_to_string(node.log.path()).unwrap(),
-        "\"compacting\"\n"
+        format!("\"compacting\"\n{structured}\n")
     );
 }
 
@@ -117,14 +119,15 @@ async fn a_client_waits_for_a_late_answer_and_does_not_take_it_for_the_next() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_answer_is_named() {
     for (answer, named) in [
-        (json!({"type": "ok", "value": 1}), "with its id"),
-        (json!({"id": 1, "tipe": "ok"}), "'tipe'"),
+        (r#"{"type": "ok", "value": 1}"#, "with its id"),
+        (r#"{"id": 1, "tipe": "ok"}"#, "'tipe'"),
+        (r#"compacting... {"id": 1, "type": "ok"}"#, "other text"),
     ] {
         let endpoint: Arc<Endpoint> = Arc::default();
         let mut node = Node::start(&endpoint);
         let open = read(&endpoint, 0);
         node.next();
-        node.print(&answer);
+        writeln!(node.output, "{answer}").unwrap();
 
         let result = open.await.unwrap();
         assert!(
