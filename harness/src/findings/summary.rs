@@ -8,7 +8,7 @@ use crate::failures::{Entry, Known, Standing};
 use crate::findings::finding::{Finding, State};
 use crate::findings::night::Night;
 use crate::findings::obligations::Undecided;
-use crate::store::obligations::{NotTested, Unmet};
+use crate::store::obligations::{NotTested, Subject, Unmet};
 use crate::store::record::{DRAWN_WORKLOAD, Purpose, Record};
 use crate::util::counts::counted;
 use crate::util::exit::{self, RunVerdict};
@@ -201,9 +201,9 @@ impl<'a> Summary<'a> {
                 .map(String::as_str),
         );
 
-        let mut exercises = self.night.records.iter().flat_map(|run| &run.exercise);
-        let has_backups =
-            exercises.any(|exercise| exercise.checks.contains(catalogue::BACKUP.name));
+        let backup = Subject::Check(catalogue::BACKUP.name.into());
+        let mut decided = self.runs.iter().flat_map(|run| &run.decided);
+        let has_backups = decided.any(|subjects| subjects.contains(&backup));
 
         let all = self
             .runs

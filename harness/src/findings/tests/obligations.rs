@@ -6,6 +6,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::failures::{Class, Known, RunFailure};
 use crate::findings::scripted::{failed, valid};
 use crate::findings::{Night, Summary, Tolerance};
+use crate::store::not_tested::NotTested;
 use crate::store::obligations::{Shortfall, Subject};
 use crate::store::record::{Purpose, Record};
 use crate::util::exit::{self, RunVerdict};
@@ -116,6 +117,26 @@ fn the_sentence_names_the_check_and_neither_an_experiment_nor_a_single_plan_coun
         Summary::of_one_plan(&night, &known).verdict(Tolerance::None),
         RunVerdict::Valid
     );
+}
+
+#[test]
+fn one_checked_backup_makes_up_for_a_run_without_any() {
+    let without = Record {
+        not_tested: vec![NotTested::Backups {
+            reason: "none reported success".into(),
+        }],
+        ..valid()
+    };
+
+    for (check, gaps) in [("nodes", 1), ("backup", 0)] {
+        let other = Record {
+            decided: Some(vec![Subject::Check(check.into())]),
+            ..valid()
+        };
+        let night = Night::default().with([without.clone(), other]);
+        let lines = Summary::of(&night, &Known::default()).not_tested();
+        assert_eq!(lines.len(), gaps, "{lines:?}");
+    }
 }
 
 #[test]
