@@ -3,6 +3,7 @@
 mod members;
 pub(crate) mod names;
 mod perform;
+mod refusals;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -314,6 +315,7 @@ pub(super) struct Pending {
     latest: Mutex<String>,
     /// Last failure of each action whose last call has failed.
     failures: Arc<Mutex<BTreeMap<String, String>>>,
+    refusals: Mutex<refusals::Refusals>,
 }
 
 impl Default for Pending {
@@ -326,6 +328,7 @@ impl Default for Pending {
             lengths: Arc::default(),
             latest: Mutex::default(),
             failures: Arc::default(),
+            refusals: Mutex::default(),
         }
     }
 }

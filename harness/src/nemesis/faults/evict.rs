@@ -97,8 +97,10 @@ impl Injector for Evict {
         let mut rng = StdRng::seed_from_u64(self.draw.into());
         loop {
             match cluster.members().leader() {
-                Some(leader) => self.round(cluster, fault, leader, &mut rng).await?,
-                None => tokio::time::sleep(LOOK).await,
+                Some(leader) if !cluster.members().refuses_evictions() => {
+                    self.round(cluster, fault, leader, &mut rng).await?;
+                }
+                _ => tokio::time::sleep(LOOK).await,
             }
         }
     }
@@ -155,7 +157,9 @@ impl Evict {
             .await;
         tokio::time::sleep(step).await;
 
-        if has_taken_change(cluster, leader).await {
+        let is_taken = has_taken_change(cluster, leader).await;
+        cluster.members().note_eviction(is_taken);
+        if is_taken {
             fault.count(1);
         } else {
             note_refusal(cluster, fault);
@@ -164,6 +168,7 @@ impl Evict {
         // A node that knows of the removal changes sides. Together with the removed ones it was a majority before.
         let follower = side.iter().copied().find(|node| *node != leader);
         if kind == Side::Majority
+            && !cluster.members().refuses_evictions()
             && let Some(moved) = follower
         {
             let how = How::kill(self.means);
