@@ -87,7 +87,7 @@ impl<'a> RootCause<'a> {
     }
 }
 
-/// Returns whether the program syncs a file as it writes it. `None` if the calls show no unsynced data.
+/// Returns whether the program syncs a file as it writes it. `None` if the calls show no unsynced data, or do not tell.
 fn syncs(crash: &CrashCalls, file: &str, in_run: SyncCounts) -> Option<bool> {
     let renames = crash.calls.iter().filter(|call| call.path == file);
     let mut names = vec![file, WHOLE_DISK];
@@ -119,7 +119,14 @@ fn syncs(crash: &CrashCalls, file: &str, in_run: SyncCounts) -> Option<bool> {
     let are_usual = in_run.syncs >= in_run.unsynced.max(HABIT as u64);
     let are_exceptions = in_run.unsynced > UNSYNCED_PER_SYNCED * in_run.synced;
 
-    Some(is_under_way || are_usual || are_recent && !are_exceptions)
+    if is_under_way || are_usual || are_recent && !are_exceptions {
+        Some(true)
+    } else if are_exceptions || in_run.syncs < HABIT as u64 {
+        Some(false)
+    } else {
+        // Crashes in quick succession catch many writes before their syncs.
+        None
+    }
 }
 
 impl Finding {

@@ -195,6 +195,7 @@ fn the_whole_run_shows_whether_a_file_is_synced() {
         (header, [2, 35], Flaw::UnsyncedData, Flaw::UnsyncedData),
         (header, [90, 35], Flaw::WriteBeforeSync, Flaw::Unknown),
         ("write wal", [9, 3], Flaw::WriteBeforeSync, Flaw::Unknown),
+        ("write wal", [8, 9], Flaw::Unknown, Flaw::Unknown),
         ("write wal", [1, 1], Flaw::UnsyncedData, Flaw::UnsyncedData),
     ] {
         let counts = SyncCounts {
