@@ -87,7 +87,8 @@ impl<'a> RootCause<'a> {
     }
 }
 
-/// Returns whether the program syncs a file as it writes it. `None` if the calls show no unsynced data, or do not tell.
+/// Returns true if the program usually syncs its writes to a file. Returns `None` if the last write is synced, or if the
+/// counts are unclear.
 fn syncs(crash: &CrashCalls, file: &str, in_run: SyncCounts) -> Option<bool> {
     let renames = crash.calls.iter().filter(|call| call.path == file);
     let mut names = vec![file, WHOLE_DISK];

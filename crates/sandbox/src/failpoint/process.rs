@@ -140,7 +140,7 @@ impl Process {
 
     pub(super) fn watch_start(&mut self, thread: Pid, program: Executable) {
         self.watched = Some((thread, STARTING_STOPS));
-        // Its runtime spends the next hundred calls on the other signals: see `initsig` in runtime/signal_unix.go.
+        // Go spends the next hundred calls on the other signals: see `initsig` in runtime/signal_unix.go.
         self.awaits_only_action = program.is_go;
     }
 
