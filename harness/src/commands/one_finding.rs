@@ -1,6 +1,7 @@
 //! Follow-ups on a single finding as a source of runs. `shrink` and `--replay FINDING` are this.
 
 use crate::findings::{Agenda, Answer, Finding, FollowUp, Night};
+use crate::report::cause;
 use crate::run::options::RunOptions;
 use crate::run::progress::Progress;
 use crate::scheduler::Outcome;
@@ -119,7 +120,15 @@ impl Source for OneFinding {
         if let (Some(retention), Some(run)) = (&mut self.retention, &record.run) {
             retention.add(run)?;
         }
+
+        let earlier_cause = cause::short_text(self.finding());
         self.night.add(record);
+
+        // The remaining experiments can take minutes, and the user may need no more than this.
+        let cause = cause::short_text(self.finding());
+        if cause != earlier_cause && !cause.is_empty() {
+            Progress::new(self.options.shown.style).say(&format!("the cause: {cause}"));
+        }
         Ok(Some(()))
     }
 

@@ -101,7 +101,12 @@ pub fn lines(finding: &Finding) -> Vec<String> {
     .concat()
 }
 
-/// Returns the cause in a few sentences of Markdown. It is empty until experiments have shown one.
+/// Returns the cause in a few sentences. It is empty until experiments have shown one.
+pub(crate) fn short_text(finding: &Finding) -> String {
+    Statements::of(finding, TERMINAL).answer.join(" ")
+}
+
+/// Returns the same in Markdown.
 pub(super) fn short_markdown(finding: &Finding) -> String {
     Statements::of(finding, MARKDOWN).answer.join(" ")
 }

@@ -122,6 +122,7 @@ fn a_loss_that_needs_two_files_names_both() {
 
     let (_, said) = run_in(directory.path(), "shrink results/latest --out small");
     println!("{said}");
+    assert!(said.contains("the cause: Had the power loss left `journal` and `mirror` intact"));
     assert!(said.contains("Had `journal` and `mirror` been synced: 0 of"));
     assert!(said.contains("No sync of `mirror` followed its last write."));
 }
