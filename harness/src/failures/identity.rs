@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use crate::failures::{Class, KeyPattern, RunFailure, Symptom, Witness, output, wording};
 use crate::store::cause::Site;
 
+/// Fewest fixed characters by which a file is recognized in an error, as in `*.log`.
+const SHORTEST_NAME: usize = 4;
+
 /// All by which a failure is recognized in another run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Identity {
@@ -17,16 +20,34 @@ pub struct Identity {
     pub(crate) varying: Option<KeyPattern>,
     /// Where its node has failed. `None` if an earlier release has found it.
     pub(crate) site: Option<Site>,
-    /// The command or check of the user whose other errors count too. See [`RunFailure::command_after_fault`].
+    /// The command or file whose other errors count too. See [`RunFailure::subject`].
     #[serde(default)]
     pub(crate) any_failure_of: Option<String>,
 }
 
 impl RunFailure {
+    /// Returns the command or the file that its error is about. One kind of damage gives many such errors.
+    pub(crate) fn subject(&self) -> Option<&str> {
+        self.command_after_fault().or_else(|| self.refused_file())
+    }
+
+    /// Returns the pattern of the one file that a crash names, and that a power loss of that node has damaged.
+    fn refused_file(&self) -> Option<&str> {
+        if self.symptom.class != Class::Crash {
+            return None;
+        }
+
+        let damaged = self.circumstances.damaged_files.iter();
+        let mut named = damaged.filter(|file| names_file(&self.symptom.key, file));
+        let first = named.next()?;
+
+        named.next().is_none().then_some(first.as_str())
+    }
+
     /// Returns the name of the user's command or check that has failed, if it may have met damage that a fault has left.
     ///
     /// An error without a fault is another bug, and a lost connection shows no damage.
-    pub(crate) fn command_after_fault(&self) -> Option<&str> {
+    fn command_after_fault(&self) -> Option<&str> {
         if self.symptom.class != Class::Command
             || self.circumstances.faults.is_empty()
             || output::is_connection_error(&self.symptom.key)
@@ -41,11 +62,25 @@ impl RunFailure {
     }
 }
 
+/// Returns true if a word of an error is the name of a file of this pattern.
+fn names_file(error: &str, pattern: &str) -> bool {
+    let name = pattern.rsplit('/').next().unwrap_or_default();
+    if name.replace('*', "").len() < SHORTEST_NAME {
+        return false;
+    }
+
+    let mut words = error.split(|sign: char| !sign.is_alphanumeric() && !"._-".contains(sign));
+    glob::Pattern::new(name)
+        .is_ok_and(|name| words.any(|word| name.matches(word.trim_matches('.'))))
+}
+
 impl Identity {
     /// Returns true if this is the same failure.
     pub(crate) fn matches(&self, failure: &RunFailure) -> bool {
         if self.any_failure_of.is_some()
-            && self.any_failure_of.as_deref() == failure.command_after_fault()
+            && self.any_failure_of.as_deref() == failure.subject()
+            && self.symptom.class == failure.symptom.class
+            && self.symptom.service == failure.symptom.service
         {
             return true;
         }

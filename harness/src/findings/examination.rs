@@ -44,6 +44,8 @@ const USUAL_RECOVERY: Duration = Duration::from_millis(50);
 const MOST_TRIES_FOR_NEED: u32 = 60;
 /// A plan that fails this often is convenient to debug with, even if its measurement was lucky.
 const CONVENIENT: f64 = 0.8;
+/// From this rate on, a few more tries of each control cost less than runs of three times the length.
+const ENOUGH_FOR_CONTROLS: f64 = 0.5;
 
 /// The plan of a run that showed the finding, or a guess at a smaller one.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -630,6 +632,17 @@ impl Examination {
             && (has_shrunk || self.rejected.len() >= FIRST_REDUCTIONS)
     }
 
+    /// Returns the rate below which a single fault is tripled.
+    fn wanted_share(&self) -> f64 {
+        let has_guessed = self.originals.iter().any(|original| original.is_guess);
+
+        if has_guessed && self.claims.is_none() {
+            ENOUGH_FOR_CONTROLS
+        } else {
+            CONVENIENT
+        }
+    }
+
     fn can_triple(&self, plan: &Plan) -> bool {
         !self.has_tripled && plan.stimulus.schedule.len() == 1
     }
@@ -650,7 +663,7 @@ impl Examination {
             .filter(|(reduction, _)| {
                 self.claims.is_some() || !reduction.is_detail() && !self.is_due_for_controls()
             });
-        let is_rare = self.is_measured && self.measured.share() < CONVENIENT;
+        let is_rare = self.is_measured && self.measured.share() < self.wanted_share();
         let tripled =
             reduction::tripled(&smallest.plan.stimulus).filter(|_| is_rare && !self.has_tripled);
         let case_of = |stimulus| Case::from(smallest.plan.with(stimulus));

@@ -106,7 +106,7 @@ pub struct Finding {
     /// Its key, and those of its first repeats that have almost or quite the same words. They show which words are data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub near_misses: Vec<String>,
-    /// The command whose other errors count as this finding too. Only `shrink` sets it.
+    /// The command or the damaged file whose other errors count as this finding too. Only `shrink` sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub any_failure_of: Option<String>,
     /// Whether faults come before its failures.

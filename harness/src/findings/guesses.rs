@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use http_proxy::Means;
+
 use crate::checks::catalogue;
 use crate::cluster::deployment::Capability;
 use crate::failures::{Class, RunFailure};
@@ -14,6 +16,7 @@ use crate::store::fault_spec::{Chosen, Shape};
 use crate::store::plan::{FaultSpec, ScheduledFault, Stimulus};
 use crate::store::record::{Freedom, Reproducer};
 use crate::util::clock::whole_seconds;
+use crate::util::word::Word as _;
 
 /// Most guesses from one run.
 pub(super) const MOST: usize = 7;
@@ -46,7 +49,7 @@ pub(super) fn all(
     let needs_old_data = account.incident.check == catalogue::OLD_DATA.name;
     let smallest =
         |fault: &ScheduledFault| smallest(whole, fault, &reproducer.freedom, needs_old_data);
-    let mut guesses = vec![smallest(suspect)];
+    let mut guesses = Vec::from_iter(lost_reply(suspect).iter().chain([*suspect]).map(smallest));
 
     // A fault may do much besides, and need a cluster for that. Often only its power loss matters.
     if account.suspect_losses().next().is_some()
@@ -63,7 +66,10 @@ pub(super) fn all(
         let details_matter = failure.symptom.class != Class::LostWrite
             || suspect.spec.row().sets_traps
             || guesses[0] == *whole;
-        guesses.insert(usize::from(details_matter), smallest(&one));
+
+        // A scenario is many faults, and needs a cluster. The account suspects only one of them.
+        let is_scenario = !suspect.spec.row().scenarios.is_empty();
+        guesses.insert(usize::from(details_matter && !is_scenario), smallest(&one));
         if failure.symptom.class == Class::Crash {
             guesses.insert(1, smallest(&many));
         }
@@ -137,9 +143,25 @@ fn power_loss(
     })
 }
 
+/// Returns a lost reply in place of a fault that leaves it to a race whether the server applies the request before its retry.
+fn lost_reply(suspect: &ScheduledFault) -> Option<ScheduledFault> {
+    let means = Means::named(suspect.spec.text("means")?)?;
+    if !fails_request(suspect) || !matches!(means, Means::HangUpAfter | Means::Late) {
+        return None;
+    }
+
+    let mut sure = suspect.clone();
+    sure.spec = sure.spec.with("means", Chosen::word(Means::LoseReply));
+    sure.spec.settings.remove("progress");
+    sure.spec.settings.remove("delay");
+    Some(sure)
+}
+
 /// Returns a short run with only this fault.
 fn alone(whole: &Stimulus, fault: &ScheduledFault) -> Stimulus {
-    let time = whole_seconds(MARGIN + fault.lasts + MARGIN);
+    // A scenario may take minutes by its plan. But the failure came sooner.
+    let lasts = fault.lasts.min(whole.time);
+    let time = whole_seconds(MARGIN + lasts + MARGIN);
     if whole.schedule == std::slice::from_ref(fault) && whole.time <= time {
         return whole.clone();
     }
@@ -163,6 +185,7 @@ fn smallest(
 ) -> Stimulus {
     let mut whole = whole.clone();
 
+    whole.load.measures_peak = false;
     if !needs_old_data {
         whole.load.preload = None;
     }

@@ -57,16 +57,30 @@ impl Finding {
         }
     }
 
-    /// Lets the other errors of its command count as this finding, because one damaged file gives many.
+    /// Lets the other errors of its command or its file count as this finding, because one damaged file gives many.
     ///
-    /// This is for the examination of a single run. A night must keep two bugs of one command apart, and so must a user
+    /// This is for the examination of a single run. A night must keep two such bugs apart, and so must a user
     /// who knows one already.
-    pub(crate) fn accept_any_failure_of_command(&mut self, known: &Known) {
-        let may_be_known = known.may_cover(catalogue::COMMANDS.name, None)
+    pub(crate) fn accept_other_errors(&mut self, known: &Known) {
+        let usual_check = match self.symptom().class {
+            Class::Crash => catalogue::NODES.name,
+            _ => catalogue::COMMANDS.name,
+        };
+        let may_be_known = known.may_cover(usual_check, None)
             || (self.failure.checks().iter()).any(|check| known.may_cover(check, None));
 
-        let command = self.failure.command_after_fault().filter(|_| !may_be_known);
-        self.any_failure_of = command.map(String::from);
+        let subject = self.failure.subject().filter(|_| !may_be_known);
+        self.any_failure_of = subject.map(String::from);
+    }
+
+    /// Names the other errors that count as this finding. `code` marks the name of the command or file.
+    pub(crate) fn other_errors(&self, code: fn(&str) -> String) -> Option<String> {
+        let subject = code(self.any_failure_of.as_ref()?);
+
+        Some(match self.symptom().class {
+            Class::Crash => format!("other crashes that name a damaged {subject}"),
+            _ => format!("other errors of {subject} after a fault"),
+        })
     }
 
     /// Returns true if a failure has its symptom.

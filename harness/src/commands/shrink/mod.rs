@@ -40,10 +40,10 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
         .unwrap_or_default();
     let (mut night, original) = start(&args.run, &known)?;
 
-    // A campaign keeps the errors of one command apart, and its counts go on here.
+    // A campaign keeps the errors of one command or file apart, and its counts go on here.
     let journal = resume::journal_of(&args.run, &night.findings[0]);
     if journal.is_none() {
-        night.findings[0].accept_any_failure_of_command(&known);
+        night.findings[0].accept_other_errors(&known);
     }
 
     let usual_out = || Path::new("results/shrink").join(summary::name_of(&args.run));
@@ -79,6 +79,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
 
     let is_finished = finding.examination.experiments().is_empty();
     let why_unfinished = broken.map_or("the budget has ended", |broken| broken.reason());
+    let next_command = next_command(finding, args.budget);
     let Some(smallest) = finding
         .examination
         .smallest()
@@ -90,13 +91,13 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
         );
         if !is_finished {
             directory::describe(finding, &out)?;
-            text += &format!(" ({why_unfinished}: the same command does more replays)");
+            text += &format!(" ({why_unfinished}: {next_command} does more replays)");
         }
         return Err(Error::new(exit::UNAVAILABLE, text));
     };
     if !is_finished {
         stdout::complain(&format!(
-            "{why_unfinished}, so experiments are missing: the same command goes on with them"
+            "{why_unfinished}, so experiments are missing: {next_command} goes on with them"
         ));
     }
 
@@ -136,6 +137,16 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
     } else {
         RunVerdict::Unknown
     })
+}
+
+/// Says which command goes on with the examination. The same one would never begin a run that is longer than its budget.
+fn next_command(finding: &Finding, budget: Duration) -> String {
+    let next = finding.examination.experiments().first();
+
+    match next.map(|experiment| experiment.case.plan.stimulus.time) {
+        Some(time) if time >= budget => format!("a --budget above {}s", time.as_secs()),
+        _ => "the same command".into(),
+    }
 }
 
 /// Returns a night whose first finding is the one to examine, and the plan that shall become smaller.
@@ -208,10 +219,8 @@ fn night_of(run: &Path, plan: &Plan, known: &Known) -> Result<Night, Error> {
 /// Says which failure of the run is shrunk, and which are not.
 fn announce(night: &Night, known: &Known) {
     stdout::complain(&format!("the failure: {}", night.findings[0].title()));
-    if let Some(command) = &night.findings[0].any_failure_of {
-        stdout::complain(&format!(
-            "other errors of {command} after a fault count as this failure"
-        ));
+    if let Some(errors) = night.findings[0].other_errors(str::to_owned) {
+        stdout::complain(&format!("{errors} count as this failure"));
     }
 
     let tries = night.findings[0].examination.tries();

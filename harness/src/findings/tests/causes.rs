@@ -6,9 +6,9 @@ use super::identity::{culprits, follow_up, next_night, stimulus, with_unsynced};
 use super::*;
 use crate::findings::flaw::Flaw;
 use crate::report::{account_of, bug_report, vanished_key};
-use crate::store::account::{Blame, PowerLoss};
+use crate::store::account::{Blame, Fault, PowerLoss};
 use crate::store::inspection::{CrashCalls, Inspection};
-use crate::store::plan::{Spared, Stimulus};
+use crate::store::plan::{FaultSpec, Spared, Stimulus};
 use crate::store::record::ExperimentOrder;
 
 /// Gives a failed run an account that suspects its power loss, which took `wal` and `trace`.
@@ -89,6 +89,60 @@ fn a_right_guess_saves_every_large_run_before_the_cause() {
         matches!(&changes[..], [only] if only.path == "wal"),
         "{changes:?}"
     );
+}
+
+#[test]
+fn a_guess_lasts_no_longer_than_the_failure_took() {
+    let (_, plans) = examined(|stimulus| {
+        if stimulus.schedule.len() < 2 {
+            return valid();
+        }
+
+        let mut record = with_account(with_unsynced(&["wal"], stimulus));
+        for fault in record
+            .reproducer
+            .iter_mut()
+            .flat_map(|run| &mut run.by_roles)
+        {
+            fault.lasts = std::time::Duration::from_secs(600);
+        }
+        record
+    });
+
+    let longest = plans.iter().map(|plan| plan.time).max().unwrap();
+    assert!(
+        longest.as_secs() <= stimulus().time.as_secs() + 2,
+        "{longest:?}"
+    );
+}
+
+#[test]
+fn a_lost_reply_is_tried_before_the_hang_up_that_the_account_blames() {
+    let spec =
+        |means| FaultSpec::parse(&format!("request-point:method=PUT:means={means}")).unwrap();
+    let hang_up = spec("hang-up-after:progress=25%");
+
+    let mut record = with_account(with_unsynced(&["wal"], &stimulus()));
+    for fault in &mut record.reproducer.as_mut().unwrap().by_roles {
+        fault.spec = hang_up.clone();
+    }
+    let account = record.failures[0].account.as_mut().unwrap();
+    account.losses.clear();
+    let fault = Fault {
+        name: hang_up.fault.clone(),
+        ..account.faults[0].clone()
+    };
+    account.incident.blame = Blame::Fault { fault, others: 0 };
+
+    let mut tried = Vec::new();
+    let mut night = Night::default().with([record]);
+    follow_up(&mut night, &Known::default(), |stimulus| {
+        tried.extend(stimulus.schedule.first().map(|fault| fault.spec.clone()));
+        valid()
+    });
+
+    tried.dedup();
+    assert_eq!(tried[..2], [spec("lose-reply"), hang_up]);
 }
 
 #[test]

@@ -417,7 +417,7 @@ fn only_shrink_accepts_another_error_of_the_same_command_after_a_fault() {
     assert_eq!(night.findings.len(), 2);
 
     let mut finding = night.findings[0].clone();
-    finding.accept_any_failure_of_command(&Known::default());
+    finding.accept_other_errors(&Known::default());
     assert!(finding.shows(&other.failures[0]));
     for unlike in [
         without_fault,
@@ -427,7 +427,37 @@ fn only_shrink_accepts_another_error_of_the_same_command_after_a_fault() {
         assert!(!finding.shows(&unlike.failures[0]), "{unlike:?}");
     }
 
-    finding.accept_any_failure_of_command(&pasted([offered(&night, 1)]));
+    finding.accept_other_errors(&pasted([offered(&night, 1)]));
+    assert!(!finding.shows(&other.failures[0]));
+}
+
+#[test]
+fn only_shrink_accepts_another_crash_over_the_same_damaged_file() {
+    let run = |error: &str, damaged: &[&str]| {
+        let mut record = failed(Class::Crash, error);
+        record.failures[0].circumstances.damaged_files =
+            damaged.iter().map(|file| file.to_string()).collect();
+        record
+    };
+    let all = ["*", "tables/*.sst", "wal-*"];
+    let other = run("no header is in 'tables/N.sst'.", &all);
+
+    let night = Night::default().with([run("N.sst: wrong checksum", &all), other.clone()]);
+    assert_eq!(night.findings.len(), 2);
+
+    let mut finding = night.findings[0].clone();
+    finding.accept_other_errors(&Known::default());
+    assert!(finding.shows(&other.failures[0]));
+    for unlike in [
+        run("no header is in N.sst", &["wal-*"]),
+        run("no header is in wal-N", &all),
+        run("no header is in N.sst.tmp", &all),
+        run("wal-N is older than N.sst", &all),
+    ] {
+        assert!(!finding.shows(&unlike.failures[0]), "{unlike:?}");
+    }
+
+    finding.accept_other_errors(&pasted([offered(&night, 1)]));
     assert!(!finding.shows(&other.failures[0]));
 }
 

@@ -1,6 +1,5 @@
 //! Describes the user's commands in a bug report.
 
-use crate::findings::Finding;
 use crate::report::bug_report::{paragraphs, quotation};
 use crate::store::account::Account;
 use crate::store::calls::{Prefix, SCRIPTS};
@@ -57,15 +56,4 @@ pub(super) fn configuration(account: &Account) -> String {
         parts.push(quotation(&setup.environment.join("\n")));
     }
     paragraphs(parts)
-}
-
-/// Says that the counts of a finding include other errors of its command. Empty if they cannot.
-pub(super) fn other_errors(finding: &Finding) -> String {
-    let Some(command) = &finding.any_failure_of else {
-        return String::new();
-    };
-    format!(
-        "A run also counts as failed if {} ended with another error after a fault.\n",
-        code(command)
-    )
 }

@@ -64,7 +64,7 @@ pub fn bug_report(finding: &Finding) -> String {
         format!("**Expected:** {}\n", expectation(failure)),
         unsurvivable(failure),
         command(finding),
-        commands::other_errors(finding),
+        other_errors(finding),
         answer,
         details(&[
             ("Experiments", experiments),
@@ -75,6 +75,14 @@ pub fn bug_report(finding: &Finding) -> String {
             ("How to repeat it", repetition(finding)),
         ]),
     ])
+}
+
+/// Says that the counts of a finding include other errors. Empty if they cannot.
+fn other_errors(finding: &Finding) -> String {
+    let errors = finding.other_errors(code);
+    errors.map_or_else(String::new, |errors| {
+        format!("The counts include {errors}.\n")
+    })
 }
 
 /// Returns the report of a single run, on which no experiment was made.
