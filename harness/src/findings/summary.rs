@@ -191,7 +191,7 @@ impl<'a> Summary<'a> {
             .unused(self.night.records.iter().flat_map(|run| &run.failures))
     }
 
-    /// Returns what the night did not test. A command counts only if no run called it, and so do backups and damage.
+    /// Returns what the night did not test. A command counts only if no run called it, and so do backups, old data and damage.
     pub fn not_tested(&self) -> Vec<String> {
         let called = BTreeSet::from_iter(
             self.night
@@ -201,15 +201,23 @@ impl<'a> Summary<'a> {
                 .map(String::as_str),
         );
 
-        let backup = Subject::Check(catalogue::BACKUP.name.into());
-        let mut decided = self.runs.iter().flat_map(|run| &run.decided);
-        let has_backups = decided.any(|subjects| subjects.contains(&backup));
+        let was_decided = |check: &str| {
+            let check = Subject::Check(check.into());
+            let mut decided = self.runs.iter().flat_map(|run| &run.decided);
+            decided.any(|subjects| subjects.contains(&check))
+        };
+        let has_backups = was_decided(catalogue::BACKUP.name);
+        let has_old_data = was_decided(catalogue::OLD_DATA.name);
 
         let all = self
             .runs
             .iter()
             .flat_map(|run| &run.not_tested)
-            .filter(|gap| !(has_backups && matches!(gap, NotTested::Backups { .. })));
+            .filter(|gap| match gap {
+                NotTested::Backups { .. } => !has_backups,
+                NotTested::OldData => !has_old_data,
+                _ => true,
+            });
         let gaps = all.filter(|gap| gap.command().is_none_or(|name| !called.contains(name)));
 
         let was_done = |key: &str| {

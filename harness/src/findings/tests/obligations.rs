@@ -120,15 +120,15 @@ fn the_sentence_names_the_check_and_neither_an_experiment_nor_a_single_plan_coun
 }
 
 #[test]
-fn one_checked_backup_makes_up_for_a_run_without_any() {
+fn one_check_of_a_backup_or_of_old_data_makes_up_for_a_run_without_any() {
     let without = Record {
-        not_tested: vec![NotTested::Backups {
+        not_tested: vec![NotTested::OldData, NotTested::Backups {
             reason: "none reported success".into(),
         }],
         ..valid()
     };
 
-    for (check, gaps) in [("nodes", 1), ("backup", 0)] {
+    for (check, gaps) in [("nodes", 2), ("backup", 1), ("old-data", 1)] {
         let other = Record {
             decided: Some(vec![Subject::Check(check.into())]),
             ..valid()
