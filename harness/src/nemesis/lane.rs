@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use super::faults::Settings;
 use super::moments::{Came, Moment};
 use super::{Nemesis, SPREAD, sleep};
+use crate::cluster::deployment::Capability;
 use crate::store::plan::Plan;
 
 /// Time of a failover at which half of the aimed faults first wait for a write.
@@ -64,12 +65,19 @@ impl Lane {
 
     /// Returns true if the next fault would leave the clients too little time for a verdict. Restarts and failovers
     /// outlast the heal, so no interval can ensure that.
-    fn are_clients_behind(&self, until: Instant) -> bool {
+    fn are_clients_behind(&self, next: &Settings, until: Instant) -> bool {
         let left = until
             .saturating_duration_since(Instant::now())
             .div_duration_f64(self.time);
         // All are due after half of the time, because a single fault may take the rest.
-        let due = self.needed as f64 * (2.0 * (1.0 - left)).min(1.0);
+        // But clients work on while one request fails, and a slow library would get no faults for most of its run.
+        let haste = if next.fault.needs == Capability::Requests {
+            1.0
+        } else {
+            2.0
+        };
+        let due = self.needed as f64 * (haste * (1.0 - left)).min(1.0);
+
         (self.nemesis.cluster.serving().succeeded() as f64) < due
     }
 
@@ -83,7 +91,7 @@ impl Lane {
             let Some(spec) = self.deck.deal(&mut self.rng) else {
                 return;
             };
-            while has_acted && self.are_clients_behind(until) {
+            while has_acted && self.are_clients_behind(&spec, until) {
                 if !sleep(LOOK, until, &mut stop).await {
                     return;
                 }
