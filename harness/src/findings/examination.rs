@@ -3,7 +3,7 @@
 //! This is a state machine without I/O. It names the experiments that it wants, and moves on with their results. So it
 //! can stop after any run, and resume in another night.
 //!
-//! Each of up to seven guesses runs twice. While a run shrinks, its faults hit the same roles, such as the leader, or
+//! Each of up to eight guesses runs twice. While a run shrinks, its faults hit the same roles, such as the leader, or
 //! else the same nodes. A smaller run counts if it shows the symptom twice. The rarer the failure is, the more often
 //! each one runs.
 

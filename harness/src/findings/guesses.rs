@@ -5,12 +5,13 @@
 use std::time::Duration;
 
 use http_proxy::Means;
+use sandbox::disk::pattern;
 
 use crate::checks::catalogue;
 use crate::cluster::deployment::Capability;
 use crate::failures::{Class, RunFailure};
 use crate::findings::reduction::{self, MARGIN};
-use crate::nemesis::faults::{POWER_LOSS, SERVICE, TARGETS};
+use crate::nemesis::faults::{CRASH_POINT, POWER_LOSS, SERVICE, TARGETS};
 use crate::store::account::Account;
 use crate::store::fault_spec::{Chosen, Shape};
 use crate::store::plan::{FaultSpec, ScheduledFault, Stimulus};
@@ -19,7 +20,7 @@ use crate::util::clock::whole_seconds;
 use crate::util::word::Word as _;
 
 /// Most guesses from one run.
-pub(super) const MOST: usize = 7;
+pub(super) const MOST: usize = 8;
 /// Settings and length of a power loss that takes all it can. Syncs hang before it, so that a reply can overtake one.
 const ONE_LOSS: (&str, Duration) = (
     "loss=all:hang=100ms:loop=no:restart=at-once",
@@ -30,6 +31,8 @@ const MANY_LOSSES: (&str, Duration) = (
     "hang=30ms:loop=yes:restart=at-once:up=300ms",
     Duration::from_secs(4),
 );
+/// Longest time that a crash point waits for the sync of a suspected file.
+const UNTIL_SYNC: Duration = Duration::from_secs(2);
 
 /// Returns the guesses, the best first. `whole` is the run by roles, up to its failure.
 pub(super) fn all(
@@ -72,6 +75,9 @@ pub(super) fn all(
         guesses.insert(usize::from(details_matter && !is_scenario), smallest(&one));
         if failure.symptom.class == Class::Crash {
             guesses.insert(1, smallest(&many));
+
+            let aimed = before_sync(&one, account).filter(|_| reproducer.freedom.has_disk_model);
+            guesses.extend(aimed.iter().map(smallest));
         }
         guesses.extend([alone(whole, &one), smallest(&many), alone(whole, &many)]);
     }
@@ -140,6 +146,24 @@ fn power_loss(
         lasts,
         spec,
         drawn: None,
+    })
+}
+
+/// Aims a power loss at the next sync of the suspected file. A program that does sync it leaves only that moment for a torn write.
+fn before_sync(loss: &ScheduledFault, account: &Account) -> Option<ScheduledFault> {
+    let change = account.suspect_losses().next()?.changes.first()?;
+    let files = pattern(change.path.as_ref());
+
+    let text = format!("{}:targets=all:call=sync:files={files}", CRASH_POINT.name);
+    let mut spec = FaultSpec::parse(&text).ok()?;
+    if let Some(service) = loss.spec.text(SERVICE.name) {
+        spec = spec.with(SERVICE.name, Chosen::word(service));
+    }
+
+    Some(ScheduledFault {
+        lasts: UNTIL_SYNC,
+        spec,
+        ..loss.clone()
     })
 }
 

@@ -146,6 +146,26 @@ fn a_lost_reply_is_tried_before_the_hang_up_that_the_account_blames() {
 }
 
 #[test]
+fn a_crash_is_also_sought_right_before_a_sync_of_the_suspected_file() {
+    let aimed = FaultSpec::parse("crash-point:targets=all:call=sync:files=wal").unwrap();
+    let mut record = with_account(with_unsynced(&["wal"], &stimulus()));
+    record.failures[0].symptom.class = Class::Crash;
+
+    let mut tries = 0;
+    let mut night = Night::default().with([record]);
+    follow_up(&mut night, &Known::default(), |stimulus| {
+        tries += stimulus
+            .schedule
+            .iter()
+            .filter(|fault| fault.spec == aimed)
+            .count();
+        valid()
+    });
+
+    assert_eq!(tries, 2);
+}
+
+#[test]
 fn wrong_guesses_give_way_to_shrinking() {
     let (night, plans) = examined(|stimulus| {
         if stimulus.schedule.len() < 2 {

@@ -122,9 +122,12 @@ fn the_sentence_names_the_check_and_neither_an_experiment_nor_a_single_plan_coun
 #[test]
 fn one_check_of_a_backup_or_of_old_data_makes_up_for_a_run_without_any() {
     let without = Record {
-        not_tested: vec![NotTested::OldData, NotTested::Backups {
-            reason: "none reported success".into(),
-        }],
+        not_tested: vec![
+            NotTested::OldData,
+            NotTested::Backups {
+                reason: "none reported success".into(),
+            },
+        ],
         ..valid()
     };
 
