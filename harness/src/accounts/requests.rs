@@ -216,10 +216,19 @@ fn next_and_retry<'a>(failed: &Exchange, later: &[&'a Exchange]) -> Vec<&'a Exch
 fn meets_own_write(failed: &Exchange, later: &[&Exchange]) -> bool {
     let retry = later
         .iter()
-        .find(|other| is_retry(failed, other))
+        .find(|other| is_retry(failed, other) && has_arrived(other))
         .and_then(|retry| retry.status);
+    let may_be_applied = has_arrived(failed) && failed.status.is_none_or(|status| status < 300);
 
-    failed.status.is_none_or(|status| status < 300) && retry.is_some_and(|status| status >= 400)
+    may_be_applied && retry.is_some_and(|status| status >= 400)
+}
+
+/// Returns false if a fault has kept the request, or its end, from the server.
+fn has_arrived(exchange: &Exchange) -> bool {
+    !matches!(
+        exchange.means,
+        Some(Means::Refuse | Means::HangUpBefore | Means::KillBefore)
+    )
 }
 
 fn describe(exchange: &Exchange, name: &dyn Fn(NodeId) -> String) -> Request {
@@ -305,4 +314,27 @@ fn a_refused_rival_is_no_retry_and_does_not_displace_it() {
     let found = rank(recorded.iter(), None, &[], None, &|node| node.to_string());
     let later: Vec<u64> = found[0].later.iter().map(|later| later.at_ns).collect();
     assert_eq!(later, [2, 3, 4, 5, 9]);
+}
+
+#[test]
+fn a_retry_that_never_arrived_does_not_displace_the_applied_request() {
+    let put = |start_ns, status, means| Exchange {
+        start_ns,
+        end_ns: start_ns,
+        caller: 0,
+        program: None,
+        server: 1,
+        path: "/a".into(),
+        request: "PUT /a".into(),
+        status,
+        means,
+    };
+    let recorded = [
+        put(1, Some(200), Some(Means::LoseReply)),
+        put(2, None, Some(Means::Refuse)),
+        put(3, Some(412), None),
+    ];
+
+    let found = rank(recorded.iter(), None, &[], None, &|node| node.to_string());
+    assert_eq!(found[0].request.at_ns, 1);
 }
