@@ -57,8 +57,8 @@ pub(super) enum Flush {
 #[derive(Clone, Copy, Debug)]
 struct Resize {
     at: Instant,
+    before: u64,
     length: u64,
-    is_cut: bool,
 }
 
 /// Earlier content of a page. It is shorter than a page at the end of the file.
@@ -284,10 +284,9 @@ impl Unsynced {
         if !self.is_changed || length == self.newest {
             return Ok(());
         }
-        let is_cut = length < self.newest;
-        self.resizes.push_back(Resize { at, length, is_cut });
-        self.newest = length;
-        if is_cut {
+        let before = std::mem::replace(&mut self.newest, length);
+        self.resizes.push_back(Resize { at, before, length });
+        if length < before {
             return Ok(());
         }
         self.grown = Some(at);
@@ -332,10 +331,10 @@ impl Unsynced {
     }
 
     fn commit_resizes(&mut self, count: usize) {
-        for Resize { at, length, is_cut } in self.resizes.drain(..count).collect::<Vec<_>>() {
+        for Resize { at, before, length } in self.resizes.drain(..count).collect::<Vec<_>>() {
             self.commit_appends(at);
             self.durable = self.durable.max(length);
-            if is_cut {
+            if length < before {
                 self.durable = length;
                 self.free_pages(length.div_ceil(PAGE), at);
             }
@@ -363,7 +362,10 @@ impl Unsynced {
 
     /// Returns the time of the first unsynced cut that has left at most this length.
     fn cut_to(&self, length: u64) -> Option<Instant> {
-        let mut cuts = self.resizes.iter().filter(|resize| resize.is_cut);
+        let mut cuts = self
+            .resizes
+            .iter()
+            .filter(|resize| resize.length < resize.before);
         cuts.find(|cut| cut.length <= length).map(|cut| cut.at)
     }
 
@@ -510,6 +512,12 @@ impl Unsynced {
                 .find(|(page, new)| **new > 0 && **page * PAGE < self.newest),
         };
         let end = last.map_or(0, |(page, new)| page * PAGE + new);
+
+        // `ftruncate` sets a length in one step, so a page within the new part brings all of it. For ext4, the journal has decided.
+        let mut resizes = self.resizes.iter().filter(|_| model != DiskModel::Ext4);
+        let extension = resizes.find(|resize| resize.before < end && end < resize.length);
+        let end = extension.map_or(end, |resize| resize.length);
+
         self.durable.max(end.min(self.newest))
     }
 }
@@ -704,6 +712,27 @@ mod tests {
             let after = changed.lose(DiskModel::Posix, Loss::All, seed);
             assert!(after == before, "seed {seed}");
         }
+    }
+
+    #[test]
+    fn an_extended_file_has_its_old_length_or_its_new_one() {
+        let mut lengths = BTreeSet::new();
+        for seed in 0..200 {
+            let mut changed = Changed::new(&[1; 4096]);
+            let Changed {
+                file,
+                unsynced,
+                now,
+            } = &mut changed;
+            unsynced.resize(file, 10 * PAGE, *now).unwrap();
+            changed.write(2 * PAGE, &[2; 5000]);
+
+            let model = [DiskModel::Journaled, DiskModel::Posix][seed % 2];
+            let loss = [Loss::Torn, Loss::Some][seed / 2 % 2];
+            lengths.insert(changed.lose(model, loss, seed as u64).len() as u64);
+        }
+
+        assert_eq!(lengths, [PAGE, 10 * PAGE].into());
     }
 
     #[test]
