@@ -212,8 +212,6 @@ pub(super) async fn last_words(
 
 /// Gives a node whose disk has failed the time to end. A server that starts slowly also takes long to print its stack.
 /// A paused node cannot end, so pauses by other faults do not count.
-///
-/// A node that runs on although its log asks for a restart is killed, as its operator would do. The heal revives it.
 pub(super) async fn until_it_ends(
     cluster: &Cluster,
     fault: &Active,
@@ -228,6 +226,15 @@ pub(super) async fn until_it_ends(
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 
+    kill_if_it_asks(cluster, fault, node)
+}
+
+/// Kills a node that runs on although its log asks for a restart, as its operator would do. The heal revives it.
+pub(super) fn kill_if_it_asks(
+    cluster: &Cluster,
+    fault: &Active,
+    node: NodeId,
+) -> Result<(), String> {
     if cluster.processes().is_running(node) && cluster.diagnosis().needs_restart(node) {
         cluster.processes().kill(fault.id, node)?;
     }

@@ -82,6 +82,12 @@ impl Injector for FdExhaustion {
             cluster.processes().unlimit(node, Limit::Files)?;
         }
         tokio::time::sleep(process_faults::LAST_WORDS).await;
+
+        // To a store, a file that does not open is an I/O error like any other.
+        for &node in &fault.targets {
+            super::disk_faults::kill_if_it_asks(cluster, fault, node)?;
+        }
+
         let ended = process_faults::heal(cluster, fault, &before).await?;
         let empty = fault.counted();
         let looked =
