@@ -30,6 +30,7 @@
 //!   durable.
 //! - Writes with `O_DIRECT` are unsynced, as on a drive with a volatile cache.
 //! - Each unsynced page of 4 KiB may have any of its contents since the last sync.
+//! - `ftruncate` and `fallocate` extend a file in one step.
 //! - A failed fsync drops the data that it should have written, and the next fsync succeeds.
 //! - If a process is killed during a blocked fsync, that fsync makes nothing durable.
 //! - An unsynced page becomes durable 35 s after its first change, or when its file has more than 64 MiB of dirty
