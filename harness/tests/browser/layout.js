@@ -58,7 +58,9 @@
     if (!text.trim() || parent.closest('.unseen') || !parent.checkVisibility()) continue;
 
     range.selectNodeContents(texts.currentNode);
-    for (const { left, right, top, bottom, width, height } of range.getClientRects()) {
+    // In Chromium 156, a range has the width of a text before `textLength` scales it.
+    const measured = parent.hasAttribute('textLength') ? parent : range;
+    for (const { left, right, top, bottom, width, height } of measured.getClientRects()) {
       // The box of a line is higher than its letters.
       const box = { text, left, right, top: top + height / 8, bottom: bottom - height / 8 };
       if (width) hold(holderOf(box, parent), box);

@@ -132,7 +132,9 @@ fn the_search_finds_texts_that_are_cut_off_or_overlap() {
     browser.value(
         "document.body.innerHTML = `<p style='width: 20px; overflow: hidden'>clipped</p>
             <p style='width: 20px; overflow: auto'>scrolled</p><p style='margin-left: 1260px'>outside</p>
-            <svg><text x=290 y=20>label</text><text y=50>under</text><text y=54>over</text></svg><canvas></canvas>`;
+            <svg><text x=290 y=20>label</text><text y=50>under</text><text y=54>over</text>
+            <text x=280 y=90 textLength=15 lengthAdjust=spacingAndGlyphs>squeezed</text>
+            <text x=150 y=120 textLength=200 lengthAdjust=spacingAndGlyphs>stretched</text></svg><canvas></canvas>`;
         onhashchange = () => Object.assign(document.querySelector('canvas').getContext('2d'), { textAlign: 'left' }).fillText('drawn', 290, 20)",
     );
 
@@ -141,6 +143,7 @@ fn the_search_finds_texts_that_are_cut_off_or_overlap() {
         r#""clipped" is cut off by its p"#,
         r#""outside" is cut off by the window"#,
         r#""label" is cut off by its svg"#,
+        r#""stretched" is cut off by its svg"#,
         r#""under" overlaps "over""#,
     ];
     assert_eq!(browser.value(PROBLEMS), json!(expected));
