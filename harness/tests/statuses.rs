@@ -30,7 +30,7 @@ fn equal_digests_pass_and_a_pointer_to_nothing_is_named() {
     let (code, said) = run("['V02', 'V12']", "digest = '/content'\nvote = '/none'");
 
     assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains("the invariant V02 (no status"), "{said}");
+    assert!(said.contains("the invariant V02 (no node"), "{said}");
 }
 
 #[test]
@@ -43,8 +43,12 @@ fn digests_that_differ_make_the_run_invalid() {
 
 #[test]
 fn a_promise_that_no_status_could_show_is_refused() {
-    for (invariants, words) in [("['V12']", "needs the field `digest`"), ("['V05']", "V29")] {
-        let (code, said) = run(invariants, "");
+    for (invariants, pointers, words) in [
+        ("['V12']", "", "needs the field `digest`"),
+        ("['V12']", "digest = 'content'", "begins with a slash"),
+        ("['V05']", "", "V29"),
+    ] {
+        let (code, said) = run(invariants, pointers);
 
         assert_eq!(code, Some(65), "{said}");
         assert!(said.contains(words), "{said}");

@@ -191,7 +191,8 @@ impl<'a> Summary<'a> {
             .unused(self.night.records.iter().flat_map(|run| &run.failures))
     }
 
-    /// Returns what the night did not test. A command counts only if no run called it, and so do backups, old data and damage.
+    /// Returns what the night did not test. A command counts only if no run called it, and so do backups, old data,
+    /// damage and invariants.
     pub fn not_tested(&self) -> Vec<String> {
         let called = BTreeSet::from_iter(
             self.night
@@ -225,8 +226,22 @@ impl<'a> Summary<'a> {
             records.any(|run| run.tried.damage.contains_key(key))
         };
         let mut gaps: BTreeSet<_> = gaps.collect();
-        gaps.retain(|gap| !gap.is_closed_by(was_done));
+        gaps.retain(|gap| !gap.is_closed_by(was_done) && !self.is_closed_in_a_run(gap));
         NotTested::lines(gaps)
+    }
+
+    /// Returns true if a run has looked for a gap, and has not had it.
+    fn is_closed_in_a_run(&self, gap: &NotTested) -> bool {
+        let status = Subject::Check(catalogue::STATUS.name.into());
+        let mut others = self.runs.iter().filter(|run| !run.not_tested.contains(gap));
+
+        others.any(|run| match gap {
+            NotTested::Invariant { .. } => run.decided.iter().any(|all| all.contains(&status)),
+            NotTested::UnmatchedFiles { .. } => {
+                run.not_tested.iter().any(NotTested::is_about_files)
+            }
+            _ => false,
+        })
     }
 
     /// Says how many runs proved nothing. `None` if there is no such run.

@@ -24,7 +24,15 @@ pub(super) fn of(
     }
 
     // Only a swarm claims to try all faults.
-    if plan.is_aimed() && plan.stimulus.schedule_name.is_none() {
+    let tries_all = plan.is_aimed() && plan.stimulus.schedule_name.is_none();
+
+    // The names of the files show why damage has found none.
+    let mut damage = injections
+        .iter()
+        .filter(|one| faults::record(&one.fault).leaves_damage)
+        .peekable();
+    let has_missed = damage.peek().is_some() && damage.all(|one| one.effect.is_none());
+    if tries_all || has_missed {
         let promised = plan.promised().detects_damage_in;
         untested.extend(faults::left_alone(cluster, &promised));
     }

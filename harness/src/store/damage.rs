@@ -1,7 +1,7 @@
 //! Kinds of damage to a file, and the files that may get each: the promise `detects_damage_in`.
 
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 use glob::Pattern;
 use serde::{Deserialize, Serialize};
@@ -67,6 +67,18 @@ impl DamagePatterns {
         let patterns = self.0.get(&damage)?;
         patterns.iter().find(|files| files.matches_path(file))
     }
+
+    /// Returns the patterns that match none of these files.
+    pub(crate) fn unmatched(&self, files: &[PathBuf]) -> BTreeSet<String> {
+        let matches_none =
+            |pattern: &&Pattern| !files.iter().any(|file| pattern.matches_path(file));
+        self.0
+            .values()
+            .flatten()
+            .filter(matches_none)
+            .map(Pattern::to_string)
+            .collect()
+    }
 }
 
 impl TryFrom<Stored> for DamagePatterns {
@@ -109,8 +121,9 @@ impl From<DamagePatterns> for Stored {
 
 /// Parses a pattern for paths in the data directory.
 pub(crate) fn pattern(text: &str) -> Result<Pattern, String> {
-    match Pattern::new(text) {
-        Ok(pattern) if !text.is_empty() && !text.starts_with('/') => Ok(pattern),
+    let relative = text.trim_start_matches("{data}/").trim_start_matches("./");
+    match Pattern::new(relative) {
+        Ok(pattern) if !relative.is_empty() && !relative.starts_with('/') => Ok(pattern),
         _ => Err(format!(
             "\"{text}\" is no pattern for paths in the data directory: write one such as \"wal/*\""
         )),
@@ -135,6 +148,13 @@ mod tests {
                 assert_eq!(found.is_some(), damage == promised);
             }
             assert_eq!(json!(patterns), written);
+        }
+    }
+
+    #[test]
+    fn a_pattern_may_begin_with_the_data_directory() {
+        for text in ["./wal-*", "{data}/wal-*"] {
+            assert!(pattern(text).unwrap().matches("wal-1"), "{text}");
         }
     }
 

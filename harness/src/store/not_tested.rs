@@ -47,9 +47,14 @@ pub enum NotTested {
         /// `None` stands for all damage.
         damage: Option<Damage>,
     },
+    /// A pattern in `detects_damage_in` matched no file.
+    UnmatchedFiles {
+        /// The pattern.
+        pattern: String,
+    },
     /// The database promises that a healthy core serves, and the run had no client.
     Service,
-    /// The database promises an invariant, and no status had the fields for it.
+    /// The database promises an invariant, and no status could have broken it.
     Invariant {
         /// Its name.
         name: StatusRule,
@@ -118,6 +123,16 @@ impl NotTested {
         }
     }
 
+    /// Returns true if it comes from a list of the nodes' files.
+    pub(crate) fn is_about_files(&self) -> bool {
+        matches!(
+            self,
+            NotTested::Damage { .. }
+                | NotTested::UnpromisedDamage { .. }
+                | NotTested::UnmatchedFiles { .. }
+        )
+    }
+
     /// Returns true if it is about damage that was done after all. `was_done` gets a key such as `flip: wal-*`.
     pub(crate) fn is_closed_by(&self, was_done: impl Fn(&str) -> bool) -> bool {
         match self {
@@ -180,16 +195,19 @@ impl NotTested {
                 };
                 (what, files.clone(), "not in detects_damage_in")
             }
+            NotTested::UnmatchedFiles { pattern } => (
+                "damage to ",
+                pattern.clone(),
+                "no file matched this pattern at the end of a run",
+            ),
             NotTested::Service => (
                 "the promise ",
                 "serves_through".into(),
                 "a run without a client does not show who was served",
             ),
-            NotTested::Invariant { name } => (
-                "the invariant ",
-                name.to_string(),
-                "no status in a run had the fields for it",
-            ),
+            NotTested::Invariant { name } => {
+                ("the invariant ", name.to_string(), name.why_untested())
+            }
             NotTested::OldData => ("", "old data".into(), "a run could not load it"),
             NotTested::UnderFaults { name } => (
                 "",

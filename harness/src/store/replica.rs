@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use checker::whitebox::Invariant;
 use serde::{Deserialize, Serialize};
 
 use crate::util::word::word_enum;
@@ -31,16 +30,31 @@ word_enum! {
 }
 
 impl StatusRule {
-    pub(crate) fn invariant(self) -> Invariant {
+    /// Names a violation of it.
+    pub(crate) fn violation(self) -> &'static str {
         match self {
-            StatusRule::OneLeader => Invariant::V01,
-            StatusRule::VoteStays => Invariant::V02,
-            StatusRule::TermGrows => Invariant::V03,
-            StatusRule::CommitGrows => Invariant::V09,
-            StatusRule::AppliedGrows => Invariant::V10,
-            StatusRule::SameState => Invariant::V12,
-            StatusRule::SameMembers => Invariant::V17,
-            StatusRule::VotersCampaign => Invariant::V29,
+            StatusRule::OneLeader => "two leaders in one term",
+            StatusRule::VoteStays => "a vote changed within a term",
+            StatusRule::TermGrows => "the term went back",
+            StatusRule::CommitGrows => "the commit index went back",
+            StatusRule::AppliedGrows => "the applied index went back",
+            StatusRule::SameState => "different states at one applied index",
+            StatusRule::SameMembers => "different members at one applied index",
+            StatusRule::VotersCampaign => "a non-voter campaigned",
+        }
+    }
+
+    /// Says what the statuses have lacked if they did not test it.
+    pub(crate) fn why_untested(self) -> &'static str {
+        match self {
+            StatusRule::OneLeader => "no leader reported `term`",
+            StatusRule::VoteStays => "no node reported `term` and `vote`",
+            StatusRule::TermGrows => "no node reported `term`",
+            StatusRule::CommitGrows => "no node reported `commit`",
+            StatusRule::AppliedGrows => "no node reported `applied`",
+            StatusRule::SameState => "no two nodes reported `digest` for one applied index",
+            StatusRule::SameMembers => "no two nodes reported `voters` for one applied index",
+            StatusRule::VotersCampaign => "no candidate reported committed `voters`",
         }
     }
 }

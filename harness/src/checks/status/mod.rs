@@ -46,7 +46,15 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
             .then(|| verdict(Valid::Yes, summary).into());
     };
 
-    let summary = format!("a status breaks {first_rule}: {}", first.what);
+    let mut summary = format!("a status breaks {first_rule}: {}", first.what);
+    let later: Vec<String> = broken[1..]
+        .iter()
+        .map(|(rule, _)| rule.to_string())
+        .collect();
+    if !later.is_empty() {
+        summary += &format!("; also broken: {}", later.join(", "));
+    }
+
     let mut output = Output::from(verdict(Valid::No, summary));
     for (rule, breach) in &broken {
         let violation = violation(*rule, breach);
@@ -59,7 +67,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     Some(output)
 }
 
-/// Names the promised invariants for which no status had the fields.
+/// Names the promised invariants that no status could have broken.
 pub(super) fn not_tested(input: &Input<'_>) -> Vec<NotTested> {
     let promised = &input.run.plan.contract.promises.invariants;
     let tested = test_groups(input.run).tested;
@@ -116,7 +124,7 @@ fn violation(rule: StatusRule, breach: &Breach<'_>) -> Violation {
 
     Violation {
         key: None,
-        anomaly: format!("{rule}: {}", rule.invariant().statement()),
+        anomaly: format!("{rule}: {}", rule.violation()),
         prefix_end: NO_EVENT,
         operations: Vec::new(),
         explanation,

@@ -1,7 +1,7 @@
 //! Finds the first status that breaks a rule. Later ones mostly repeat it.
 //!
 //! A status may show what is not synced yet, so no rule compares a node with itself across a restart. A term or an index
-//! of 0 counts as not reported.
+//! of 0 counts as not reported, unless an incarnation proves that the process has had a higher one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::store::role::NodeRole;
 
 /// Result of a rule for the statuses of one group.
 pub(super) enum Outcome<'a> {
-    /// None had the fields that it needs.
+    /// None could have broken it.
     Untested,
     Kept,
     Broken(Breach<'a>),
@@ -108,7 +108,12 @@ fn grows<'a>(samples: &[Sample<'a>], name: &str, number: fn(Sample<'a>) -> u64) 
     let mut outcome = Outcome::Untested;
     let mut latest = BTreeMap::new();
 
-    for &sample in samples.iter().filter(|sample| number(**sample) > 0) {
+    for &sample in samples {
+        let is_reported = number(sample) > 0;
+        if !is_reported && sample.replica.incarnation.is_none() {
+            continue;
+        }
+
         if let Some(earlier) = latest.insert(sample.process, sample)
             && number(sample) < number(earlier)
         {
@@ -120,7 +125,9 @@ fn grows<'a>(samples: &[Sample<'a>], name: &str, number: fn(Sample<'a>) -> u64) 
             );
             return broken(what, Some(earlier), sample);
         }
-        outcome = Outcome::Kept;
+        if is_reported {
+            outcome = Outcome::Kept;
+        }
     }
     outcome
 }
@@ -162,7 +169,9 @@ fn agree<'a, V: Copy + Eq>(
         {
             seen.push((value, sample));
         }
-        outcome = Outcome::Kept;
+        if seen.iter().any(|(_, other)| other.node != sample.node) {
+            outcome = Outcome::Kept;
+        }
     }
     outcome
 }
@@ -214,7 +223,11 @@ fn voters_campaign<'a>(samples: &[Sample<'a>], nodes: &[String]) -> Outcome<'a> 
             sample.status.role,
             NodeRole::Candidate | NodeRole::PreCandidate
         );
-        if campaigns && !voters().any(|voter| voter == sample.node) {
+        if !campaigns {
+            continue;
+        }
+
+        if !voters().any(|voter| voter == sample.node) {
             let what = format!(
                 "{} campaigned, although its committed configuration had {}",
                 sample.node,

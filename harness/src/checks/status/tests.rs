@@ -118,6 +118,28 @@ fn a_rule_without_its_fields_is_untested() {
     }
 }
 
+#[test]
+fn a_rule_is_kept_only_if_a_status_could_have_broken_it() {
+    let at = |node, role, applied| {
+        let members = json!({"voters": ["n1", "n2"]});
+        status(
+            node,
+            json!({"role": role, "applied": applied, "commit": 9, "digest": "a", "members": members}),
+        )
+    };
+    let apart = [at("n1", "leader", 1), at("n2", "follower", 2)];
+    let level = [at("n1", "leader", 1), at("n2", "candidate", 1)];
+
+    for rule in [
+        StatusRule::SameState,
+        StatusRule::SameMembers,
+        StatusRule::VotersCampaign,
+    ] {
+        assert!(matches!(outcome(rule, &apart), Outcome::Untested), "{rule}");
+        assert!(matches!(outcome(rule, &level), Outcome::Kept), "{rule}");
+    }
+}
+
 fn random_observation(rng: &mut StdRng, at: usize, has_incarnation: bool) -> Observation {
     let mut pick = |words: &[&'static str]| words[rng.random_range(0..words.len())];
     let node = pick(&["n1", "n1", "n2"]);
@@ -176,7 +198,8 @@ fn contradict(rule: StatusRule, all: &[Observation], first: usize, last: usize) 
     let same_term = old.term == new.term && new.term > 0;
     let same_index =
         old.applied == new.applied && new.applied > 0 && (same_process || old_node != node);
-    let goes_back = |from: u64, to: u64| same_process && (1..from).contains(&to);
+    let goes_back =
+        |from: u64, to: u64| same_process && to < from && (to > 0 || is.incarnation.is_some());
 
     match rule {
         StatusRule::OneLeader => {

@@ -13,6 +13,14 @@ pub(super) fn check(config: &Config) -> Result<(), Mistake> {
         return Ok(());
     };
 
+    // Earlier releases accept such a pointer, and their files promise no invariants.
+    if !config.promises.invariants.is_empty()
+        && let Some((field, text)) = malformed_pointer(leader)
+    {
+        let problem = format!("a JSON pointer begins with a slash: write \"/{text}\"");
+        return Err(mistake(&format!("leader.{field}"), problem));
+    }
+
     for rule in &config.promises.invariants {
         if let Some(field) = missing_field(*rule, leader) {
             let problem =
@@ -21,6 +29,26 @@ pub(super) fn check(config: &Config) -> Result<(), Mistake> {
         }
     }
     Ok(())
+}
+
+fn malformed_pointer(leader: &Leader) -> Option<(&'static str, &str)> {
+    let pointers = [
+        ("term", &leader.term),
+        ("position", &leader.position),
+        ("applied", &leader.applied),
+        ("commit", &leader.commit),
+        ("vote", &leader.vote),
+        ("digest", &leader.digest),
+        ("voters", &leader.voters),
+        ("outgoing", &leader.outgoing),
+        ("learners", &leader.learners),
+        ("members_index", &leader.members_index),
+        ("incarnation", &leader.incarnation),
+    ];
+    pointers
+        .into_iter()
+        .filter_map(|(field, text)| Some((field, text.as_deref()?)))
+        .find(|(_, text)| !text.starts_with('/'))
 }
 
 fn missing_field(rule: StatusRule, leader: &Leader) -> Option<&'static str> {

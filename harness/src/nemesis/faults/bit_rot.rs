@@ -30,7 +30,7 @@ pub const BIT_ROT: Fault = Fault {
     least_time: Duration::from_secs(60),
     least_nodes: (3, "it needs at least three nodes"),
     admits: |settings, view| allowed(settings, view).map(drop),
-    without_effect: Some("the cluster acknowledged no writes, or no matching file outlasted them"),
+    without_effect: Some("no file matched, or too few writes followed its bytes"),
     ends_nodes: true,
     leaves_damage: true,
     ..Fault::of::<BitRot>()

@@ -4,8 +4,9 @@ use std::fmt;
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{DirEntryExt as _, FileExt as _, MetadataExt as _, chown};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use glob::Pattern;
 use rand::RngExt as _;
@@ -25,11 +26,27 @@ const LONGEST_CUT: u64 = 64 << 20;
 /// A file in the node's folder, and the position of a byte.
 pub(super) type Place = (PathBuf, u64);
 
+/// Identifies a file under any name. A new file often gets the inode number of a deleted one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct FileId {
+    inode: u64,
+    created: Option<SystemTime>,
+}
+
+impl FileId {
+    fn of(metadata: &Metadata) -> FileId {
+        FileId {
+            inode: metadata.ino(),
+            created: metadata.created().ok(),
+        }
+    }
+}
+
 /// Damage that was done to a file, from this place on.
 #[derive(Clone, Debug)]
 pub(super) struct Damaged {
     pub(super) place: Place,
-    inode: u64,
+    file: FileId,
     damage: Damage,
     /// The bytes before.
     was: Vec<u8>,
@@ -47,14 +64,28 @@ impl Damaged {
 
     /// Returns true if the node has neither overwritten it nor deleted its file.
     pub(super) fn is_there(&self, folder: &Path) -> bool {
-        let (name, offset) = &self.place;
-        let Ok(file) = File::open(folder.join(name)) else {
+        self.is_in(&folder.join(&self.place.0))
+    }
+
+    /// Restores the bytes in a file that has the damage. Returns true if it did.
+    fn undo_in(&self, path: &Path) -> bool {
+        let write = || {
+            let file = open(path)?;
+            file.write_all_at(&self.was, self.place.1)?;
+            file.sync_data()
+        };
+        self.is_in(path) && write().is_ok()
+    }
+
+    fn is_in(&self, path: &Path) -> bool {
+        let offset = self.place.1;
+        let Ok(file) = File::open(path) else {
             return false;
         };
 
         let (bytes, begin) = &self.around;
         let has_new_end =
-            self.damage == Damage::Cut && !file.metadata().is_ok_and(|now| now.len() == *offset);
+            self.damage == Damage::Cut && !file.metadata().is_ok_and(|now| now.len() == offset);
         !has_new_end
             && read(&file, *begin..begin + bytes.len() as u64).is_ok_and(|now| now == *bytes)
     }
@@ -169,6 +200,11 @@ impl Written {
         Ok(chosen)
     }
 
+    /// Returns the path of their file in the node's folder.
+    pub(super) fn file(&self) -> &Path {
+        &self.place.0
+    }
+
     /// Returns true if the node has neither written there nor deleted the file.
     pub(super) fn is_unchanged(&self, folder: &Path) -> bool {
         let (name, offset) = &self.place;
@@ -242,40 +278,45 @@ fn apply(
 
     Ok(Damaged {
         place: place.clone(),
-        inode: file.metadata()?.ino(),
+        file: FileId::of(&file.metadata()?),
         damage,
         was,
         around: surroundings(&file, offset..end)?,
     })
 }
 
-/// Restores the bytes, if the damage is still there. Returns true if it did.
+/// Restores the bytes wherever the damage still is. Returns true if it did.
 pub(super) fn restore(folder: &Path, damaged: &Damaged) -> bool {
-    let (name, offset) = &damaged.place;
-    let write = || {
-        let file = open(&folder.join(name))?;
-        file.write_all_at(&damaged.was, *offset)?;
-        file.sync_data()
-    };
-    take_back(&folder.join(name), damaged.inode).is_ok()
-        && damaged.is_there(folder)
-        && write().is_ok()
+    let path = folder.join(&damaged.place.0);
+    let is_damaged_file = |metadata: &Metadata| FileId::of(metadata) == damaged.file;
+    if path.metadata().is_ok_and(|now| is_damaged_file(&now)) {
+        return damaged.undo_in(&path);
+    }
+
+    // The node may have copied the damage into a new file. Zeros alone do not show that.
+    let is_distinct = damaged.around.0.iter().any(|byte| *byte != 0);
+    let is_copy_restored = is_distinct && damaged.undo_in(&path);
+
+    let files = matching(folder, None).unwrap_or_default();
+    let renamed = files.iter().find(|(_, metadata)| is_damaged_file(metadata));
+    let is_renamed_restored = renamed.is_some_and(|(name, _)| {
+        let renamed = folder.join(name);
+        damaged.undo_in(&renamed) && take_back(&renamed, &path).is_ok()
+    });
+
+    is_copy_restored || is_renamed_restored
 }
 
-/// Copies a file back that its node has set aside with a suffix such as `.broken`. The node may never start without it.
-fn take_back(path: &Path, inode: u64) -> io::Result<()> {
-    let Some(directory) = path.parent().filter(|_| !path.exists()) else {
+/// Copies a file back if its node has set it aside with a suffix such as `.broken`. The node may never start without it.
+fn take_back(renamed: &Path, path: &Path) -> io::Result<()> {
+    let prefix = format!("{}.", path.display());
+    if path.exists() || !renamed.to_string_lossy().starts_with(&prefix) {
         return Ok(());
-    };
-
-    let mut entries = fs::read_dir(directory)?.flatten();
-    let is_aside =
-        |entry: &fs::DirEntry| entry.ino() == inode && entry.path().file_stem() == path.file_name();
-    let aside = entries.find(is_aside).ok_or(io::ErrorKind::NotFound)?;
+    }
 
     // The disk would not notice a rename below it.
-    let metadata = aside.metadata()?;
-    fs::copy(aside.path(), path)?;
+    let metadata = renamed.metadata()?;
+    fs::copy(renamed, path)?;
     chown(path, Some(metadata.uid()), Some(metadata.gid()))
 }
 
@@ -362,7 +403,11 @@ mod tests {
 
     #[test]
     fn a_file_that_was_set_aside_comes_back_but_a_recycled_one_does_not() {
-        for (new_name, expected) in [("1.snap.broken", Some("data")), ("2.snap", None)] {
+        for (new_name, expected) in [
+            ("1.snap.broken", Some("data")),
+            ("1.snap.bad.7", Some("data")),
+            ("2.snap", None),
+        ] {
             let folder = tempfile::tempdir().unwrap();
             let file = folder.path().join("1.snap");
             fs::write(&file, "data").unwrap();
@@ -371,6 +416,22 @@ mod tests {
             fs::rename(&file, folder.path().join(new_name)).unwrap();
             restore(folder.path(), &flipped);
             assert_eq!(fs::read_to_string(&file).ok().as_deref(), expected);
+            assert_eq!(fs::read(folder.path().join(new_name)).unwrap(), b"data");
+        }
+    }
+
+    #[test]
+    fn a_copy_of_the_damage_is_restored_but_a_new_file_of_zeros_stays() {
+        for (damage, expected) in [(Damage::Flip, [7; 4]), (Damage::Zero, [0; 4])] {
+            let folder = tempfile::tempdir().unwrap();
+            let [file, new] = ["cache", "new"].map(|name| folder.path().join(name));
+            fs::write(&file, [7; 4]).unwrap();
+            let damaged = apply(folder.path(), &("cache".into(), 0), 4, damage, 0).unwrap();
+
+            fs::copy(&file, &new).unwrap();
+            fs::rename(&new, &file).unwrap();
+            restore(folder.path(), &damaged);
+            assert_eq!(fs::read(&file).unwrap(), expected);
         }
     }
 

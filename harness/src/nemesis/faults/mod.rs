@@ -44,6 +44,7 @@ mod half_open;
 mod handover;
 pub mod healthy_core;
 mod hold;
+mod idle_logs;
 mod kill;
 mod latency;
 mod link_scenario;

@@ -190,10 +190,17 @@ pub(super) async fn take_down(
     }
 }
 
-/// Describes that a node refused to start with its files, and why. `None` if it runs.
+/// Describes that a node has ended on its files, and why. `None` if it runs.
 pub(super) fn refusal(cluster: &Cluster, node: NodeId) -> Option<String> {
-    let line = || cluster.processes().last_line(node).unwrap_or_default();
-    (!cluster.processes().is_running(node)).then(|| format!("{node} refused to start: {}", line()))
+    if cluster.processes().is_running(node) {
+        return None;
+    }
+
+    let line = cluster.processes().last_line(node);
+    Some(match line.filter(|line| !line.is_empty()) {
+        Some(line) => format!("{node} ended: {line}"),
+        None => format!("{node} ended"),
+    })
 }
 
 /// Sleeps for `duration`. Returns at once if it is zero.

@@ -6,16 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
 use sandbox::disk;
 
 use super::bad_node::{BadNode, Sides};
 use super::damage::{self, Written};
 use super::link_scenario::run_an_action;
-use super::on_disk;
 use super::prelude::*;
 use super::stage::Stage;
 use super::values::Files;
+use super::{idle_logs, on_disk};
 use crate::store::damage::{Damage, DamagePatterns};
 use crate::store::injection::Injection;
 use crate::store::not_tested::NotTested;
@@ -152,12 +153,18 @@ impl Rot {
                 self.candidates(node, folder, &files, count, &mut stage.rng)
             };
             candidates = on_disk(|| disk.inspect(choose));
+            let chosen_at = SystemTime::now();
             if candidates.is_empty() || !writes_follow(stage, side).await {
                 return Vec::new();
             }
 
+            let idle = on_disk(|| disk.inspect(|folder| idle_logs::since(folder, chosen_at)));
             let favourite = &candidates[0].bytes;
-            if on_disk(|| disk.inspect(|folder| favourite.is_unchanged(folder))) {
+            let has_aged = !idle.contains(favourite.file())
+                && on_disk(|| disk.inspect(|folder| favourite.is_unchanged(folder)));
+
+            candidates.retain(|candidate| !idle.contains(candidate.bytes.file()));
+            if has_aged {
                 break;
             }
         }
@@ -353,6 +360,12 @@ fn gaps_in(files: &[PathBuf], promised: &DamagePatterns) -> Vec<NotTested> {
             gaps.push(NotTested::Damage { files });
         }
     }
+
+    // A cluster that is too small for damage lists no files.
+    if !files.is_empty() {
+        let unmatched = promised.unmatched(files).into_iter();
+        gaps.extend(unmatched.map(|pattern| NotTested::UnmatchedFiles { pattern }));
+    }
     gaps
 }
 
@@ -376,7 +389,8 @@ mod tests {
     const FILES: [(&str, usize); 4] = [("wal-1", 90_000), ("wal-2", 9000), ("vote", 1), ("pid", 5)];
 
     fn promised() -> DamagePatterns {
-        let table = json!({"flip": ["wal-*", "vote"], "zero": ["wal-*", "vote"], "cut": ["vote"]});
+        let table =
+            json!({"flip": ["wal-*", "vote"], "zero": ["wal-*", "vote"], "cut": ["vote", "typo"]});
         serde_json::from_value(table).unwrap()
     }
 
@@ -425,6 +439,7 @@ mod tests {
             [
                 "a cut-off end of wal-* (not in detects_damage_in)",
                 "damage to vote (no fault hit such a file)",
+                "damage to typo (no file matched this pattern at the end of a run)",
                 "damage to pid (not in detects_damage_in)",
             ]
         );

@@ -213,6 +213,9 @@ impl Cluster {
             "members_index": field(&leader.members_index),
             "incarnation": field(&leader.incarnation),
         });
+
+        // A reply without the name of a role may be an error. Its missing vote would count as a forgotten one.
+        let is_partial = role.is_none() && leader.is.is_string() && !is_empty;
         let role = if leads {
             "leader"
         } else if role.is_some_and(|role| leader.candidate.contains(role)) {
@@ -220,7 +223,12 @@ impl Cluster {
         } else {
             "follower"
         };
-        Ok(self.read_status(node, role, &answer))
+
+        let mut status = self.read_status(node, role, &answer);
+        if is_partial {
+            status.replica = None;
+        }
+        Ok(status)
     }
 
     /// Asks a node for its status through the client program.
