@@ -548,7 +548,7 @@ impl<'a> Phases<'a> {
         limit += self
             .old_keys
             .as_ref()
-            .map_or(Duration::ZERO, OldKeys::write_time);
+            .map_or(Duration::ZERO, OldKeys::recovery_time);
         // Proxies reset the connections that they have cut.
         if cluster.addresses().way() == LinkBackend::Packets {
             limit += backoff::left(&nemesis.injections(), cluster.now_ns());

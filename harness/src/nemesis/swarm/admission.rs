@@ -97,8 +97,11 @@ impl Swarm {
         let most = (2 * self.at_once() + 2) as f64 * (1.0 - overloaded);
         let needed = profile.cores_used().min(1.0) * (0.5 + overloaded);
 
+        // Peaks need a reserve only where they have caused overload.
+        let reserve = cores() as f64 * (1.0 - BUSY).min(overloaded / 2.0);
+
         has_shown
             && going < profile.most_at_once().min(most.round() as usize)
-            && needed + cores() as f64 * (1.0 - BUSY) <= idle_cpus
+            && needed + reserve <= idle_cpus
     }
 }

@@ -26,6 +26,8 @@ const MOST_KINDS: usize = crate::nemesis::FAST_LANES - 1;
 /// Scores for one episode. Even one without an effect counts, or a fault that cannot act would take all the time.
 const LEAST_SCORE: u32 = 10;
 const FULL_SCORE: u32 = 24;
+/// Divisor for the score in an episode of another theme, whose faults may hide the effects.
+const INCIDENTAL: u32 = 4;
 
 /// Injections below which an episode without an effect has missed its kind.
 const FEW_INJECTIONS: u64 = 3;
@@ -89,6 +91,11 @@ impl Effects {
             let effects: u64 = own.map(|kind| kind.with_effect).sum();
             let earned =
                 (u64::from(LEAST_SCORE) + injections + effects).min(FULL_SCORE.into()) as u32;
+            let earned = if is_attempt {
+                earned
+            } else {
+                earned / INCIDENTAL
+            };
 
             let score = self.score(name).saturating_sub(FULL_SCORE - earned);
             self.scores.insert(name.clone(), score);
@@ -138,9 +145,8 @@ impl Swarm {
         ranked.shuffle(rng);
         ranked.sort_by_key(|spec| {
             let name = &spec.fault;
-            let is_urgent = theme == Theme::Breadth && self.effects.is_untried(name);
             let score = self.effects.score(name).saturating_add(LEAST_SCORE);
-            (!is_urgent, score / weight(name, theme))
+            (!self.effects.is_untried(name), score / weight(name, theme))
         });
 
         let mut specs: Vec<FaultSpec> = Vec::new();

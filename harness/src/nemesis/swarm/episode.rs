@@ -18,7 +18,7 @@ use crate::nemesis::faults::{
 };
 use crate::nemesis::{ending, schedule};
 use crate::store::fault_spec::{Chosen, Shape};
-use crate::store::plan::{FaultSpec, MaxDown, Plan};
+use crate::store::plan::{FaultSpec, MaxDown, Plan, Stimulus};
 use crate::util::clock::whole_seconds;
 
 /// Share of the faults that reach only one of several programs. As many stay with one of several services.
@@ -118,16 +118,24 @@ impl Swarm {
         }
     }
 
-    /// Draws an episode into the plan. Returns a load for it.
-    pub(super) fn draw(&self, recipe: Recipe, plan: &mut Plan, rng: &mut StdRng) -> Load {
+    /// Draws an episode into the plan, with the settings of a `copied` one. Returns a load for it.
+    pub(super) fn draw(
+        &self,
+        recipe: Recipe,
+        copied: Option<&Stimulus>,
+        plan: &mut Plan,
+        rng: &mut StdRng,
+    ) -> Load {
         let turn = Turn::of(plan.stimulus.seed);
         let theme = recipe.theme;
         let longest = plan.stimulus.time;
         varied::draw(&self.varied, plan, rng);
-        let has_tasks = matches!(theme, Theme::Tasks | Theme::InterruptedTasks);
-        self.profile
-            .old_data
-            .adopt_settings(&mut plan.stimulus, has_tasks);
+        if let Some(copied) = copied {
+            plan.stimulus.drawn_flags.clone_from(&copied.drawn_flags);
+            plan.stimulus
+                .drawn_settings
+                .clone_from(&copied.drawn_settings);
+        }
         if let Some(white_box) = self.white_box {
             let mut flags = white_box.draw_flags(theme, &plan.node_flags(), rng);
             flags.retain(|flag| !plan.target.node_flags.contains(flag));

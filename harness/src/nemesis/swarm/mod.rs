@@ -32,7 +32,7 @@ use crate::cluster::white_box::WhiteBox;
 use crate::databases::{Features, Varied};
 use crate::nemesis::faults::{self, Theme, View, Weights};
 use crate::store::fault_spec::Chosen;
-use crate::store::plan::{Cadence, FaultSpec, Plan};
+use crate::store::plan::{Cadence, FaultSpec, Plan, Stimulus};
 use crate::store::seen::{Earlier, Seen};
 use crate::util::counts::counted;
 
@@ -207,12 +207,32 @@ impl Swarm {
     /// Draws the episode of a seed. It depends on nothing else but the swarm and `base`, which has
     /// what the user chose, and what is never drawn.
     pub fn plan(&self, seed: u64, base: &Plan) -> Plan {
-        let mut rng = StdRng::seed_from_u64(seed ^ SALT);
         let recipe = self.recipe(seed, base);
-        self.untried_first(|| self.draw_plan(seed, recipe, base, &mut rng))
+        let draw = |copied| {
+            let mut rng = StdRng::seed_from_u64(seed ^ SALT);
+            self.untried_first(|| self.draw_plan(seed, recipe, copied, base, &mut rng))
+        };
+
+        // Only an episode that gets a copy's files gives up its own settings, or most would have the same ones.
+        let offered =
+            recipe.and_then(|recipe| self.profile.old_data.offered_copy(seed, recipe.theme));
+        if let Some(copied) = offered {
+            let plan = draw(Some(copied));
+            if plan.stimulus.load.preload == copied.load.preload {
+                return plan;
+            }
+        }
+        draw(None)
     }
 
-    fn draw_plan(&self, seed: u64, recipe: Option<Recipe>, base: &Plan, rng: &mut StdRng) -> Plan {
+    fn draw_plan(
+        &self,
+        seed: u64,
+        recipe: Option<Recipe>,
+        copied: Option<&Stimulus>,
+        base: &Plan,
+        rng: &mut StdRng,
+    ) -> Plan {
         let mut plan = base.clone();
         plan.stimulus.seed = seed;
         if let Some((_, each)) = self.split(base.stimulus.time) {
@@ -220,7 +240,7 @@ impl Swarm {
         }
 
         let load = match recipe {
-            Some(recipe) => self.draw(recipe, &mut plan, rng),
+            Some(recipe) => self.draw(recipe, copied, &mut plan, rng),
             None => self.survey(&mut plan),
         };
         self.put_load(&load, &mut plan);

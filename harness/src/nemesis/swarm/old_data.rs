@@ -69,14 +69,14 @@ const LARGE: Shape = Shape {
 };
 
 const SHAPES: [Shape; 9] = [FEW, MANY, LARGE, MANY, FEW, MANY, MOST, FEW, MANY];
-/// Number of the first shapes, which even a short night should reach.
-const FIRST_SHAPES: usize = 4;
 
 /// The time and the disk space that old data may use, and what it has cost so far.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OldDataBudget {
     /// Most bytes for the old data of all running episodes.
     pub(crate) disk_bytes: Option<u64>,
+    /// Number of other episodes whose CPU time a loading takes, because it runs at full speed.
+    pub(super) displaced: f64,
     /// Seconds of all ended episodes, and the part of them that went into old data.
     worked_s: f64,
     spent_s: f64,
@@ -98,6 +98,8 @@ pub(crate) struct OldDataBudget {
 #[derive(Clone, Copy, Debug)]
 struct Cost {
     seconds: f64,
+    /// These seconds, and those of the episodes that it displaces.
+    charged_s: f64,
     bytes: u64,
 }
 
@@ -123,15 +125,12 @@ fn data_of_copy(copied: &Stimulus, plan: &Plan) -> Option<Preload> {
 }
 
 impl OldDataBudget {
-    /// Gives an episode the settings that the copy was made with, so that it can use that.
-    pub(super) fn adopt_settings(&self, stimulus: &mut Stimulus, has_tasks: bool) {
+    /// Returns the copied episode whose files that of a seed should begin with.
+    pub(super) fn offered_copy(&self, seed: u64, theme: Theme) -> Option<&Stimulus> {
+        let has_tasks = matches!(theme, Theme::Tasks | Theme::InterruptedTasks);
         let for_tasks = self.for_tasks.as_ref().filter(|_| has_tasks);
-        let for_any = self.current_copy().filter(|_| is_chosen(stimulus.seed));
 
-        if let Some(copied) = for_tasks.or(for_any) {
-            stimulus.drawn_flags.clone_from(&copied.drawn_flags);
-            stimulus.drawn_settings.clone_from(&copied.drawn_settings);
-        }
+        for_tasks.or(self.current_copy().filter(|_| is_chosen(seed)))
     }
 
     fn current_copy(&self) -> Option<&Stimulus> {
@@ -166,6 +165,7 @@ impl OldDataBudget {
 
         Cost {
             seconds: write_s + self.overhead_s,
+            charged_s: write_s * (1.0 + self.displaced) + self.overhead_s,
             bytes: u64::from(preload.keys) * bytes_per_key(preload.value_size, plan),
         }
     }
@@ -229,11 +229,11 @@ impl OldDataBudget {
 
         let cost = self.cost(preload, plan);
         let running = || self.running.values();
-        let promised_s: f64 = running().map(|other| other.seconds).sum();
+        let promised_s: f64 = running().map(|other| other.charged_s).sum();
         let bytes = cost.bytes + running().map(|other| other.bytes).sum::<u64>();
 
         let has_time =
-            self.spent_s + promised_s + times * cost.seconds <= TIME_SHARE * self.worked_s;
+            self.spent_s + promised_s + times * cost.charged_s <= TIME_SHARE * self.worked_s;
         let has_space = self.disk_bytes.is_none_or(|most| bytes <= most);
         let has_cpu = cost.seconds < SLOW_S || running().all(|other| other.seconds < SLOW_S);
         (has_time && has_space && has_cpu).then_some(preload)
@@ -274,11 +274,7 @@ impl OldDataBudget {
             .midpoint(effort.total_s - effort.write_s.unwrap_or(0.0));
 
         if let Some(write_s) = effort.write_s {
-            // Loading runs at full speed, so it also keeps another episode from beginning.
-            if self.turn > FIRST_SHAPES {
-                self.spent_s += write_s;
-            }
-
+            self.spent_s += write_s * self.displaced;
             self.seconds_per_key
                 .insert(preload.value_size, write_s / f64::from(preload.keys));
 
@@ -410,6 +406,23 @@ mod tests {
                     .any(|preload| preload.value_size == LARGE.value_size)
             );
         }
+    }
+
+    #[test]
+    fn a_loading_also_pays_for_the_episodes_that_it_displaces() {
+        let mut budget = OldDataBudget {
+            displaced: 3.0,
+            ..OldDataBudget::default()
+        };
+        let drawn = night(&mut budget, at_rate(5000.0));
+
+        let efforts = drawn.into_iter().map(at_rate(5000.0));
+        let loading_s: f64 = efforts.filter_map(|effort| effort.write_s).sum();
+        let night_s = budget.worked_s / 4.0;
+        assert!(
+            (0.1..=0.2).contains(&(loading_s / night_s)),
+            "{loading_s} of {night_s}"
+        );
     }
 
     #[test]

@@ -63,6 +63,8 @@ pub struct Profile {
     extras_s: Vec<f64>,
     /// Cores that the survey used, with a load of usual size.
     usual_cores: f64,
+    /// Cores that the loading of old data keeps busy: about one for each node.
+    loading_cores: usize,
     /// Sums over all episodes, and the most memory of one.
     usage: Usage,
     /// The load that it serves.
@@ -147,7 +149,11 @@ impl Profile {
         self.usage.memory = self.usage.memory.max(usage.memory);
         if is_survey {
             self.usual_cores = self.cores_used();
+            self.loading_cores = cores().min(plan.layout().serving().into());
         }
+
+        let carried = self.carried_by(self.loading_cores.max(1), u64::MAX);
+        self.old_data.displaced = (carried - 1) as f64;
     }
 
     /// Returns the most episodes at a time, however little CPU time they use.

@@ -1,6 +1,7 @@
 //! Tests of the order in which themes and kinds of fault come.
 
 use super::*;
+use crate::store::old_data::{Effort, Preload};
 
 fn long_plan() -> Plan {
     let mut base = open_plan();
@@ -132,4 +133,42 @@ fn a_fault_that_most_episodes_avoid_does_not_catch_up_in_the_others() {
         met += usize::from(has(&plan, "crash-point"));
     }
     assert!((1..usual / 2).contains(&met), "{met} of {usual}");
+}
+
+#[test]
+fn only_episodes_that_begin_with_a_copy_get_its_settings() {
+    let base = long_plan();
+    let mut swarm = surveyed(0.3);
+
+    let mut copied = base.clone();
+    copied.stimulus.resize(3);
+    copied.stimulus.drawn_flags = vec!["--of-copy=1".into()];
+    copied.stimulus.load.preload = Some(Preload {
+        keys: 100_000,
+        value_size: 100,
+        seed: 77,
+    });
+    let effort = Effort {
+        write_s: Some(5.0),
+        has_copy: true,
+        ..Effort::default()
+    };
+    swarm
+        .profile
+        .old_data
+        .ended(&copied, Duration::from_secs(1000), Some(effort));
+
+    let mut with_copy = 0;
+    for seed in 0..100 {
+        let drawn = swarm.plan(seed, &base).stimulus;
+        let has_copy = drawn.load.preload == copied.stimulus.load.preload;
+
+        assert_eq!(
+            drawn.drawn_flags == copied.stimulus.drawn_flags,
+            has_copy,
+            "seed {seed}"
+        );
+        with_copy += u32::from(has_copy);
+    }
+    assert!(with_copy > 0);
 }
