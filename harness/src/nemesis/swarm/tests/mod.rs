@@ -380,8 +380,9 @@ fn a_slow_failover_makes_episodes_and_faults_longer() {
     let (fast, slow) = (surveyed(0.3), surveyed(20.0));
     for seed in 0..100 {
         let recipe = fast.recipe(seed, &base);
-        let [fast, slow] = [&fast, &slow]
-            .map(|swarm| swarm.draw_plan(seed, recipe, &base, &mut StdRng::seed_from_u64(seed)));
+        let [fast, slow] = [&fast, &slow].map(|swarm| {
+            swarm.draw_plan(seed, recipe, None, &base, &mut StdRng::seed_from_u64(seed))
+        });
         assert!(
             fast.stimulus.time <= Duration::from_secs(45),
             "{:?}",
