@@ -6,7 +6,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use workloads::mix;
 
-use super::{Swarm, sizes};
+use super::{Swarm, has_core, sizes};
 use crate::cluster::recipe::{Load, Theme, one};
 use crate::store::plan::Plan;
 
@@ -43,8 +43,15 @@ impl Swarm {
         let fewest = load
             .clients
             .min(FEWEST_CLIENTS * if is_mix { 2 } else { 1 });
+
+        // A mix on a cluster costs so much CPU time that a higher rate would displace other episodes.
+        let mut rate = capacity.well_below(load.rate * share);
+        if is_mix && plan.stimulus.nodes > 1 {
+            rate = rate.min(load.rate);
+        }
+
         Load {
-            rate: capacity.well_below(load.rate * share),
+            rate,
             clients: ((load.clients as f64 * share.sqrt()) as usize).max(fewest),
             value_size: self.draw_size(plan, rng).unwrap_or(load.value_size),
             ..load
@@ -53,6 +60,11 @@ impl Swarm {
 
     /// Draws a larger size than recipes do. That needs a known limit, and a rate that the swarm may lower.
     fn draw_size(&self, plan: &Plan, rng: &mut StdRng) -> Option<usize> {
+        // The deadlines of a healthy core were measured with small values.
+        if has_core(plan) {
+            return None;
+        }
+
         let limit = self
             .features
             .max_value_size

@@ -325,6 +325,12 @@ impl Swarm {
     }
 }
 
+/// Returns true if an episode has the fault `healthy-core`.
+fn has_core(plan: &Plan) -> bool {
+    let mut names = plan.stimulus.nemesis.iter();
+    names.any(|name| faults::record(name).comes_last)
+}
+
 fn weights(name: &str) -> Weights {
     faults::record(name).swarm
 }

@@ -8,10 +8,9 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::{Swarm, sizes};
+use super::{Swarm, has_core, sizes};
 use crate::cluster::recipe::Theme;
 use crate::databases::Features;
-use crate::nemesis::faults::record;
 use crate::store::old_data::{Effort, Preload};
 use crate::store::plan::{Plan, Stimulus};
 
@@ -314,9 +313,11 @@ impl Swarm {
         }
 
         // The deadlines of a healthy core were measured on an empty database.
-        let faults = || plan.stimulus.nemesis.iter();
-        let has_core = faults().any(|name| record(name).comes_last);
-        if has_core || !self.measures() || self.needs_survey() || self.given.contains("preload") {
+        if has_core(plan)
+            || !self.measures()
+            || self.needs_survey()
+            || self.given.contains("preload")
+        {
             return;
         }
 
@@ -325,7 +326,11 @@ impl Swarm {
             return;
         }
 
-        let has_action = faults().any(|name| self.view.actions.contains_key(name));
+        let has_action = plan
+            .stimulus
+            .nemesis
+            .iter()
+            .any(|name| self.view.actions.contains_key(name));
         let budget = &self.profile.old_data;
         let Some(preload) =
             budget.draw(plan, self.features, longest.as_secs_f64() / 3.0, has_action)

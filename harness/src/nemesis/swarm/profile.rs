@@ -65,8 +65,10 @@ pub struct Profile {
     usual_cores: f64,
     /// Cores that the loading of old data keeps busy: about one for each node.
     loading_cores: usize,
-    /// Sums over all episodes, and the most memory of one.
-    usage: Usage,
+    /// Cores that each episode with a usual load has used.
+    cores_of_episodes: Vec<f64>,
+    /// Most bytes of memory that one episode has used.
+    memory: u64,
     /// The load that it serves.
     pub capacity: Capacity,
     pub(crate) old_data: OldDataBudget,
@@ -136,7 +138,7 @@ impl Profile {
             // A busy machine stretches an episode. It would then seem cheap, and still more of them would run.
             // Only the survey runs alone, and it outlasts its plan on purpose.
             let calm = plan.stimulus.time.mul_f64(STRETCH) + self.start();
-            self.usage.time += if is_survey {
+            let time = if is_survey {
                 usage.time
             } else {
                 usage.time.min(calm)
@@ -144,9 +146,11 @@ impl Profile {
 
             // The survey's second without a rate limit would make all episodes seem costly, so too few would begin.
             let of_peak = seconds(seen.peak_cpu_s.unwrap_or(0.0));
-            self.usage.cpu_time += usage.cpu_time.saturating_sub(of_peak);
+            let cpu_time = usage.cpu_time.saturating_sub(of_peak);
+            self.cores_of_episodes
+                .push(cpu_time.as_secs_f64() / time.as_secs_f64().max(1.0));
         }
-        self.usage.memory = self.usage.memory.max(usage.memory);
+        self.memory = self.memory.max(usage.memory);
         if is_survey {
             self.usual_cores = self.cores_used();
             self.loading_cores = cores().min(plan.layout().serving().into());
@@ -243,9 +247,12 @@ impl Profile {
             .max(Duration::from_secs_f64(by_commands))
     }
 
-    /// Returns the cores that an episode with a usual load needs on average.
+    /// Returns the cores that an episode with a usual load needs. With a mean, one runaway episode would keep the
+    /// machine half idle for minutes.
     pub(super) fn cores_used(&self) -> f64 {
-        (self.usage.cpu_time.as_secs_f64() / self.usage.time.as_secs_f64().max(1.0)).max(0.01)
+        median(self.cores_of_episodes.iter().copied())
+            .unwrap_or(0.0)
+            .max(0.01)
     }
 
     /// Returns the number of episodes that this machine carries at a time.
@@ -260,7 +267,7 @@ impl Profile {
 
     fn most(&self, cores: usize, memory: u64) -> usize {
         // A larger cluster than those so far may come.
-        let by_memory = memory / (2 * self.usage.memory).max(1);
+        let by_memory = memory / (2 * self.memory).max(1);
         (by_memory as usize).clamp(1, PER_CORE * cores)
     }
 
@@ -278,7 +285,7 @@ impl Profile {
             self.start().as_secs_f64(),
             self.restart().as_secs_f64(),
             self.cores_used(),
-            self.usage.memory >> 20,
+            self.memory >> 20,
         )
     }
 }
@@ -344,6 +351,22 @@ mod tests {
 
         profile.add(&fixture::valid().plan, &with_peak, usage);
         assert_eq!(profile.carried_by(2, 64 << 30), 4);
+    }
+
+    #[test]
+    fn one_runaway_episode_takes_no_room_from_later_ones() {
+        let mut profile = Profile::default();
+        let plan = fixture::valid().plan;
+
+        for (time_s, cpu_s) in [(11, 4), (10, 4), (110, 180)] {
+            let usage = Usage {
+                time: Duration::from_secs(time_s),
+                cpu_time: Duration::from_secs(cpu_s),
+                ..Usage::default()
+            };
+            profile.add(&plan, &seen(1.0, 1.0), usage);
+        }
+        assert_eq!(profile.cores_used(), 0.4);
     }
 
     #[test]
