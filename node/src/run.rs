@@ -1,6 +1,7 @@
 //! One node from start to stop: bind, recover, serve.
 
 use std::io;
+use std::mem::ManuallyDrop;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -175,6 +176,8 @@ fn start_http(
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
+    // If the thread cannot start, its closure is dropped here. A runtime panics if it is dropped within another one.
+    let runtime = ManuallyDrop::new(runtime);
     let thread = thread::Builder::new().name("http".to_owned());
     thread.spawn(move || runtime.block_on(serve)).map(drop)
 }
