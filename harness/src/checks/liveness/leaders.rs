@@ -92,9 +92,14 @@ fn losses_of(evidence: &Evidence<'_>, span: &Span, node: &str) -> Vec<Loss> {
         let cause_ns =
             claimed_ns.saturating_sub(nanos(evidence.failover().max(CAUSE_WITHIN)))..answered_ns;
         if evidence.operated.within_ns(cause_ns.start, cause_ns.end) == 0 {
+            // One thread that waits for a CPU can cost the leadership, while another one answers the monitor in time.
+            let was_busy = [&evidence.starved, &evidence.overloaded]
+                .iter()
+                .any(|times| times.within_ns(cause_ns.start, cause_ns.end) > 0);
+
             losses.push(Loss {
                 time_ns: claimed_ns..answered_ns,
-                is_explained: evidence.starved.within_ns(cause_ns.start, cause_ns.end) > 0
+                is_explained: was_busy
                     || (span.core.iter())
                         .any(|node| was_late(evidence, node, &(cause_ns.start..claimed_ns))),
             });

@@ -459,6 +459,12 @@ fn a_leader_must_stay_unless_the_machine_is_to_blame() {
         duration_ns: 2 * TENTH,
     }));
     story.expect_doubt("the machine or a late node explains 11 of them");
+
+    story.others = vec![Observation::Overload {
+        time_ns: END * TENTH,
+        duration_ns: END * TENTH,
+    }];
+    story.expect_doubt("the machine or a late node explains 11 of them");
 }
 
 #[test]
