@@ -1,7 +1,6 @@
 //! Tests of the order in which themes and kinds of fault come.
 
 use super::*;
-use crate::store::old_data::{Effort, Preload};
 
 fn long_plan() -> Plan {
     let mut base = open_plan();
