@@ -3,6 +3,7 @@
 //! Names and values follow from a key's number and the seed, so the history needs none of these writes.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use smol_str::{SmolStr, format_smolstr};
@@ -23,6 +24,10 @@ const OVERWRITE: i64 = 200_000_000;
 /// Number of hot keys after each of which old keys sort.
 const HOT_KEYS: u32 = 20;
 
+/// Bytes a second at which a healthy node may get the old data from a peer, and the bytes of a key beside its value.
+const SLOWEST_TRANSFER: u64 = 1_000_000;
+const BYTES_OF_KEY: u64 = 100;
+
 /// The old data of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Preload {
@@ -39,6 +44,12 @@ impl Preload {
         (1..=MOST_KEYS).contains(&self.keys)
             && self.value_size <= LARGEST_VALUE
             && u64::from(self.keys) * self.value_size as u64 <= MOST_BYTES
+    }
+
+    /// Returns the time that a node may need to get it from a peer.
+    pub(crate) fn transfer_time(self) -> Duration {
+        let bytes_per_key = self.value_size.min(LARGEST_VALUE) as u64 + BYTES_OF_KEY;
+        Duration::from_secs(u64::from(self.keys) * bytes_per_key / SLOWEST_TRANSFER)
     }
 
     /// Returns the flags that ask for it, with a space before them.

@@ -37,6 +37,10 @@ pub(super) fn about(
         return Some(reason);
     }
 
+    if may_fetch_old_data(evidence, span, gap_ns) {
+        return Some("latency may have stretched a transfer of the old data");
+    }
+
     let all = Vec::from_iter(evidence.samples.with_operations(gap_ns.start, gap_ns.end));
     let writes = Vec::from_iter(
         all.iter()
@@ -106,6 +110,23 @@ pub(super) fn about(
     (may_write && only_writes_fail && !span.core.iter().any(has_position)).then_some(
         "its writes timed out, and without a position in its status they may have been only slow",
     )
+}
+
+/// A snapshot may take a round trip for each chunk, and its receiver shows no progress before the last one.
+fn may_fetch_old_data(evidence: &Evidence<'_>, span: &Span, gap_ns: &Range<u64>) -> bool {
+    let has_old_data = evidence.run.plan.stimulus.load.preload.is_some();
+    if !has_old_data || !evidence.timeline.terms_during(gap_ns).latency {
+        return false;
+    }
+
+    let first_status = |node: &String| Some(evidence.answers(node, gap_ns).next()?.1);
+    let statuses: Vec<_> = span.core.iter().filter_map(first_status).collect();
+
+    let mut leaders = statuses.iter().filter(|status| status.role.leads());
+    leaders.any(|leader| {
+        let mut positions = statuses.iter().map(|status| status.progress());
+        positions.any(|position| position < leader.progress())
+    })
 }
 
 fn slow_reads_ns(evidence: &Evidence<'_>) -> Vec<u64> {

@@ -13,6 +13,7 @@ use crate::report::fixture;
 use crate::store::cores::Voters;
 use crate::store::half_working::HalfWorking::{self, OneWayCut, SlowDisk};
 use crate::store::observation::ActionOutcome;
+use crate::store::old_data::Preload;
 use crate::store::role::NodeRole;
 use crate::store::run_end::RunEnd;
 
@@ -36,6 +37,7 @@ struct Story {
     delay_ns: u64,
     /// Limit of a recovery.
     recovery: u64,
+    preload: Option<Preload>,
     /// The leader and its term.
     leader: fn(u64) -> (&'static str, u64),
     /// Position of a node.
@@ -86,6 +88,7 @@ impl Story {
             asks_leader: false,
             delay_ns: 0,
             recovery: 0,
+            preload: None,
             leader: |_| ("n1", 1),
             position: |at, _| at + 1,
             asked_every: 1,
@@ -183,6 +186,7 @@ impl Story {
     fn run(&self) -> StoredRun {
         let mut plan = fixture::empty().plan;
         plan.stimulus.nodes = 3;
+        plan.stimulus.load.preload = self.preload;
         plan.contract.promises.serves_through =
             (self.serves_through.clone()).map(|kinds| kinds.into_iter().collect());
 
@@ -345,6 +349,33 @@ fn a_new_core_has_time_to_recover_until_it_has_caught_up() {
 
     story.position = |at, node| if node == "n3" { 1 } else { at.min(200) + 1 };
     story.expect_doubt("it was still within its time to recover");
+}
+
+#[test]
+fn a_node_that_lags_gets_time_to_fetch_old_data() {
+    let old_keys = |keys| {
+        Some(Preload {
+            keys,
+            value_size: 100,
+            seed: 1,
+        })
+    };
+    let mut story = Story::stuck_under(OneWayCut);
+    story.periods[0] = period(0, &[], None);
+    story.leader = |_| ("n2", 1);
+    story.position = |at, node| if node == "n3" && at < 400 { 1 } else { 200 };
+
+    story.preload = old_keys(300_000);
+    story.expect_doubt("it was still within its time to recover");
+
+    story.preload = old_keys(1000);
+    story.expect("XX: the cluster stood still");
+
+    story.periods[1].has_latency = true;
+    story.expect_doubt("latency may have stretched a transfer of the old data");
+
+    story.position = |_, _| 200;
+    story.expect("XX: the cluster stood still");
 }
 
 #[test]

@@ -42,10 +42,6 @@ const DELETES: f64 = 1.0 / 3.0;
 /// Time of a loading from which a copy is worth a restart of the cluster.
 const SLOW: Duration = Duration::from_secs(2);
 
-/// Bytes a second at which a healthy node may get the old data from a peer, and the bytes of a key beside its value.
-const SLOWEST_TRANSFER: f64 = 1e6;
-const BYTES_OF_KEY: f64 = 100.0;
-
 /// The old keys of one run.
 pub(super) struct OldKeys<'a> {
     plan: &'a Plan,
@@ -257,10 +253,7 @@ impl<'a> OldKeys<'a> {
 
     /// Returns the time that the keys add to a recovery. A node may replay all of them, or get them from a peer.
     pub(super) fn recovery_time(&self) -> Duration {
-        let preload = self.data.preload;
-        let bytes = f64::from(preload.keys) * (preload.value_size as f64 + BYTES_OF_KEY);
-
-        lock(&self.state).write_time + Duration::from_secs_f64(bytes / SLOWEST_TRANSFER)
+        lock(&self.state).write_time + self.data.preload.transfer_time()
     }
 
     fn is_loaded(&self) -> bool {

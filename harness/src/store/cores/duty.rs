@@ -6,6 +6,7 @@ use std::time::Duration;
 use sandbox::links::LinkBackend;
 
 use crate::store::cores::{Period, is_majority};
+use crate::store::old_data::Preload;
 use crate::store::plan::Plan;
 use crate::store::promises::Quorum;
 use crate::store::replication::Replication;
@@ -40,9 +41,11 @@ impl Duty {
             };
             (group.nodes.iter().map(ToString::to_string).collect(), needs)
         });
+        let transfer = plan.stimulus.load.preload.map(Preload::transfer_time);
+
         Duty {
             groups: groups.collect(),
-            recovery,
+            recovery: recovery + transfer.unwrap_or_default(),
             // Proxies reset the connections that they have cut.
             cuts_ns: cuts_ns
                 .filter(|_| plan.target.links == LinkBackend::Packets)
