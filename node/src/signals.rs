@@ -2,6 +2,7 @@
 //! cannot keep the node alive.
 
 use std::io;
+use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -24,6 +25,8 @@ pub(crate) async fn watch(stop: Arc<Notify>) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
+    // A thread that cannot start would drop it within the caller's runtime, which panics.
+    let runtime = ManuallyDrop::new(runtime);
     let (ready, begun) = oneshot::channel();
     let watch = move || {
         runtime.block_on(async {

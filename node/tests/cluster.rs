@@ -166,3 +166,21 @@ fn a_node_that_is_asked_to_stop_hands_over_and_ends_well() {
     assert!(cluster.log(leader).contains("leader -> follower"));
     cluster.leader();
 }
+
+#[test]
+fn a_node_that_cannot_start_a_thread_stops_without_a_panic() {
+    let data = tempfile::tempdir().unwrap();
+    let output = std::process::Command::new(env!("CARGO_BIN_EXE_node"))
+        .args(["--id", "1", "--cluster", "test"])
+        .args(["--listen-client", "127.0.0.1:0"])
+        .args(["--listen-peer", "127.0.0.2:0"])
+        .arg("--data-dir")
+        .arg(data.path())
+        // No address space has room for such a stack.
+        .env("RUST_MIN_STACK", (1_u64 << 60).to_string())
+        .output()
+        .unwrap();
+
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(said.starts_with("n1 stops: "), "{said}");
+}
