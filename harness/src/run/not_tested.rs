@@ -27,12 +27,7 @@ pub(super) fn of(
     let tries_all = plan.is_aimed() && plan.stimulus.schedule_name.is_none();
 
     // The names of the files show why damage has found none.
-    let mut damage = injections
-        .iter()
-        .filter(|one| faults::record(&one.fault).leaves_damage)
-        .peekable();
-    let has_missed = damage.peek().is_some() && damage.all(|one| one.effect.is_none());
-    if tries_all || has_missed {
+    if tries_all || has_all_damage_missed(injections) {
         let promised = plan.promised().detects_damage_in;
         untested.extend(faults::left_alone(cluster, &promised));
     }
@@ -70,4 +65,14 @@ pub(super) fn of(
 
     untested.dedup();
     untested
+}
+
+/// Returns true if faults tried to damage files, and none had an effect.
+fn has_all_damage_missed(injections: &[Injection]) -> bool {
+    let attempts: Vec<&Injection> = injections
+        .iter()
+        .filter(|injection| faults::record(&injection.fault).leaves_damage)
+        .collect();
+
+    !attempts.is_empty() && attempts.iter().all(|attempt| attempt.effect.is_none())
 }
