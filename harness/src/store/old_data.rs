@@ -24,9 +24,10 @@ const OVERWRITE: i64 = 200_000_000;
 /// Number of hot keys after each of which old keys sort.
 const HOT_KEYS: u32 = 20;
 
-/// Bytes a second at which a healthy node may get the old data from a peer, and the bytes of a key beside its value.
+/// Bytes a second at which a healthy node may get the old data from a peer.
 const SLOWEST_TRANSFER: u64 = 1_000_000;
-const BYTES_OF_KEY: u64 = 100;
+/// Bytes of a key beside its value.
+pub(crate) const BYTES_OF_KEY: u64 = 100;
 
 /// The old data of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

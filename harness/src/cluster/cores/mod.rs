@@ -133,7 +133,10 @@ impl Cluster {
 
     /// Returns true if the check `calm` is sure about a node that has not caught up since then.
     pub fn is_catch_up_overdue(&self, since: Instant) -> bool {
-        let limit = self.deployment.recovers_within() + self.time_for_verdict();
+        let of_duty = self.cores.duty.get().map(|(duty, _)| duty.recovery);
+        let recovery = of_duty.unwrap_or(self.deployment.recovers_within());
+
+        let limit = recovery + self.time_for_verdict();
         if since.elapsed() <= limit {
             return false;
         }

@@ -11,7 +11,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::{Swarm, has_core, sizes};
 use crate::cluster::recipe::Theme;
 use crate::databases::Features;
-use crate::store::old_data::{Effort, Preload};
+use crate::store::old_data::{BYTES_OF_KEY, Effort, Preload};
 use crate::store::plan::{Plan, Stimulus};
 
 /// Largest share of the episodes' time.
@@ -114,7 +114,7 @@ pub(super) fn has_many_keys(plan: &Plan) -> bool {
 
 /// A database keeps a value in its log, in its tables, and in a snapshot or an index.
 fn bytes_per_key(value_size: usize, plan: &Plan) -> u64 {
-    3 * (value_size as u64 + 100) * u64::from(plan.layout().serving())
+    3 * (value_size as u64 + BYTES_OF_KEY) * u64::from(plan.layout().serving())
 }
 
 /// Returns the old data of a copied episode, if its files fit the plan.
