@@ -86,9 +86,11 @@ pub(super) fn about(
         progress_ns.extend(slow_reads_ns(evidence));
     }
     if may_write {
-        progress_ns.extend(
-            (span.core.iter()).flat_map(|node| replicated_ns(evidence, span, node, gap_ns)),
-        );
+        let backlogs = backlogs(evidence, span);
+        for node in &span.core {
+            progress_ns.extend(replicated_ns(evidence, span, node, gap_ns));
+            progress_ns.extend(fetched_backlog_ns(evidence, &backlogs, node, gap_ns));
+        }
     }
     if may_write && service == Service::Writes {
         progress_ns.extend(changed_values_ns(evidence, gap_ns));
@@ -165,6 +167,42 @@ fn replicated_ns(
             _ => {}
         }
         term_began = Some((status.term, status.progress()));
+    }
+    moments_ns
+}
+
+/// Returns for each term the last index of its leader's log, when that node first claimed to lead.
+fn backlogs(evidence: &Evidence<'_>, span: &Span) -> BTreeMap<u64, u64> {
+    let answers = |node: &String| evidence.answers(node, &(0..span.time_ns.end));
+
+    let mut backlogs = BTreeMap::new();
+    for (_, status) in span.core.iter().flat_map(answers) {
+        if status.role.leads() {
+            backlogs.entry(status.term).or_insert(status.last);
+        }
+    }
+    backlogs
+}
+
+/// Returns the moments at which a follower had fetched more of its leader's backlog, but not all. A new leader commits
+/// nothing until a quorum has an entry of its own term (Raft paper, 5.4.2), so no applied index shows that progress.
+fn fetched_backlog_ns(
+    evidence: &Evidence<'_>,
+    backlogs: &BTreeMap<u64, u64>,
+    node: &str,
+    time_ns: &Range<u64>,
+) -> Vec<u64> {
+    let mut furthest = None;
+
+    let mut moments_ns = Vec::new();
+    for (at_ns, status) in evidence.answers(node, time_ns) {
+        let has_grown = furthest.is_some_and(|furthest| status.last > furthest);
+        let is_behind = backlogs.get(&status.term) > Some(&status.last);
+
+        if has_grown && is_behind && !status.role.leads() {
+            moments_ns.push(at_ns);
+        }
+        furthest = furthest.max(Some(status.last));
     }
     moments_ns
 }

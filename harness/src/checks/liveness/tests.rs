@@ -42,6 +42,8 @@ struct Story {
     leader: fn(u64) -> (&'static str, u64),
     /// Position of a node.
     position: fn(u64, &str) -> u64,
+    /// Entries in its log beyond that.
+    unapplied: fn(u64, &str) -> u64,
     /// Time between two answers of a node to the monitor.
     asked_every: usize,
     others: Vec<Observation>,
@@ -91,6 +93,7 @@ impl Story {
             preload: None,
             leader: |_| ("n1", 1),
             position: |at, _| at + 1,
+            unapplied: |_, _| 0,
             asked_every: 1,
             others: Vec::new(),
         }
@@ -174,7 +177,7 @@ impl Story {
                 leader: Some(leader.into()),
                 commit: position,
                 applied: position,
-                last: position,
+                last: position + (self.unapplied)(at, node),
                 clock_offset_ms: None,
                 disk_full: false,
                 followers: Vec::new(),
@@ -375,6 +378,23 @@ fn a_node_that_lags_gets_time_to_fetch_old_data() {
     story.expect_doubt("latency may have stretched a transfer of the old data");
 
     story.position = |_, _| 200;
+    story.expect("XX: the cluster stood still");
+}
+
+#[test]
+fn a_growing_log_is_progress_only_while_it_lacks_the_backlog_of_a_new_leader() {
+    let mut story = Story::stuck_under(OneWayCut);
+    story.leader = |at| if at < 200 { ("n1", 1) } else { ("n2", 2) };
+
+    story.unapplied = |at, node| if node == "n2" { 200 + at } else { at };
+    story.expect_doubt("it showed progress");
+
+    // The follower has the backlog after 2 s, and still nothing is committed.
+    story.unapplied = |at, node| if node == "n2" { 20 + at } else { at };
+    story.expect("XX: the cluster stood still");
+
+    // The follower drops what it has fetched, again and again.
+    story.unapplied = |at, node| if node == "n2" { 200 + at } else { at % 10 };
     story.expect("XX: the cluster stood still");
 }
 
