@@ -9,6 +9,7 @@ use crate::findings::{Night, Summary, Tolerance};
 use crate::store::not_tested::NotTested;
 use crate::store::obligations::{Shortfall, Subject};
 use crate::store::record::{Purpose, Record};
+use crate::store::replica::StatusRule;
 use crate::util::exit::{self, RunVerdict};
 
 fn known_crash() -> Known {
@@ -139,6 +140,43 @@ fn one_check_of_a_backup_or_of_old_data_makes_up_for_a_run_without_any() {
         let night = Night::default().with([without.clone(), other]);
         let lines = Summary::of(&night, &Known::default()).not_tested();
         assert_eq!(lines.len(), gaps, "{lines:?}");
+    }
+}
+
+#[test]
+fn only_a_run_that_looked_makes_up_for_an_untested_invariant_or_an_unmatched_pattern() {
+    let lacking = |gap: &NotTested, run: &Record| Record {
+        not_tested: vec![gap.clone()],
+        ..run.clone()
+    };
+    let invariant = NotTested::Invariant {
+        name: StatusRule::OneLeader,
+    };
+    let unmatched = NotTested::UnmatchedFiles {
+        pattern: "snap-*".into(),
+    };
+    let undamaged = NotTested::Damage {
+        files: "wal-*".into(),
+    };
+
+    let with_status = Record {
+        decided: Some(vec![Subject::Check("status".into())]),
+        ..valid()
+    };
+    let with_files = lacking(&undamaged, &valid());
+
+    for (gap, name, looked) in [
+        (invariant, "V01", with_status),
+        (unmatched, "snap-*", with_files),
+    ] {
+        let is_named_beside = |other: Record| {
+            let night = Night::default().with([lacking(&gap, &looked), other]);
+            let lines = Summary::of(&night, &Known::default()).not_tested();
+            lines.iter().any(|line| line.contains(name))
+        };
+
+        assert!(is_named_beside(valid()), "{name}");
+        assert!(!is_named_beside(looked.clone()), "{name}");
     }
 }
 
