@@ -7,11 +7,13 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use nix::errno::Errno;
+use nix::fcntl::{Flock, FlockArg};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -29,7 +31,8 @@ pub struct Journal<T> {
     path: PathBuf,
     /// Folders that were created for the file, the innermost first.
     made: Vec<PathBuf>,
-    file: File,
+    /// `Flock` unlocks when it is dropped. Closing is not enough: a child shares the lock from `fork` until `exec`.
+    file: Flock<File>,
     /// The current series.
     current: Recorded<T>,
     /// The series before it, the oldest first.
@@ -204,7 +207,7 @@ impl<T: Serialize + DeserializeOwned> Journal<T> {
         let write = || -> io::Result<()> {
             let mut text = serde_json::to_vec(line)?;
             text.push(b'\n');
-            (&self.file).write_all(&text)?;
+            (&*self.file).write_all(&text)?;
             self.file.sync_data()
         };
         write().map_err(|error| cannot_write(&self.path, &error))
@@ -288,10 +291,13 @@ impl<T> Recorded<T> {
 pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Vec<Recorded<T>>, Error> {
     let missing = |error: io::Error| missing(path, &error);
     let file = File::open(path).map_err(missing)?;
-    if let Err(TryLockError::WouldBlock) = file.try_lock_shared() {
-        return Err(in_use(path, "wait for its end"));
-    }
-    let text = text_of(&file, path)?;
+
+    let text = match Flock::lock(file, FlockArg::LockSharedNonblock) {
+        Ok(file) => text_of(&file, path)?,
+        Err((_, Errno::EWOULDBLOCK)) => return Err(in_use(path, "wait for its end")),
+        // No process can work on a journal that cannot be locked.
+        Err((file, _)) => text_of(&file, path)?,
+    };
     Ok(read(path, &text)?.0)
 }
 
@@ -361,20 +367,21 @@ fn text_of(mut file: &File, path: &Path) -> Result<String, Error> {
 }
 
 /// Opens and locks the file.
-fn locked(path: &Path) -> Result<File, Error> {
+fn locked(path: &Path) -> Result<Flock<File>, Error> {
     let unwritable = |error: io::Error| cannot_write(path, &error);
     loop {
         let mut options = File::options();
         let options = options.read(true).write(true).create(true).truncate(false);
         let file = options.open(path).map_err(unwritable)?;
-        match file.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => {
+        let file = match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
+            Ok(file) => file,
+            Err((_, Errno::EWOULDBLOCK)) => {
                 let advice = "wait for its end, or choose another directory with --out";
                 return Err(in_use(path, advice));
             }
-            Err(TryLockError::Error(error)) => return Err(unwritable(error)),
-        }
+            Err((_, errno)) => return Err(unwritable(errno.into())),
+        };
+
         // The process that had the lock may have deleted the file in the meantime.
         let own = file.metadata().map_err(unwritable)?.ino();
         if fs::metadata(path).is_ok_and(|facts| facts.ino() == own) {

@@ -58,6 +58,21 @@ fn what_has_ended_stays_and_what_broke_off_is_deleted() {
 }
 
 #[test]
+fn a_closed_journal_opens_although_a_child_still_has_its_descriptor() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("runs.jsonl");
+    let journal = Journal::<u8>::open(&path, "a").unwrap();
+
+    // `dup` shares a lock as `fork` does (flock(2)).
+    let _inherited = journal.file.try_clone().unwrap();
+    assert_eq!(load::<u8>(&path).unwrap_err().code, exit::UNAVAILABLE);
+    drop(journal);
+
+    assert_eq!(load::<u8>(&path).unwrap().len(), 1);
+    assert!(Journal::<u8>::open(&path, "a").is_ok());
+}
+
+#[test]
 fn a_damaged_journal_deletes_nothing_outside() {
     let outer = tempfile::tempdir().unwrap();
     fs::create_dir_all(outer.path().join("precious")).unwrap();
