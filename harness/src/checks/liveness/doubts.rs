@@ -86,10 +86,9 @@ pub(super) fn about(
         progress_ns.extend(slow_reads_ns(evidence));
     }
     if may_write {
-        let backlogs = backlogs(evidence, span);
         for node in &span.core {
             progress_ns.extend(replicated_ns(evidence, span, node, gap_ns));
-            progress_ns.extend(fetched_backlog_ns(evidence, &backlogs, node, gap_ns));
+            progress_ns.extend(fetched_backlog_ns(evidence, span, node, gap_ns));
         }
     }
     if may_write && service == Service::Writes {
@@ -171,14 +170,25 @@ fn replicated_ns(
     moments_ns
 }
 
-/// Returns for each term the last index of its leader's log, when that node first claimed to lead.
-fn backlogs(evidence: &Evidence<'_>, span: &Span) -> BTreeMap<u64, u64> {
-    let answers = |node: &String| evidence.answers(node, &(0..span.time_ns.end));
+/// A leader's log when that node first claimed to lead in its term.
+pub(super) struct Backlog<'a> {
+    leader: &'a str,
+    seen_ns: u64,
+    last_index: u64,
+}
 
+/// Returns the backlog of each term.
+pub(super) fn backlogs<'a>(evidence: &Evidence<'a>) -> BTreeMap<u64, Backlog<'a>> {
     let mut backlogs = BTreeMap::new();
-    for (_, status) in span.core.iter().flat_map(answers) {
-        if status.role.leads() {
-            backlogs.entry(status.term).or_insert(status.last);
+    for &leader in evidence.statuses.keys() {
+        let answers = evidence.answers(leader, &(0..u64::MAX));
+
+        for (seen_ns, status) in answers.filter(|(_, status)| status.role.leads()) {
+            backlogs.entry(status.term).or_insert(Backlog {
+                leader,
+                seen_ns,
+                last_index: status.last,
+            });
         }
     }
     backlogs
@@ -188,16 +198,20 @@ fn backlogs(evidence: &Evidence<'_>, span: &Span) -> BTreeMap<u64, u64> {
 /// nothing until a quorum has an entry of its own term (Raft paper, 5.4.2), so no applied index shows that progress.
 fn fetched_backlog_ns(
     evidence: &Evidence<'_>,
-    backlogs: &BTreeMap<u64, u64>,
+    span: &Span,
     node: &str,
     time_ns: &Range<u64>,
 ) -> Vec<u64> {
+    let is_of_core = |backlog: &&Backlog<'_>| {
+        backlog.seen_ns < span.time_ns.end && span.core.iter().any(|node| node == backlog.leader)
+    };
     let mut furthest = None;
 
     let mut moments_ns = Vec::new();
     for (at_ns, status) in evidence.answers(node, time_ns) {
         let has_grown = furthest.is_some_and(|furthest| status.last > furthest);
-        let is_behind = backlogs.get(&status.term) > Some(&status.last);
+        let backlog = evidence.backlogs.get(&status.term).filter(is_of_core);
+        let is_behind = backlog.is_some_and(|backlog| status.last < backlog.last_index);
 
         if has_grown && is_behind && !status.role.leads() {
             moments_ns.push(at_ns);

@@ -61,6 +61,8 @@ struct Evidence<'a> {
     actions: Vec<&'a ActionRun>,
     /// Answers of each node to the monitor, with their times.
     statuses: BTreeMap<&'a str, Vec<(u64, Option<&'a NodeStatus>)>>,
+    /// By term.
+    backlogs: BTreeMap<u64, doubts::Backlog<'a>>,
 }
 
 /// A breach, and the key of its failure. A plain outage has none.
@@ -273,9 +275,11 @@ impl<'a> Evidence<'a> {
             operated: Pauses::new(actions.iter().map(|action| action.time_ns())),
             actions,
             statuses,
+            backlogs: BTreeMap::new(),
         };
 
         evidence.starved = starvation::times(&evidence);
+        evidence.backlogs = doubts::backlogs(&evidence);
         Some(evidence)
     }
 
