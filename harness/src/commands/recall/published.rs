@@ -298,3 +298,18 @@ fn a_crash_that_logs_the_word_lost_is_no_lost_write() {
     assert!(bug.shows_in(&RunFailure::example(Class::LostWrite, "")));
     assert!(!bug.shows_in(&RunFailure::example(Class::Crash, "connection lost")));
 }
+
+#[test]
+fn a_loss_without_the_clue_of_a_bug_is_another_bug() {
+    use crate::failures::Class;
+
+    let directory = crate::util::build::sources().join("bugs");
+    let bugs = read(&directory, &["zookeeper-4785".into()]).unwrap();
+    let mut loss = RunFailure::example(Class::LostWrite, "");
+
+    loss.circumstances.clues.insert("log-failed".into());
+    assert!(!bugs[0].shows_in(&loss));
+
+    loss.circumstances.clues.insert("log-cut-back".into());
+    assert!(bugs[0].shows_in(&loss));
+}
