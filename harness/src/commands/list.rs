@@ -43,10 +43,11 @@ pub fn print(what: &str, name: Option<&str>) -> Result<(), Error> {
             print_line!("--bug {} {}", shown.bugs, shown.flags);
         }
         ("faults", None) => all_faults()?,
-        ("faults", Some(name)) if databases::file::is_file(name) => {
-            actions(&[databases::named(name)?])
-        }
-        ("faults", Some(name)) => one_fault(name)?,
+        ("faults", Some(name)) => match databases::named(name) {
+            Ok(system) => actions(&[system]),
+            Err(error) if databases::file::is_file(name) => return Err(error),
+            Err(_) => one_fault(name)?,
+        },
         ("schedules", Some(name)) => {
             let unknown = || no_such("schedule", name, &schedule::names());
             let found = schedule::find(name);
@@ -95,7 +96,7 @@ fn all_faults() -> Result<(), Error> {
     actions(&all);
     print_line!("");
     print_line!("`ordeal list faults NAME` lists the settings of one fault.");
-    print_line!("`ordeal list faults FILE` lists the actions of a system file.");
+    print_line!("`ordeal list faults SYSTEM` lists the actions of a shipped system or a system file.");
     Ok(())
 }
 
