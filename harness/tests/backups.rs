@@ -59,12 +59,22 @@ fn mistakes_in_the_table_are_refused() {
             "backup.restore = ['cp', '{backup}', '{date}']",
             "{date} is unknown",
         ),
+        (
+            "backup.restore = ['cp', '{backup_dir}', '{data}']",
+            "{backup_dir} is unknown",
+        ),
+        ("backup.tools = []", "name them in backup.tools"),
         ("backup.on = 'all'", "choose leader, follower or any"),
         ("backup.service = 'other'", "backup.service"),
         ("actions.backup.command = ['true']", "rename this one"),
     ] {
         System::etcd_with(line).run("", 65, words);
     }
+}
+
+#[test]
+fn a_shipped_system_lists_its_backup_outside_the_sources() {
+    System::etcd_with("").ordeal("list faults mysql-single", 0, "take a backup");
 }
 
 #[test]

@@ -80,16 +80,23 @@ impl BackupTable {
         }
 
         let mut known = check::of_service(config, service);
-        known.push("backup".into());
-        known.extend((!self.tools.is_empty()).then(|| "tools".into()));
+        known.extend(["backup".into(), "tools".into()]);
+
         for (field, words) in self.commands() {
+            if self.tools.is_empty() && words.iter().any(|word| word.contains("{tools}")) {
+                return Err(mistake(
+                    field,
+                    "{tools} is the directory of some programs: name them in backup.tools",
+                ));
+            }
+            check::texts(field, words, &known)?;
+
             if !words.iter().skip(1).any(|word| word.contains("{backup}")) {
                 return Err(mistake(
                     field,
                     "name a program, and give it the directory {backup} in an argument",
                 ));
             }
-            check::texts(field, words, &known)?;
         }
         Ok(())
     }
