@@ -96,7 +96,9 @@ fn all_faults() -> Result<(), Error> {
     actions(&all);
     print_line!("");
     print_line!("`ordeal list faults NAME` lists the settings of one fault.");
-    print_line!("`ordeal list faults SYSTEM` lists the actions of a shipped system or a system file.");
+    print_line!(
+        "`ordeal list faults SYSTEM` lists the actions of a shipped system or a system file."
+    );
     Ok(())
 }
 
