@@ -80,16 +80,19 @@ impl BackupTable {
         }
 
         let mut known = check::of_service(config, service);
-        known.extend(["backup".into(), "tools".into()]);
+        known.push("backup".into());
+        let without_tools = known.clone();
+        known.push("tools".into());
 
         for (field, words) in self.commands() {
-            if self.tools.is_empty() && words.iter().any(|word| word.contains("{tools}")) {
+            check::texts(field, words, &known)?;
+
+            if self.tools.is_empty() && check::texts(field, words, &without_tools).is_err() {
                 return Err(mistake(
                     field,
                     "{tools} is the directory of some programs: name them in backup.tools",
                 ));
             }
-            check::texts(field, words, &known)?;
 
             if !words.iter().skip(1).any(|word| word.contains("{backup}")) {
                 return Err(mistake(
