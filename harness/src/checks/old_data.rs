@@ -11,7 +11,7 @@ use workloads::allowances::When;
 
 use crate::checks::{Input, Output, verdict};
 use crate::failures::Detection;
-use crate::store::old_data::{OldData, OldKey};
+use crate::store::old_data::{OldData, OldKey, WrongAnswer};
 use crate::util::counts::{count, counted};
 
 /// Most keys of each kind of anomaly that get a sentence.
@@ -54,9 +54,11 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         input.allowances.lost_writes != When::Never && is_in_failover
             || !input.losses.guarantee.keeps() && !input.losses.had_one_leader()
     };
+    // A run compares its replicas if their reads may be stale.
+    let has_fresh_reads = !ending.compares_replicas;
     let fates: Vec<Fate> = sample
         .iter()
-        .map(|key| fate(key, loaded_ns, &may_lose))
+        .map(|key| fate(key, loaded_ns, &may_lose, has_fresh_reads))
         .collect();
     let number_of = |wanted: Fate| fates.iter().filter(|fate| **fate == wanted).count();
 
@@ -112,12 +114,27 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     })
 }
 
-fn fate(key: &OldKey, loaded_ns: u64, may_lose: MayLose<'_>) -> Fate {
+fn fate(key: &OldKey, loaded_ns: u64, may_lose: MayLose<'_>, has_fresh_reads: bool) -> Fate {
+    let answers = || key.found.values().copied();
+    let mut ever = answers().chain(key.wrong_answer.iter().map(|answer| answer.value));
+    if let Some(value) = ever.find(|value| key.is_unwritten(*value)) {
+        return Fate::Wrong(match key.change {
+            Some(change) if change.value == value => AnomalyKind::ReadOfFailedWrite,
+            _ => AnomalyKind::UnwrittenValue,
+        });
+    }
+
     if key.found.is_empty() {
         return Fate::Unread;
     }
+    if key.stayed_apart {
+        return Fate::Wrong(AnomalyKind::DivergedReplicas);
+    }
     if key.is_right() {
-        return Fate::Kept;
+        return match key.wrong_answer {
+            Some(_) if has_fresh_reads => Fate::Wrong(AnomalyKind::StaleRead),
+            _ => Fate::Kept,
+        };
     }
 
     let may_lack_change = key.change.is_none_or(|change| {
@@ -128,12 +145,8 @@ fn fate(key: &OldKey, loaded_ns: u64, may_lose: MayLose<'_>) -> Fate {
     let is_allowed = |value: Option<i64>| {
         key.may_hold(value) || may_lack_change && (value.is_some() || may_lose(0..=loaded_ns))
     };
-    let is_unwritten = |value: i64| value != key.loaded && !key.may_hold(Some(value));
 
-    let answers = || key.found.values().copied();
-    if answers().flatten().any(is_unwritten) {
-        Fate::Wrong(AnomalyKind::UnwrittenValue)
-    } else if !answers().any(is_allowed) {
+    if !answers().any(is_allowed) {
         Fate::Wrong(AnomalyKind::AcknowledgedWriteLost)
     } else if key.is_disputed() {
         Fate::Wrong(AnomalyKind::DivergedReplicas)
@@ -183,11 +196,24 @@ fn explain(key: &OldKey, has_partial_writes: bool) -> String {
             .map_or("delete".into(), |value| format!("overwrite with {value}"));
         text += &match change.acknowledged_ns {
             Some(at_ns) => format!(" Its {what} was acknowledged at {}.", moment(at_ns)),
+            None if change.has_failed => {
+                format!(" Its {what} at {} failed.", moment(change.began_ns))
+            }
             None => format!(
                 " Its {what} at {} was not acknowledged.",
                 moment(change.began_ns)
             ),
         };
+    }
+
+    let is_past = |answer: &&WrongAnswer| key.found.get(&answer.node) != Some(&answer.value);
+    if let Some(WrongAnswer { node, value }) = key.wrong_answer.as_ref().filter(is_past) {
+        let found = match value {
+            None => "no value".into(),
+            Some(protocol::TORN) => "a torn or mixed value".into(),
+            Some(value) => value.to_string(),
+        };
+        text += &format!(" A final read at {node} returned {found}.");
     }
 
     let mut nodes = BTreeMap::<Option<i64>, Vec<&str>>::new();
@@ -204,7 +230,7 @@ fn explain(key: &OldKey, has_partial_writes: bool) -> String {
     }
 
     let broke_off = key
-        .change
+        .possible_change()
         .is_some_and(|change| change.acknowledged_ns.is_none() && change.value.is_some());
     if has_partial_writes && broke_off && nodes.contains_key(&None) {
         text +=
@@ -246,6 +272,7 @@ mod tests {
                 value: rng.random_bool(0.5).then_some(2),
                 began_ns: 20,
                 acknowledged_ns: rng.random_bool(0.5).then_some(30),
+                has_failed: false,
             });
             let found = (0..rng.random_range(1..=3)).map(|node| {
                 (
@@ -258,6 +285,8 @@ mod tests {
                 loaded: 1,
                 change,
                 found: found.collect(),
+                wrong_answer: None,
+                stayed_apart: false,
             };
 
             let explained = |loses_load: bool, loses_change: bool| {
@@ -296,7 +325,61 @@ mod tests {
                     loses_change
                 }
             };
-            assert_eq!(fate(&key, LOADED_NS, &may_lose), expected, "{key:?}");
+            assert_eq!(fate(&key, LOADED_NS, &may_lose, true), expected, "{key:?}");
         }
+    }
+
+    /// Returns the fate of a key that was loaded with 1, after these answers of one node.
+    fn fate_after(change: Option<Change>, answers: &[Option<i64>], is_fresh: bool) -> Fate {
+        let mut key = OldKey {
+            key: "k".into(),
+            loaded: 1,
+            change,
+            found: BTreeMap::new(),
+            wrong_answer: None,
+            stayed_apart: false,
+        };
+        for answer in answers {
+            key.note("n1".into(), *answer);
+        }
+        fate(&key, LOADED_NS, &|_| false, is_fresh)
+    }
+
+    #[test]
+    fn a_right_answer_excuses_only_a_lag_that_is_allowed() {
+        let late = [None, Some(1)];
+        assert_eq!(fate_after(None, &late, false), Fate::Kept);
+        assert_eq!(
+            fate_after(None, &late, true),
+            Fate::Wrong(AnomalyKind::StaleRead)
+        );
+
+        let torn = [None, Some(protocol::TORN), None, Some(1)];
+        assert_eq!(
+            fate_after(None, &torn, false),
+            Fate::Wrong(AnomalyKind::UnwrittenValue)
+        );
+    }
+
+    #[test]
+    fn a_failed_change_must_leave_no_trace() {
+        let failed = |value| {
+            Some(Change {
+                value,
+                began_ns: 20,
+                acknowledged_ns: None,
+                has_failed: true,
+            })
+        };
+
+        assert_eq!(fate_after(failed(Some(2)), &[Some(1)], true), Fate::Kept);
+        assert_eq!(
+            fate_after(failed(Some(2)), &[Some(2)], true),
+            Fate::Wrong(AnomalyKind::ReadOfFailedWrite)
+        );
+        assert_eq!(
+            fate_after(failed(None), &[None], true),
+            Fate::Wrong(AnomalyKind::AcknowledgedWriteLost)
+        );
     }
 }

@@ -3,6 +3,7 @@
 //! Names and values follow from a key's number and the seed, so the history needs none of these writes.
 
 use std::collections::BTreeMap;
+use std::ops::Not;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -109,6 +110,8 @@ impl DataSet {
             loaded: self.value(number),
             change: None,
             found: BTreeMap::new(),
+            wrong_answer: None,
+            stayed_apart: false,
         }
     }
 }
@@ -138,6 +141,19 @@ pub struct OldKey {
     pub(crate) change: Option<Change>,
     /// The last answer of each node that gave one.
     pub(crate) found: BTreeMap<String, Option<i64>>,
+    /// The first of the worst answers in all rounds of reads. A later round may have been right.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) wrong_answer: Option<WrongAnswer>,
+    /// True if the nodes had the time of a recovery to agree on an unacknowledged change, and did not.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(crate) stayed_apart: bool,
+}
+
+/// An answer that a database with fresh reads and no losses never gives.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct WrongAnswer {
+    pub(crate) node: String,
+    pub(crate) value: Option<i64>,
 }
 
 /// An overwrite or a delete. Times are nanoseconds since the run began.
@@ -146,21 +162,48 @@ pub(crate) struct Change {
     /// `None` for a delete.
     pub(crate) value: Option<i64>,
     pub(crate) began_ns: u64,
-    /// `None` if it may or may not have happened.
+    /// `None` if it has failed, or may or may not have happened.
     pub(crate) acknowledged_ns: Option<u64>,
+    /// True if it has certainly not happened.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(crate) has_failed: bool,
 }
 
 impl OldKey {
+    /// Returns its change, unless that has failed.
+    pub(crate) fn possible_change(&self) -> Option<Change> {
+        self.change.filter(|change| !change.has_failed)
+    }
+
     /// Returns true if a database that loses nothing may give this answer.
     pub(crate) fn may_hold(&self, value: Option<i64>) -> bool {
         let is_loaded = value == Some(self.loaded);
 
-        self.change.map_or(is_loaded, |change| {
+        self.possible_change().map_or(is_loaded, |change| {
             value == change.value || is_loaded && change.acknowledged_ns.is_none()
         })
     }
 
-    /// Returns true if some node has answered, and none wrongly.
+    /// Returns true if neither a lag nor a loss can explain this answer.
+    pub(crate) fn is_unwritten(&self, value: Option<i64>) -> bool {
+        value.is_some_and(|value| value != self.loaded) && !self.may_hold(value)
+    }
+
+    /// Takes the answer of a node.
+    pub(crate) fn note(&mut self, node: String, value: Option<i64>) {
+        let is_worse = match &self.wrong_answer {
+            None => !self.may_hold(value),
+            Some(first) => self.is_unwritten(value) && !self.is_unwritten(first.value),
+        };
+        if is_worse {
+            let node = node.clone();
+            self.wrong_answer = Some(WrongAnswer { node, value });
+        }
+
+        self.found.insert(node, value);
+    }
+
+    /// Returns true if some node has answered in the last round, and none wrongly.
     pub(crate) fn is_right(&self) -> bool {
         !self.found.is_empty() && self.found.values().all(|value| self.may_hold(*value))
     }

@@ -40,3 +40,21 @@ fn a_command_loads_old_data_and_its_mistake_is_no_lost_write() {
         assert!(said.contains(text), "{said}");
     }
 }
+
+#[test]
+fn a_key_that_only_its_first_read_misses_is_a_stale_read() {
+    let (code, said) = run(&[("db.toml", &file("cold-reads", ""))], FLAGS);
+
+    assert_eq!(code, 1, "{said}");
+    assert!(said.contains("returned no value"), "{said}");
+}
+
+#[test]
+fn an_emptied_old_value_is_torn_although_the_workload_pads_nothing() {
+    let padding =
+        file("empties", "client.max_value_size = 9000").replace("{value}", "{value_text}");
+    let (code, said) = run(&[("db.toml", &padding)], FLAGS);
+
+    assert_eq!(code, 1, "{said}");
+    assert!(said.contains("torn"), "{said}");
+}

@@ -31,6 +31,8 @@ const ACKNOWLEDGED: &str = "acknowledged";
 const COPIES: [&str; 2] = ["journal", "mirror"];
 /// File that each start creates with the switch `sealed`. The store serves only after somebody has removed it.
 const SEAL: &str = "seal";
+/// File that marks the data of a restored backup, for the switches that end in `-copy`.
+const RESTORED: &str = "restored";
 
 fn main() -> io::Result<()> {
     let program = env::args().next().unwrap_or_default();
@@ -185,6 +187,23 @@ impl Store {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             result => result?,
         };
+        if is_on("cold-reads") && key.ends_with("-old") {
+            let warm = Path::new(&variable("DATA")).join(format!("warm-{key}"));
+            if File::create_new(warm).is_ok() {
+                return Ok("null".into());
+            }
+        }
+        if is_on("empties") && key.ends_with("-old") {
+            return Ok(r#""""#.into());
+        }
+        if is_on("unsound-copy") && Path::new(&variable("DATA")).join(RESTORED).exists() {
+            eprintln!("the index is damaged");
+        }
+        if is_on("fatal-copy") && Path::new(&variable("DATA")).join(RESTORED).exists() && key.starts_with("lasting") {
+            eprintln!("fatal: the index is damaged");
+            process::exit(1);
+        }
+
         if text.starts_with(b"\"") {
             return Ok(String::from_utf8_lossy(&text).into());
         }

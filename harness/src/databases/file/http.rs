@@ -128,7 +128,7 @@ impl Http {
             request,
             status,
             &serde_json::from_slice(&body).unwrap_or_default(),
-            self.value_size,
+            requests.max_value_size > Some(0),
         )
     }
 }
@@ -171,12 +171,14 @@ fn value(op: &Op, name: &str, size: usize) -> String {
 }
 
 /// Reads a reply. A status that the system file does not name leaves the outcome unknown.
+///
+/// `may_be_padded` holds for the whole store: a client that pads nothing still reads the old data.
 fn reply(
     op: &Op,
     request: &Request,
     status: u16,
     body: &Value,
-    size: usize,
+    may_be_padded: bool,
 ) -> Result<Reply, Error> {
     if request.not_done.contains(&status) {
         return Err(Error::Definite(format!("status {status}")));
@@ -215,7 +217,7 @@ fn reply(
         Some(Value::String(text)) if text.parse::<i64>().is_ok() => {
             Ok(Reply::Value(text.parse().ok()))
         }
-        Some(Value::String(text)) if size > 0 || text.starts_with(MARK) => {
+        Some(Value::String(text)) if may_be_padded || text.starts_with(MARK) => {
             Ok(Reply::Value(Some(clients::number("", text.as_bytes()))))
         }
         Some(other) => Err(Error::Indefinite(format!("an unexpected value: {other}"))),
@@ -241,7 +243,7 @@ mod tests {
             old: None,
             new: 2,
         };
-        let said = |op: &Op, status, body| reply(op, &request(), status, &body, 0);
+        let said = |op: &Op, status, body| reply(op, &request(), status, &body, false);
         assert_eq!(said(&read, 200, json!({"v": 3})), Ok(Reply::Value(Some(3))));
         assert_eq!(
             said(&read, 200, json!({"v": "3"})),

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use checker::Kind;
 use rand::rngs::StdRng;
 use rand::seq::{SliceRandom as _, index};
 use rand::{RngExt as _, SeedableRng as _};
@@ -18,6 +19,7 @@ use workloads::{Op, Reply};
 use crate::cluster::deployment::{self, Client};
 use crate::cluster::{Cluster, recovery};
 use crate::network::addresses::NodeId;
+use crate::run::outcome;
 use crate::run::progress::Progress;
 use crate::store::old_data::{Change, DataSet, Effort, OldData, OldKey};
 use crate::store::plan::Plan;
@@ -300,6 +302,7 @@ impl<'a> OldKeys<'a> {
                 value: (!is_delete).then(|| self.data.new_value(number)),
                 began_ns: self.cluster.now_ns(),
                 acknowledged_ns: None,
+                has_failed: false,
             };
             lock(&self.state).changes.insert(number, change);
 
@@ -308,10 +311,11 @@ impl<'a> OldKeys<'a> {
                 Some(value) => Op::Write { key, value },
                 None => Op::Delete { key },
             };
-            if let Ok(Reply::Done { .. }) = invoke(&mut *client, &op, timeout).await {
-                change.acknowledged_ns = Some(self.cluster.now_ns());
-                lock(&self.state).changes.insert(number, change);
-            }
+            let end = outcome::ending(&op, invoke(&mut *client, &op, timeout).await);
+
+            change.acknowledged_ns = (end.kind == Kind::Ok).then(|| self.cluster.now_ns());
+            change.has_failed = end.kind == Kind::Fail;
+            lock(&self.state).changes.insert(number, change);
         }
     }
 

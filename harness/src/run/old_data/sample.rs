@@ -38,8 +38,11 @@ pub(super) async fn read(
     let nodes = (1..=old.plan.layout().serving()).flat_map(|node| [NodeId(node); READERS]);
     let mut clients: Vec<_> = nodes.map(|node| deployment.client(node, timeout)).collect();
 
+    let may_differ = old.plan.promised().partial_writes;
+    let is_settled = |key: &OldKey| key.is_right() && (may_differ || !key.is_disputed());
     let patience = |key: &OldKey| {
-        if key.found.is_empty() || key.is_disputed() && may_be_stale(old.plan) {
+        // Right answers differ if an unacknowledged change is just arriving.
+        if key.found.is_empty() || key.is_disputed() && (key.is_right() || may_be_stale(old.plan)) {
             deployment.recovers_within()
         } else {
             wait
@@ -66,22 +69,26 @@ pub(super) async fn read(
         }
         for answer in answers.into_iter().flatten() {
             match answer {
-                Ok((position, node, value)) => {
-                    _ = keys[position].found.insert(node.to_string(), value)
-                }
+                Ok((position, node, value)) => keys[position].note(node.to_string(), value),
                 Err(why) => error = why,
             }
         }
 
-        if open.iter().any(|position| keys[*position].is_right()) {
+        if open.iter().any(|position| is_settled(&keys[*position])) {
             progressed = Instant::now();
         }
         let waited = waited.min(progressed.elapsed());
-        open.retain(|position| !keys[*position].is_right() && waited < patience(&keys[*position]));
+        open.retain(|position| {
+            !is_settled(&keys[*position]) && waited < patience(&keys[*position])
+        });
         if open.is_empty() {
             break;
         }
         tokio::time::sleep(PAUSE).await;
+    }
+
+    for key in &mut *keys {
+        key.stayed_apart = key.is_right() && !is_settled(key);
     }
 
     let unread = keys.iter().filter(|key| key.found.is_empty()).count();
