@@ -28,7 +28,7 @@ use crate::util::pattern::Pattern;
 pub use crate::cluster::log_search::forbidden::forbidden_lines;
 pub use crate::cluster::log_search::of_command::take_place;
 pub use crate::cluster::log_search::place::Place;
-pub use crate::cluster::log_search::signs::Patterns;
+pub use crate::cluster::log_search::signs::{Patterns, without_colours};
 
 /// Number of bytes of a line that count. JSON lines with a stack trace are long.
 const LONGEST_LINE: u64 = 64 << 10;

@@ -358,7 +358,7 @@ fn routine(line: &[u8], otherwise: Meaning) -> Meaning {
 }
 
 /// Removes the escape codes of colours.
-pub(super) fn without_colours(line: &[u8]) -> Cow<'_, [u8]> {
+pub fn without_colours(line: &[u8]) -> Cow<'_, [u8]> {
     match line.contains(&0x1b) {
         true => COLOUR.replace_all(line, &b""[..]),
         false => line.into(),

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::{Instant, SystemTime};
 
 use crate::cluster::actions::ForbiddenOutput;
+use crate::cluster::log_search::without_colours;
 use crate::network::addresses::NodeId;
 use crate::store::cause::{LogLine, Sign};
 use crate::store::logs::OF_ACTIONS;
@@ -38,7 +39,7 @@ impl ActionLog {
     pub(super) fn add(&mut self, call: &EndedCall<'_>, never: &[Pattern], run: &Path) {
         self.append(call.summary, run);
 
-        for printed in call.output.split(|byte| *byte == b'\n') {
+        for printed in without_colours(call.output).split(|byte| *byte == b'\n') {
             let Some(rule) = never.iter().position(|pattern| pattern.is_match(printed)) else {
                 continue;
             };

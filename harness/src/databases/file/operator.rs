@@ -1,6 +1,8 @@
 //! Calls of operator actions: their placeholders, and how commands and requests run within a time limit.
 
 use std::cell::RefCell;
+use std::fs::File;
+use std::io::Read as _;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
@@ -272,7 +274,7 @@ async fn run(command: Command, host: Surroundings, output: Output, within: Durat
     let problem = loop {
         let exit = tree.exit();
         if std::fs::metadata(&output.0).is_ok_and(|file| file.len() > MOST_OUTPUT) {
-            return (Vec::new(), Some(TOO_MUCH.into()));
+            break Some(TOO_MUCH.into());
         }
         match exit {
             Ok(Some(exit)) => break (!exit.status.success()).then(|| exit.status_only()),
@@ -282,7 +284,12 @@ async fn run(command: Command, host: Surroundings, output: Output, within: Durat
         }
     };
     drop(tree);
-    (std::fs::read(&output.0).unwrap_or_default(), problem)
+
+    // A tool that finds much damage prints much, so the beginning of too long an output still counts.
+    let mut printed = Vec::new();
+    let read =
+        File::open(&output.0).and_then(|file| file.take(MOST_OUTPUT).read_to_end(&mut printed));
+    (read.map(|_| printed).unwrap_or_default(), problem)
 }
 
 async fn send(request: reqwest::RequestBuilder, within: Duration) -> Ended {
