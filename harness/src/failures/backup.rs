@@ -8,7 +8,7 @@ impl Detection {
     pub(crate) fn backup(flaw: &Flaw) -> Detection {
         let said = flaw.cause.as_deref().unwrap_or_default();
         let cause = match flaw.kind {
-            FlawKind::Refused => output::cause_in_output(said),
+            FlawKind::Refused | FlawKind::FailedCheck => output::cause_in_output(said),
             // How a client fails to reach a node is chance.
             FlawKind::Unreadable if output::is_connection_error(said) => String::new(),
             _ => wording::key(said),

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use workloads::allowances::When;
 
+use crate::store::calls::CheckResult;
+
 /// Directory with a numbered directory for each backup, beside those of the nodes.
 pub(crate) const DIRECTORY: &str = "backups";
 /// Directory of the restored clusters. In the end it has only their logs.
@@ -59,7 +61,13 @@ impl fmt::Display for Backup {
 pub(crate) struct Restore {
     pub(crate) backup: Backup,
     pub(crate) outcome: Outcome,
+    /// Results of the user's checks in the restored cluster.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) checks: CheckResults,
 }
+
+/// Results by the name of the check.
+pub(crate) type CheckResults = BTreeMap<String, CheckResult>;
 
 /// Keys, each with a number, a list or `null`.
 pub(crate) type Contents = BTreeMap<String, Value>;
@@ -74,6 +82,11 @@ pub enum Outcome {
     Refused { status: String, output: String },
     /// The cluster did not start. `cause` is the message of a node that has ended.
     NoStart {
+        words: String,
+        cause: Option<String>,
+    },
+    /// A node logged a line of `[log] never`, or the report of a sanitizer. `cause` is its message.
+    Logged {
         words: String,
         cause: Option<String>,
     },
@@ -104,7 +117,9 @@ impl Flaw {
 pub(crate) enum FlawKind {
     Refused,
     NoStart,
+    Logged,
     Unreadable,
+    FailedCheck,
     MissingWrites,
     UnwrittenValue,
     PartialTransaction,
@@ -116,7 +131,9 @@ impl FlawKind {
         match self {
             FlawKind::Refused => "cannot be restored",
             FlawKind::NoStart => "does not start",
+            FlawKind::Logged => "makes a node report a bug",
             FlawKind::Unreadable => "cannot be read",
+            FlawKind::FailedCheck => "fails a check",
             FlawKind::MissingWrites => "lacks acknowledged writes",
             FlawKind::UnwrittenValue => "has a value that nobody wrote",
             FlawKind::PartialTransaction => "has a part of a transaction",

@@ -5,6 +5,7 @@ pub mod coverage;
 mod descriptors;
 mod findings;
 mod old_data;
+mod operator;
 mod table;
 mod values;
 

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use serde_json::Value;
 use workloads::ledger::Effect;
 
-use super::writes::{self, Fate, Write, Writes};
+use super::writes::{self, Fate, NEVER, Write, Writes};
 use crate::store::backups::{Contents, FlawKind};
 use crate::util::counts::{count, counted};
 
@@ -14,9 +14,11 @@ use crate::util::counts::{count, counted};
 pub(super) struct Demands {
     /// It owes the writes that were acknowledged before this time.
     pub(super) before_ns: u64,
+    /// End of the command that took it.
+    pub(super) ended_ns: u64,
     /// True if it owes only those that the final reads have shown, because the cluster itself may have lost others.
     pub(super) only_survivors: bool,
-    /// False if the cluster itself has had wrong values or broken transactions, or may have them.
+    /// False if the cluster itself has had wrong values or broken transactions.
     pub(super) is_consistent: bool,
 }
 
@@ -26,7 +28,7 @@ pub(super) struct Comparison {
     pub(super) owed: usize,
     /// True if a part of a transaction could have shown.
     pub(super) has_transactions: bool,
-    /// At most one of each kind, with words that follow the name of the backup.
+    /// Each has words that follow the name of the backup.
     pub(super) flaws: Vec<(FlawKind, String)>,
 }
 
@@ -38,6 +40,7 @@ pub(super) fn compare(contents: &Contents, writes: &Writes, demands: Demands) ->
     let mut unwritten = None;
     let mut lacked: Vec<Keyed<'_>> = Vec::new();
     let mut all_fates = Vec::new();
+    let until_ns = first_missing_ns(contents, writes).max(demands.ended_ns);
 
     for (key, found) in contents
         .iter()
@@ -49,8 +52,9 @@ pub(super) fn compare(contents: &Contents, writes: &Writes, demands: Demands) ->
             continue;
         }
 
-        let at_end = writes::fates(writes.at_end.get(key).unwrap_or(&Value::Null), own);
-        for ((write, fate), at_end) in own.iter().zip(writes::fates(found, own)).zip(at_end) {
+        let fates = writes::fates(found, own, until_ns);
+        let at_end = writes::fates(writes.at_end.get(key).unwrap_or(&Value::Null), own, NEVER);
+        for ((write, fate), at_end) in own.iter().zip(fates).zip(at_end) {
             let keyed = (key.as_str(), write);
             if write.acknowledged_ns < demands.before_ns
                 && (at_end == Fate::Shown || !demands.only_survivors)
@@ -63,12 +67,29 @@ pub(super) fn compare(contents: &Contents, writes: &Writes, demands: Demands) ->
     }
 
     comparison.note_lacked(&lacked, contents);
+    if !demands.only_survivors {
+        comparison.check_accounts(contents, writes, demands.before_ns);
+    }
     if demands.is_consistent {
         comparison.note_unwritten(unwritten);
         comparison.check_transactions(&all_fates, contents);
         comparison.check_total(contents, writes);
     }
     comparison
+}
+
+/// Returns the first acknowledgement of a write that a backup lacks.
+///
+/// A restore may replay an archive, and so go beyond the end of its backup. But it has stopped before this write.
+fn first_missing_ns(contents: &Contents, writes: &Writes) -> u64 {
+    let with_fates = contents.iter().flat_map(|(key, found)| {
+        let own = writes.of_key(key);
+        own.iter().zip(writes::fates(found, own, NEVER))
+    });
+
+    let missing = with_fates.filter(|(_, fate)| *fate == Fate::Missing);
+    let times = missing.map(|(write, _)| write.acknowledged_ns);
+    times.min().unwrap_or(NEVER)
 }
 
 impl Comparison {
@@ -122,6 +143,21 @@ impl Comparison {
                 );
                 return self.flaws.push((FlawKind::PartialTransaction, words));
             }
+        }
+    }
+
+    /// An absent account holds 0. So the total shows that some are missing, but not that all are.
+    fn check_accounts(&mut self, contents: &Contents, writes: &Writes, before_ns: u64) {
+        let is_absent = |account| contents.get(account) == Some(&Value::Null);
+
+        if let Some(first_ns) = writes.first_transfer_ns.filter(|ns| *ns < before_ns)
+            && writes.accounts.iter().all(is_absent)
+        {
+            let words = format!(
+                "has no account, although a transfer was acknowledged at {}",
+                moment(first_ns)
+            );
+            self.flaws.push((FlawKind::MissingWrites, words));
         }
     }
 

@@ -5,6 +5,7 @@ mod compare;
 mod tests;
 mod writes;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use checker::{Valid, Verdict};
@@ -34,6 +35,8 @@ struct Tally {
     /// Most writes that one backup owed.
     owed: usize,
     has_transactions: bool,
+    /// The user's checks that a restored cluster has passed.
+    passed: BTreeSet<String>,
     flaws: Vec<Flaw>,
     doubt: Option<String>,
 }
@@ -134,8 +137,9 @@ fn demands(input: &Input<'_>, backup: &Backup, may_lag: When) -> Demands {
         } else {
             due_ns(backup, &failovers)
         },
+        ended_ns: backup.ended_ns,
         only_survivors: has_wrong_data || !failovers.is_empty(),
-        is_consistent: !has_wrong_data && !promises.partial_writes,
+        is_consistent: !has_wrong_data,
     }
 }
 
@@ -150,7 +154,12 @@ fn due_ns(backup: &Backup, failovers: &[Range<u64>]) -> u64 {
 }
 
 impl Tally {
-    fn add(&mut self, Restore { backup, outcome }: &Restore, writes: &Writes, demands: Demands) {
+    fn add(&mut self, restore: &Restore, writes: &Writes, demands: Demands) {
+        let Restore {
+            backup,
+            outcome,
+            checks,
+        } = restore;
         let mut note = |kind: FlawKind, cause: Option<&String>, words: String| {
             // A wrong script spoils every backup, and one example is enough.
             if self.flaws.iter().any(|flaw| flaw.kind == kind) {
@@ -189,6 +198,10 @@ impl Tally {
                     format!("was restored, but {words}"),
                 );
             }
+            Outcome::Logged { words, cause } => {
+                let words = format!("was restored, and {words}");
+                note(FlawKind::Logged, cause.as_ref(), words);
+            }
             Outcome::Unreadable { key, error } => {
                 let words = format!(
                     "was restored, but each read of {key} failed: {}",
@@ -201,6 +214,20 @@ impl Tally {
                     "{backup} was not checked: {}",
                     excerpt(why, QUOTED)
                 ));
+            }
+        }
+
+        for (name, result) in checks {
+            let said = excerpt(&result.output.replace('\n', "; "), QUOTED);
+            let words = format!(
+                "was restored, but the check {name} {}: {said}",
+                result.ended
+            );
+
+            match result.valid {
+                Valid::Yes => _ = self.passed.insert(name.clone()),
+                Valid::No => note(FlawKind::FailedCheck, Some(&result.output), words),
+                Valid::Unknown => self.doubt = Some(format!("{backup} {words}")),
             }
         }
     }
@@ -241,10 +268,13 @@ impl Tally {
         } else {
             "no transaction was compared"
         };
+        let checks = self.passed.iter().map(|name| format!("; {name} passed"));
+
         format!(
-            "restored {} of {}: {writes}, and {transactions}",
+            "restored {} of {}: {writes}, and {transactions}{}",
             self.read,
-            counted(taken, "backup")
+            counted(taken, "backup"),
+            String::from_iter(checks)
         )
     }
 }

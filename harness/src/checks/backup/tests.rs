@@ -12,6 +12,7 @@ use crate::store::backups::Contents;
 
 const DEMANDS: Demands = Demands {
     before_ns: 25,
+    ended_ns: 26,
     only_survivors: false,
     is_consistent: true,
 };
@@ -68,6 +69,17 @@ fn right_states(state: &Value, left: &[&Txn], latest_start_ns: u64, all: &mut Ve
         all.push(state.clone());
     }
     for (position, txn) in left.iter().enumerate() {
+        // Only the replay of an archive brings a delete from after the backup, and that skips nothing.
+        let is_late_delete =
+            txn.time_ns.start > DEMANDS.ended_ns && txn.steps.to_string().contains("delete");
+        if is_late_delete
+            && left
+                .iter()
+                .any(|other| ended_before(other, txn.time_ns.start))
+        {
+            continue;
+        }
+
         if txn.end != Kind::Fail && !ended_before(txn, latest_start_ns) {
             let mut state = state.clone();
             txn.steps
@@ -167,6 +179,41 @@ fn each_flaw_has_its_name_and_the_clusters_own_are_not_repeated() {
         flaws(&writes, &json!({"early": null}), lenient),
         [FlawKind::MissingWrites]
     );
+}
+
+#[test]
+fn a_later_delete_excuses_an_absent_key_only_if_the_restore_went_that_far() {
+    let txn = |steps, time_ns| Txn {
+        steps,
+        time_ns,
+        end: Kind::Ok,
+    };
+    let writes = writes_of(&[
+        txn(json!([["w", "x", 1]]), 0..1),
+        txn(json!([["w", "later", 2]]), 30..31),
+        txn(json!([["delete", "x"]]), 40..41),
+    ]);
+
+    let replayed = json!({"x": null, "later": 2});
+    assert_eq!(flaws(&writes, &replayed, DEMANDS), []);
+
+    let empty = json!({"x": null, "later": null});
+    assert_eq!(flaws(&writes, &empty, DEMANDS), [FlawKind::MissingWrites]);
+}
+
+#[test]
+fn a_backup_after_a_transfer_needs_accounts() {
+    let flaws_after = |time_ns| {
+        let writes = writes_of(&[Txn {
+            steps: json!({"from": "a0", "to": "a1", "amount": 5}),
+            time_ns,
+            end: Kind::Ok,
+        }]);
+        flaws(&writes, &json!({"a0": null, "a1": null}), DEMANDS)
+    };
+
+    assert_eq!(flaws_after(0..1), [FlawKind::MissingWrites]);
+    assert_eq!(flaws_after(20..30), []);
 }
 
 #[test]

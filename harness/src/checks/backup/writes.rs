@@ -40,6 +40,8 @@ pub(super) struct Writes {
     pub(super) by_key: BTreeMap<String, Vec<Write>>,
     /// Keys between which money has moved.
     pub(super) accounts: BTreeSet<String>,
+    /// Earliest acknowledgement of a transfer.
+    pub(super) first_transfer_ns: Option<u64>,
     /// The run's own last read of each key.
     pub(super) at_end: Contents,
 }
@@ -70,6 +72,10 @@ impl Writes {
         }
 
         let is_ok = end.kind == Kind::Ok;
+        if is_ok && accounts(invocation).next().is_some() {
+            let first_ns = self.first_transfer_ns.unwrap_or(NEVER);
+            self.first_transfer_ns = Some(first_ns.min(nanos(end.time)));
+        }
         if is_ok && invocation.is_final {
             let reads = ledger::reads(invocation, end).into_iter();
             self.at_end
@@ -96,7 +102,7 @@ impl Writes {
             acknowledged_ns: loaded_ns,
             transaction: None,
         };
-        let change = old.change.map(|change| Write {
+        let change = old.possible_change().map(|change| Write {
             effect: change.value.map_or(Effect::Delete, Effect::Set),
             began_ns: change.began_ns,
             acknowledged_ns: change.acknowledged_ns.unwrap_or(NEVER),
@@ -133,15 +139,17 @@ pub(super) fn unwritten(found: &Value, writes: &[Write]) -> Option<i64> {
     numbers(found).find(|number| !unused.remove(number))
 }
 
-/// Returns the fate of each write of a key that holds `found`. O(writes + elements).
-pub(super) fn fates(found: &Value, writes: &[Write]) -> Vec<Fate> {
+/// Returns the fate of each write of a key that holds `found`. A delete that began after `until_ns` explains nothing.
+/// O(writes + elements).
+pub(super) fn fates(found: &Value, writes: &[Write], until_ns: u64) -> Vec<Fate> {
     let shown: HashSet<i64> = numbers(found).collect();
 
     // Only deletes can be several. The one that ended last explains the most.
     let sources = writes
         .iter()
         .enumerate()
-        .filter(|(_, write)| write.effect.value() == found.as_i64());
+        .filter(|(_, write)| write.effect.value() == found.as_i64())
+        .filter(|(_, write)| !found.is_null() || write.began_ns <= until_ns);
     let source = sources.max_by_key(|(_, write)| write.acknowledged_ns);
     let may_have_expired = found.is_null()
         && writes

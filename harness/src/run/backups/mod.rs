@@ -16,14 +16,18 @@ use tokio::task::JoinSet;
 use crate::cluster::backups::{BACKUP, Backups};
 use crate::cluster::{Cluster, recovery};
 use crate::databases::Database;
+use crate::network::addresses::NodeId;
 use crate::run::binaries::Binaries;
+use crate::run::calls::checks::Checks;
 use crate::run::options::RunOptions;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use crate::run::watchers::Watchers;
 use crate::run::{images, start};
-use crate::store::backups::{Backup, BackupsFile, DIRECTORY, Flaw, Outcome, RESTORED, Restore};
-use crate::store::cause::{self, Kind};
+use crate::store::backups::{
+    Backup, BackupsFile, CheckResults, DIRECTORY, Flaw, Outcome, RESTORED, Restore,
+};
+use crate::store::cause::{self, Cause, Kind};
 use crate::store::not_tested::NotTested;
 use crate::store::observation::Observation;
 use crate::store::plan::Plan;
@@ -121,16 +125,21 @@ impl Restores<'_> {
         let mut restores = Vec::new();
         for backup in backups.archive().kept() {
             let home = backups.archive().path(backup.number);
-            let outcome = tokio::select! {
+            let result = tokio::select! {
                 biased;
                 () = self.stop.interruption() => break,
-                outcome = self.restore(&backup, &home, ending) => outcome,
+                result = self.restore(&backup, &home, ending) => result,
             };
-            let outcome = outcome.unwrap_or_else(|error| Outcome::Undecided(error.message));
+            let (outcome, checks) = result
+                .unwrap_or_else(|error| (Outcome::Undecided(error.message), CheckResults::new()));
             let is_clean = self.clean_up(&backup, &home).is_ok();
 
             let goes_on = is_clean && matches!(outcome, Outcome::Read(_)) && Instant::now() < end;
-            restores.push(Restore { backup, outcome });
+            restores.push(Restore {
+                backup,
+                outcome,
+                checks,
+            });
             if !goes_on {
                 break;
             }
@@ -143,7 +152,7 @@ impl Restores<'_> {
         backup: &Backup,
         home: &Path,
         ending: &RunEnd,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<(Outcome, CheckResults), Error> {
         self.progress
             .say(&format!("restoring {backup} into a fresh cluster"));
         let scratch = self.scratch();
@@ -178,8 +187,17 @@ impl Restores<'_> {
 
         let watchers = Watchers::start(&cluster, &scratch, plan.limits())?;
         let mut supervisor = JoinSet::new();
+        let mut checks = CheckResults::new();
         let outcome = match self.start(&cluster, &mut supervisor, backup).await {
-            Ok(()) => reads::run(&cluster, reads, plan.limits().operation()).await,
+            Ok(()) => {
+                let read = reads::run(&cluster, reads, plan.limits().operation()).await;
+                if let Outcome::Read(_) = read
+                    && let Some(own) = Checks::of(&cluster, &plan, self.progress)
+                {
+                    checks = tokio::task::block_in_place(|| own.run_on_restored(ending));
+                }
+                crash(&cluster, backup).await.unwrap_or(read)
+            }
             Err(outcome) => outcome,
         };
         let has_crashed = cluster.diagnosis().first_crash().is_some();
@@ -192,12 +210,16 @@ impl Restores<'_> {
                 outcome,
                 Outcome::NoStart { .. } | Outcome::Unreadable { .. }
             );
-        if is_deadline && was_starved(&cluster) {
-            return Ok(Outcome::Undecided(
+        let outcome = match outcome {
+            _ if is_deadline && was_starved(&cluster) => Outcome::Undecided(
                 "its cluster did not answer in time, but the machine was overloaded".into(),
-            ));
-        }
-        Ok(outcome)
+            ),
+            Outcome::Read(_) | Outcome::Unreadable { .. } => {
+                forbidden_line(&cluster, backup).unwrap_or(outcome)
+            }
+            _ => outcome,
+        };
+        Ok((outcome, checks))
     }
 
     async fn start(
@@ -283,6 +305,33 @@ impl Restores<'_> {
     }
 }
 
+/// Returns an outcome if a node has ended after its start. The reads reach only the leader.
+async fn crash(cluster: &Cluster, backup: &Backup) -> Option<Outcome> {
+    let has_crashed = |node: &NodeId| {
+        cluster.processes().look_after(*node);
+        cluster.diagnosis().is_crashed(*node)
+    };
+
+    let node = cluster.nodes().into_iter().find(has_crashed)?;
+    Some(no_start(cluster, format!("{node} has ended"), backup).await)
+}
+
+fn forbidden_line(cluster: &Cluster, backup: &Backup) -> Option<Outcome> {
+    let mut first = cluster.diagnosis().forbidden_lines().into_iter().next()?;
+    point_at_kept_log(&mut first, backup);
+
+    Some(Outcome::Logged {
+        words: first.to_string(),
+        cause: first.line.map(|line| line.message),
+    })
+}
+
+fn point_at_kept_log(cause: &mut Cause, backup: &Backup) {
+    if let Some(line) = &mut cause.line {
+        line.log = line.log.replacen("nodes", &backup.logs(), 1);
+    }
+}
+
 async fn no_start(cluster: &Cluster, problem: String, backup: &Backup) -> Outcome {
     // The gravest comes first, and all nodes have the same backup.
     let mut causes = cluster
@@ -290,8 +339,8 @@ async fn no_start(cluster: &Cluster, problem: String, backup: &Backup) -> Outcom
         .why_not_ready(Kind::FailedStart, cluster.began())
         .await;
     causes.truncate(1);
-    for line in causes.iter_mut().filter_map(|cause| cause.line.as_mut()) {
-        line.log = line.log.replacen("nodes", &backup.logs(), 1);
+    for cause in &mut causes {
+        point_at_kept_log(cause, backup);
     }
 
     let crash = causes.first().filter(|cause| cause.exit.is_some());

@@ -1,7 +1,7 @@
 //! Chooses the keys to ask a restored cluster for, and reads them.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -24,6 +24,8 @@ use crate::util::exit;
 
 /// Most keys that were written last before the end of the backup, and most others.
 const SAMPLE: usize = 1000;
+/// Most keys that were first written after the backup. They show whether a restore has also replayed later writes.
+const LATER: usize = 50;
 /// Time between two tries of a read.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -34,12 +36,17 @@ pub(super) fn choose(
     ending: &RunEnd,
 ) -> Result<Vec<(String, Op)>, exit::Error> {
     let mut written = HashMap::<String, (u64, Op)>::new();
+    let mut later = BTreeMap::<String, Op>::new();
     store::each_line(&run.join(store::HISTORY), |event: Event| {
-        if event.kind != Kind::Invoke || nanos(event.time) > backup.ended_ns {
+        if event.kind != Kind::Invoke {
             return;
         }
         for (key, _) in ledger::writes(&event, &event) {
-            written.insert(key.into(), (event.index, ledger::read_after(&event, key)));
+            if nanos(event.time) <= backup.ended_ns {
+                written.insert(key.into(), (event.index, ledger::read_after(&event, key)));
+            } else if later.len() < LATER && !written.contains_key(key) {
+                later.insert(key.into(), ledger::read_after(&event, key));
+            }
         }
         // The total needs every account.
         for key in accounts(&event) {
@@ -56,6 +63,7 @@ pub(super) fn choose(
     let step = older.len().div_ceil(SAMPLE).max(1);
     let chosen = newest.into_iter().chain(older.into_iter().step_by(step));
     let mut reads: Vec<_> = chosen.map(|(key, (_, op))| (key, op)).collect();
+    reads.extend(later);
 
     if let Some(OldData::Loaded { sample, .. }) = &ending.old_data {
         reads.extend(sample.iter().map(|old| {

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use checker::Valid;
@@ -30,7 +31,8 @@ const RETRY_EVERY: Duration = Duration::from_millis(500);
 pub(crate) struct Checks<'a> {
     cluster: &'a Cluster,
     suite: &'a dyn Suite,
-    sdk: &'a Sdk,
+    /// A restored cluster has none.
+    sdk: Option<&'a Sdk>,
     plan: &'a Plan,
     progress: &'a Progress,
 }
@@ -49,7 +51,7 @@ impl<'a> Checks<'a> {
         Some(Checks {
             cluster,
             suite,
-            sdk: cluster.sdk()?,
+            sdk: cluster.sdk().map(Arc::as_ref),
             plan,
             progress,
         })
@@ -62,7 +64,7 @@ impl<'a> Checks<'a> {
         let result = |name: &String| {
             let (on, nodes) = self.suite.nodes_of_check(name)?;
             let mut result = if has_recovered {
-                self.announce(name);
+                self.progress.say(&format!("running the check {name}"));
                 self.run_on_each(name, &self.choose(on, nodes))?
             } else {
                 undecided("did not run", "it needs a cluster that serves".into())
@@ -79,10 +81,25 @@ impl<'a> Checks<'a> {
             .collect()
     }
 
-    /// Runs the others.
+    /// Runs those that ask the nodes in a restored cluster. One that the run's own cluster did not pass would say nothing new.
+    pub(crate) fn run_on_restored(&self, ending: &RunEnd) -> BTreeMap<String, CheckResult> {
+        let result = |name: &String| {
+            let (on, nodes) = self.suite.nodes_of_check(name)?;
+            let result = self.run_on_each(name, &self.choose(on, nodes))?;
+            Some((name.clone(), result))
+        };
+
+        let all = ending.checks.iter();
+        let passed = all.filter(|(_, own)| own.valid == Valid::Yes);
+        passed.filter_map(|(name, _)| result(name)).collect()
+    }
+
+    /// Runs those that need no nodes.
     pub(crate) fn run_after_nodes(&self) -> BTreeMap<String, CheckResult> {
         let result = |name: &String| {
-            self.announce(name);
+            self.progress.say(&format!(
+                "running the check {name}, now that the nodes have stopped"
+            ));
             Some((name.clone(), self.run(name, NodeId(1))?))
         };
 
@@ -91,10 +108,6 @@ impl<'a> Checks<'a> {
             .filter(|name| self.suite.nodes_of_check(name).is_none())
             .filter_map(result)
             .collect()
-    }
-
-    fn announce(&self, name: &str) {
-        self.progress.say(&format!("running the check {name}"));
     }
 
     /// Takes any node if none has the wanted role, as in a cluster of one.
@@ -113,10 +126,10 @@ impl<'a> Checks<'a> {
 
     /// Returns the worst result.
     fn run_on_each(&self, name: &str, nodes: &[NodeId]) -> Option<CheckResult> {
-        let began = Instant::now();
         let mut worst: Option<CheckResult> = None;
 
         for &node in nodes {
+            let began = Instant::now();
             let mut result = self.run(name, node)?;
             while result.valid == Valid::Unknown && began.elapsed() < RETRY_WITHIN {
                 std::thread::sleep(RETRY_EVERY);
@@ -158,19 +171,21 @@ fn execute(
     name: &str,
     mut command: Command,
     limit: Duration,
-    sdk: &Sdk,
+    sdk: Option<&Sdk>,
     addresses: &RunAddresses,
 ) -> io::Result<CheckResult> {
     let label = format!("check {name}");
     let mut output = Output::create(addresses.folder(), 0, &label)?;
 
     // A check may share its code with the commands, and so report through an SDK.
-    let writer = Writer {
-        node: None,
-        has_image: false,
-        call: Some((&label, sdk.seed_of(&label))),
-    };
-    sdk.equip(&mut command, &writer)?;
+    if let Some(sdk) = sdk {
+        let writer = Writer {
+            node: None,
+            has_image: false,
+            call: Some((&label, sdk.seed_of(&label))),
+        };
+        sdk.equip(&mut command, &writer)?;
+    }
 
     let began = Instant::now();
     let surroundings = Surroundings {
