@@ -9,7 +9,7 @@ use crate::checks::{Input, Output, failed_calls, injected_damage, verdict};
 use crate::failures::Detection;
 use crate::store::calls::{self, Prefix};
 use crate::store::load::StoredRun;
-use crate::store::observation::Observation;
+use crate::store::observation::{ActionRun, Observation};
 use crate::util::counts::counted;
 use crate::util::exit::{self, Error};
 
@@ -72,8 +72,14 @@ pub(super) fn commands(on: &Input<'_>) -> Option<Output> {
 
 /// Names the tasks of a run. Damage that shows only at the end has no moment, so no account points to one of them.
 fn earlier_tasks(run: &StoredRun) -> Option<String> {
+    // After the last heal, Ordeal itself hands the lead over for its final reads.
+    let heals = run.injections.iter().filter_map(|fault| fault.healed_ns);
+    let healed_ns = heals.map(|[_, end]| end).max().unwrap_or(0);
+    let is_own =
+        |action: &ActionRun| action.successor.is_some() && action.time_ns().start > healed_ns;
+
     let names = run.observations.iter().filter_map(|seen| match seen {
-        Observation::Action(action) => Some(action.name.as_str()),
+        Observation::Action(action) if !is_own(action) => Some(action.name.as_str()),
         _ => None,
     });
     let names: BTreeSet<&str> = names.collect();

@@ -214,8 +214,14 @@ pub(crate) fn describe(
     };
     let error = stored.and_then(|stored| columns.error(stored.complete()?));
 
+    // A check of registers knows a delete as a write of nothing.
+    let words = match stored.map(|stored| history.verb(stored).as_str()) {
+        Some("delete") if involved.f == "write" => "delete".into(),
+        _ => words(involved),
+    };
+
     Operation {
-        words: words(involved),
+        words,
         process: involved.process,
         node: involved.node.as_deref().map(|node| names.of(node).into()),
         outcome,

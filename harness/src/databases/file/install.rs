@@ -30,14 +30,21 @@ impl TryFrom<String> for Install {
 /// Returns what a user should do about a missing program.
 pub fn advice(install: Option<&Install>) -> String {
     match install {
-        Some(Install(name)) => format!("`{}` installs it", servers::install_command(name)),
+        Some(Install(name)) => format!(
+            "correct the name, or install {name} with `{}`",
+            servers::install_command(name)
+        ),
         None => "install it, or correct the path".into(),
     }
 }
 
 /// The same for a program that the script may have installed. `ordeal doctor` finds it, but a system file must ask for it.
 pub fn advice_for(install: Option<&Install>, program: &str) -> String {
-    if install.is_some() || program.contains('/') {
+    if program.contains('/') {
+        // A relative path starts at the system file, and the script puts nothing there.
+        return advice(install.filter(|_| Path::new(program).is_absolute()));
+    }
+    if install.is_some() {
         return advice(install);
     }
 
