@@ -282,6 +282,8 @@ const BUGS: &[Bug] = &[
     bug("valkey-cluster", VALKEY, "power-loss", Shows::Line(
         "", "I have keys for unassigned slot 325. Taking responsibility for it.", ["unassigned ", ""]))
         .damaging("first/nodes.conf"),
+    bug("valkey-cluster", VALKEY, "power-loss", Shows::Symptom(Class::NoRecovery, "recovery", "cluster_state is not ok"))
+        .after("* I have keys for unassigned slot 325.").damaging("first/nodes.conf"),
     bug("valkey-cluster", VALKEY, "power-loss", Shows::Line(
         SEGFAULT, "Guru Meditation: Unrecoverable error: corrupted cluster config file \"07c3\".", ["cluster config", "manifest"]))
         .damaging("second/nodes.conf"),
