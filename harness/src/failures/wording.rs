@@ -7,6 +7,7 @@ use regex::{Captures, NoExpand, Regex};
 
 use super::detection::IN_PLACE;
 use crate::util::secrets;
+use crate::util::spelling::joins_digits;
 
 /// Most characters of a log line that `what` keeps. Later ones are mostly data.
 const LONGEST: usize = 160;
@@ -288,8 +289,8 @@ fn is_random(run: &str) -> bool {
 fn without_numbers(word: &str) -> String {
     let mut out = String::new();
     let mut after_number = None;
-    for piece in word.split_inclusive(|letter: char| !letter.is_alphanumeric()) {
-        let run = piece.trim_end_matches(|letter: char| !letter.is_alphanumeric());
+    for piece in word.split_inclusive(|letter| !joins_digits(letter)) {
+        let run = piece.trim_end_matches(|letter| !joins_digits(letter));
         let separator = &piece[run.len()..];
         if run.contains(|letter: char| letter.is_ascii_digit()) || is_random(run) {
             let before = out.strip_suffix('-');
@@ -382,6 +383,8 @@ mod tests {
             ],
             ["May not open 7", "May not open 8"],
             ["Dec not open 7", "Dec not open 8"],
+            ["副本3校验和不一致", "副本12校验和不一致"],
+            ["第7页数据丢失", "第8页数据丢失"],
         ];
         let kinds = kinds.map(|lines| lines.map(key));
         assert!(kinds.iter().all(|[one, other]| one == other), "{kinds:?}");

@@ -19,6 +19,7 @@ pub mod program;
 pub mod secrets;
 pub mod servers;
 pub mod signals;
+pub(crate) mod spelling;
 pub mod stdout;
 pub(crate) mod system_name;
 pub mod terminal;

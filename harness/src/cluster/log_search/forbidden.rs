@@ -5,11 +5,16 @@ use std::ops::Range;
 
 use crate::cluster::log_search::{Lines, Log, Place, Reach, Span, quote_with_place, signs};
 use crate::store::cause::{LogLine, Sign};
+use crate::util::spelling::joins_digits;
 
-/// Most different lines of one log for each pattern, and for the sanitizers.
+/// Most kinds of lines of one log for each pattern, and for the sanitizers.
 const MOST: usize = 100;
+/// Most lines of one kind. An ID in each line must not use up the room of other kinds.
+const MOST_OF_A_KIND: usize = 10;
 
 /// Returns the first of each kind in these parts of a log. O(bytes).
+///
+/// Lines of a kind that have other names, such as `tmp1` and `users2`, count too. A known entry may excuse only one of them.
 pub fn forbidden_lines(log: Log<'_>, parts: &[Range<u64>]) -> Vec<(LogLine, Place)> {
     let end = parts.last().map_or(0, |part| part.end);
     let Ok(mut lines) = Lines::open(log.path, end) else {
@@ -17,8 +22,8 @@ pub fn forbidden_lines(log: Log<'_>, parts: &[Range<u64>]) -> Vec<(LogLine, Plac
     };
 
     let mut found = Vec::new();
-    let mut shapes = BTreeSet::new();
-    let mut kinds: BTreeMap<Option<usize>, BTreeSet<_>> = BTreeMap::new();
+    let mut shapes: BTreeMap<_, Variants> = BTreeMap::new();
+    let mut kinds: BTreeMap<Option<usize>, BTreeMap<_, Variants>> = BTreeMap::new();
     while let number = lines.passed + 1
         && let Some((offset, raw)) = lines.next()
     {
@@ -39,9 +44,10 @@ pub fn forbidden_lines(log: Log<'_>, parts: &[Range<u64>]) -> Vec<(LogLine, Plac
         if kinds.len() >= MOST {
             continue;
         }
-        let is_repeat = !shapes.insert(shape(
-            key.as_deref().unwrap_or(&String::from_utf8_lossy(raw)),
-        ));
+
+        let whole = String::from_utf8_lossy(raw);
+        let text = key.as_deref().unwrap_or(&whole);
+        let is_repeat = !shapes.entry((rule, shape(text))).or_default().add(text);
         if is_repeat
             && !is_report
             && found
@@ -67,21 +73,49 @@ pub fn forbidden_lines(log: Log<'_>, parts: &[Range<u64>]) -> Vec<(LogLine, Plac
         line.number = number;
         line.message = key.unwrap_or(line.message);
 
-        if kinds.insert((
+        let kind = (
             shape(&line.message),
             line.place.clone(),
             place.source.clone(),
-        )) {
+        );
+        // The names in a sanitizer's report are those of threads.
+        let named = if is_report { "" } else { &line.message };
+        if kinds.entry(kind).or_default().add(named) {
             found.push((line, place));
         }
     }
     found
 }
 
-/// Returns the words of a line that have no digits.
+/// The names with digits that each line of one kind had.
+#[derive(Default)]
+struct Variants(BTreeSet<Vec<String>>);
+
+impl Variants {
+    /// Returns true if the line has new names, and there is room for it.
+    fn add(&mut self, line: &str) -> bool {
+        let words = line.split(|letter| !joins_digits(letter));
+        let names = words.filter(|word| {
+            word.starts_with(char::is_alphabetic) && word.contains(char::is_numeric)
+        });
+
+        self.0.len() < MOST_OF_A_KIND && self.0.insert(names.map(String::from).collect())
+    }
+}
+
+/// Returns the letters of a line, without the words that have digits.
 fn shape(line: &str) -> String {
-    let words = line.split(|letter: char| !letter.is_alphanumeric());
-    words
-        .filter(|word| !word.contains(char::is_numeric))
+    let pieces = line.split_inclusive(|letter| !joins_digits(letter));
+    let without_numbers = pieces.map(|piece| {
+        if piece.contains(char::is_numeric) {
+            piece.trim_start_matches(joins_digits)
+        } else {
+            piece
+        }
+    });
+
+    without_numbers
+        .flat_map(str::chars)
+        .filter(|letter| letter.is_alphabetic())
         .collect()
 }

@@ -728,3 +728,28 @@ fn each_kind_of_forbidden_line_is_found_once_in_any_mixture() {
         assert_eq!(found, expected, "{text}");
     }
 }
+
+#[test]
+fn a_forbidden_line_hides_no_other_that_a_known_entry_could_tell_from_it() {
+    let patterns = &toml::from_str("never = ['code 7', 'code 8', 'mismatch', '错误']").unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let path = &directory.path().join("n1.log");
+    let log = Log {
+        folder: directory.path(),
+        path,
+        patterns,
+        has_client: false,
+    };
+    let found = |text: &str| {
+        std::fs::write(path, text).unwrap();
+        forbidden_lines(log, std::slice::from_ref(&(0..text.len() as u64))).len()
+    };
+
+    assert_eq!(found("code 7\ncode 8\ncode 7\n"), 2);
+    assert_eq!(found("mismatch in tmp1\nmismatch in users2\n"), 2);
+    assert_eq!(found("mismatch at 1\nmismatch at 0x2f\n"), 1);
+    assert_eq!(found("错误副本3不一致\n错误第7页丢失\n错误第8页丢失\n"), 2);
+
+    let flood = String::from_iter((0..500).map(|id| format!("mismatch in r{id}\n")));
+    assert_eq!(found(&(flood + "mismatch of the index\n")), 11);
+}
