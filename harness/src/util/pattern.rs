@@ -16,7 +16,12 @@ impl TryFrom<String> for Pattern {
             let error = error.to_string();
             let why = error.lines().last().unwrap_or_default();
             let why = why.trim_start_matches("error: ");
-            format!("'{text}' is no regular expression: {why}; escape special characters with \\")
+            let advice = if why.contains("Unicode") {
+                "classes cover only ASCII, so write (ä|ö) for [äö]"
+            } else {
+                "escape special characters with \\"
+            };
+            format!("'{text}' is no regular expression: {why}; {advice}")
         })?;
         match regex.is_match(b"") {
             true => Err(format!(
