@@ -16,8 +16,9 @@ use crate::util::stdout::print_line;
 pub fn check(folder: &Path, budget: u32) -> Result<RunVerdict, Error> {
     if let Some(file) = keep::judged_and_deleted(folder) {
         print_line!(
-            "{}: the verdict is unchanged. --keep figures deleted the history, so it cannot be checked again",
-            file.verdict.word()
+            "{}: the verdict is unchanged. {}, so it cannot be checked again",
+            file.verdict.word(),
+            keep::NO_HISTORY
         );
         return Ok(file.verdict);
     }

@@ -8,7 +8,7 @@ use crate::checks::{self, JudgedRun};
 use crate::commands::check;
 use crate::report::{self, Run};
 use crate::store;
-use crate::store::keep::judged_and_deleted;
+use crate::store::keep::{NO_HISTORY, judged_and_deleted};
 use crate::store::load;
 use crate::store::verdict::VerdictFile;
 use crate::util::exit::{self, Error};
@@ -37,10 +37,16 @@ pub fn redraw(folder: &Path) -> Result<(), Error> {
         return Err(Error::new(exit::MISSING, text));
     }
     if judged_and_deleted(folder).is_some() {
-        print_line!(
-            "{} is unchanged: --keep figures deleted the data behind it",
-            folder.join(store::REPORT).display()
-        );
+        let report = folder.join(store::REPORT);
+        if !report.is_file() {
+            let text = format!(
+                "no report can be drawn, because {NO_HISTORY}: {} says how the run ended",
+                verdict_path.display()
+            );
+            return Err(Error::new(exit::MISSING, text));
+        }
+
+        print_line!("{} is unchanged: {NO_HISTORY}", report.display());
         return Ok(());
     }
     check::check_history(folder)?;

@@ -1,6 +1,7 @@
 //! Frees disk space that nodes have reserved but never written. etcd, for example, reserves 128 MB
 //! per node for its log.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsFd as _;
@@ -34,18 +35,25 @@ pub fn free_reserved(folder: &Path) {
     }
 }
 
-/// Returns the bytes that a tree takes on the disk. It follows no links.
+/// Returns the bytes that a tree takes on the disk. It follows no links, and counts a file with hard links once.
 pub(crate) fn disk_use(path: &Path) -> u64 {
+    uncounted_bytes(path, &mut BTreeSet::new())
+}
+
+fn uncounted_bytes(path: &Path, counted: &mut BTreeSet<(u64, u64)>) -> u64 {
     let Ok(metadata) = path.symlink_metadata() else {
         return 0;
     };
+    if metadata.nlink() > 1 && !counted.insert((metadata.dev(), metadata.ino())) {
+        return 0;
+    }
 
     let entries = metadata.is_dir().then(|| fs::read_dir(path).ok()).flatten();
     let below: u64 = entries
         .into_iter()
         .flatten()
         .flatten()
-        .map(|entry| disk_use(&entry.path()))
+        .map(|entry| uncounted_bytes(&entry.path(), counted))
         .sum();
     metadata.blocks() * 512 + below
 }
@@ -81,6 +89,19 @@ mod tests {
     use std::os::unix::fs::FileExt as _;
 
     use super::*;
+
+    #[test]
+    fn a_hard_link_takes_no_room() {
+        let folder = tempfile::tempdir().unwrap();
+        let table = folder.path().join("table");
+        let mut file = File::create(&table).unwrap();
+        file.write_all(&[7; 100_000]).unwrap();
+        file.sync_all().unwrap();
+        let before = disk_use(folder.path());
+
+        fs::hard_link(&table, folder.path().join("checkpoint")).unwrap();
+        assert!(disk_use(folder.path()) < before + disk_use(&table));
+    }
 
     #[test]
     fn what_was_reserved_is_freed_and_what_was_written_stays() {

@@ -113,11 +113,12 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
 
     let spare = store::keep::spare_bytes(folder);
     if run.verdict == RunVerdict::Valid && spare > LARGE_BYTES {
+        let all = disk_use(folder);
         writeln!(
             out,
-            "  size: {}, of which --keep failed deletes {} after a valid run",
-            report::units::bytes(disk_use(folder)),
-            report::units::bytes(spare)
+            "  size: {} with --keep all, {} with --keep failed",
+            report::units::bytes(all),
+            report::units::bytes(all.saturating_sub(spare))
         )?;
     }
 

@@ -138,7 +138,10 @@ fn cannot_delete(path: &Path, error: &io::Error) -> Error {
     Error::new(exit::CANNOT_WRITE, text)
 }
 
-/// Returns the verdict if `--keep figures` deleted the history of the run after the checks.
+/// Says why [`judged_and_deleted`] finds no history. The folder does not record which flag it was.
+pub(crate) const NO_HISTORY: &str = "--keep figures or --disk-limit deleted the history";
+
+/// Returns the verdict if the history of the run was deleted after the checks.
 ///
 /// `None` if the history is still there, or if the run was never checked.
 pub fn judged_and_deleted(folder: &Path) -> Option<VerdictFile> {

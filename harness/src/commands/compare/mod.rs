@@ -26,6 +26,7 @@ struct Compared {
     summary: Summary,
     figures: Figures,
     seconds: PerSecond,
+    has_history: bool,
 }
 
 /// Row of the table: its name, the value of each run, and the samples for the statistical test.
@@ -71,6 +72,7 @@ fn read(folder: &Path) -> Result<Compared, Error> {
             // Without a history there are no samples, so the table shows no
             // statistical test for this run.
             seconds: PerSecond::default(),
+            has_history: false,
         });
     }
     let history: History = redraw::history(folder)?;
@@ -87,6 +89,7 @@ fn read(folder: &Path) -> Result<Compared, Error> {
         summary,
         figures,
         seconds,
+        has_history: true,
     })
 }
 
@@ -282,6 +285,7 @@ mod tests {
             },
             figures,
             seconds,
+            has_history: true,
         }
     }
 

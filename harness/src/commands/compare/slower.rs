@@ -5,6 +5,7 @@
 
 use super::{Compared, letter};
 use crate::metrics::mann_whitney::mann_whitney;
+use crate::store::keep::NO_HISTORY;
 use crate::util::exit::RunVerdict;
 use crate::util::median::median;
 
@@ -25,6 +26,15 @@ pub(super) fn judge(runs: &[Compared]) -> (RunVerdict, Vec<String>) {
     let mut sentences = Vec::new();
     for (at, run) in others.iter().enumerate() {
         let (name, own) = (letter(at + 1), &run.seconds.outages_ms);
+        if !(first.has_history && run.has_history) {
+            let trimmed = letter(if run.has_history { 0 } else { at + 1 });
+            sentences.push(format!(
+                "{name}: unknown, because {NO_HISTORY} of {trimmed}. Repeat that run with --keep failed."
+            ));
+            verdict = RunVerdict::worst([verdict, RunVerdict::Unknown]);
+            continue;
+        }
+
         let (Some(chance), Some(median), Some(before)) = (
             mann_whitney(usual, own),
             median(own.iter().copied()),
@@ -76,6 +86,16 @@ mod tests {
         );
         assert_eq!(judged(100.0), RunVerdict::Valid, "shorter ones are welcome");
         assert_eq!(judged(300.0), RunVerdict::NotLive);
+    }
+
+    #[test]
+    fn a_deleted_history_is_not_a_lack_of_outages() {
+        let mut trimmed = with(Vec::new());
+        trimmed.has_history = false;
+
+        let (verdict, sentences) = judge(&[trimmed, with(vec![900.0; 30])]);
+        assert_eq!(verdict, RunVerdict::Unknown);
+        assert!(sentences[0].contains("history of A"), "{sentences:?}");
     }
 
     #[test]

@@ -244,7 +244,16 @@ fn moment(key: &str, text: &str) -> Result<Duration, String> {
 /// Fails with exit code 66 if files are missing, 65 if they are damaged, and 64 if the run had no
 /// faults.
 pub fn replay(folder: &Path) -> Result<Vec<ScheduledFault>, Error> {
-    let lines: Vec<Injection> = store::read_lines(&folder.join(store::INJECTIONS))?;
+    let path = folder.join(store::INJECTIONS);
+    if !path.exists() && store::keep::judged_and_deleted(folder).is_some() {
+        let text = format!(
+            "--keep figures deleted the faults of {}: use --keep failed for runs that you want to replay",
+            folder.display()
+        );
+        return Err(Error::new(exit::MISSING, text));
+    }
+
+    let lines: Vec<Injection> = store::read_lines(&path)?;
     // The later line of a fault also has what it chose while it acted.
     let mut drawn = BTreeMap::new();
     for injection in lines.into_iter().filter(Injection::was_drawn) {
