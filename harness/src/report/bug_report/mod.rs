@@ -239,7 +239,7 @@ fn command(finding: &Finding) -> String {
     };
     format!(
         "**Repeat it** with Ordeal, in the directory of this report. {result}.\n\n{}",
-        block("sh", "ordeal --replay . --out ../repeats")
+        block("sh", "ordeal --replay . --out ../replays")
     )
 }
 
