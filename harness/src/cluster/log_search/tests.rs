@@ -664,6 +664,20 @@ fn a_survived_panic_and_its_closed_channel_do_not_explain_later_poison() {
     assert!(of_end(&panics.join(work)).ends_with("torn"));
 }
 
+fn forbidden_in(text: &str, patterns: &Patterns) -> Vec<(LogLine, Place)> {
+    let directory = tempfile::tempdir().unwrap();
+    let path = &directory.path().join("n1.log");
+    let log = Log {
+        folder: directory.path(),
+        path,
+        patterns,
+        has_client: false,
+    };
+
+    std::fs::write(path, text).unwrap();
+    forbidden_lines(log, std::slice::from_ref(&(0..text.len() as u64)))
+}
+
 #[test]
 fn each_kind_of_forbidden_line_is_found_once_in_any_mixture() {
     use rand::rngs::StdRng;
@@ -696,14 +710,6 @@ fn each_kind_of_forbidden_line_is_found_once_in_any_mixture() {
     ];
     let patterns =
         &toml::from_str("never = ['digest \\d+ differs']\nharmless = ['LeakSanitizer']").unwrap();
-    let directory = tempfile::tempdir().unwrap();
-    let path = &directory.path().join("n1.log");
-    let log = Log {
-        folder: directory.path(),
-        path,
-        patterns,
-        has_client: false,
-    };
 
     for seed in 0..50 {
         let mut rng = StdRng::seed_from_u64(seed);
@@ -718,9 +724,8 @@ fn each_kind_of_forbidden_line_is_found_once_in_any_mixture() {
             }
             text += &piece.replace('%', &number.to_string());
         }
-        std::fs::write(path, &text).unwrap();
 
-        let lines = forbidden_lines(log, std::slice::from_ref(&(0..text.len() as u64)));
+        let lines = forbidden_in(&text, patterns);
         let found: Vec<_> = lines
             .iter()
             .map(|(line, _)| (line.number, line.place.concat()))
@@ -732,18 +737,7 @@ fn each_kind_of_forbidden_line_is_found_once_in_any_mixture() {
 #[test]
 fn a_forbidden_line_hides_no_other_that_a_known_entry_could_tell_from_it() {
     let patterns = &toml::from_str("never = ['code 7', 'code 8', 'mismatch', '错误']").unwrap();
-    let directory = tempfile::tempdir().unwrap();
-    let path = &directory.path().join("n1.log");
-    let log = Log {
-        folder: directory.path(),
-        path,
-        patterns,
-        has_client: false,
-    };
-    let found = |text: &str| {
-        std::fs::write(path, text).unwrap();
-        forbidden_lines(log, std::slice::from_ref(&(0..text.len() as u64))).len()
-    };
+    let found = |text: &str| forbidden_in(text, patterns).len();
 
     assert_eq!(found("code 7\ncode 8\ncode 7\n"), 2);
     assert_eq!(found("mismatch in tmp1\nmismatch in users2\n"), 2);
