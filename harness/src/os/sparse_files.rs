@@ -37,7 +37,16 @@ pub fn free_reserved(folder: &Path) {
 
 /// Returns the bytes that a tree takes on the disk. It follows no links, and counts a file with hard links once.
 pub(crate) fn disk_use(path: &Path) -> u64 {
-    uncounted_bytes(path, &mut BTreeSet::new())
+    disk_use_of_all([path])
+}
+
+/// Does the same for several trees, which may share files.
+pub(crate) fn disk_use_of_all(paths: impl IntoIterator<Item = impl AsRef<Path>>) -> u64 {
+    let mut counted = BTreeSet::new();
+    paths
+        .into_iter()
+        .map(|path| uncounted_bytes(path.as_ref(), &mut counted))
+        .sum()
 }
 
 fn uncounted_bytes(path: &Path, counted: &mut BTreeSet<(u64, u64)>) -> u64 {
@@ -99,8 +108,10 @@ mod tests {
         file.sync_all().unwrap();
         let before = disk_use(folder.path());
 
-        fs::hard_link(&table, folder.path().join("checkpoint")).unwrap();
+        let checkpoint = folder.path().join("checkpoint");
+        fs::hard_link(&table, &checkpoint).unwrap();
         assert!(disk_use(folder.path()) < before + disk_use(&table));
+        assert_eq!(disk_use_of_all([&table, &checkpoint]), disk_use(&table));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use crate::os::sparse_files::disk_use;
+use crate::os::sparse_files::disk_use_of_all;
 use crate::store::verdict::VerdictFile;
 use crate::store::{self, logs, seen};
 use crate::util::exit::{self, Error, RunVerdict};
@@ -79,7 +79,7 @@ pub fn trim(folder: &Path, keep: Keep) -> Result<(), Error> {
 /// Returns the bytes that `--keep failed` frees in the folder of a valid run.
 pub(crate) fn spare_bytes(folder: &Path) -> u64 {
     let going = going(folder, Keep::Failed).unwrap_or_default();
-    going.iter().map(|name| disk_use(&folder.join(name))).sum()
+    disk_use_of_all(going.iter().map(|name| folder.join(name)))
 }
 
 /// Deletes all files of a run but these.
