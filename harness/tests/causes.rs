@@ -6,8 +6,8 @@ use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use harness::for_tests::store::cause::{self, Cause, Kind, Sign};
-use harness::for_tests::store::verdict::VerdictFile;
+use records::cause::{self, Cause, Kind, Sign};
+use records::verdict::VerdictFile;
 
 use crate::left_out::left_out;
 

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use harness::for_tests::nemesis::portable;
-use harness::for_tests::network::layout::Layout;
-use harness::for_tests::store::load::StoredRun;
+use nemesis::portable;
+use records::layout::Layout;
+use records::load::StoredRun;
 
 /// Does a run that must end with this exit code. Returns its output.
 #[track_caller]

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use harness::for_tests::store::load;
-use harness::for_tests::store::stacks::{self, Dump, Occasion};
+use records::load;
+use records::stacks::{self, Dump, Occasion};
 use sandbox::failpoint::Failpoints;
 
 use crate::left_out::left_out;

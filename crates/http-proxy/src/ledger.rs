@@ -4,16 +4,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
+pub use base::http::{AROUND, Exchange};
 use hyper::http::request::Parts;
 use sandbox::util::sync::lock;
-use serde::{Deserialize, Serialize};
 
 use crate::connection::Ends;
 use crate::kinds::{Kind, Learned};
-use crate::trap::{Means, Request, Trap};
+use crate::trap::{Request, Trap};
 
-/// Number of requests on the path of a failed one that are reported before it, and after it.
-pub const AROUND: usize = 4;
 /// Number of the last requests among which the earlier ones are searched.
 const RECENT: usize = 4096;
 /// Most kinds whose time for a reply is known, and most paths whose next requests are awaited.
@@ -22,31 +20,6 @@ const MOST: usize = 2000;
 const MOST_RIVALS: usize = 64;
 /// Most characters of a reported path.
 const LONGEST_PATH: usize = 300;
-
-/// A request that is over. It has no body, and no value of a query or a header.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Exchange {
-    /// Time at which its head arrived.
-    pub start_ns: u64,
-    /// Time at which the head of the reply arrived, or at which it was given up.
-    #[serde(rename = "time_ns")]
-    pub end_ns: u64,
-    /// Number of the caller.
-    pub caller: u16,
-    /// Name of the program that sent it, if the caller has several and it is known.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub program: Option<String>,
-    /// Number of the server.
-    pub server: u16,
-    /// Its path.
-    pub path: String,
-    /// Its method and path, with the names of its keys and conditions.
-    pub request: String,
-    /// Status of the server's own reply, if one came.
-    pub status: Option<u16>,
-    /// The means by which a trap failed it.
-    pub means: Option<Means>,
-}
 
 /// Counts of the traffic from callers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

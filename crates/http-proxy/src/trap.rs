@@ -4,49 +4,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use sandbox::util::sync::lock;
-use sandbox::word_enum;
 use tokio::sync::watch;
 
+pub use base::http::Means;
+
 use crate::kinds::Kind;
-
-word_enum! {
-    /// The way in which a request fails.
-    pub enum Means {
-        /// The caller gets a 503, and the server never sees the request.
-        Refuse = "refuse",
-        /// The server answers, and the caller gets a 500.
-        ErrorAfter = "error-after",
-        /// The server answers, and the caller's connection ends.
-        LoseReply = "lose-reply",
-        /// The caller's connection ends, and the server gets the request later.
-        Late = "late",
-        /// Both connections end before the server has the last byte.
-        HangUpBefore = "hang-up-before",
-        /// Both connections end after that byte, while the server works.
-        HangUpAfter = "hang-up-after",
-        /// The caller is killed, and the server never sees the request.
-        KillBefore = "kill-before",
-        /// The server answers, and the caller is killed before it can read that.
-        KillAfter = "kill-after",
-    }
-}
-
-impl Means {
-    /// Returns what the same moment looks like if the caller lives on.
-    #[must_use]
-    pub fn without_kill(self) -> Means {
-        match self {
-            Means::KillBefore => Means::HangUpBefore,
-            Means::KillAfter => Means::LoseReply,
-            other => other,
-        }
-    }
-
-    /// Returns true if the owner of the trap must kill the caller.
-    pub fn kills(self) -> bool {
-        self != self.without_kill()
-    }
-}
 
 /// The means of a trap, and its moment.
 #[derive(Clone, Copy, Debug)]

@@ -4,17 +4,17 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::commands::morning::directory::ESSENTIAL;
-use crate::findings::Finding;
-use crate::report::{self, CiRun};
-use crate::store::{self, campaign, cannot_write, write_whole};
-use crate::util::exit::{Error, RunVerdict};
+use records::{campaign, cannot_write, write_whole};
+use report::CiRun;
+use util::exit::{Error, RunVerdict};
+use verdict::findings::Finding;
 
 /// Files of a run that are copied: the report, its verdict, and what `--replay` needs.
 const FILES: [&str; 4] = [
-    store::REPORT,
-    store::VERDICT,
-    store::PLAN,
-    store::INJECTIONS,
+    records::REPORT,
+    records::VERDICT,
+    records::PLAN,
+    records::INJECTIONS,
 ];
 
 /// File name of the list of all runs, if the first page is that of the findings.
@@ -84,7 +84,7 @@ fn copy_findings(
 ) -> io::Result<()> {
     let mut names: Vec<PathBuf> = Vec::new();
     for finding in findings {
-        for below in ["", store::calls::SCRIPTS, "nodes"] {
+        for below in ["", records::calls::SCRIPTS, "nodes"] {
             let directory = finding.directory().join(below);
             let entries = fs::read_dir(out.join(&directory))
                 .into_iter()
@@ -100,7 +100,7 @@ fn copy_findings(
     names.sort_by_key(|name| {
         (
             !ESSENTIAL.iter().any(|file| name.ends_with(file)),
-            !name.ends_with(store::REPORT),
+            !name.ends_with(records::REPORT),
         )
     });
 
@@ -141,7 +141,7 @@ fn size(run: &Path) -> u64 {
 fn copy(run: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for name in FILES.iter().filter(|name| run.join(name).is_file()) {
-        store::copy_masked(&run.join(name), &to.join(name))?;
+        records::copy_masked(&run.join(name), &to.join(name))?;
     }
     Ok(())
 }
@@ -156,7 +156,7 @@ mod tests {
         let run = |name: &str, verdict, size| {
             let folder = out.path().join("runs").join(name);
             fs::create_dir_all(&folder).unwrap();
-            fs::write(folder.join(store::REPORT), vec![b'x'; size]).unwrap();
+            fs::write(folder.join(records::REPORT), vec![b'x'; size]).unwrap();
             fs::write(folder.join("history.jsonl"), "not copied").unwrap();
             CiRun {
                 name: name.into(),
@@ -164,7 +164,7 @@ mod tests {
                 verdict,
                 sentence: "k3 is <wrong>".into(),
                 command: "harness --seed 7".into(),
-                report: Some(folder.join(store::REPORT)),
+                report: Some(folder.join(records::REPORT)),
                 seconds: 1.0,
                 ..CiRun::default()
             }
@@ -177,7 +177,7 @@ mod tests {
         ];
         let folder = out.path().join("artifacts");
         write(&folder, 1, &runs, None).unwrap();
-        let there = |name: &str| folder.join(name).join(store::REPORT).is_file();
+        let there = |name: &str| folder.join(name).join(records::REPORT).is_file();
         let names = ["valid", "large", "small", "unknown"];
         assert_eq!(names.map(there), [false, false, true, true]);
         assert!(!folder.join("small/history.jsonl").exists());

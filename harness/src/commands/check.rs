@@ -4,9 +4,9 @@ use std::path::Path;
 
 use crate::run::conclude;
 use crate::run::progress::{Progress, Style};
-use crate::store::{self, keep};
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::stdout::print_line;
+use records::keep;
+use util::exit::{self, Error, RunVerdict};
+use util::stdout::print_line;
 
 /// Judges the run in `folder` and returns its verdict. If `--keep figures` deleted the history,
 /// the stored verdict still holds. `budget` multiplies the limits of searches.
@@ -31,19 +31,19 @@ pub fn check(folder: &Path, budget: u32) -> Result<RunVerdict, Error> {
 /// # Errors
 /// The history is missing: exit code 66.
 pub fn check_history(folder: &Path) -> Result<(), Error> {
-    if folder.join(store::HISTORY).is_file() {
+    if folder.join(records::HISTORY).is_file() {
         return Ok(());
     }
-    let verdict = folder.join(store::VERDICT);
+    let verdict = folder.join(records::VERDICT);
     let message = if verdict.is_file() {
         let (folder, verdict) = (folder.display(), verdict.display());
-        let history = store::HISTORY;
+        let history = records::HISTORY;
         format!("{folder} has no {history} to check: {verdict} says how the run ended")
     } else {
         format!(
             "{} is not a run directory: it has no {}; name one such as results/latest",
             folder.display(),
-            store::HISTORY
+            records::HISTORY
         )
     };
     Err(Error::new(exit::MISSING, message))

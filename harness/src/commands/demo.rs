@@ -4,21 +4,20 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use crate::checks;
 use crate::commands::args;
-use crate::metrics::fault_windows::Window;
-use crate::metrics::leaders::{Leaders, Role};
-use crate::report::counted;
 use crate::run::options::RunOptions;
 use crate::scheduler::{Limits, Outcome, Scheduler, Series};
-use crate::store;
-use crate::store::details::Kept;
-use crate::store::load::StoredRun;
-use crate::store::verdict::{LostWrite, VerdictFile};
-use crate::util::clock::nanos;
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::program;
-use crate::util::stdout::print_line;
+use records::details::Kept;
+use records::load::StoredRun;
+use records::metrics::fault_windows::Window;
+use records::metrics::leaders::{Leaders, Role};
+use records::verdict::{LostWrite, VerdictFile};
+use report::counted;
+use util::clock::nanos;
+use util::exit::{Error, RunVerdict};
+use util::program;
+use util::stdout::print_line;
+use verdict::checks;
 
 /// Flags of both runs. The leader is cut off from the others again and again.
 const BOTH: &str = "--nodes 3 --nemesis partition:isolate-leader --interval 0.7 --time 8";
@@ -103,7 +102,7 @@ impl Series for One {
 }
 
 fn report(outcome: &Outcome) -> String {
-    let path: PathBuf = outcome.folder.join(store::REPORT);
+    let path: PathBuf = outcome.folder.join(records::REPORT);
     path.display().to_string()
 }
 
@@ -112,9 +111,9 @@ fn report(outcome: &Outcome) -> String {
 /// # Errors
 /// The run has none: its process gives the reason.
 fn verdict(outcome: &Outcome) -> Result<VerdictFile, Error> {
-    let path = outcome.folder.join(store::VERDICT);
+    let path = outcome.folder.join(records::VERDICT);
     match path.is_file() {
-        true => store::read_json(&path),
+        true => records::read_json(&path),
         false => Err(Error::new(outcome.verdict, outcome.exit.to_string())),
     }
 }

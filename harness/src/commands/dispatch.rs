@@ -10,10 +10,11 @@ use crate::commands::{
     bench, campaign, check, check_system, completions, demo, doctor, fault_table, list, merge,
     modes, morning, recall, repeat, shrink, stored_runs, swarm, tour, verify,
 };
-use crate::os::orphans;
 use crate::scheduler;
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::{build, stdout};
+use cluster::os::build;
+use cluster::os::orphans;
+use util::exit::{Error, RunVerdict};
+use util::stdout;
 
 fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<RunVerdict, Error> {
     let ci = flags.ci.clone();

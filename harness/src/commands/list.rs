@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::databases::{self, Database};
-use crate::nemesis::faults::{self, Fault};
-use crate::nemesis::{needs, schedule, support};
+use cluster::databases::{self, Database};
+use nemesis::faults::{self, Fault};
+use nemesis::{needs, schedule, support};
 
-use crate::util::closest::no_such;
-use crate::util::exit::{self, Error};
-use crate::util::stdout::print_line;
+use util::closest::no_such;
+use util::exit::{self, Error};
+use util::stdout::print_line;
 
 /// Prints the list `what`. `name` selects one entry, if the list supports that.
 ///

@@ -9,13 +9,13 @@ use crate::commands::campaign::{nights, print_results, publish};
 use crate::commands::ci::Ci;
 use crate::commands::morning::Morning;
 use crate::commands::swarm::print_gaps;
-use crate::findings::{Night, Summary};
-use crate::report::counted;
-use crate::store::campaign::{self, Description, JOURNAL, Shard};
-use crate::store::cannot_write;
-use crate::store::journal::{self, Recorded};
-use crate::store::record::Record;
-use crate::util::exit::{self, Error, RunVerdict};
+use records::campaign::{self, Description, JOURNAL, Shard};
+use records::cannot_write;
+use records::journal::{self, Recorded};
+use records::record::Record;
+use report::counted;
+use util::exit::{self, Error, RunVerdict};
+use verdict::findings::{Night, Summary};
 
 /// Part of a campaign.
 struct Part {

@@ -7,24 +7,22 @@ use std::path::{Path, PathBuf};
 use checker::{History, Verdict};
 use serde_json::json;
 
-use crate::checks::catalogue;
 use crate::commands::ci::Ci;
 use crate::commands::repeat::in_turn;
-use crate::databases;
-use crate::metrics::by_kind;
-use crate::os::host_info;
-use crate::report::{self};
 use crate::run::options::RunOptions;
 use crate::run::progress::Style;
 use crate::scheduler::Outcome;
-use crate::store;
-use crate::store::details::{self, Kept};
-use crate::store::keep::{self, Keep};
-use crate::store::load::{self, Verdicts};
-use crate::store::modes::{Comparison, Row, lost_in_words, word};
-use crate::store::replication::Replication;
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::stdout::{self, print_line};
+use cluster::databases;
+use cluster::os::host_info;
+use records::details::{self, Kept};
+use records::keep::{self, Keep};
+use records::load::{self, Verdicts};
+use records::metrics::by_kind;
+use records::modes::{Comparison, Row, lost_in_words, word};
+use records::replication::Replication;
+use util::exit::{Error, RunVerdict};
+use util::stdout::{self, print_line};
+use verdict::checks::catalogue;
 
 /// File name of the table as JSON.
 pub const TABLE: &str = "modes.json";
@@ -57,8 +55,8 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
                Outcome {
                    folder, verdict, ..
                }| {
-        let history = load::read_history(&folder.join(store::HISTORY))?.0;
-        let file: Verdicts = store::read_json(&folder.join(store::VERDICT))?;
+        let history = load::read_history(&folder.join(records::HISTORY))?.0;
+        let file: Verdicts = records::read_json(&folder.join(records::VERDICT))?;
         keep::apply(&folder, options.keep, verdict)?;
         Ok(summarize(
             all[at],
@@ -113,13 +111,13 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
 }
 
 fn write(comparison: &Comparison, folder: &Path) -> Result<(), Error> {
-    let cannot = |path: &Path, error| store::cannot_write(path, &error);
+    let cannot = |path: &Path, error| records::cannot_write(path, &error);
     std::fs::create_dir_all(folder).map_err(|error| cannot(folder, error))?;
     let table = folder.join(TABLE);
-    store::write_json(&table, comparison).map_err(|error| cannot(&table, error))?;
+    records::write_json(&table, comparison).map_err(|error| cannot(&table, error))?;
     let page = folder.join(PAGE);
     let html = report::modes(comparison);
-    store::write_whole(&page, html.as_bytes()).map_err(|error| cannot(&page, error))
+    records::write_whole(&page, html.as_bytes()).map_err(|error| cannot(&page, error))
 }
 
 fn summarize(
@@ -213,8 +211,8 @@ mod tests {
     use checker::Valid;
 
     use super::*;
-    use crate::report::fixture;
-    use crate::store::verdict::LostWrite;
+    use records::verdict::LostWrite;
+    use verdict::fixture;
 
     fn row(replication: Replication, details: serde_json::Value, verdict: RunVerdict) -> Row {
         let run = fixture::valid();

@@ -1,14 +1,14 @@
 //! Follow-ups on a single finding as a source of runs. `shrink` and `--replay FINDING` are this.
 
-use crate::findings::{Agenda, Answer, Finding, FollowUp, Night};
-use crate::report::cause;
 use crate::run::options::RunOptions;
 use crate::run::progress::Progress;
 use crate::scheduler::Outcome;
 use crate::series::{self, Budget, Job, Retention, Slot, Source};
-use crate::store::build::Build;
-use crate::store::record::Record;
-use crate::util::exit::{self, Error, RunVerdict};
+use records::build::Build;
+use records::record::Record;
+use report::cause;
+use util::exit::{self, Error, RunVerdict};
+use verdict::findings::{Agenda, Answer, Finding, FollowUp, Night};
 
 /// Runs about one finding, until the agenda wants no more.
 pub struct OneFinding {

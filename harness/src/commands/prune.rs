@@ -5,9 +5,9 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use crate::store::summary::{self, Summary};
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::stdout::print_line;
+use records::summary::{self, Summary};
+use util::exit::{self, Error, RunVerdict};
+use util::stdout::print_line;
 
 /// Time since the last change during which a run without a verdict may still be in progress.
 const UNDER_WAY: Duration = Duration::from_secs(3600);
@@ -100,7 +100,7 @@ fn size(path: &Path) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::summary::tests::write;
+    use records::fixture::write_run as write;
 
     fn names(folder: &Path) -> Vec<String> {
         let runs = summary::all(folder).unwrap();

@@ -4,22 +4,21 @@ use std::path::Path;
 
 use checker::History;
 
-use crate::checks::{self, JudgedRun};
 use crate::commands::check;
-use crate::report::{self, Run};
-use crate::store;
-use crate::store::keep::{NO_HISTORY, judged_and_deleted};
-use crate::store::load;
-use crate::store::verdict::VerdictFile;
-use crate::util::exit::{self, Error};
-use crate::util::stdout::print_line;
+use records::keep::{NO_HISTORY, judged_and_deleted};
+use records::load;
+use records::verdict::VerdictFile;
+use report::Run;
+use util::exit::{self, Error};
+use util::stdout::print_line;
+use verdict::checks::{self, JudgedRun};
 
 /// Reads the history of a run. An incomplete last line is left out.
 ///
 /// # Errors
 /// The history is missing (exit code 66) or damaged (65).
 pub fn history(folder: &Path) -> Result<History, Error> {
-    load::read_history(&folder.join(store::HISTORY)).map(|(history, _)| history)
+    load::read_history(&folder.join(records::HISTORY)).map(|(history, _)| history)
 }
 
 /// Writes the report again from the stored verdict, without judging the run again.
@@ -27,17 +26,17 @@ pub fn history(folder: &Path) -> Result<History, Error> {
 /// # Errors
 /// A file is missing (exit code 66) or damaged (65), or the report cannot be written (73).
 pub fn redraw(folder: &Path) -> Result<(), Error> {
-    let verdict_path = folder.join(store::VERDICT);
+    let verdict_path = folder.join(records::VERDICT);
     if !verdict_path.is_file() {
         let text = format!(
             "{} has no {}: `ordeal check` checks the run and draws its report",
             folder.display(),
-            store::VERDICT
+            records::VERDICT
         );
         return Err(Error::new(exit::MISSING, text));
     }
     if judged_and_deleted(folder).is_some() {
-        let report = folder.join(store::REPORT);
+        let report = folder.join(records::REPORT);
         if !report.is_file() {
             let text = format!(
                 "no report can be drawn, because {NO_HISTORY}: {} says how the run ended",
@@ -51,13 +50,13 @@ pub fn redraw(folder: &Path) -> Result<(), Error> {
     }
     check::check_history(folder)?;
     report::draw(&checked_run(folder)?, folder)?;
-    print_line!("{}", folder.join(store::REPORT).display());
+    print_line!("{}", folder.join(records::REPORT).display());
     Ok(())
 }
 
 /// Reads a run with its stored verdict.
 pub(super) fn checked_run(folder: &Path) -> Result<Run, Error> {
-    let verdict: VerdictFile = store::read_json(&folder.join(store::VERDICT))?;
+    let verdict: VerdictFile = records::read_json(&folder.join(records::VERDICT))?;
     // Judge the evidence of the nodes again, because the verdict does not contain
     // all that the report shows.
     let (recorded, (), inside) = checks::beside_evidence(folder, |_, _| Ok(()))?;

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use crate::store::{self, summary};
-use crate::util::exit::{self, Error};
-use crate::util::http_server::{self, Answer, Route};
-use crate::util::stdout::print_line;
+use crate::http_server::{self, Answer, Route};
+use records::summary;
+use util::exit::{self, Error};
+use util::stdout::print_line;
 
 const PAGE: &str = include_str!("serve.html");
 
@@ -59,7 +59,7 @@ fn answer(folder: &Path, path: &str) -> Answer {
     }
     let file = folder.join(wanted);
     if file.is_dir() {
-        let report = PathBuf::from("/").join(wanted).join(store::REPORT);
+        let report = PathBuf::from("/").join(wanted).join(records::REPORT);
         return Answer::Moved(report.to_string_lossy().into_owned());
     }
     // Resolve links, because one may lead out of the folder.
@@ -83,7 +83,7 @@ fn kind(path: &Path) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::summary::tests::write;
+    use records::fixture::write_run as write;
 
     #[test]
     fn runs_and_their_files_are_served_and_nothing_outside() {
@@ -120,7 +120,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         write(folder.path(), "1-a", "no");
         let plan = r#"{"system": "</script><script>alert(1)</script>"}"#;
-        std::fs::write(folder.path().join("1-a").join(store::PLAN), plan).unwrap();
+        std::fs::write(folder.path().join("1-a").join(records::PLAN), plan).unwrap();
         let Answer::Page(page) = answer(folder.path(), "/") else {
             panic!("no page")
         };

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use clap::Subcommand;
 
 use crate::commands::{compare, prune, redraw, serve};
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::values::{address, whole};
+use util::exit::{Error, RunVerdict};
+use util::values::{address, whole};
 
 /// Command for stored runs.
 #[derive(Debug, Subcommand)]

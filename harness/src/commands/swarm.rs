@@ -7,23 +7,23 @@ use serde_json::json;
 use crate::commands::ci::{Ci, Ending};
 use crate::commands::morning::Morning;
 use crate::commands::swarm_progress::SwarmProgress;
-use crate::databases;
-use crate::failures::Known;
-use crate::findings::{Avoidance, Night, Summary, Tolerance};
-use crate::nemesis::swarm::{self, Swarm};
-use crate::report::{self, CiRun, IdleFaults, counted};
 use crate::run;
 use crate::run::binaries;
 use crate::run::options::RunOptions;
 use crate::run::progress::Style;
 use crate::scheduler::{Limits, Outcome, Scheduler};
 use crate::series::{self, Break, CoverageWatch, Episodes, Job, Observer};
-use crate::store::plan::{FaultSpec, Plan};
-use crate::store::record::Record;
-use crate::store::repeats;
-use crate::util::debug_log;
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::stdout::{self, print_line};
+use cluster::databases;
+use cluster::os::debug_log;
+use nemesis::swarm::{self, Swarm};
+use records::plan::{FaultSpec, Plan};
+use records::record::Record;
+use records::repeats;
+use report::{CiRun, IdleFaults, counted};
+use util::exit::{Error, RunVerdict};
+use util::stdout::{self, print_line};
+use verdict::failures::Known;
+use verdict::findings::{Avoidance, Night, Summary, Tolerance};
 
 /// Most faults without an effect that the summary names, if a page has them all.
 const MOST_NAMED: usize = 3;
@@ -109,7 +109,7 @@ impl Observer for Results<'_> {
         self.progress
             .ended(&job.name, &job.options.plan, &record, self.known);
 
-        let has_failed = record.standing(self.known).verdict().blames_database();
+        let has_failed = self.known.standing(&record).verdict().blames_database();
         self.is_satisfied |= has_failed && job.options.plan.stimulus.stop_on_violation;
         self.night.add(record);
         Ok(())

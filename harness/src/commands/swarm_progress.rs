@@ -3,15 +3,16 @@
 use std::io::IsTerminal;
 use std::time::Duration;
 
-use crate::failures::Known;
-use crate::report::{self, counted};
 use crate::run::progress::{self, Progress, Style};
-use crate::store::plan::Plan;
-use crate::store::record::Record;
-use crate::util::excerpt::excerpt;
-use crate::util::exit::RunVerdict;
-use crate::util::terminal::{self, Colour};
-use crate::util::{debug_log, stdout};
+use cluster::os::debug_log;
+use records::plan::Plan;
+use records::record::Record;
+use report::counted;
+use util::excerpt::excerpt;
+use util::exit::RunVerdict;
+use util::stdout;
+use util::terminal::{self, Colour};
+use verdict::failures::Known;
 
 /// Most characters of an episode's line.
 const LONGEST: usize = 100;
@@ -160,8 +161,8 @@ fn status(worked: Duration, planned: Duration, records: &[Record]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::failures::Class;
-    use crate::findings::scripted::{failed, valid};
+    use verdict::failures::Class;
+    use verdict::findings::scripted::{failed, valid};
 
     #[test]
     fn the_bar_shows_the_time_left_and_stays_full_after_the_planned_end() {

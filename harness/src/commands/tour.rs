@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::stdout::print_line;
+use util::exit::{self, Error, RunVerdict};
+use util::stdout::print_line;
 
 const PAGE: &str = include_str!("../../../docs/guides/first-run.md");
 /// File that the first command needs. The page works only where it is.

@@ -6,15 +6,15 @@ use serde_json::json;
 
 use crate::commands::ci::{Ci, Ending};
 use crate::commands::one_finding::OneFinding;
-use crate::findings::{Answer, Finding, Memory, Night, State, Summary, Tolerance};
 use crate::run;
 use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, Style};
 use crate::scheduler::{Limits, Scheduler, short_jobs};
 use crate::series;
-use crate::store::{self, cannot_write};
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::stdout::{self, print_line};
+use records::cannot_write;
+use util::exit::{self, Error, RunVerdict};
+use util::stdout::{self, print_line};
+use verdict::findings::{Answer, Finding, Memory, Night, State, Summary, Tolerance};
 
 /// Repeats a finding as often as its rate demands. Returns its own exit code if it shows, 0 if it is gone, and else 2.
 ///
@@ -98,10 +98,10 @@ fn print(
             _ => None,
         });
     if let Some(run) = &failed {
-        store::make_latest(run).map_err(|error| cannot_write(run, &error))?;
+        records::make_latest(run).map_err(|error| cannot_write(run, &error))?;
     }
 
-    let report = failed.map(|run| run.join(store::REPORT));
+    let report = failed.map(|run| run.join(records::REPORT));
     let counts = finding.tonight;
     let mut text = format!(
         "{answer}: {}. Replays: {} failed, {} valid, {} inconclusive.",

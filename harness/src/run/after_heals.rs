@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use workloads::{Context, Generator, Load, Next, Workload};
 
-use crate::nemesis::Nemesis;
+use nemesis::Nemesis;
 
 /// Workloads whose final reads change nothing, so that clients can do them at any time.
 const ONLY_READ: [&str; 9] = [

@@ -9,9 +9,8 @@ use std::{env, fs};
 
 use sandbox::shim::Library;
 
-use crate::store;
-use crate::util::build;
-use crate::util::exit::{self, Error};
+use cluster::os::build;
+use util::exit::{self, Error};
 
 /// Files that a run needs to start its nodes.
 pub struct Binaries {
@@ -208,9 +207,9 @@ pub fn prepare(
         }
     };
     let bin = folder.join("bin");
-    fs::create_dir_all(&bin).map_err(|error| store::cannot_write(&bin, &error))?;
+    fs::create_dir_all(&bin).map_err(|error| records::cannot_write(&bin, &error))?;
     let shim = bin.join("libshim.so");
-    Library::write(&shim).map_err(|error| store::cannot_write(&shim, &error))?;
+    Library::write(&shim).map_err(|error| records::cannot_write(&shim, &error))?;
     // An installed node has another name, because Node.js is called `node`.
     let name = match (named, package) {
         (None, Some(package)) => package.into(),
@@ -275,7 +274,7 @@ fn link_or_copy(from: &Path, to: &Path, by_cargo: bool) -> std::io::Result<()> {
 
 fn store_failure(from: &Path, to: &Path, error: &std::io::Error) -> Error {
     if from.is_file() {
-        store::cannot_write(to, error)
+        records::cannot_write(to, error)
     } else {
         Error::new(
             exit::MISSING,

@@ -11,16 +11,16 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use crate::cluster::deployment::Deployment;
-use crate::network::addresses::NodeId;
-use crate::os::program_files;
 use crate::run::images;
 use crate::run::options::RunOptions;
-use crate::store::build::{self, Build};
-use crate::store::{self, campaign, cannot_write};
-use crate::util::digest;
-use crate::util::exit::Error;
-use crate::util::sync::lock;
+use cluster::deployment::Deployment;
+use cluster::os::program_files;
+use records::build::{self, Build};
+use records::node::NodeId;
+use records::{campaign, cannot_write};
+use util::digest;
+use util::exit::Error;
+use util::sync::lock;
 
 /// Time until the first look at the processes. Each further look waits twice as long.
 const FIRST_LOOK: Duration = Duration::from_millis(200);
@@ -58,8 +58,13 @@ impl BuildWatch {
         let mut named = BTreeSet::from([binary.to_path_buf()]);
         named.extend(plan.target.upgrade_to.clone());
         named.extend(
-            [store::SYSTEM, store::COMPOSE, store::SLO, images::FILE]
-                .map(|name| directory.join(name)),
+            [
+                records::SYSTEM,
+                records::COMPOSE,
+                records::SLO,
+                images::FILE,
+            ]
+            .map(|name| directory.join(name)),
         );
         named.extend(files_of_tests(options, deployment, &results));
 
@@ -103,7 +108,7 @@ impl BuildWatch {
         self.build.seen = lock(&self.seen).clone();
 
         let path = directory.join(build::FILE);
-        store::write_json(&path, &self.build).map_err(|error| cannot_write(&path, &error))
+        records::write_json(&path, &self.build).map_err(|error| cannot_write(&path, &error))
     }
 }
 
@@ -273,7 +278,7 @@ fn files_below(directory: &Path, results: &Path) -> Vec<PathBuf> {
 /// Returns true for the directory of a run, a finding or a campaign. Each may have copies of the user's scripts.
 fn is_result(directory: &Path) -> bool {
     let has = |name: &str| directory.join(name).exists();
-    has(store::PLAN) && has(store::SYSTEM) || has(campaign::FINDING) || has(campaign::JOURNAL)
+    has(records::PLAN) && has(records::SYSTEM) || has(campaign::FINDING) || has(campaign::JOURNAL)
 }
 
 /// Returns a digest of the contents, which depends neither on the paths nor on their order.

@@ -5,10 +5,10 @@ use std::path::Path;
 use checker::Valid;
 use serde_json::json;
 
-use crate::report::{self, Run};
 use crate::run::progress::{Progress, Style};
-use crate::util::exit::{Error, RunVerdict};
-use crate::{checks, store};
+use report::Run;
+use util::exit::{Error, RunVerdict};
+use verdict::checks;
 
 /// Judges the run in `folder` and writes `verdict.json` and `report.html` there. Prints the verdict
 /// in the style of `progress` and returns it. `budget` multiplies the limits of searches.
@@ -39,7 +39,7 @@ pub(super) fn announce(
         "verdicts": said,
         "not_tested": run.not_tested,
         "folder": folder.to_string_lossy(),
-        "report": folder.join(store::REPORT).to_string_lossy(),
+        "report": folder.join(records::REPORT).to_string_lossy(),
     }));
     if progress.style() != Style::JsonLines {
         report::terminal::print(&run, folder);
@@ -59,6 +59,9 @@ pub fn report_failed_start(folder: &Path, progress: &Progress) {
         for line in report::stacks::lines(&dumps) {
             progress.say(&line);
         }
-        progress.say(&format!("report: {}", folder.join(store::REPORT).display()));
+        progress.say(&format!(
+            "report: {}",
+            folder.join(records::REPORT).display()
+        ));
     }
 }

@@ -4,14 +4,14 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::checks::catalogue;
-use crate::cluster::{Cluster, Crash};
 use crate::run::online_check::OnlineFindings;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
-use crate::store::plan::Plan;
-use crate::store::run_end::RunEnd;
-use crate::util::clock::tick;
+use cluster::os::beat::tick;
+use cluster::{Cluster, Crash};
+use records::plan::Plan;
+use records::run_end::RunEnd;
+use verdict::checks::catalogue;
 
 /// Time between two looks for a failure.
 const LOOK_EVERY: Duration = Duration::from_millis(25);

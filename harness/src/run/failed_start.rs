@@ -3,18 +3,17 @@
 use checker::{History, Valid, Verdict};
 use serde_json::json;
 
-use crate::checks::{assertions, catalogue};
-use crate::cluster::Cluster;
-use crate::failures::{self, Class, Detection, Records};
-use crate::network::addresses::{self, NodeId};
 use crate::run::progress::Progress;
-use crate::store;
-use crate::store::assertions::Assertions;
-use crate::store::cause::{self, Kind};
-use crate::store::node_names::NodeNames;
-use crate::store::stacks::Occasion;
-use crate::store::verdict::{Evidence, FORMAT, VerdictFile};
-use crate::util::exit::{Error, RunVerdict};
+use cluster::Cluster;
+use records::assertions::Assertions;
+use records::cause::{self, Kind};
+use records::node::NodeId;
+use records::node_names::NodeNames;
+use records::stacks::Occasion;
+use records::verdict::{Evidence, FORMAT, VerdictFile};
+use util::exit::{Error, RunVerdict};
+use verdict::checks::{assertions, catalogue};
+use verdict::failures::{self, Class, Detection, Records};
 
 /// Number of last log lines that the verdict quotes.
 const LINES: usize = 20;
@@ -39,14 +38,12 @@ pub async fn record(
             .await;
         // A node that still waits for another service is no cause.
         let has_started = |node| cluster.processes().has_started(node);
-        causes.retain(|cause| addresses::node(&cause.node).is_none_or(has_started));
+        causes.retain(|cause| NodeId::parse(&cause.node).is_none_or(has_started));
         // The nodes that still ran had too little time.
         if causes.iter().any(|cause| cause.exit.is_some()) {
             causes.retain(|cause| cause.exit.is_some());
         }
-        let node = causes
-            .first()
-            .and_then(|cause| addresses::node(&cause.node));
+        let node = causes.first().and_then(|cause| NodeId::parse(&cause.node));
         let node = node.unwrap_or(NodeId(1));
         message = cause::explained(message, &causes);
         let (log, end) = cluster.diagnosis().last_lines(node, LINES);
@@ -61,11 +58,8 @@ pub async fn record(
         );
 
         if causes.iter().all(|cause| cause.exit.is_none()) {
-            let suspects = Vec::from_iter(
-                causes
-                    .iter()
-                    .filter_map(|cause| addresses::node(&cause.node)),
-            );
+            let suspects =
+                Vec::from_iter(causes.iter().filter_map(|cause| NodeId::parse(&cause.node)));
             cluster
                 .diagnosis()
                 .end_with_stacks(Occasion::FailedStart, &suspects)
@@ -126,7 +120,7 @@ pub async fn record(
         obligations: Vec::new(),
         not_tested: Vec::new(),
     };
-    if let Ok(plan) = store::load::plan(folder) {
+    if let Ok(plan) = records::load::plan(folder) {
         let run = Records {
             directory: folder,
             plan: &plan,
@@ -138,7 +132,7 @@ pub async fn record(
     }
 
     // Ignore an error of this write: the failure itself matters more, and it is printed.
-    let _ = store::write_json(&folder.join(store::VERDICT), &file);
+    let _ = records::write_json(&folder.join(records::VERDICT), &file);
     progress.verdict(&json!({
         "valid": valid,
         "exit_code": run_verdict,

@@ -31,20 +31,20 @@ use workloads::ledger::Ledger;
 use workloads::native_queue::REDELIVERED_WITHIN;
 use workloads::{Context, Generator, Next};
 
-use crate::cluster::Cluster;
-use crate::cluster::deployment::Reports;
-use crate::cluster::recovery::Problem;
-use crate::failures::Class;
-use crate::network::addresses::NodeId;
 use crate::run::pacing::Shared;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
-use crate::store::cause::{Obstacle, Unrecovered};
-use crate::store::plan::Plan;
-use crate::store::run_end::Drain;
-use crate::util::clock::nanos;
-use crate::util::counts::counted;
-use crate::util::sync::lock;
+use cluster::Cluster;
+use cluster::deployment::Reports;
+use cluster::recovery::Problem;
+use records::cause::{Obstacle, Unrecovered};
+use records::node::NodeId;
+use records::plan::Plan;
+use records::run_end::Drain;
+use util::clock::nanos;
+use util::counts::counted;
+use util::sync::lock;
+use verdict::failures::Class;
 
 /// Longest time until a node leads that was chosen.
 const LEADS_WITHIN: Duration = Duration::from_secs(1);

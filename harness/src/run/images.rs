@@ -6,12 +6,11 @@ use images::Name;
 use sandbox::container::{InMemory, VOLUMES};
 use serde_json::json;
 
-use crate::databases::Database;
-use crate::databases::file::images::{check_sandbox, get};
-use crate::network::addresses::NodeId;
 use crate::run::options::RunOptions;
-use crate::store;
-use crate::util::exit::Error;
+use cluster::databases::Database;
+use cluster::databases::file::images::{check_sandbox, get};
+use records::node::NodeId;
+use util::exit::Error;
 
 pub(super) const FILE: &str = "images.json";
 
@@ -48,7 +47,7 @@ pub(super) fn place_layers(
     let parent = directory.join("nodes");
     let nodes = (1..=options.plan.stimulus.nodes).map(|number| NodeId(number).to_string());
     InMemory::if_on_overlay(&parent, nodes.chain([VOLUMES.into()]).collect())
-        .map_err(|error| store::cannot_write(&parent, &error))
+        .map_err(|error| records::cannot_write(&parent, &error))
 }
 
 /// Writes the digests into the run's directory, and returns them as facts for the report.
@@ -68,7 +67,8 @@ pub(super) fn record(
     }
     if !records.is_empty() {
         let path = directory.join(FILE);
-        store::write_json(&path, &records).map_err(|error| store::cannot_write(&path, &error))?;
+        records::write_json(&path, &records)
+            .map_err(|error| records::cannot_write(&path, &error))?;
     }
     Ok(facts)
 }

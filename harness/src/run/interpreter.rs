@@ -14,13 +14,13 @@ use smol_str::{SmolStr, ToSmolStr};
 use tokio::sync::{mpsc, oneshot};
 use workloads::{Context, Generator, Next, Op, ReadWriteTxn, Request};
 
-use crate::nemesis::Note;
-use crate::network::addresses::NodeId;
+use crate::run::histogram::Histogram;
 use crate::run::worker::{Done, Job};
-use crate::store::calls::{self, CallValue};
-use crate::store::history::{OPEN_LOOP, Recorder};
-use crate::util::clock::nanos;
-use crate::util::histogram::Histogram;
+use nemesis::Note;
+use records::calls::{self, CallValue};
+use records::history::{OPEN_LOOP, Recorder};
+use records::node::NodeId;
+use util::clock::nanos;
 
 /// Backlog that the interpreter still catches up on when it falls behind the rate. It skips
 /// operations that were due even earlier.

@@ -4,12 +4,12 @@ use std::future::pending;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::checks;
-use crate::cluster::recovery::FailedRecovery;
-use crate::cluster::{Cluster, recovery};
-use crate::failures::{Known, Records, RunFailure};
-use crate::store::plan::Plan;
-use crate::store::run_end::RunEnd;
+use cluster::recovery::FailedRecovery;
+use cluster::{Cluster, recovery};
+use records::plan::Plan;
+use records::run_end::RunEnd;
+use verdict::checks;
+use verdict::failures::{Known, Records, RunFailure};
 
 /// Time for which the nodes must be stuck. A log line alone does not show that they are.
 const STUCK_FOR: Duration = Duration::from_secs(8);

@@ -12,11 +12,11 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::os::writes::Writes;
-use crate::store::logs::{Log, Source, Stamp};
-use crate::store::plan::Plan;
-use crate::util::clock::nanos;
-use crate::util::exit::{self, Error};
+use cluster::os::writes::Writes;
+use records::logs::{Log, Source, Stamp};
+use records::plan::Plan;
+use util::clock::nanos;
+use util::exit::{self, Error};
 
 /// Shortest interval at which the stamper looks at the logs. A line's time is late by at most this much, on
 /// a machine that runs the harness.
@@ -169,7 +169,7 @@ mod tests {
         let stamper = Stamper::start(
             folder.path(),
             Instant::now(),
-            &crate::report::fixture::valid().plan,
+            &verdict::fixture::valid().plan,
         )
         .unwrap();
         let log = folder.path().join("nodes/clients.log");

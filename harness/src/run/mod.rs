@@ -9,6 +9,7 @@ pub mod conclude;
 mod early_stop;
 pub mod failed_start;
 mod final_reads;
+mod histogram;
 mod images;
 pub mod interpreter;
 mod known_deadline;
@@ -19,6 +20,7 @@ pub mod online_check;
 pub mod options;
 pub mod outcome;
 mod pacing;
+mod panics;
 mod phases;
 pub mod progress;
 mod readers;
@@ -43,33 +45,34 @@ use sandbox::process::{Exit, Process, ProcessTree, Surroundings};
 use sandbox::seccomp;
 use tokio::runtime::Runtime;
 
-use crate::cluster::Cluster;
-use crate::cluster::deployment::Capability;
-use crate::cluster::disks::Disks;
-use crate::cluster::sdk::Sdk;
-use crate::databases;
-use crate::failures::Class;
-use crate::nemesis::support;
-use crate::network::addresses::{NodeId, RunAddresses};
-use crate::os::free_space;
-use crate::os::host_info;
-use crate::os::orphans;
-use crate::os::processor;
-use crate::os::sparse_files;
-use crate::os::temporary::TemporaryDirectories;
+use crate::http_server;
 use crate::run::build_watch::BuildWatch;
 use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, live_page};
-use crate::store::plan::Plan;
-use crate::store::run_end::{self, RunEnd};
-use crate::store::{self, Lines, inspection, keep, seen};
-use crate::util::clock::nanos;
-use crate::util::debug_log;
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::{http_server, panics};
+use cluster::Cluster;
+use cluster::databases;
+use cluster::disks::Disks;
+use cluster::network::addresses::RunAddresses;
+use cluster::os::debug_log;
+use cluster::os::free_space;
+use cluster::os::host_info;
+use cluster::os::orphans;
+use cluster::os::processor;
+use cluster::os::temporary::TemporaryDirectories;
+use cluster::sdk::Sdk;
 use known_deadline::KnownDeadline;
+use nemesis::support;
 use phases::Phases;
+use records::faults::Capability;
+use records::node::NodeId;
+use records::plan::Plan;
+use records::run_end::{self, RunEnd};
+use records::{Lines, inspection, keep, seen};
 use stop::Stop;
+use util::clock::nanos;
+use util::exit::{self, Error, RunVerdict};
+use util::sparse_files;
+use verdict::failures::Class;
 
 /// Time limit for the program under test to print its version.
 const VERSION_WITHIN: Duration = Duration::from_secs(5);
@@ -94,8 +97,8 @@ pub fn run(options: &RunOptions) -> Result<(RunVerdict, PathBuf), Error> {
     // Bind before the sandbox starts: browsers run outside it, and the nodes inside.
     let live = shown.live.map(http_server::bind).transpose()?;
     let mut fresh = match &options.folder {
-        Some(folder) => store::Fresh::reserved(folder),
-        None => store::Fresh::new(out)?,
+        Some(folder) => records::Fresh::reserved(folder),
+        None => records::Fresh::new(out)?,
     };
     let say = |text: &str| progress.say(text);
     let installed = database.executable();
@@ -117,10 +120,10 @@ pub fn run(options: &RunOptions) -> Result<(RunVerdict, PathBuf), Error> {
     }
     let folder = fresh.path().to_path_buf();
     if let Some(slo) = slo {
-        let path = folder.join(store::SLO);
-        store::write_json(&path, slo).map_err(|error| store::cannot_write(&path, &error))?;
+        let path = folder.join(records::SLO);
+        records::write_json(&path, slo).map_err(|error| records::cannot_write(&path, &error))?;
     }
-    debug_log::copy_to(&folder.join(store::DEBUG_LOG));
+    debug_log::copy_to(&folder.join(records::DEBUG_LOG));
     orphans::fix_owner_tag();
     let rest = || {
         run_in_sandbox(
@@ -283,7 +286,7 @@ fn run_in_sandbox(
             directory: folder,
             environment: host_info::facts(tested_version()),
         });
-        let observations = Arc::new(Lines::create(folder.join(store::OBSERVATIONS))?);
+        let observations = Arc::new(Lines::create(folder.join(records::OBSERVATIONS))?);
         let needs_functions = options.coverage.is_some() || support::needs(plan, Capability::Tracing);
         let programs_to_read = [&*binaries.system].into_iter().chain(plan.target.upgrade_to.as_deref()).filter(|_| needs_functions);
         let seeks_crash = options.sought.as_ref().is_some_and(|sought| sought.identity.symptom.class == Class::Crash);
@@ -326,7 +329,7 @@ fn run_in_sandbox(
         observations.check()?;
         if options.earlier.is_some() || plan.stimulus.load.measures_peak || support::sets_traps(plan) || support::needs(plan, Capability::Tracing) {
             let path = folder.join(seen::FILE);
-            store::write_json(&path, &cluster.seen()).map_err(|error| store::cannot_write(&path, &error))?;
+            records::write_json(&path, &cluster.seen()).map_err(|error| records::cannot_write(&path, &error))?;
         }
         ending.environment = host_info::facts(tested_version());
         ending.environment.extend(digests);
@@ -346,8 +349,8 @@ fn run_in_sandbox(
         let write = |ending: &mut RunEnd| {
             ending.files = run_end::sizes(folder, plan.stimulus.nodes);
             ending.machine.disk_full_ns = results_disk.full_at().map(|at| nanos(at - cluster.began()));
-            let path = folder.join(store::ENDING);
-            store::write_json(&path, ending).map_err(|error| store::cannot_write(&path, &error))
+            let path = folder.join(records::ENDING);
+            records::write_json(&path, ending).map_err(|error| records::cannot_write(&path, &error))
         };
         if let Some(sdk) = cluster.sdk() {
             if let Some(checks) = calls::checks::Checks::of(&cluster, plan, progress).filter(|_| ending.has_all_calls()) {
@@ -359,7 +362,7 @@ fn run_in_sandbox(
         write(&mut ending)?;
         if let Some(found) = cluster.disks().inspection(&|| stop.by_user()) {
             let path = folder.join(inspection::FILE);
-            store::write_json(&path, &found).map_err(|error| store::cannot_write(&path, &error))?;
+            records::write_json(&path, &found).map_err(|error| records::cannot_write(&path, &error))?;
         }
         if error.is_none() {
             let restores = backups::Restores { options, database, binaries, original: &cluster, progress, stop: &stop };
@@ -382,7 +385,7 @@ fn run_in_sandbox(
     }
     progress.say("checking");
     // Keep the runtime until the run is judged, because it handles interrupts.
-    let verdict = crate::checks::judge_folder(folder, crate::checks::USUAL_BUDGET)
+    let verdict = verdict::checks::judge_folder(folder, verdict::checks::USUAL_BUDGET)
         .inspect(|judged| backups::discard(folder, &judged.file))
         .and_then(|judged| conclude::announce(judged, folder, progress))
         .and_then(|verdict| keep::apply(folder, options.keep, verdict).map(|()| verdict));
@@ -453,7 +456,7 @@ fn printed_version(command: Command, file: &Path) -> Option<String> {
 }
 
 /// Describes how the first node of each service starts, that under test first.
-fn setups(cluster: &Cluster, directory: &Path) -> Vec<store::account::NodeSetup> {
+fn setups(cluster: &Cluster, directory: &Path) -> Vec<records::account::NodeSetup> {
     const MOST_SERVICES: usize = 3;
 
     let mut nodes = Vec::from_iter(cluster.addresses().layout().all());

@@ -1,12 +1,12 @@
 //! Finds the services and the data that a run has left untested.
 
-use crate::cluster::Cluster;
-use crate::cluster::deployment::Witness;
-use crate::nemesis::faults;
-use crate::store::calls::Prefix;
-use crate::store::injection::Injection;
-use crate::store::not_tested::NotTested;
-use crate::store::plan::Plan;
+use cluster::Cluster;
+use cluster::deployment::Witness;
+use nemesis::faults;
+use records::calls::Prefix;
+use records::injection::Injection;
+use records::not_tested::NotTested;
+use records::plan::Plan;
 
 /// Returns what the faults could not reach, and whose recovery nobody could see. `commands` are those of the run.
 pub(super) fn of(

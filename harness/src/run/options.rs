@@ -4,23 +4,22 @@ use std::path::{Path, PathBuf};
 
 use sandbox::isolation::Wanted;
 
-use crate::checks::slo::Slo;
-use crate::cluster::deployment::Capability;
-use crate::failures::Known;
-use crate::nemesis::support;
-use crate::nemesis::swarm::{Swarm, Usage};
-use crate::os::environment::Variables;
 use crate::run::progress::{Progress, Style};
 use crate::run::repeat_command::RepeatCommand;
 use crate::run::sought::Sought;
-use crate::store;
-use crate::store::keep::Keep;
-use crate::store::plan::Plan;
-use crate::store::replication::Replication;
-use crate::store::seen::{self, Earlier, Kinds, Seen};
-use crate::store::tried::Tried;
-use crate::util::files;
-use crate::util::secrets;
+use cluster::os::environment::Variables;
+use nemesis::support;
+use nemesis::swarm::{Swarm, Usage};
+use records::faults::Capability;
+use records::keep::Keep;
+use records::plan::Plan;
+use records::replication::Replication;
+use records::seen::{self, Earlier, Kinds, Seen};
+use records::tried::Tried;
+use util::files;
+use util::secrets;
+use verdict::checks::slo::Slo;
+use verdict::failures::Known;
 
 /// Beginning of the name of a directory with the results of slow setups.
 pub(crate) const SETUPS: &str = ".setups-";
@@ -77,7 +76,10 @@ impl RunOptions {
         } = &*self.plan;
         let system = Path::new(&target.system);
 
-        let mut names = vec![store::short_name(&target.system), stimulus.workload.clone()];
+        let mut names = vec![
+            records::short_name(&target.system),
+            stimulus.workload.clone(),
+        ];
         names.extend(system.file_stem().map(|stem| stem.display().to_string()));
         names.extend(stimulus.nemesis.iter().chain(&contract.checks).cloned());
         names.extend(
@@ -140,12 +142,12 @@ impl RunOptions {
     /// Lets the swarm learn from the episode in `folder`, and returns what that has tried. `None` if it failed only because
     /// it was too small, so that it says nothing about the database.
     pub fn learn(&mut self, folder: &Path, usage: Usage) -> Option<Tried> {
-        let plan: Option<Plan> = store::read_json(&folder.join(store::PLAN)).ok();
+        let plan: Option<Plan> = records::read_json(&folder.join(records::PLAN)).ok();
         let Some((swarm, plan)) = self.swarm.as_mut().zip(plan) else {
             return Some(Tried::default());
         };
 
-        let seen: Option<Seen> = store::read_json(&folder.join(seen::FILE)).ok();
+        let seen: Option<Seen> = records::read_json(&folder.join(seen::FILE)).ok();
         let tried = seen
             .as_ref()
             .map(|seen| swarm.note_tried(&plan, &seen.kinds));
@@ -156,7 +158,7 @@ impl RunOptions {
 
     /// Lets the swarm learn only which faults the episode in `folder` injected. The times of a stopped episode would mislead.
     pub fn learn_faults(&mut self, folder: &Path) {
-        let seen: Option<Seen> = store::read_json(&folder.join(seen::FILE)).ok();
+        let seen: Option<Seen> = records::read_json(&folder.join(seen::FILE)).ok();
 
         if let Some((swarm, seen)) = self.swarm.as_mut().zip(seen) {
             swarm.earlier.kinds.add(Kinds {

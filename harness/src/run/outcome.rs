@@ -10,7 +10,7 @@ use workloads::{
     Step,
 };
 
-use crate::cluster::deployment::Error;
+use cluster::deployment::Error;
 
 /// End of an operation, as the history records it.
 #[derive(Clone, Debug, PartialEq)]

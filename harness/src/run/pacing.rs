@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use checker::Event;
 use workloads::{Context, Generator, Next};
 
-use crate::cluster::Cluster;
-use crate::util::sync::lock;
+use cluster::Cluster;
+use util::sync::lock;
 
 /// Generator that begins nothing while a scenario wants quiet.
 pub(super) struct UnlessQuiet {

@@ -14,15 +14,6 @@ use workloads::final_reads::FinalReads;
 use workloads::ledger::Ledger;
 use workloads::{Generator, Load, Workload, lasting, native_queue};
 
-use crate::cluster::deployment::Reports;
-use crate::cluster::recovery::FailedRecovery;
-use crate::cluster::recovery::writes::{self, Writes};
-use crate::cluster::{Cluster, membership, recovery};
-use crate::failures::Class;
-use crate::nemesis::operator::{AtWork, Upgrade};
-use crate::nemesis::{Nemesis, Note, backoff, support};
-use crate::network::addresses::{self, NodeId};
-use crate::os::host_info;
 use crate::run::after_heals::{ReadsAfterHeals, only_read};
 use crate::run::calls::checks::Checks;
 use crate::run::calls::{Calls, Stage};
@@ -37,18 +28,27 @@ use crate::run::sought::Sought;
 use crate::run::stop::{Stop, Stoppable, nothing_judged, when_unwritable};
 use crate::run::watchers::Watchers;
 use crate::run::{early_stop, failed_start, not_tested, online_check, start, ticker, worker};
-use crate::store::calls::CommandLoad;
-use crate::store::cause::{Obstacle, Unrecovered};
-use crate::store::cores::Period;
-use crate::store::history::Recorder;
-use crate::store::plan::Plan;
-use crate::store::run_end::{AppliedLog, RunEnd};
-use crate::store::stacks::Occasion;
-use crate::store::{self, Lines};
-use crate::util::clock::nanos;
-use crate::util::counts::counted;
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::sync::lock;
+use cluster::deployment::Reports;
+use cluster::os::host_info;
+use cluster::recovery::FailedRecovery;
+use cluster::recovery::writes::{self, Writes};
+use cluster::{Cluster, membership, recovery};
+use nemesis::operator::{AtWork, Upgrade};
+use nemesis::{Nemesis, Note, backoff};
+use records::Lines;
+use records::calls::CommandLoad;
+use records::cause::{Obstacle, Unrecovered};
+use records::cores::Period;
+use records::history::Recorder;
+use records::node::NodeId;
+use records::plan::Plan;
+use records::run_end::{AppliedLog, RunEnd};
+use records::stacks::Occasion;
+use util::clock::nanos;
+use util::counts::counted;
+use util::exit::{self, Error, RunVerdict};
+use util::sync::lock;
+use verdict::failures::Class;
 
 /// Time that clients continue after the last heal. The history then shows the recovery from it too.
 const TAIL: Duration = Duration::from_secs(1);
@@ -177,7 +177,7 @@ impl<'a> Phases<'a> {
             self.progress.verdict(&nothing_judged());
             return Err(Error::new(RunVerdict::Unknown, text));
         }
-        store::begin(self.folder, self.plan)?;
+        records::begin(self.folder, self.plan)?;
         let watchers = Watchers::start(self.cluster, self.folder, self.plan.limits())?;
         // Dropping this set aborts its task, so that no node is restarted after the run.
         let mut supervisor = JoinSet::new();
@@ -398,7 +398,7 @@ impl<'a> Phases<'a> {
         let nemesis = Arc::new(Nemesis::new(
             plan,
             cluster.clone(),
-            Lines::create(self.folder.join(store::INJECTIONS))?,
+            Lines::create(self.folder.join(records::INJECTIONS))?,
             clients.notes.clone(),
         ));
         let until = Instant::now() + plan.stimulus.time;
@@ -499,7 +499,7 @@ impl<'a> Phases<'a> {
         }
         cluster.serving().set_undisturbed_from(None);
         cluster.heal_all();
-        if support::changes_members(plan) {
+        if plan.changes_members() {
             // Make every node a voter again, because other faults may have prevented that. Ignore
             // an error here: the wait for recovery reports it.
             let _ = membership::restore(cluster, cluster.deployment().recovers_within()).await;
@@ -539,7 +539,7 @@ impl<'a> Phases<'a> {
         let restore = async {
             loop {
                 tokio::time::sleep(TAIL).await;
-                if support::changes_members(self.plan) {
+                if self.plan.changes_members() {
                     let _ = membership::restore(cluster, recovery::BOUND).await;
                 }
             }
@@ -789,7 +789,7 @@ fn stuck_nodes(ending: &RunEnd) -> Option<Vec<NodeId>> {
     let names = obstacles
         .flat_map(|obstacle| &obstacle.node)
         .chain(&ending.silent);
-    Some(names.filter_map(|name| addresses::node(name)).collect())
+    Some(names.filter_map(|name| NodeId::parse(name)).collect())
 }
 
 /// Asks each node which log entries it has applied. Nodes that do not reply are left out.

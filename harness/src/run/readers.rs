@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use crate::cluster::deployment::Client;
-use crate::network::addresses::NodeId;
-use crate::util::sync::lock;
+use cluster::deployment::Client;
+use records::node::NodeId;
+use util::sync::lock;
 
 /// Node of a client, and whether it has the time limit of final reads.
 pub(super) type Purpose = (NodeId, bool);

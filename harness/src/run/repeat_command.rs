@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use sandbox::isolation::Wanted;
 use sandbox::links::LinkBackend;
 
-use crate::databases;
-use crate::nemesis::support;
-use crate::store::keep::Keep;
-use crate::store::plan::{Contract, FaultSpec, MaxDown, Plan, Stimulus, Target};
-use crate::util::program::{self, quoted, quoted_path};
+use cluster::databases;
+use nemesis::support;
+use records::keep::Keep;
+use records::plan::{Contract, FaultSpec, MaxDown, Plan, Stimulus, Target};
+use util::program::{self, quoted, quoted_path};
 
 /// Parts of the command that do not follow from the run's plan.
 #[derive(Clone, Debug, Default)]
@@ -286,8 +286,8 @@ fn of_target(plan: &Plan, has_mode: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::fixture;
-    use crate::store::replication::Replication;
+    use records::replication::Replication;
+    use verdict::fixture;
 
     fn command() -> RepeatCommand {
         RepeatCommand {

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::checks;
-use crate::cluster::Cluster;
-use crate::failures::{Class, Identity};
 use crate::run::online_check::OnlineFindings;
-use crate::store::plan::Plan;
-use crate::store::run_end::RunEnd;
+use cluster::Cluster;
+use records::plan::Plan;
+use records::run_end::RunEnd;
+use verdict::checks;
+use verdict::failures::{Class, Identity};
 
 /// What a run that follows up on a finding looks for.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::cluster::deployment::Reports;
-use crate::cluster::{Cluster, recovery};
-use crate::network::layout::Group;
 use crate::run::progress::Progress;
-use crate::util::exit::{Error, RunVerdict};
+use cluster::deployment::Reports;
+use cluster::{Cluster, recovery};
+use records::layout::Group;
+use util::exit::{Error, RunVerdict};
 
 /// Time between two looks at the steps at which nodes wait.
 const LOOK_EVERY: Duration = Duration::from_secs(3);

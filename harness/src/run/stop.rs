@@ -12,15 +12,15 @@ use serde_json::json;
 use tokio::sync::watch;
 use workloads::Generator;
 
-use crate::failures::Known;
 use crate::run::interpreter::Totals;
 use crate::run::progress::Progress;
 use crate::run::sought::Sought;
-use crate::store::plan::Plan;
-use crate::util::clock::tick;
-use crate::util::exit::RunVerdict;
-use crate::util::program;
-use crate::util::signals::Interrupts;
+use crate::signals::Interrupts;
+use cluster::os::beat::tick;
+use records::plan::Plan;
+use util::exit::RunVerdict;
+use util::program;
+use verdict::failures::Known;
 
 /// Signal that stops the main phase. It also records whether the user caused it.
 #[derive(Clone, Default)]

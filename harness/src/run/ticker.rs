@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use crate::cluster::Cluster;
-use crate::nemesis::Nemesis;
 use crate::run::interpreter::Totals;
 use crate::run::online_check::OnlineFindings;
 use crate::run::progress::{Counts, NodeNow, Progress, ProgressSnapshot, Style};
-use crate::store::node_names::NodeNames;
+use cluster::Cluster;
+use nemesis::Nemesis;
+use records::node_names::NodeNames;
 
 /// Updates the progress display again and again, until the task is aborted.
 pub async fn show(

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::nemesis::operator::Upgrade;
-use crate::store::upgrade::Versions;
+use nemesis::operator::Upgrade;
+use records::upgrade::Versions;
 
 /// Describes the upgrade from one program to another. `version` asks a program for its version. If that does not
 /// tell them apart, their paths do.

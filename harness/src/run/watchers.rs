@@ -8,14 +8,15 @@ use std::time::{Duration, Instant};
 use sandbox::descriptors;
 use tokio::task::JoinHandle;
 
-use crate::cluster::{Cluster, actions, monitor};
-use crate::os::host_info;
-use crate::os::scheduling_gaps::{self, Trouble};
-use crate::store::observation::Observation;
-use crate::store::plan::TimeLimits;
-use crate::store::{self, Lines};
-use crate::util::clock::{nanos, tick};
-use crate::util::exit::{self, Error};
+use cluster::os::beat::tick;
+use cluster::os::host_info;
+use cluster::os::scheduling_gaps::{self, Trouble};
+use cluster::{Cluster, actions, monitor};
+use records::Lines;
+use records::observation::Observation;
+use records::plan::TimeLimits;
+use util::clock::nanos;
+use util::exit::{self, Error};
 
 /// Tasks that watch a run. They end when this is dropped.
 pub struct Watchers {
@@ -35,7 +36,7 @@ impl Watchers {
         folder: &Path,
         limits: TimeLimits,
     ) -> Result<Watchers, Error> {
-        let messages = Arc::new(Lines::create(folder.join(store::MESSAGES))?);
+        let messages = Arc::new(Lines::create(folder.join(records::MESSAGES))?);
         Ok(Watchers {
             of_nodes: (watch_cluster(cluster, limits).into_iter())
                 .chain([tokio::spawn(actions::tend(cluster.clone()))])

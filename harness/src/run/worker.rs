@@ -10,12 +10,12 @@ use tokio::sync::mpsc;
 use tracing::debug;
 use workloads::{ConditionalTxn, Op, ReadWriteTxn};
 
-use crate::cluster::Cluster;
-use crate::cluster::deployment::{Client, Deployment, Error};
-use crate::metrics::operations::KEEP_ALIVE;
-use crate::network::addresses::NodeId;
 use crate::run::outcome::{Completion, ending};
 use crate::run::readers::{Purpose, Readers};
+use cluster::Cluster;
+use cluster::deployment::{Client, Deployment, Error};
+use records::metrics::operations::KEEP_ALIVE;
+use records::node::NodeId;
 
 /// Factor for the timeout of a final read. No fault needs a quick answer then, and a database may be busy catching up.
 pub(super) const FINAL_PATIENCE: u32 = 5;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::os::memory;
+use cluster::os::memory;
 
 /// Time that a run may need in addition to twice its planned time: to build programs, to start and
 /// recover the cluster, and to check the history.

@@ -20,14 +20,14 @@ use sandbox::process::{Exit, Process};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
-use crate::nemesis::swarm::Usage;
-use crate::os::host_info;
 use crate::run::options::RunOptions;
-use crate::store::journal;
-use crate::store::{self, Fresh};
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::signals::Interrupts;
-use crate::util::stdout;
+use crate::signals::Interrupts;
+use cluster::os::host_info;
+use nemesis::swarm::Usage;
+use records::Fresh;
+use records::journal;
+use util::exit::{self, Error, RunVerdict};
+use util::stdout;
 
 pub use limits::{CHECKED_WITHIN, Deadline, Limits, short_jobs, usual_jobs};
 pub use process::execute;
@@ -303,7 +303,7 @@ impl Going {
         let log = journal::log(folder);
         // An error is ignored, because the results do not depend on the log. There is none if the user
         // saw the output.
-        let _ = match store::has_begun(folder) {
+        let _ = match records::has_begun(folder) {
             true => fs::rename(log, folder.join(LOG)),
             false => fs::remove_file(log),
         };

@@ -15,19 +15,20 @@ use sandbox::isolation::Wanted;
 use sandbox::process::Process;
 use serde::{Deserialize, Serialize};
 
-use crate::checks::slo::Slo;
-use crate::failures::Known;
-use crate::os::environment::Variables;
 use crate::run;
 use crate::run::options::{OutputOptions, RunOptions};
 use crate::run::progress::Style;
 use crate::run::repeat_command::RepeatCommand;
 use crate::run::sought::Sought;
-use crate::store::keep::Keep;
-use crate::store::plan::Plan;
-use crate::store::seen::Earlier;
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::{debug_log, program};
+use cluster::os::debug_log;
+use cluster::os::environment::Variables;
+use records::keep::Keep;
+use records::plan::Plan;
+use records::seen::Earlier;
+use util::exit::{self, Error, RunVerdict};
+use util::program;
+use verdict::checks::slo::Slo;
+use verdict::failures::Known;
 
 /// Hidden subcommand of the harness that does a run of the scheduler.
 pub const COMMAND: &str = "planned-run";

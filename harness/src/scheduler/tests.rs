@@ -4,10 +4,10 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use super::*;
-use crate::os::environment::{EnvArgs, Variables};
-use crate::report::fixture;
 use crate::run::options::OutputOptions;
-use crate::store::keep::Keep;
+use cluster::os::environment::{EnvArgs, Variables};
+use records::keep::Keep;
+use verdict::fixture;
 
 /// A series of equal runs.
 struct Equal {

@@ -6,10 +6,10 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::findings::{Night, State, words};
-use crate::store::campaign::{BUG_REPORT, FINDING, PICTURE, SCHEDULE};
-use crate::store::{self, cannot_write};
-use crate::util::exit::Error;
+use records::campaign::{BUG_REPORT, FINDING, PICTURE, SCHEDULE};
+use records::cannot_write;
+use util::exit::Error;
+use verdict::findings::{Night, State, words};
 
 /// Small files that a replay or a bug report needs.
 const KEPT: [&str; 8] = [
@@ -17,10 +17,10 @@ const KEPT: [&str; 8] = [
     BUG_REPORT,
     PICTURE,
     SCHEDULE,
-    store::SLO,
-    store::PLAN,
-    store::INJECTIONS,
-    store::VERDICT,
+    records::SLO,
+    records::PLAN,
+    records::INJECTIONS,
+    records::VERDICT,
 ];
 
 /// How much a file is needed, the least first.
@@ -83,7 +83,7 @@ fn files(out: &Path, night: &Night) -> Vec<SharedFile> {
             let worth = match entry.file_name() {
                 name if KEPT.iter().any(|kept| name == *kept) => Worth::Essential,
                 _ if !is_current => Worth::Obsolete,
-                name if name == store::REPORT => Worth::Report,
+                name if name == records::REPORT => Worth::Report,
                 _ => Worth::Record,
             };
 
@@ -99,8 +99,8 @@ fn files(out: &Path, night: &Night) -> Vec<SharedFile> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::failures::Class;
-    use crate::findings::scripted;
+    use verdict::failures::Class;
+    use verdict::findings::scripted;
 
     #[test]
     fn obsolete_files_go_first_then_logs_then_reports() {
@@ -112,7 +112,7 @@ mod tests {
         let paths = [
             out.path().join("findings/forgotten/report.html"),
             first.join("nodes/n1.log"),
-            first.join(store::REPORT),
+            first.join(records::REPORT),
             first.join(FINDING),
         ];
         for path in &paths {

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use sandbox::coverage::Ledger;
 
-use crate::findings::coverage::Coverage;
-use crate::store::packed::Packed;
-use crate::store::reached::{NotMeasured, Reached};
-use crate::util::files;
+use records::packed::Packed;
+use records::reached::{NotMeasured, Reached};
+use util::files;
+use verdict::findings::coverage::Coverage;
 
 /// The reader of that directory. Dropping it deletes the directory.
 pub struct CoverageWatch {

@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use crate::findings::Avoidance;
-use crate::nemesis::swarm::{Swarm, Usage};
 use crate::run::options::{RunOptions, SharedSetups};
 use crate::scheduler::Outcome;
 use crate::series::{Job, Slot};
-use crate::store;
-use crate::store::record::{Purpose, Record};
-use crate::store::seen::{self, Seen};
-use crate::util::exit::{self, RunVerdict};
+use nemesis::swarm::{Swarm, Usage};
+use records::record::{Purpose, Record};
+use records::seen::{self, Seen};
+use util::exit::{self, RunVerdict};
+use verdict::findings::Avoidance;
 
 /// Time that a run needs beyond its plan, until one has measured it.
 const AROUND: Duration = Duration::from_secs(5);
@@ -219,7 +218,7 @@ impl Draws {
         if let Some(swarm) = &mut self.options.swarm {
             let plan = &job.options.plan;
             let read = |_| {
-                store::read_json::<Seen>(&outcome.folder.join(seen::FILE))
+                records::read_json::<Seen>(&outcome.folder.join(seen::FILE))
                     .ok()?
                     .old_data
             };

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use crate::databases;
-use crate::findings::Avoidance;
-use crate::nemesis::swarm::{self, Swarm};
 use crate::run::options::RunOptions;
 use crate::scheduler::Outcome;
 use crate::series::{Budget, CoverageWatch, Draws, Job, Slot, Source};
-use crate::store::record::{Purpose, Record};
-use crate::util::exit::Error;
+use cluster::databases;
+use nemesis::swarm::{self, Swarm};
+use records::record::{Purpose, Record};
+use util::exit::Error;
+use verdict::findings::Avoidance;
 
 /// Takes the episodes of a swarm, and may end it.
 pub trait Observer {

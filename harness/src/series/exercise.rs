@@ -6,11 +6,11 @@ use std::time::Duration;
 use checker::Valid;
 
 use crate::series::record;
-use crate::store::assertions::{Assertion, Claim};
-use crate::store::exercise::Exercise;
-use crate::store::not_tested::{NotTested, Omission};
-use crate::store::record::Record;
-use crate::store::{load, observation};
+use records::assertions::{Assertion, Claim};
+use records::exercise::Exercise;
+use records::not_tested::{NotTested, Omission};
+use records::record::Record;
+use records::{load, observation};
 
 /// Most time of a failed recovery that counts as overtime. A control need not wait out the whole limit.
 const LONGEST_WAIT: Duration = Duration::from_secs(15);

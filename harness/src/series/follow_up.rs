@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-use crate::findings::FollowUp;
-use crate::nemesis::faults::{self, Power};
 use crate::run::options::RunOptions;
 use crate::run::repeat_command::RepeatCommand;
 use crate::run::sought::Sought;
 use crate::series::{Job, Misfit, again, guess_drawn};
-use crate::store::plan::{CrashModel, Plan, Stimulus};
+use nemesis::faults;
+use records::faults::Power;
+use records::plan::{CrashModel, Plan, Stimulus};
+use verdict::findings::FollowUp;
 
 /// Returns the options that do a stimulus again. `today` has what the user has chosen for this command.
 ///

@@ -22,14 +22,14 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::cluster::recipe::Theme;
-use crate::os::cpu::{Pressure, Sample};
 use crate::run::options::RunOptions;
 use crate::scheduler::{Deadline, Outcome, Scheduler, Series};
-use crate::store::build::Build;
-use crate::store::journal::Journal;
-use crate::store::record::{Purpose, Record};
-use crate::util::exit::Error;
+use cluster::os::cpu::{Pressure, Sample};
+use cluster::recipe::Theme;
+use records::build::Build;
+use records::journal::Journal;
+use records::record::{Purpose, Record};
+use util::exit::Error;
 
 pub use again::{Misfit, again, system_of};
 pub use budget::Budget;

@@ -3,21 +3,20 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use crate::checks::{self, catalogue};
-use crate::failures::{Class, RunFailure};
-use crate::report;
 use crate::scheduler::Outcome;
 use crate::series::{Job, reproducer};
-use crate::store::assertions::Assertions;
-use crate::store::liveness::Liveness;
-use crate::store::node_names::NodeNames;
-use crate::store::obligations::{Shortfall, Subject, Unmet};
-use crate::store::plan::Plan;
-use crate::store::record::{Purpose, Record};
-use crate::store::verdict::VerdictFile;
-use crate::store::{self, inspection, repeats};
-use crate::util::exit::RunVerdict;
-use crate::util::secrets;
+use records::assertions::Assertions;
+use records::liveness::Liveness;
+use records::node_names::NodeNames;
+use records::obligations::{Shortfall, Subject, Unmet};
+use records::plan::Plan;
+use records::record::{Purpose, Record};
+use records::verdict::VerdictFile;
+use records::{inspection, repeats};
+use util::exit::RunVerdict;
+use util::secrets;
+use verdict::checks::{self, catalogue};
+use verdict::failures::{Class, RunFailure};
 
 /// Time after the recovery from which last commands that a limit interrupts count as hung.
 const HUNG_AFTER: Duration = Duration::from_secs(10);
@@ -42,7 +41,7 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
         seed: plan.stimulus.seed,
         reported,
         sentence: "the run was not checked".into(),
-        run: repeats::name(directory).filter(|_| store::has_begun(directory)),
+        run: repeats::name(directory).filter(|_| records::has_begun(directory)),
         command: plan.origin.command.clone(),
         labels: plan.origin.labels.clone(),
         ended_utc: Some(humantime::format_rfc3339_seconds(SystemTime::now()).to_string()),
@@ -51,7 +50,7 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
     let Some(mut verdict) = verdict(directory) else {
         return record;
     };
-    let failures = RunFailure::all_of(directory, plan, &mut verdict);
+    let failures = verdict::failures::all_of(directory, plan, &mut verdict);
 
     let worst = verdict.verdicts.first();
     let names = NodeNames::new(&plan.layout());
@@ -78,7 +77,7 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
         start_crashes: verdict.start_crashes,
         not_tested: verdict.not_tested,
         figures: verdict.figures,
-        inspection: store::read_json(&directory.join(inspection::FILE)).ok(),
+        inspection: records::read_json(&directory.join(inspection::FILE)).ok(),
         ..record
     }
 }
@@ -93,12 +92,12 @@ fn liveness(verdict: &VerdictFile, names: &NodeNames) -> Liveness {
 
 fn template(directory: &Path, plan: &Plan) -> Option<String> {
     let planned = plan.stimulus.commands.as_ref()?.template.clone();
-    planned.or_else(|| store::load::ending(directory).ok()??.template)
+    planned.or_else(|| records::load::ending(directory).ok()??.template)
 }
 
 /// Reads the verdict of a run. `None` if it has none.
 pub fn verdict(directory: &Path) -> Option<VerdictFile> {
-    store::read_json(&directory.join(store::VERDICT)).ok()
+    records::read_json(&directory.join(records::VERDICT)).ok()
 }
 
 /// Returns true if the user's signal reached the run, and perhaps not the series.
@@ -116,12 +115,12 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome, starved_s: u32) -> Record {
         took_s: outcome.took.as_secs_f64(),
         ..read(&outcome.folder, plan, reported)
     };
-    if !outcome.folder.join(store::VERDICT).is_file() {
+    if !outcome.folder.join(records::VERDICT).is_file() {
         record.sentence = format!("the run {}", outcome.exit);
     }
 
     if let Some(limit) = &outcome.cut_short {
-        let recovery = store::load::ending(&outcome.folder)
+        let recovery = records::load::ending(&outcome.folder)
             .ok()
             .flatten()
             .and_then(|ending| {
@@ -177,7 +176,7 @@ fn check_if_killed(outcome: &Outcome) -> Option<RunVerdict> {
     if let Some(file) = verdict(directory) {
         return Some(file.verdict);
     }
-    if directory.join(store::HISTORY).metadata().ok()?.len() > SMALL_HISTORY_BYTES {
+    if directory.join(records::HISTORY).metadata().ok()?.len() > SMALL_HISTORY_BYTES {
         return None;
     }
 
@@ -245,12 +244,12 @@ fn excuse_deadlines(record: &mut Record, starved_s: u32) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::failures::Known;
-    use crate::failures::Standing;
-    use crate::findings::scripted;
+    use verdict::failures::Known;
+    use verdict::failures::Standing;
+    use verdict::findings::scripted;
 
     fn standing(record: &Record) -> Standing {
-        record.standing(&Known::default())
+        Known::default().standing(record)
     }
 
     #[test]

@@ -5,18 +5,19 @@ use std::time::Duration;
 
 use checker::{Valid, Verdict, Violation};
 
-use crate::findings::with_faults;
-use crate::metrics::leaders::{Leaders, Role};
-use crate::nemesis::faults::{self, Power};
-use crate::nemesis::{portable, schedule};
-use crate::network::addresses::{self, NodeId};
 use crate::series::system_of;
-use crate::store::injection::Injection;
-use crate::store::plan::{MaxDown, Plan, ScheduledFault, Stimulus};
-use crate::store::record::{ExperimentOrder, Freedom, Reproducer};
-use crate::store::verdict::VerdictFile;
-use crate::store::{self, load};
-use crate::util::exit::Error;
+use nemesis::faults;
+use nemesis::{portable, schedule};
+use records::faults::Power;
+use records::injection::Injection;
+use records::load;
+use records::metrics::leaders::{Leaders, Role};
+use records::node::NodeId;
+use records::plan::{MaxDown, Plan, ScheduledFault, Stimulus};
+use records::record::{ExperimentOrder, Freedom, Reproducer};
+use records::verdict::VerdictFile;
+use util::exit::Error;
+use verdict::findings::with_faults;
 
 /// Returns the stimulus of the run in `directory`, with what its seed chose: the faults, the template and the commands.
 ///
@@ -75,7 +76,7 @@ pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Error> {
         exact.stimulus.time = plan.stimulus.time.min(ran);
     }
 
-    let verdict: Option<VerdictFile> = store::read_json(&directory.join(store::VERDICT)).ok();
+    let verdict: Option<VerdictFile> = records::read_json(&directory.join(records::VERDICT)).ok();
     Ok(Reproducer {
         plan: exact,
         by_roles: by_roles(directory, plan, &injections),
@@ -166,7 +167,7 @@ fn by_roles(directory: &Path, plan: &Plan, injections: &[Injection]) -> Vec<Sche
             .iter()
             .filter(|reign| reign.from_ns <= time_ns && reign.role == Role::Leader);
         earlier
-            .filter_map(|reign| addresses::node(&reign.node))
+            .filter_map(|reign| NodeId::parse(&reign.node))
             .rfind(|node| group.contains(node))
     };
 

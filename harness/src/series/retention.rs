@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::findings::Night;
-use crate::os::sparse_files::disk_use;
 use crate::run::options::SETUPS;
 use crate::series::copies;
-use crate::store::record::Purpose;
-use crate::store::{self, cannot_write, keep};
-use crate::util::exit::Error;
-use crate::util::files;
+use records::record::Purpose;
+use records::{cannot_write, keep};
+use util::exit::Error;
+use util::files;
+use util::sparse_files::disk_use;
+use verdict::findings::Night;
 
 /// File that lets a campaign thin out its run.
 const MARKER: &str = ".prunable";
@@ -166,7 +166,7 @@ impl Retention {
         let entries = fs::read_dir(&self.out).into_iter().flatten().flatten();
         entries
             .filter(|entry| entry.file_name().to_string_lossy().starts_with(SETUPS))
-            .map(|entry| disk_use(&entry.path().join(store::old_data::COPIES)))
+            .map(|entry| disk_use(&entry.path().join(records::old_data::COPIES)))
             .sum()
     }
 
@@ -187,13 +187,13 @@ impl Retention {
 
         let mut kept = vec![
             MARKER,
-            store::VERDICT,
-            store::ACCOUNTS,
-            store::PLAN,
-            store::INJECTIONS,
-            store::SLO,
+            records::VERDICT,
+            records::ACCOUNTS,
+            records::PLAN,
+            records::INJECTIONS,
+            records::SLO,
         ];
-        kept.extend((extent == Extent::Report).then_some(store::REPORT));
+        kept.extend((extent == Extent::Report).then_some(records::REPORT));
         keep::only(&directory, &kept)?;
 
         self.runs.insert(
@@ -241,9 +241,9 @@ fn worths(night: &Night) -> BTreeMap<&str, Option<Worth>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::failures::Class;
-    use crate::findings::scripted;
-    use crate::store::record::Record;
+    use records::record::Record;
+    use verdict::failures::Class;
+    use verdict::findings::scripted;
 
     #[test]
     fn the_limit_spares_first_examples_plans_and_unmarked_runs() {
@@ -251,7 +251,7 @@ mod tests {
         let store = |name: &str| {
             let directory = out.path().join(name);
             fs::create_dir(&directory).unwrap();
-            fs::write(directory.join(store::PLAN), "{}").unwrap();
+            fs::write(directory.join(records::PLAN), "{}").unwrap();
             fs::write(
                 directory.join("data"),
                 Vec::from_iter((0..180_000).map(|_| rand::random::<u8>())),
@@ -284,7 +284,7 @@ mod tests {
             runs.map(|(name, _)| has(name, "data")),
             [true, false, false, false, true]
         );
-        assert!(runs.iter().all(|(name, _)| has(name, store::PLAN)));
+        assert!(runs.iter().all(|(name, _)| has(name, records::PLAN)));
         assert!(has("released", "data"));
         assert!(retention.has_room(1) && !retention.has_room(2));
     }

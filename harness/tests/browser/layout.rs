@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use harness::for_tests::report::Run;
+use report::Run;
 use serde_json::{Value, json};
 
 use super::chromium::Chromium;

@@ -1,9 +1,6 @@
 //! Tests of the report in a headless Chromium.
 
 mod chromium;
-#[path = "../../src/report/fixture/mod.rs"]
-#[allow(dead_code, reason = "the unit tests use the rest")]
-mod fixture;
 mod layout;
 mod others;
 mod timeline;
@@ -12,10 +9,9 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use chromium::Chromium;
-use fixture::Wanted;
-use harness::for_tests::report::{Run, render};
-use harness::for_tests::{failures, store, util};
+use report::{Run, render};
 use tempfile::TempDir;
+use verdict::fixture::{self, Wanted};
 
 /// Page on disk, and a browser that shows it.
 struct Reader {

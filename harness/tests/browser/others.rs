@@ -103,7 +103,7 @@ fn a_run_is_shown_as_it_goes() {
         .expect("a runtime");
     let progress = Arc::new(Progress::new(Style::Quiet));
     let address = "127.0.0.1:0".parse().expect("an address");
-    let listener = harness::for_tests::util::http_server::bind(address).expect("a free port");
+    let listener = harness::for_tests::http_server::bind(address).expect("a free port");
     let address = runtime
         .block_on(async {
             harness::for_tests::run::progress::live_page::start(listener, progress.clone())

@@ -4,13 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use clap::CommandFactory as _;
-use harness::for_tests::checks::catalogue;
+use cluster::databases::{self, Database};
 use harness::for_tests::commands::args::Cli;
 use harness::for_tests::commands::list;
-use harness::for_tests::databases::{self, Database};
-use harness::for_tests::nemesis::faults::FAULTS;
-use harness::for_tests::nemesis::{needs, support};
-use harness::for_tests::util::exit::{self, RunVerdict};
+use nemesis::faults::FAULTS;
+use nemesis::{needs, support};
+use util::exit::{self, RunVerdict};
+use verdict::checks::catalogue;
 
 fn page(name: &str, title: &str, text: &str) {
     let note = "<!-- Generated from the program by scripts/rewrite-golden. Do not edit. -->";

@@ -1,7 +1,7 @@
 //! What a run with commands must show before it is valid.
 
-use harness::for_tests::store::obligations::Unmet;
-use harness::for_tests::store::verdict::VerdictFile;
+use records::obligations::Unmet;
+use records::verdict::VerdictFile;
 
 use super::{CALM, Suite};
 

@@ -1,6 +1,6 @@
 //! Tests that the record of a fault is the only place that knows it.
 
-use harness::for_tests::nemesis::faults::FAULTS;
+use nemesis::faults::FAULTS;
 
 use super::{code, sources};
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
-use serde::{Deserialize, Serialize};
+pub use base::disk::{LoggedCall, Outcome, StackFrame, WHOLE_DISK};
 
 use super::lost::text;
 use super::patterns::pattern;
@@ -25,93 +25,8 @@ const FIRST_CALLS: u8 = 3;
 /// New files that a tracer keeps in mind.
 const MOST_NEW_FILES: usize = 1000;
 
-/// Path of a call to `sync(2)` or `syncfs(2)`.
-pub const WHOLE_DISK: &str = "*";
-
 /// Functions that made a call, the innermost first. They are known only after the call has returned.
 pub type Callers = Arc<OnceLock<Vec<StackFrame>>>;
-
-/// One function on the stack of a call.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StackFrame {
-    /// Its name, if the program has a symbol for it.
-    pub function: Option<String>,
-    /// A source line such as `wal.go:90`. Without a name, it is an address such as `postgres+0x4f21a0`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub place: Option<String>,
-    /// Address of the call in its program or library. It tells two lines of one function apart.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub address: Option<u64>,
-    /// True if it belongs to the C library or to a language's own one.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_runtime: bool,
-}
-
-impl fmt::Display for StackFrame {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts = self.function.iter().chain(&self.place);
-        f.write_str(&Vec::from_iter(parts.map(String::as_str)).join(" "))
-    }
-}
-
-/// What became of a call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Outcome {
-    /// The disk took it.
-    Done,
-    /// A fault failed it, or it is a sync that had made nothing durable by the time of the crash.
-    Unfinished,
-    /// A crash point stopped the node before it.
-    Held,
-}
-
-/// A call in an excerpt of the log.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LoggedCall {
-    /// Its kind.
-    pub call: DiskCall,
-    /// Path in the data directory. A rename has the new one here.
-    pub path: String,
-    /// The old path of a rename.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub from: Option<String>,
-    /// The bytes from the lowest to the highest one that was written. The range of a truncation is empty, and at the new end.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub bytes: Option<Range<u64>>,
-    /// Number of such calls in a row.
-    pub times: u32,
-    /// Time from the last of them to the crash, in microseconds.
-    pub before_us: u64,
-    /// What became of it.
-    pub outcome: Outcome,
-    /// False for a sync of another file or directory than those that the excerpt is about.
-    pub is_own: bool,
-    /// True for the two calls on either side of a crash point.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_at_crash_point: bool,
-    /// Functions that made it, the innermost first. Empty unless its file was traced.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub stack: Vec<StackFrame>,
-}
-
-impl DiskCall {
-    /// Returns true if the call changes a directory, so that only a sync of that directory must make it durable.
-    pub fn changes_name(self) -> bool {
-        matches!(self, DiskCall::Create | DiskCall::Rename | DiskCall::Delete)
-    }
-}
-
-/// Prints `rename tmp to meta`.
-impl fmt::Display for LoggedCall {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let path = self.path.escape_debug();
-        match &self.from {
-            Some(from) => write!(f, "{} {} to {path}", self.call, from.escape_debug()),
-            None => write!(f, "{} {path}", self.call),
-        }
-    }
-}
 
 /// A call as the log keeps it.
 #[derive(Debug)]

@@ -15,11 +15,9 @@ mod files;
 mod filesystem;
 mod holes;
 mod journal;
-mod lost;
 mod model;
 mod names;
 pub(crate) mod overlay;
-mod patterns;
 mod replaced;
 mod rules;
 mod shared;
@@ -39,6 +37,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
+use base::disk::{lost, patterns};
 use fuser::{BackgroundSession, Config, FopenFlags, MountOption, Notifier, Session, SessionACL};
 use nix::mount::{MntFlags, umount2};
 

@@ -5,24 +5,11 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use super::patterns::pattern;
-use crate::util::word::word_enum;
+
+pub use base::disk::DiskCall;
 
 /// Most patterns of names that a disk tells apart. A program may make up ever new names without digits.
 const MOST_PATTERNS: usize = 2000;
-
-word_enum! {
-    /// Call that changes a disk.
-    #[derive(PartialOrd, Ord)]
-    #[expect(missing_docs, reason = "the names of the calls say it all")]
-    pub enum DiskCall {
-        Create = "create",
-        Write = "write",
-        Sync = "sync",
-        Truncate = "truncate",
-        Rename = "rename",
-        Delete = "delete",
-    }
-}
 
 /// Kind of step, such as `rename snap/*.db after write`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

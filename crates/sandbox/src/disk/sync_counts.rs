@@ -4,22 +4,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
+pub use base::disk::SyncCounts;
 
 use super::call_log::{Entry, Outcome, WHOLE_DISK};
 use super::patterns::pattern;
 use super::steps::DiskCall;
-
-/// Calls on the files of one pattern.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SyncCounts {
-    /// Syncs that made a write durable.
-    pub syncs: u64,
-    /// The writes that they made durable.
-    pub synced: u64,
-    /// Writes that had no sync yet at a crash.
-    pub unsynced: u64,
-}
 
 /// Adds the calls before one crash to the counts of their patterns. Other patterns are left out.
 pub(super) fn add<'a>(

@@ -6,53 +6,9 @@ use std::ops::{AddAssign, Sub};
 
 use serde::{Deserialize, Serialize};
 
+pub use base::links::Traffic;
+
 use crate::links::LinkId;
-use crate::links::frame::Frame;
-use crate::links::rule::KINDS;
-
-/// Number of frames and bytes, in total and for each kind of frame.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Traffic {
-    /// Complete frames. If a frame's bytes were partly passed and partly dropped, its last byte
-    /// decides where it counts.
-    pub frames: u64,
-    /// All bytes, including those outside of frames.
-    pub bytes: u64,
-    /// Number of frames of each kind. The index is the kind's number.
-    pub kinds: [u64; KINDS],
-}
-
-impl Traffic {
-    pub(super) fn add_frame(&mut self, frame: &Frame) {
-        self.frames += 1;
-        if let Some(count) = self.kinds.get_mut(usize::from(frame.kind)) {
-            *count += 1;
-        }
-    }
-}
-
-impl AddAssign for Traffic {
-    fn add_assign(&mut self, other: Traffic) {
-        self.frames += other.frames;
-        self.bytes += other.bytes;
-        for (sum, more) in self.kinds.iter_mut().zip(other.kinds) {
-            *sum += more;
-        }
-    }
-}
-
-impl Sub for Traffic {
-    type Output = Traffic;
-
-    fn sub(mut self, before: Traffic) -> Traffic {
-        self.frames = self.frames.saturating_sub(before.frames);
-        self.bytes = self.bytes.saturating_sub(before.bytes);
-        for (after, before) in self.kinds.iter_mut().zip(before.kinds) {
-            *after = after.saturating_sub(before);
-        }
-        self
-    }
-}
 
 /// The counters of one link. A link counts everything that its first node sends to the second. So
 /// replies on a connection count on the opposite link.

@@ -10,6 +10,8 @@
 //!
 //! A program that sends such frames gets faults on single messages. Links know no meaning of kinds or payloads.
 
+pub use base::links::Frame;
+
 use crate::links::rule::KINDS;
 
 /// Length of a frame's header in bytes.
@@ -29,19 +31,6 @@ pub enum Piece {
     Last(usize, Frame),
     /// Bytes of a stream that has no frames.
     Opaque(usize),
-}
-
-/// Facts about a frame, from its header.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Frame {
-    /// The kind's number, below 32.
-    pub kind: u8,
-    /// The sender's term.
-    pub term: u64,
-    /// The frame's length in bytes, including the header.
-    pub bytes: u64,
-    /// True if the checksum is correct.
-    pub intact: bool,
 }
 
 /// Facts about the next frame, known before any of its bytes are taken.

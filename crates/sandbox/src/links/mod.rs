@@ -25,12 +25,10 @@ mod thread;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use std::{fmt, io};
-
-use serde::{Deserialize, Serialize};
 
 use crate::links::link::Link;
 use crate::links::packets::Switch;
@@ -42,21 +40,7 @@ pub use crate::links::frame::Frame;
 pub use crate::links::impairment::{Impairment, Probability};
 pub use crate::links::rule::{Kinds, Rule};
 pub use crate::links::stats::FrameRecord;
-
-/// A directed pair of nodes. Displayed as `n1->n2`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LinkId {
-    /// The sending node.
-    pub from: u16,
-    /// The receiving node.
-    pub to: u16,
-}
-
-impl fmt::Display for LinkId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "n{}->n{}", self.from, self.to)
-    }
-}
+pub use base::links::{LinkBackend, LinkId};
 
 /// The address at which a link's proxy listens, and the address to which it forwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,34 +59,6 @@ pub struct Links {
     lines: BTreeMap<LinkId, (SocketAddr, Arc<Link>)>,
     _threads: Vec<ProxyThread>,
     switch: Option<Switch>,
-}
-
-/// The mechanism that carries messages between nodes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum LinkBackend {
-    /// A proxy for each link. It can act on connections, and on single frames.
-    #[default]
-    Proxies,
-    /// A packet switch in the harness. It works with every system, but only in the sandbox.
-    Packets,
-    /// No links: nodes dial each other directly.
-    None,
-}
-
-impl LinkBackend {
-    /// All mechanisms with their names on the command line.
-    pub const NAMED: [(&str, LinkBackend); 3] = [
-        ("proxies", LinkBackend::Proxies),
-        ("packets", LinkBackend::Packets),
-        ("none", LinkBackend::None),
-    ];
-
-    /// Returns the name on the command line.
-    pub fn name(self) -> &'static str {
-        let named = LinkBackend::NAMED.into_iter().find(|(_, way)| *way == self);
-        named.map_or("proxies", |(name, _)| name)
-    }
 }
 
 impl Links {

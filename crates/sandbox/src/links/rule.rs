@@ -4,10 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::links::impairment::{Impairment, Probability};
+pub use base::links::{KINDS, Kinds};
 
-/// Number of possible kinds of frames; see `frame.rs`.
-pub const KINDS: usize = 32;
+use crate::links::impairment::{Impairment, Probability};
 
 /// The wanted state of a directed link. It is a state, not a command: setting it twice has no
 /// further effect. [`Rule::Pass`] heals the link, whatever its rule was.
@@ -87,41 +86,6 @@ impl Rule {
             Rule::Drop => 4,
             Rule::Reset => 5,
         }
-    }
-}
-
-/// A set of kinds of frames.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Kinds(u32);
-
-impl Kinds {
-    /// Creates a set of kinds. It ignores numbers that no frame can have.
-    pub fn of(kinds: &[u8]) -> Kinds {
-        Kinds(kinds.iter().fold(0, |set, &kind| set | Kinds::bit(kind)))
-    }
-
-    /// Returns the union of both sets.
-    pub fn and(self, other: Kinds) -> Kinds {
-        Kinds(self.0 | other.0)
-    }
-
-    /// Returns all kinds that are not in this set.
-    pub fn others(self) -> Kinds {
-        Kinds(!self.0)
-    }
-
-    /// Returns true if the set contains the kind.
-    pub fn contains(self, kind: u8) -> bool {
-        self.0 & Kinds::bit(kind) != 0
-    }
-
-    /// Returns true if the set contains no kind.
-    pub fn is_empty(self) -> bool {
-        self.0 == 0
-    }
-
-    fn bit(kind: u8) -> u32 {
-        1u32.checked_shl(u32::from(kind)).unwrap_or(0)
     }
 }
 

@@ -4,26 +4,15 @@
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+pub use base::links::FrameRecord;
+
 use crate::links::counters::{Counters, Traffic};
-use crate::links::frame::{Frame, Frames, Piece};
+use crate::links::frame::{Frames, Piece};
 use crate::links::rule::Kinds;
 use crate::util::sync::lock;
 
 /// Number of frames in the ring buffer.
 const REMEMBERED: usize = 512;
-
-/// A frame that a link passed on or dropped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FrameRecord {
-    /// Time at which the proxy dropped its last byte, or began to write it.
-    pub at: Instant,
-    /// Facts from its header.
-    pub frame: Frame,
-    /// True if the link passed it on, false if it dropped it.
-    pub passed: bool,
-    /// Time that the proxy held it back. Zero if the proxy forwarded it at once.
-    pub late: Duration,
-}
 
 /// The result of forwarding some bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

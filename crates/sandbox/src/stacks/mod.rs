@@ -19,6 +19,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
+pub use base::stacks::Missing;
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
@@ -68,40 +69,6 @@ pub struct Stack {
     pub frames: Vec<Frame>,
     /// True if the last frame is certainly the thread's first function.
     pub is_complete: bool,
-}
-
-/// Why a thread has no stack.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Missing {
-    /// The kernel refuses to trace it.
-    Refused,
-    /// It did not stop in time.
-    NotStopped,
-    /// It has ended.
-    Ended,
-    /// It runs code that comes from no readable file.
-    UnknownCode,
-    /// It was in no call on a file.
-    NoFileCall,
-    /// The time or [`MOST_THREADS`] was used up.
-    OverLimit,
-    /// An earlier release took no stacks on aarch64. Only its stored runs have this.
-    Unsupported,
-}
-
-impl fmt::Display for Missing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Missing::Refused => "ptrace was refused",
-            Missing::NotStopped => "the thread did not leave the kernel",
-            Missing::Ended => "the thread has ended",
-            Missing::UnknownCode => "the thread runs code that is in no file",
-            Missing::NoFileCall => "the thread did not wait for this call",
-            Missing::OverLimit => "the limit of time or threads was reached",
-            Missing::Unsupported => "that release took stacks only on x86-64",
-        })
-    }
 }
 
 /// A thread and its stack.

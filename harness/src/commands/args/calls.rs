@@ -2,13 +2,13 @@
 
 use clap::Args;
 
-use crate::checks::catalogue;
 use crate::commands::args::{RunArgs, usage};
-use crate::databases::Database;
-use crate::store::calls::{self, CommandLoad, MOST_AT_ONCE};
-use crate::util::closest::no_such;
-use crate::util::exit::{self, Error};
-use crate::util::values::whole;
+use cluster::databases::Database;
+use records::calls::{self, CommandLoad, MOST_AT_ONCE};
+use util::closest::no_such;
+use util::exit::{self, Error};
+use util::values::whole;
+use verdict::checks::catalogue;
 
 /// Number of parallel drivers without a flag.
 const USUAL_AT_ONCE: u8 = 4;

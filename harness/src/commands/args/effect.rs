@@ -12,15 +12,16 @@ use sandbox::isolation::Wanted;
 
 use crate::commands::args::plan::{named, usual_kill};
 use crate::commands::args::{RunArgs, usage};
-use crate::databases::Database;
-use crate::nemesis::faults::View;
-use crate::nemesis::support;
-use crate::network::addresses::NodeId;
-use crate::store::plan::{Cadence, FaultSpec, Plan};
-use crate::store::promises::Promises;
-use crate::util::counts::counted;
-use crate::util::exit::Error;
-use crate::util::word::Word as _;
+use cluster::databases::Database;
+use nemesis::faults::Parse as _;
+use nemesis::faults::View;
+use nemesis::support;
+use records::node::NodeId;
+use records::plan::{Cadence, FaultSpec, Plan};
+use records::promises::Promises;
+use util::counts::counted;
+use util::exit::Error;
+use util::word::Word as _;
 
 /// Flags that have an effect together with `--replay`. All others follow from the
 /// plan of the earlier run.

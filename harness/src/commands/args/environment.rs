@@ -4,12 +4,12 @@ use std::ffi::OsStr;
 
 use sandbox::shim;
 
-use crate::cluster::deployment::Capability;
-use crate::databases;
-use crate::os::environment::{FIXED, HOME, Variables};
-use crate::os::orphans;
-use crate::store::plan::Plan;
-use crate::util::exit::{self, Error};
+use cluster::databases;
+use cluster::os::environment::{FIXED, HOME, Variables};
+use cluster::os::orphans;
+use records::faults::Capability;
+use records::plan::Plan;
+use util::exit::{self, Error};
 
 /// Records in the plan which variables the programs of the run get. Variables that the user set are
 /// recorded by name only, because their values may be secrets.
@@ -62,7 +62,7 @@ pub fn check_replay(variables: &Variables, replayed: &Plan) -> Result<(), Error>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::environment::EnvArgs;
+    use cluster::os::environment::EnvArgs;
 
     fn given(set: &[&str]) -> Variables {
         let set = set.iter().map(Into::into).collect();
@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn a_plan_names_all_variables_and_tells_no_value_of_the_users() {
-        let mut plan = crate::report::fixture::valid().plan;
+        let mut plan = verdict::fixture::valid().plan;
         let variables = given(&["TOKEN=secret", "LANG=secret"]);
         note(&variables, &mut plan);
         let text = serde_json::to_string(&plan).unwrap();

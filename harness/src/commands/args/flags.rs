@@ -9,11 +9,11 @@ use clap::Args;
 
 use crate::commands::args::limits::LimitArgs;
 use crate::commands::args::load::LoadArgs;
-use crate::os::environment::EnvArgs;
-use crate::store::campaign::{DISK_LIMIT_MB, Shard};
-use crate::store::keep::Keep;
-use crate::store::plan::MOST_KEYS;
-use crate::util::values::{address, rate, time, whole};
+use cluster::os::environment::EnvArgs;
+use records::campaign::{DISK_LIMIT_MB, Shard};
+use records::keep::Keep;
+use records::plan::MOST_KEYS;
+use util::values::{address, rate, time, whole};
 
 /// Shortest and longest budget of a campaign, in seconds.
 pub const BUDGET: [f64; 2] = [10.0, 30.0 * 86_400.0];

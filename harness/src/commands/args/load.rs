@@ -6,13 +6,13 @@ use checker::isolation::Model;
 use clap::Args;
 
 use crate::commands::args::{plan, usage};
-use crate::databases::Database;
-use crate::databases::isolation::Isolation;
-use crate::store::client_load::ClientLoad;
-use crate::store::old_data::{self, Preload};
-use crate::store::plan::Contract;
-use crate::util::exit::{self, Error};
-use crate::util::values::{time, whole};
+use cluster::databases::Database;
+use cluster::databases::isolation::Isolation;
+use records::client_load::ClientLoad;
+use records::old_data::{self, Preload};
+use records::plan::Contract;
+use util::exit::{self, Error};
+use util::values::{time, whole};
 
 /// Usual size of the values of old keys, in bytes.
 const OLD_VALUE_SIZE: usize = 100;

@@ -25,26 +25,26 @@ use clap_complete::Shell;
 use sandbox::isolation::Wanted;
 use sandbox::links::LinkBackend;
 
-use crate::checks::slo;
-use crate::checks::{MAX_BUDGET, USUAL_BUDGET};
 use crate::commands::check_system::CheckSystemArgs;
 use crate::commands::stored_runs;
-use crate::databases;
-use crate::nemesis::support;
-use crate::nemesis::swarm::Swarm;
-use crate::network::layout::FaultClass;
-use crate::os::environment::Variables;
 use crate::run;
 use crate::run::options::{OutputOptions, RunOptions};
 use crate::run::progress::Style;
 use crate::run::repeat_command::RepeatCommand;
-use crate::store;
-use crate::store::keep::Keep;
-use crate::store::plan::Plan;
-use crate::util::debug_log;
-use crate::util::exit::{self, Error};
-use crate::util::stdout::{self, print_line};
-use crate::util::{build, program};
+use cluster::databases;
+use cluster::os::build;
+use cluster::os::debug_log;
+use cluster::os::environment::Variables;
+use nemesis::support;
+use nemesis::swarm::Swarm;
+use records::keep::Keep;
+use records::layout::FaultClass;
+use records::plan::Plan;
+use util::exit::{self, Error};
+use util::program;
+use util::stdout::{self, print_line};
+use verdict::checks::slo;
+use verdict::checks::{MAX_BUDGET, USUAL_BUDGET};
 
 pub use crate::commands::args::bench::{BenchArgs, Load};
 pub use crate::commands::args::effect::Given;
@@ -335,7 +335,7 @@ fn fresh_plan(
     // A client that has only a queue, locks, sets or transactions cannot run the usual workload.
     if !given.has("workload") {
         if can.verbs.is_empty() && can.has_own_load() {
-            args.workload = store::calls::WORKLOAD.into();
+            args.workload = records::calls::WORKLOAD.into();
         } else if let Some(first) = can.workloads().next()
             && !(workloads::uses_keys(first) && can.speaks("read"))
         {

@@ -5,8 +5,8 @@ use std::path::Path;
 use clap::{Args as _, Command, ValueHint};
 
 use crate::commands::args::RunArgs;
-use crate::databases;
-use crate::nemesis::schedule;
+use cluster::databases;
+use nemesis::schedule;
 
 /// Returns the value of a run's flag as seen from here. `name` has no dashes before it.
 pub fn value_in(file: &Path, name: &str, value: &str) -> String {

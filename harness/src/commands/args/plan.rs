@@ -10,19 +10,20 @@ use sandbox::links::LinkBackend;
 
 use super::flags::RunArgs;
 use super::{calls, load, swarm, usage};
-use crate::cluster::actions::names::is_reserved;
-use crate::cluster::backups::BACKUP;
-use crate::databases::{Database, STORE};
-use crate::nemesis::faults::Move;
-use crate::nemesis::support::{self, Unsupported};
-use crate::nemesis::{faults, schedule};
-use crate::store::plan::{
+use cluster::backups::BACKUP;
+use cluster::databases::{Database, STORE};
+use nemesis::faults::Move;
+use nemesis::faults::Parse as _;
+use nemesis::support::{self, Unsupported};
+use nemesis::{faults, schedule};
+use records::faults::names::is_reserved;
+use records::plan::{
     Cadence, Contract, CrashModel, FaultSpec, MaxDown, Origin, Plan, Stimulus, Target,
 };
-use crate::store::replication::Replication;
-use crate::util::closest::no_such;
-use crate::util::exit::{self, Error};
-use crate::util::word::Word;
+use records::replication::Replication;
+use util::closest::no_such;
+use util::exit::{self, Error};
+use util::word::Word;
 
 /// Returns the plan that the flags describe.
 ///
@@ -31,7 +32,7 @@ use crate::util::word::Word;
 /// exit code 69. The schedule cannot be read: exit code 66.
 pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan, Error> {
     let links = links(args, system, sandbox)?;
-    if args.workload != crate::store::calls::WORKLOAD {
+    if args.workload != records::calls::WORKLOAD {
         check_workload(&args.workload, system)?;
     }
 
@@ -319,7 +320,7 @@ pub(super) fn upgrade_to(args: &RunArgs, system: &dyn Database) -> Result<Option
         )));
     }
     // Nodes start in another folder.
-    Ok(Some(crate::databases::file::images::absolute(binary)))
+    Ok(Some(cluster::databases::file::images::absolute(binary)))
 }
 
 fn unavailable(text: String) -> Error {

@@ -9,16 +9,16 @@ use sandbox::isolation::Wanted;
 
 use super::{Given, Planned, RunArgs, calls, environment, load, plan};
 use crate::commands::morning::directory;
-use crate::databases::file::{images, variants};
-use crate::databases::{self, Database};
-use crate::findings::Finding;
-use crate::os::environment::Variables;
 use crate::series::{self, Misfit};
-use crate::store::keep::Keep;
-use crate::store::plan::{Contract, Plan, Target};
-use crate::store::{self, repeats};
-use crate::util::exit::{self, Error};
-use crate::util::stdout;
+use cluster::databases::file::{images, variants};
+use cluster::databases::{self, Database};
+use cluster::os::environment::Variables;
+use records::keep::Keep;
+use records::plan::{Contract, Plan, Target};
+use records::repeats;
+use util::exit::{self, Error};
+use util::stdout;
+use verdict::findings::Finding;
 
 /// Plans the replay of the run or the finding in `directory`. Its binary and its limits become defaults in `args`.
 ///
@@ -89,7 +89,7 @@ fn refusal(directory: &Path, misfit: Misfit) -> Error {
 
 /// Reads the plan of an earlier run, with what its seed chose.
 fn of_run(run: &Path) -> Result<Plan, Error> {
-    let mut plan: Plan = store::read_json(&run.join(store::PLAN))?;
+    let mut plan: Plan = records::read_json(&run.join(records::PLAN))?;
     plan.stimulus = series::stimulus_of(run, &plan)?;
 
     // A repeated run already names the first run of its series.
@@ -130,7 +130,7 @@ fn of_finding(
         args.binary = same_binary(&plan.target, "finding");
     }
 
-    let slo = directory.join(store::SLO);
+    let slo = directory.join(records::SLO);
     if slo.exists() {
         args.slo.get_or_insert(slo);
     }

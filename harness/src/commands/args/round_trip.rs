@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::read_run;
 use crate::run::options::RunOptions;
 use crate::series;
-use crate::store::plan::{CrashModel, Plan};
+use records::plan::{CrashModel, Plan};
 
 /// Choices of a user, of which each case takes some.
 const OWN_FLAGS: [&str; 15] = [
@@ -58,7 +58,7 @@ fn drawn_plans() -> impl Iterator<Item = Plan> {
 fn acting(plan: &Plan) -> Value {
     let mut plan = plan.clone();
     plan.stimulus.stop_on_evidence = false;
-    plan.contract.crash_model = crate::nemesis::support::crash_model(&plan);
+    plan.contract.crash_model = nemesis::support::crash_model(&plan);
 
     let mut stored = json!(plan);
     stored["drawn"] = Value::Null;

@@ -4,16 +4,18 @@ use std::time::Duration;
 
 use sandbox::isolation::Wanted;
 
-use crate::cluster::deployment::Capability;
 use crate::commands::args::effect::Given;
 use crate::commands::args::{RunArgs, usage};
-use crate::databases::Database;
-use crate::nemesis::faults::{FaultSpec, Power, View, record, survivable};
-use crate::nemesis::support;
-use crate::nemesis::swarm::{self, Swarm};
 use crate::scheduler::short_jobs;
-use crate::store::plan::{CrashModel, Plan};
-use crate::util::exit::Error;
+use cluster::databases::Database;
+use nemesis::faults::Parse as _;
+use nemesis::faults::{FaultSpec, View, record, survivable};
+use nemesis::support;
+use nemesis::swarm::{self, Swarm};
+use records::faults::Capability;
+use records::faults::Power;
+use records::plan::{CrashModel, Plan};
+use util::exit::Error;
 
 /// Length of an episode of the built-in store, which starts in less than a second.
 const EPISODE: Duration = Duration::from_secs(8);
@@ -80,7 +82,7 @@ pub fn of(
     // Some faults need more nodes than others. The swarm looks at the size that it has drawn.
     let largest = sizes.iter().copied().max().unwrap_or(args.nodes);
     let acts = |name: &&str| {
-        let fault = crate::nemesis::faults::find(name);
+        let fault = nemesis::faults::find(name);
         fault.is_some_and(|fault| {
             support::check(fault, system, largest, plan.target.links, sandbox).is_ok()
         })
@@ -104,7 +106,7 @@ pub fn of(
     let detects_damage = !promises.detects_damage_in.is_empty();
     let faults = faults.filter(|name| detects_damage || !record(name).leaves_damage);
     // The user or the file has ruled out power losses, so no fault that always is one may bring them back.
-    let is_chosen = given.has("crash-model") || is_void(crate::nemesis::faults::POWER_LOSS.name);
+    let is_chosen = given.has("crash-model") || is_void(nemesis::faults::POWER_LOSS.name);
     let keeps_power = is_chosen && plan.contract.crash_model == CrashModel::Process;
     let faults = faults.filter(|name| !keeps_power || record(name).power != Power::Lost);
     let view = View::of(can, largest);

@@ -15,10 +15,10 @@ use tokio::time::sleep;
 
 use crate::commands::bench::generator::Target;
 use crate::commands::bench::wire::{Grpc, Http1, Wire};
-use crate::network::addresses::{NodeId, RunAddresses};
-use crate::os::memory;
-use crate::store;
-use crate::util::exit::{self, Error, RunVerdict};
+use cluster::network::addresses::RunAddresses;
+use cluster::os::memory;
+use records::node::NodeId;
+use util::exit::{self, Error, RunVerdict};
 
 const NODES: u16 = 3;
 /// Longest time that a cluster may take to elect a leader.
@@ -60,7 +60,7 @@ impl Contender {
         let mut processes = Vec::new();
         for node in addresses.nodes() {
             let data = addresses.node_folder(node);
-            fs::create_dir_all(&data).map_err(|error| store::cannot_write(&data, &error))?;
+            fs::create_dir_all(&data).map_err(|error| records::cannot_write(&data, &error))?;
             let mut command = addresses.command(binary);
             match kind {
                 Kind::Node => node_flags(&mut command, &addresses, node),

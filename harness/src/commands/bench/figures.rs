@@ -6,8 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::args::Load;
 use crate::commands::bench::generator::Seen;
-use crate::metrics::operations::quantile;
-use crate::util;
+use records::metrics::operations::quantile;
 
 /// The whole benchmark.
 #[derive(Debug, Serialize, Deserialize)]

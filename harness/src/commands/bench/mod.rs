@@ -22,12 +22,11 @@ use crate::commands::bench::contender::{Contender, Kind};
 use crate::commands::bench::figures::{Cpu, Figures, Measured, Row, Snapshot};
 use crate::commands::bench::generator::{Extent, Work};
 use crate::commands::bench::wire::VALUE;
-use crate::databases;
-use crate::os::host_info;
 use crate::run::binaries;
-use crate::store;
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::stdout::print_line;
+use cluster::databases;
+use cluster::os::host_info;
+use util::exit::{self, Error, RunVerdict};
+use util::stdout::print_line;
 
 /// Number of keys for all loads.
 const KEYS: u64 = 10_000;
@@ -57,7 +56,7 @@ pub fn compare(args: &BenchArgs) -> Result<(), Error> {
     // The nodes need a path that does not depend on their own folder.
     let folder = std::path::absolute(&folder).unwrap_or(folder);
     let data = Data(folder.join("data"));
-    fs::create_dir_all(&data.0).map_err(|error| store::cannot_write(&data.0, &error))?;
+    fs::create_dir_all(&data.0).map_err(|error| records::cannot_write(&data.0, &error))?;
     let second = match kind {
         Kind::Etcd => "etcd",
         Kind::Node => "other build",
@@ -75,7 +74,7 @@ pub fn compare(args: &BenchArgs) -> Result<(), Error> {
     };
     let syncs = || {
         let time = machine::three_syncs(&data.0);
-        let time = time.map_err(|error| store::cannot_write(&data.0, &error))?;
+        let time = time.map_err(|error| records::cannot_write(&data.0, &error))?;
         Ok::<f64, Error>(time.as_secs_f64() * 1e3)
     };
     let before = syncs()?;
@@ -116,8 +115,8 @@ fn runtime() -> Result<Runtime, Error> {
 fn write(figures: &Figures, folder: &Path) -> Result<(), Error> {
     let table = table::markdown(figures);
     let [json, text, plot] = ["bench.json", "bench.md", "bench.svg"].map(|name| folder.join(name));
-    store::write_json(&json, figures).map_err(|error| store::cannot_write(&json, &error))?;
-    fs::write(&text, &table).map_err(|error| store::cannot_write(&text, &error))?;
+    records::write_json(&json, figures).map_err(|error| records::cannot_write(&json, &error))?;
+    fs::write(&text, &table).map_err(|error| records::cannot_write(&text, &error))?;
     plot::draw(figures, &plot).map_err(|error| {
         let text = format!("cannot draw {}: {error}", plot.display());
         Error::new(exit::CANNOT_WRITE, text)

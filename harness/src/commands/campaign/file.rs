@@ -9,13 +9,13 @@ use toml::de::{DeTable, DeValue};
 
 use crate::commands::args::{self, BUDGET, paths};
 use crate::commands::campaign::mistakes::Mistakes;
-use crate::databases;
-use crate::nemesis::faults::survivable;
-use crate::nemesis::support;
-use crate::store::plan::FaultSpec;
-use crate::util::closest::no_such;
-use crate::util::exit::{self, Error};
-use crate::util::values::{time, whole};
+use cluster::databases;
+use nemesis::faults::survivable;
+use nemesis::support;
+use records::plan::FaultSpec;
+use util::closest::no_such;
+use util::exit::{self, Error};
+use util::values::{time, whole};
 
 /// Version of the format that this harness reads.
 const FORMAT: &str = "1";

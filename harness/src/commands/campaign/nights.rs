@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::commands::campaign::released;
-use crate::findings::{Memory, Night, State};
-use crate::store::campaign::{Description, JOURNAL};
-use crate::store::journal::{self, Journal, Recorded};
-use crate::store::record::{Purpose, Record};
-use crate::store::verdict::Figures;
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::median::median;
+use records::campaign::{Description, JOURNAL};
+use records::journal::{self, Journal, Recorded};
+use records::record::{Purpose, Record};
+use records::verdict::Figures;
+use util::exit::{self, Error, RunVerdict};
+use util::median::median;
+use verdict::findings::{Memory, Night, State};
 
 /// Number of earlier nights whose medians stay, for the trends on the page.
 const TREND_NIGHTS: usize = 9;
@@ -195,8 +195,8 @@ mod tests {
     use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
-    use crate::findings::State;
-    use crate::findings::scripted::{self, Database};
+    use verdict::findings::State;
+    use verdict::findings::scripted::{self, Database};
 
     /// Adds the records that the journal lacks, as a resumed campaign does.
     fn resume(out: &Path, records: &[Record]) -> (Journal<Record>, Night) {

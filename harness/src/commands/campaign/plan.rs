@@ -6,20 +6,20 @@ use std::path::Path;
 use crate::commands::args;
 use crate::commands::campaign::file::CampaignFile;
 use crate::commands::campaign::mistakes::Mistakes;
-use crate::databases;
-use crate::databases::Database;
-use crate::nemesis::swarm;
-use crate::nemesis::{faults, support};
 use crate::run;
 use crate::run::options::RunOptions;
 use crate::series::Draws;
-use crate::store::calls;
-use crate::store::keep::Keep;
-use crate::store::plan::FaultSpec;
-use crate::store::plan::{Origin, Plan};
-use crate::store::record::DRAWN_WORKLOAD;
-use crate::util::exit::{self, Error};
+use cluster::databases;
+use cluster::databases::Database;
+use nemesis::swarm;
+use nemesis::{faults, support};
+use records::calls;
+use records::keep::Keep;
+use records::plan::FaultSpec;
+use records::plan::{Origin, Plan};
+use records::record::DRAWN_WORKLOAD;
 use std::sync::Arc;
+use util::exit::{self, Error};
 
 /// A database, a workload and faults that are tested together.
 pub struct Combination {

@@ -6,8 +6,8 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
-use crate::nemesis::swarm;
-use crate::store::campaign::Shard;
+use nemesis::swarm;
+use records::campaign::Shard;
 
 /// Run that the campaign will do.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,11 +7,11 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::commands::args;
-use crate::findings::{Memory, State};
 use crate::series::{self, record};
-use crate::store::load;
-use crate::store::plan::Plan;
-use crate::store::record::{ExperimentOrder, Record, Reproducer};
+use records::load;
+use records::plan::Plan;
+use records::record::{ExperimentOrder, Record, Reproducer};
+use verdict::findings::{Memory, State};
 
 /// Flags of a stored command that are about its machine. Each has a value.
 const OF_THE_MACHINE: [&str; 4] = ["--binary", "--out", "--slo", "--pass-env"];

@@ -9,15 +9,15 @@ use workloads::bank;
 use crate::commands::campaign::plan::Combination;
 use crate::commands::campaign::queue::Queue;
 use crate::commands::morning::Morning;
-use crate::failures::Known;
-use crate::findings::{Agenda, Finding, FollowUp, Night, Summary};
 use crate::scheduler::{Outcome, short_jobs, usual_jobs};
 use crate::series::{self, Budget, CoverageWatch, Job, Retention, Slot, Source};
-use crate::store::assertions::Reach;
-use crate::store::plan::{Plan, Stimulus};
-use crate::store::record::{Purpose, Record};
-use crate::util::exit::Error;
-use crate::util::stdout;
+use records::assertions::Reach;
+use records::plan::{Plan, Stimulus};
+use records::record::{Purpose, Record};
+use util::exit::Error;
+use util::stdout;
+use verdict::failures::Known;
+use verdict::findings::{Agenda, Finding, FollowUp, Night, Summary};
 
 /// Repeats may use this share of the budget, and so may experiments.
 const FOLLOW_UP_SHARE: f64 = 1.0 / 3.0;

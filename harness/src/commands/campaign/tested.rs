@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::databases;
 use crate::run::build_watch;
 use crate::series;
-use crate::store::plan::Plan;
-use crate::util::digest;
+use cluster::databases;
+use records::plan::Plan;
+use util::digest;
 
 /// Returns a digest of the labels of these plans, and of the programs that they, their system files and those scripts name.
 pub fn digest<'a>(plans: impl IntoIterator<Item = &'a Plan>) -> u32 {
@@ -67,7 +67,7 @@ fn named_in(file: &Path) -> Vec<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::fixture;
+    use verdict::fixture;
 
     #[test]
     fn labels_and_programs_change_the_digest_but_data_does_not() {

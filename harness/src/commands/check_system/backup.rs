@@ -1,13 +1,12 @@
 //! The step of `check-system` that takes and restores backups.
 
 use super::{QUICK, SLOW, Trials, report};
-use crate::checks::catalogue;
-use crate::cluster::backups::BACKUP;
-use crate::databases::Database;
-use crate::store;
-use crate::store::verdict::VerdictFile;
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::stdout::print_line;
+use cluster::backups::BACKUP;
+use cluster::databases::Database;
+use records::verdict::VerdictFile;
+use util::exit::{Error, RunVerdict};
+use util::stdout::print_line;
+use verdict::checks::catalogue;
 
 impl Trials<'_> {
     pub(super) fn backup(&mut self, system: &dyn Database) -> Result<(), Error> {
@@ -39,7 +38,7 @@ impl Trials<'_> {
         );
 
         if done.verdict == RunVerdict::Valid {
-            let file: VerdictFile = store::read_json(&done.folder.join(store::VERDICT))?;
+            let file: VerdictFile = records::read_json(&done.folder.join(records::VERDICT))?;
             let name = catalogue::name_beside(catalogue::BACKUP.name, &can.checks);
             match file.verdicts.iter().find(|verdict| verdict.checker == name) {
                 Some(verdict) => print_line!("      {}", verdict.summary),

@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use super::{Done, Pace, Trials, report};
-use crate::databases::Capabilities;
-use crate::nemesis::faults::{FaultSpec, View};
-use crate::nemesis::faults::{HEALTHY_CORE, healthy_core};
-use crate::store::half_working::{HalfWorking, Kinds};
-use crate::store::observation::Observation;
-use crate::util::clock::whole_seconds;
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::stdout::print_line;
-use crate::util::word::Word as _;
+use cluster::databases::Capabilities;
+use nemesis::faults::Parse as _;
+use nemesis::faults::{FaultSpec, View};
+use nemesis::faults::{HEALTHY_CORE, healthy_core};
+use records::half_working::{HalfWorking, Kinds};
+use records::observation::Observation;
+use util::clock::whole_seconds;
+use util::exit::{Error, RunVerdict};
+use util::stdout::print_line;
+use util::word::Word as _;
 
 /// The fault lasts for as long as it needs, so the run's own time only has to let it begin.
 const ONCE: Pace = Pace {

@@ -14,27 +14,29 @@ use checker::{Kind, Valid};
 use sandbox::process::last_lines;
 use workloads::Workload;
 
-use crate::cluster::actions;
-use crate::cluster::backups::BACKUP;
-use crate::cluster::deployment::Capability;
-use crate::databases::Capabilities;
-use crate::databases::file::{Guess, compose};
-use crate::failures::Class;
-use crate::nemesis::faults::{self, FaultSpec, PARTITION, View};
-use crate::network::layout::{FaultClass, Layout};
 use crate::run::progress;
-use crate::store::account::{self, OfFailure};
-use crate::store::calls;
-use crate::store::injection::Injection;
-use crate::store::liveness::Liveness;
-use crate::store::load::{StoredRun, Verdicts};
-use crate::store::node_names::NodeNames;
-use crate::store::observation::Observation;
-use crate::util::debug_log;
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::stdout::print_line;
-use crate::{checks, databases, store};
+use cluster::actions;
+use cluster::backups::BACKUP;
+use cluster::databases;
+use cluster::databases::Capabilities;
+use cluster::databases::file::{Guess, compose};
+use cluster::os::debug_log;
 use mistakes::OldReads;
+use nemesis::faults::Parse as _;
+use nemesis::faults::{self, FaultSpec, View};
+use records::account::{self, OfFailure};
+use records::calls;
+use records::faults::Capability;
+use records::injection::Injection;
+use records::layout::{FaultClass, Layout};
+use records::liveness::Liveness;
+use records::load::{StoredRun, Verdicts};
+use records::node_names::NodeNames;
+use records::observation::Observation;
+use util::exit::{self, Error, RunVerdict};
+use util::stdout::print_line;
+use verdict::checks;
+use verdict::failures::Class;
 
 /// Length of a run, and its mean time between faults, both in seconds.
 #[derive(Clone, Copy)]
@@ -59,7 +61,10 @@ const LINES: usize = 8;
 
 /// Steps with a fault: the fault, and what it shows.
 const FAULTS: [(&str, &str); 3] = [
-    (PARTITION.name, "a cut link cuts, and the cluster recovers"),
+    (
+        records::faults::PARTITION.name,
+        "a cut link cuts, and the cluster recovers",
+    ),
     ("kill", "a killed node comes back with its data"),
     // Half of the answers are lost, so that a client library that repeats its request succeeds.
     (
@@ -451,7 +456,7 @@ fn report(step: &str, done: &Done, mistakes: &[String], known: &mut BTreeSet<Str
         .first()
         .filter(|first| first.account.incident.wrong.is_some())
     {
-        print_line!("      {}", crate::report::headline(&first.account.incident));
+        print_line!("      {}", report::headline(&first.account.incident));
     }
     if done.verdict != RunVerdict::Valid {
         print_line!("      see {}", done.folder.join("report.html").display());
@@ -548,7 +553,7 @@ impl Trials<'_> {
         let errors = last_lines(&output.stderr, LINES).join("\n");
         // A cluster that did not start has a verdict, too, but no later step could work.
         let is_judged = |folder: &PathBuf| {
-            !matches!(verdict, RunVerdict::Aborted(_)) && folder.join(store::ENDING).is_file()
+            !matches!(verdict, RunVerdict::Aborted(_)) && folder.join(records::ENDING).is_file()
         };
         let Some(folder) = folder.filter(is_judged) else {
             // The caller names the program, too.
@@ -562,7 +567,7 @@ impl Trials<'_> {
             };
             return Err(Error::new(verdict, text));
         };
-        let judged: Verdicts = store::read_json(&folder.join(store::VERDICT))?;
+        let judged: Verdicts = records::read_json(&folder.join(records::VERDICT))?;
         let failed = judged.verdicts.iter();
         let failed = failed.filter(|verdict| verdict.valid != Valid::Yes);
         let names = NodeNames::new(&self.layout);

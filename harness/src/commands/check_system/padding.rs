@@ -1,11 +1,11 @@
 //! The step that tries the largest values.
 
 use super::{Pace, QUICK, SLOW, Trials, report};
-use crate::databases::Capabilities;
-use crate::nemesis::swarm::sizes;
-use crate::store::calls;
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::stdout::print_line;
+use cluster::databases::Capabilities;
+use nemesis::swarm::sizes;
+use records::calls;
+use util::exit::{Error, RunVerdict};
+use util::stdout::print_line;
 
 /// Large values come at a low rate, so a verdict takes longer.
 const FOR_LARGE: Pace = Pace {

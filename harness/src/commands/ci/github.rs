@@ -6,12 +6,12 @@ use std::path::Path;
 
 use checker::terminal;
 
-use crate::report::{CiFinding, CiJob, CiRun};
-use crate::store::assertions::Unreached;
-use crate::store::cannot_write;
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::stdout::print_line;
-use crate::util::{markdown, secrets};
+use records::assertions::Unreached;
+use records::cannot_write;
+use report::{CiFinding, CiJob, CiRun};
+use util::exit::{Error, RunVerdict};
+use util::stdout::print_line;
+use util::{markdown, secrets};
 
 /// Environment variable with the path of the file to which GitHub Actions expects a summary to be added.
 const SUMMARY: &str = "GITHUB_STEP_SUMMARY";

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::databases::Database;
-use crate::failures::{Entry, Known};
-use crate::nemesis::faults::{self, FAULTS};
 use crate::series;
-use crate::store::plan::Target;
-use crate::store::upgrade;
-use crate::util::closest::closest;
+use cluster::databases::Database;
+use nemesis::faults::{self, FAULTS};
+use records::plan::Target;
+use records::upgrade;
+use util::closest::closest;
+use verdict::failures::{Entry, Known};
 
 /// Returns a sentence for each name that no system of its entry has. Entries for other systems than these are left alone.
 pub(super) fn faults<'a>(known: &'a Known, targets: &[&Target]) -> Vec<(&'a Entry, String)> {

@@ -8,17 +8,17 @@ use std::path::Path;
 
 use crate::commands::args::{CiArgs, UnknownIs};
 use crate::commands::artifacts;
-use crate::failures::Known;
-use crate::findings::{Night, Summary, Tolerance};
-use crate::report::{CiFinding, CiJob, CiRun, junit};
 use crate::run::options::RunOptions;
 use crate::series::record;
-use crate::store::assertions::Reach;
-use crate::store::plan::Target;
-use crate::store::record::Record;
-use crate::store::{cannot_write, load, write_whole};
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::stdout::complain;
+use records::assertions::Reach;
+use records::plan::Target;
+use records::record::Record;
+use records::{cannot_write, load, write_whole};
+use report::{CiFinding, CiJob, CiRun, junit};
+use util::exit::{Error, RunVerdict};
+use util::stdout::complain;
+use verdict::failures::Known;
+use verdict::findings::{Night, Summary, Tolerance};
 
 pub use unfinished::Outputs;
 

@@ -6,10 +6,10 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::commands::ci::github;
-use crate::report::{CiJob, CiRun, junit};
-use crate::store::write_whole;
-use crate::util::exit::{self, Error};
-use crate::util::program;
+use records::write_whole;
+use report::{CiJob, CiRun, junit};
+use util::exit::{self, Error};
+use util::program;
 
 /// Outputs that a command line asks for.
 pub struct Outputs {

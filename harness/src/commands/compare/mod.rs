@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 use checker::History;
 
 use crate::commands::redraw;
-use crate::metrics::mann_whitney::mann_whitney;
-use crate::metrics::summary::{EachInjection, PerSecond};
-use crate::store::summary::{self, Summary};
-use crate::store::verdict::Figures;
-use crate::store::{keep, load};
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::median::median;
-use crate::util::stdout::print_line;
+use records::metrics::mann_whitney::mann_whitney;
+use records::metrics::summary::{EachInjection, PerSecond};
+use records::summary::{self, Summary};
+use records::verdict::Figures;
+use records::{keep, load};
+use util::exit::{self, Error, RunVerdict};
+use util::median::median;
+use util::stdout::print_line;
 
 /// Probability of a chance result below which a difference is marked.
 const RARE: f64 = 0.01;
@@ -78,7 +78,7 @@ fn read(folder: &Path) -> Result<Compared, Error> {
     let history: History = redraw::history(folder)?;
     let injections = load::injections(folder)?;
     let observations = load::observations(folder)?;
-    let (figures, seconds) = crate::metrics::summary::measured(
+    let (figures, seconds) = records::metrics::summary::measured(
         &history,
         &injections,
         &observations,
@@ -251,7 +251,7 @@ fn figure(value: Option<f64>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::fixture::{self, Wanted};
+    use verdict::fixture::{self, Wanted};
 
     pub(super) fn run(latency_us: u64) -> Compared {
         let run = fixture::made(&Wanted {
@@ -259,7 +259,7 @@ mod tests {
             latency_us,
             faults: &["kill"],
         });
-        let (figures, seconds) = crate::metrics::summary::measured(
+        let (figures, seconds) = records::metrics::summary::measured(
             &run.history,
             &run.injections,
             &run.observations,

@@ -4,10 +4,10 @@
 //! outages of a run with those of a run that is known to be good.
 
 use super::{Compared, letter};
-use crate::metrics::mann_whitney::mann_whitney;
-use crate::store::keep::NO_HISTORY;
-use crate::util::exit::RunVerdict;
-use crate::util::median::median;
+use records::keep::NO_HISTORY;
+use records::metrics::mann_whitney::mann_whitney;
+use util::exit::RunVerdict;
+use util::median::median;
 
 /// Probability of a chance result below which outages count as longer.
 const RARE: f64 = 0.001;

@@ -16,16 +16,16 @@ use sandbox::process::{Limit, ProcessTree, Surroundings};
 use sandbox::seccomp;
 use sandbox::shim::Library;
 
-use crate::cluster::deployment::Capability;
 use crate::commands::list;
-use crate::nemesis::faults::FAULTS;
-use crate::nemesis::needs::{Facility, ways};
-use crate::nemesis::support;
 use crate::run::binaries;
-use crate::util::build;
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::stdout::print_line;
-use crate::{databases, store};
+use cluster::databases;
+use cluster::os::build;
+use nemesis::faults::FAULTS;
+use nemesis::needs::{Facility, ways};
+use nemesis::support;
+use records::faults::Capability;
+use util::exit::{self, Error, RunVerdict};
+use util::stdout::print_line;
 
 /// Result of one trial.
 struct Finding {
@@ -43,7 +43,7 @@ struct Finding {
 /// The folder for the trials cannot be created.
 pub fn examine() -> Result<RunVerdict, Error> {
     let folder = std::env::temp_dir().join(format!("ordeal-doctor-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).map_err(|error| store::cannot_write(&folder, &error))?;
+    std::fs::create_dir_all(&folder).map_err(|error| records::cannot_write(&folder, &error))?;
     // Do this first, because it forks and so must run before any thread starts.
     let steps = steps::of_a_sandbox();
     let findings = findings(&folder, &steps);

@@ -7,12 +7,12 @@ use sandbox::isolation::Wanted;
 
 use crate::commands::args::plan::named;
 use crate::commands::args::{self, TableArgs};
-use crate::nemesis::faults::{self, FAULTS, survivable};
-use crate::nemesis::support;
 use crate::run::options::RunOptions;
+use nemesis::faults::{self, FAULTS, survivable};
+use nemesis::support;
 
-use crate::util::exit::{self, Error};
-use crate::{databases, store};
+use cluster::databases;
+use util::exit::{self, Error};
 
 /// One fault on one database.
 pub struct Cell {
@@ -37,7 +37,7 @@ impl Cell {
 }
 
 fn folder(system: &str, fault: &str) -> PathBuf {
-    [&store::short_name(system), fault].iter().collect()
+    [&records::short_name(system), fault].iter().collect()
 }
 
 /// Prepares all cells, sorted by database.

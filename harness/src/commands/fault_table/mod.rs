@@ -10,20 +10,20 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use crate::commands::args::TableArgs;
-use crate::databases;
-use crate::os::host_info;
 use crate::scheduler::{Limits, Outcome, Scheduler};
 use crate::series::{self, Break, Job, Slot, Source};
-use crate::store::journal::{self, Journal};
-use crate::store::record::Record;
-use crate::store::{cannot_write, write_whole};
-use crate::util::counts::counted;
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::stdout::{self, print_line};
 use cells::Cell;
+use cluster::databases;
+use cluster::os::host_info;
+use records::journal::{self, Journal};
+use records::record::Record;
+use records::{cannot_write, write_whole};
 use trial::{Measured, Trial};
+use util::counts::counted;
+use util::exit::{self, Error, RunVerdict};
+use util::stdout::{self, print_line};
 
-use crate::util::digest;
+use util::digest;
 
 /// Runs each fault that works with a database, each in its own process. Prints a row for each run
 /// and returns the worst verdict. When all runs have ended, also writes the table to a file. An

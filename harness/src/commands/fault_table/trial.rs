@@ -4,10 +4,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::store;
-use crate::store::injection::Injection;
-use crate::store::run_end::RunEnd;
-use crate::util::exit::{Error, RunVerdict};
+use records::injection::Injection;
+use records::run_end::RunEnd;
+use util::exit::{Error, RunVerdict};
 
 /// One fault on one database, a cell of the table.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,8 +56,8 @@ impl Measured {
     /// # Errors
     /// Exit code 66 if the run's files are missing, 65 if they are damaged.
     pub fn of(folder: &Path) -> Result<Measured, Error> {
-        let injections = store::load::injections(folder)?;
-        let ending: RunEnd = store::read_json(&folder.join(store::ENDING))?;
+        let injections = records::load::injections(folder)?;
+        let ending: RunEnd = records::read_json(&folder.join(records::ENDING))?;
         let count =
             |wanted: &dyn Fn(&Injection) -> bool| injections.iter().filter(|i| wanted(i)).count();
         let example = injections.iter().find_map(|i| i.effect.as_deref());

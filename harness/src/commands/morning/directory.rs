@@ -6,20 +6,19 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 
 use crate::commands::morning::write;
-use crate::findings::{Finding, is_by_roles};
-use crate::nemesis::portable;
-use crate::report;
-use crate::store::calls::SCRIPTS;
-pub use crate::store::campaign::SCHEDULE;
-use crate::store::campaign::{BUG_REPORT, FINDING, PICTURE};
-use crate::store::inspection::{DATA, PROOF, SCRIPT};
-use crate::store::plan::Plan;
-use crate::store::{self, cannot_write, logs};
-use crate::util::exit::{self, Error};
-use crate::util::files;
+use nemesis::portable;
+use records::calls::SCRIPTS;
+pub use records::campaign::SCHEDULE;
+use records::campaign::{BUG_REPORT, FINDING, PICTURE};
+use records::inspection::{DATA, PROOF, SCRIPT};
+use records::plan::Plan;
+use records::{cannot_write, logs};
+use util::exit::{self, Error};
+use util::files;
+use verdict::findings::{Finding, is_by_roles};
 
 /// Files without which a finding is of no use elsewhere.
-pub const ESSENTIAL: [&str; 4] = [FINDING, BUG_REPORT, PICTURE, store::SLO];
+pub const ESSENTIAL: [&str; 4] = [FINDING, BUG_REPORT, PICTURE, records::SLO];
 /// Version of the format of `finding.json`.
 const FORMAT: u32 = 1;
 /// Larger files of a run are not copied, and no larger finding is read.
@@ -69,7 +68,7 @@ pub fn read(directory: &Path) -> Result<Option<Finding>, Error> {
 pub fn describe(finding: &Finding, directory: &Path) -> Result<(), Error> {
     let unwritable = |error: io::Error| cannot_write(directory, &error);
     fs::create_dir_all(directory).map_err(unwritable)?;
-    store::write_json(
+    records::write_json(
         &directory.join(FINDING),
         &Stored {
             format: FORMAT,
@@ -145,7 +144,7 @@ pub fn attach_proof(finding: &Finding, out: &Path, directory: &Path) -> Result<(
 
 /// Returns true if the directory has a copy of this run. The run itself may have been thinned out since.
 pub(super) fn has_copy(directory: &Path, run: &Path) -> bool {
-    let plan = |directory: &Path| store::read_json::<Plan>(&directory.join(store::PLAN)).ok();
+    let plan = |directory: &Path| records::read_json::<Plan>(&directory.join(records::PLAN)).ok();
     plan(directory).is_some_and(|copied| Some(copied) == plan(run))
 }
 
@@ -181,7 +180,7 @@ pub(super) fn copy_run(run: &Path, directory: &Path, twin: Option<&Path>) -> Res
 
                 let copy = directory.join(&name);
                 if twin.is_none_or(|twin| fs::hard_link(twin.join(&name), &copy).is_err()) {
-                    store::copy_masked(&entry.path(), &copy)?;
+                    records::copy_masked(&entry.path(), &copy)?;
                 }
             }
         }
@@ -195,7 +194,7 @@ fn copy_scripts(from: &Path, to: &Path) -> io::Result<()> {
         let copy = to.join(entry.file_name());
 
         fs::create_dir_all(to)?;
-        store::copy_masked(&entry.path(), &copy)?;
+        records::copy_masked(&entry.path(), &copy)?;
         fs::set_permissions(copy, entry.metadata()?.permissions())?;
     }
     Ok(())
@@ -203,5 +202,5 @@ fn copy_scripts(from: &Path, to: &Path) -> io::Result<()> {
 
 /// The debug log has whole environments and requests.
 fn is_shareable(name: &str) -> bool {
-    !name.starts_with('.') && name != store::DEBUG_LOG
+    !name.starts_with('.') && name != records::DEBUG_LOG
 }

@@ -8,16 +8,16 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::failures::KeyPattern;
-use crate::findings::{Finding, Summary, words};
-use crate::report::{self, CampaignPage, IdleFaults};
 use crate::run::options::RunOptions;
-use crate::store::campaign::{self, Shard};
-use crate::store::journal::Recorded;
-use crate::store::record::Record;
-use crate::store::{self, cannot_write, culprits};
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::files;
+use records::campaign::{self, Shard};
+use records::journal::Recorded;
+use records::record::Record;
+use records::{cannot_write, culprits};
+use report::{CampaignPage, IdleFaults};
+use util::exit::{Error, RunVerdict};
+use util::files;
+use verdict::failures::KeyPattern;
+use verdict::findings::{Finding, Summary, words};
 
 /// Version of the format of `findings.json`.
 const FORMAT: u32 = 1;
@@ -102,7 +102,7 @@ impl Morning {
                 .map(|finding| entry(finding, summary)),
         );
         let list = self.out.join(campaign::FINDINGS);
-        store::write_json(&list, &json!({"format": FORMAT, "findings": findings}))
+        records::write_json(&list, &json!({"format": FORMAT, "findings": findings}))
             .map_err(|error| cannot_write(&list, &error))?;
 
         self.write_coverage(summary)?;
@@ -142,7 +142,7 @@ impl Morning {
         let mut runs = records.filter_map(|record| Some(self.out.join(record.run.as_ref()?)));
 
         match runs.find(|run| run.is_dir()) {
-            Some(run) => store::make_latest(&run).map_err(|error| cannot_write(&run, &error)),
+            Some(run) => records::make_latest(&run).map_err(|error| cannot_write(&run, &error)),
             None => Ok(()),
         }
     }
@@ -158,9 +158,9 @@ impl Morning {
 
         // The list of an earlier night would pass for tonight's. But other tools have files of this name, too.
         let is_ours =
-            || store::read_json::<Value>(&path).is_ok_and(|file| file["programs"].is_array());
+            || records::read_json::<Value>(&path).is_ok_and(|file| file["programs"].is_array());
         let written = match report::coverage_json(summary.night) {
-            Some(coverage) => store::write_json(&path, &coverage),
+            Some(coverage) => records::write_json(&path, &coverage),
             None if is_ours() => files::remove(&path),
             None => Ok(()),
         };
@@ -186,7 +186,7 @@ impl Morning {
         let run = [smallest, first]
             .into_iter()
             .flatten()
-            .find(|run| self.out.join(run).join(store::REPORT).is_file());
+            .find(|run| self.out.join(run).join(records::REPORT).is_file());
 
         let copied = self.copied.insert(finding.id.clone(), run.clone());
         if copied.as_ref() != Some(&run)
@@ -260,5 +260,5 @@ fn entry(finding: &Finding, summary: &Summary<'_>) -> Value {
 }
 
 fn write(path: &Path, text: &str) -> Result<(), Error> {
-    store::write_whole(path, text.as_bytes()).map_err(|error| cannot_write(path, &error))
+    records::write_whole(path, text.as_bytes()).map_err(|error| cannot_write(path, &error))
 }

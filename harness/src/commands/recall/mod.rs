@@ -12,15 +12,15 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::commands::args::{self, RecallArgs};
-use crate::os::host_info;
 use crate::run::options::RunOptions;
-use crate::store::journal::Journal;
-use crate::store::recall::Try;
-use crate::store::{cannot_write, write_whole};
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::markdown::code;
-use crate::util::stdout::{self, print_line};
+use cluster::os::host_info;
+use records::journal::Journal;
+use records::recall::Try;
+use records::{cannot_write, write_whole};
 use tries::{Hunt, Tries};
+use util::exit::{Error, RunVerdict};
+use util::markdown::code;
+use util::stdout::{self, print_line};
 
 /// File of all tries. A later call adds to it.
 const JOURNAL: &str = "recall.jsonl";

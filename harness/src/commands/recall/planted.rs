@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use super::tries::{Goal, Hunt};
 use crate::commands::args::RecallArgs;
-use crate::databases::STORE;
 use crate::run::binaries;
-use crate::store::recall::{HEALTHY, Try};
-use crate::util::closest::no_such;
-use crate::util::exit::{self, Error};
+use cluster::databases::STORE;
+use records::recall::{HEALTHY, Try};
+use util::closest::no_such;
+use util::exit::{self, Error};
 
 /// Builds or finds the healthy node and the one with planted bugs. No try should pay for that.
 pub(super) fn programs() -> Result<[PathBuf; 2], Error> {

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use crate::checks::catalogue;
-use crate::databases::STORE;
-use crate::store::recall::{HEALTHY, Try};
-use crate::util::markdown::cell;
-use crate::util::median::median;
+use cluster::databases::STORE;
+use records::recall::{HEALTHY, Try};
+use util::markdown::cell;
+use util::median::median;
+use verdict::checks::catalogue;
 
 /// Share of the tries that must find a bug, so that it counts as found.
 const MOST: f64 = 0.8;

@@ -9,12 +9,13 @@ use serde::Deserialize;
 
 use super::tries::{Goal, Hunt};
 use crate::commands::args::{RecallArgs, paths};
-use crate::databases;
-use crate::failures::{Entry, RunFailure};
-use crate::store::recall::Finding;
-use crate::util::closest::no_such;
-use crate::util::exit::{self, Error};
-use crate::util::{servers, stdout};
+use cluster::databases;
+use cluster::os::servers;
+use records::recall::Finding;
+use util::closest::no_such;
+use util::exit::{self, Error};
+use util::stdout;
+use verdict::failures::{Entry, RunFailure};
 
 /// Largest file in bytes.
 const MAX_BYTES: u64 = 1 << 16;
@@ -267,7 +268,7 @@ pub(super) fn hunts(bugs: &[Bug], args: &RecallArgs) -> Result<Vec<Hunt>, Error>
 
 #[test]
 fn a_schedule_that_was_written_for_a_bug_does_not_find_it_blindly() {
-    let folder = crate::util::build::sources().join("bugs");
+    let folder = cluster::os::build::sources().join("bugs");
     assert!(read(&folder, &[]).unwrap().len() >= 10);
     let bug = read(&folder, &["etcd-20418".into()]).unwrap().remove(0);
     let finding = |what: &str, schedule: &str| Finding {
@@ -288,9 +289,9 @@ fn a_schedule_that_was_written_for_a_bug_does_not_find_it_blindly() {
 
 #[test]
 fn a_crash_that_logs_the_word_lost_is_no_lost_write() {
-    use crate::failures::Class;
+    use verdict::failures::Class;
 
-    let directory = crate::util::build::sources().join("bugs");
+    let directory = cluster::os::build::sources().join("bugs");
     let bug = read(&directory, &["patroni-2779".into()])
         .unwrap()
         .remove(0);
@@ -301,9 +302,9 @@ fn a_crash_that_logs_the_word_lost_is_no_lost_write() {
 
 #[test]
 fn a_loss_without_the_clue_of_a_bug_is_another_bug() {
-    use crate::failures::Class;
+    use verdict::failures::Class;
 
-    let directory = crate::util::build::sources().join("bugs");
+    let directory = cluster::os::build::sources().join("bugs");
     let bugs = read(&directory, &["zookeeper-4785".into()]).unwrap();
     let mut loss = RunFailure::example(Class::LostWrite, "");
 

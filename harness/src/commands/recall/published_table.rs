@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::published::Bug;
-use crate::store::recall::{Finding, Try};
-use crate::util::markdown::cell;
-use crate::util::median::median;
+use records::recall::{Finding, Try};
+use util::markdown::cell;
+use util::median::median;
 
 /// Returns the page, and whether a control has shown its bug.
 pub(super) fn markdown(bugs: &[Bug], tries: &[Try]) -> (String, bool) {

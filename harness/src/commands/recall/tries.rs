@@ -8,20 +8,20 @@ use std::time::Duration;
 use checker::Valid;
 
 use super::published::Bug;
-use crate::checks::catalogue;
 use crate::commands::args::RecallArgs;
-use crate::report::{counted, terminal};
 use crate::run::options::RunOptions;
 use crate::scheduler::{Limits, Outcome, Scheduler};
 use crate::series::{self, Episodes, Job, Observer, record};
-use crate::store::journal::{self, Journal};
-use crate::store::keep::{self, Keep};
-use crate::store::recall::{self, Finding, Try};
-use crate::store::record::Record;
-use crate::store::{account, cannot_write};
-use crate::util::exit::Error;
-use crate::util::sync::lock;
-use crate::util::{files, stdout};
+use records::journal::{self, Journal};
+use records::keep::{self, Keep};
+use records::recall::{self, Finding, Try};
+use records::record::Record;
+use records::{account, cannot_write};
+use report::{counted, terminal};
+use util::exit::Error;
+use util::sync::lock;
+use util::{files, stdout};
+use verdict::checks::catalogue;
 
 /// A search that each try repeats.
 pub(super) struct Hunt {

@@ -8,19 +8,19 @@ use std::time::Duration;
 use crate::commands::args::{self, ShrinkArgs};
 use crate::commands::morning::directory::{self, SCHEDULE};
 use crate::commands::one_finding::OneFinding;
-use crate::failures::Known;
-use crate::findings::{Finding, Night, Summary, words};
 use crate::scheduler::{Limits, Scheduler, short_jobs};
 use crate::series::{self, Budget, Retention, record};
-use crate::store::campaign::BUG_REPORT;
-use crate::store::campaign::DISK_LIMIT_MB;
-use crate::store::plan::Plan;
-use crate::store::record::Record;
-use crate::store::{self, cannot_write, load, stacks, summary};
-use crate::util::counts::counted;
-use crate::util::exit::{self, Error, RunVerdict};
-use crate::util::program::{self, quoted_path};
-use crate::util::stdout::{self, print_line};
+use records::campaign::BUG_REPORT;
+use records::campaign::DISK_LIMIT_MB;
+use records::plan::Plan;
+use records::record::Record;
+use records::{cannot_write, load, stacks, summary};
+use util::counts::counted;
+use util::exit::{self, Error, RunVerdict};
+use util::program::{self, quoted_path};
+use util::stdout::{self, print_line};
+use verdict::failures::Known;
+use verdict::findings::{Finding, Night, Summary, words};
 
 /// Most faults that the result prints. The schedule has all.
 const MOST_LISTED: usize = 5;
@@ -107,7 +107,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
         && run.exists()
     {
         // The run that began last may be deleted.
-        store::make_latest(&run).map_err(|error| cannot_write(&run, &error))?;
+        records::make_latest(&run).map_err(|error| cannot_write(&run, &error))?;
 
         // The bug report beside it names this file.
         let copy = out.join(stacks::TEXT);
@@ -252,7 +252,7 @@ fn print(finding: &Finding, plan: &Plan, out: &Path) {
     }
 
     if let Some(account) = &finding.example().account {
-        for line in crate::report::stacks::lines(&account.stacks) {
+        for line in report::stacks::lines(&account.stacks) {
             print_line!("  {line}");
         }
     }
@@ -261,11 +261,11 @@ fn print(finding: &Finding, plan: &Plan, out: &Path) {
     for claim in finding.examination.claims() {
         print_line!("  {}", claim.sentence());
     }
-    for line in crate::report::cause::lines(finding) {
+    for line in report::cause::lines(finding) {
         print_line!("  {line}");
     }
 
-    let report = Path::new("latest").join(store::REPORT);
+    let report = Path::new("latest").join(records::REPORT);
     for (label, file) in [
         ("schedule", Path::new(SCHEDULE)),
         ("report", &report),

@@ -6,16 +6,16 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::commands::morning::directory;
-use crate::failures::Known;
-use crate::findings::Finding;
-use crate::store::campaign::JOURNAL;
-use crate::store::record::ExperimentOrder;
-use crate::store::{self, journal};
-use crate::util::exit::Error;
+use records::campaign::JOURNAL;
+use records::journal;
+use records::record::ExperimentOrder;
+use util::exit::Error;
+use verdict::failures::Known;
+use verdict::findings::Finding;
 
 /// Returns the finding in `directory`. `None` if that has only a run, or if its run is the better start.
 pub(super) fn stored(directory: &Path, known: &Known) -> Result<Option<Finding>, Error> {
-    let has_run = directory.join(store::PLAN).exists();
+    let has_run = directory.join(records::PLAN).exists();
 
     Ok(directory::read(directory)?.filter(|finding| {
         let is_current = finding.examination.order() == ExperimentOrder::GuessFirst;

@@ -13,10 +13,6 @@ use std::{fs, io};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::cluster::backups::{BACKUP, Backups};
-use crate::cluster::{Cluster, recovery};
-use crate::databases::Database;
-use crate::network::addresses::NodeId;
 use crate::run::binaries::Binaries;
 use crate::run::calls::checks::Checks;
 use crate::run::options::RunOptions;
@@ -24,18 +20,22 @@ use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use crate::run::watchers::Watchers;
 use crate::run::{images, start};
-use crate::store::backups::{
+use cluster::backups::{BACKUP, Backups};
+use cluster::databases::Database;
+use cluster::{Cluster, recovery};
+use records::backups::{
     Backup, BackupsFile, CheckResults, DIRECTORY, Flaw, Outcome, RESTORED, Restore,
 };
-use crate::store::cause::{self, Cause, Kind};
-use crate::store::not_tested::NotTested;
-use crate::store::observation::Observation;
-use crate::store::plan::Plan;
-use crate::store::run_end::RunEnd;
-use crate::store::verdict::VerdictFile;
-use crate::store::{self, Lines, load};
-use crate::util::exit::Error;
-use crate::util::files;
+use records::cause::{self, Cause, Kind};
+use records::node::NodeId;
+use records::not_tested::NotTested;
+use records::observation::Observation;
+use records::plan::Plan;
+use records::run_end::RunEnd;
+use records::verdict::VerdictFile;
+use records::{Lines, load};
+use util::exit::Error;
+use util::files;
 
 /// Further restores begin for half of the run's time. Outside a swarm, they get at least this.
 const LEAST_TIME: Duration = Duration::from_secs(30);
@@ -95,13 +95,13 @@ impl Restores<'_> {
             return Ok(());
         }
 
-        let path = self.run_directory().join(store::BACKUPS);
+        let path = self.run_directory().join(records::BACKUPS);
         let file = BackupsFile {
             taken,
             may_lag: backups.may_lag(),
             restores,
         };
-        store::write_json(&path, &file).map_err(|error| store::cannot_write(&path, &error))
+        records::write_json(&path, &file).map_err(|error| records::cannot_write(&path, &error))
     }
 
     fn run_directory(&self) -> &Path {
@@ -157,7 +157,7 @@ impl Restores<'_> {
             .say(&format!("restoring {backup} into a fresh cluster"));
         let scratch = self.scratch();
         self.move_in(backup, home)
-            .map_err(|error| store::cannot_write(&scratch, &error))?;
+            .map_err(|error| records::cannot_write(&scratch, &error))?;
 
         // The new program of an upgrade reads the files of both.
         let mut plan = Plan::clone(&self.options.plan);
@@ -176,7 +176,7 @@ impl Restores<'_> {
                 .for_restore(&scratch, backup.number),
         );
         let deployment = self.database.deploy(addresses.clone(), &plan, binary)?;
-        let observations = Arc::new(Lines::create(scratch.join(store::OBSERVATIONS))?);
+        let observations = Arc::new(Lines::create(scratch.join(records::OBSERVATIONS))?);
         let cluster = Arc::new(self.original.successor(
             addresses,
             deployment.into(),
@@ -279,9 +279,9 @@ impl Restores<'_> {
         }
 
         // Containers mount it.
-        let sdk = scratch.join(store::SDK);
+        let sdk = scratch.join(records::SDK);
         files::remove(&sdk)?;
-        symlink(self.run_directory().join(store::SDK), sdk)
+        symlink(self.run_directory().join(records::SDK), sdk)
     }
 
     /// Keeps the logs of a restored cluster, and deletes its data.
@@ -300,8 +300,8 @@ impl Restores<'_> {
                 files::remove(&path)?;
             }
         }
-        files::remove(&self.scratch().join(store::OBSERVATIONS))?;
-        files::remove(&self.scratch().join(store::MESSAGES))
+        files::remove(&self.scratch().join(records::OBSERVATIONS))?;
+        files::remove(&self.scratch().join(records::MESSAGES))
     }
 }
 

@@ -9,18 +9,17 @@ use checker::{Event, Kind, Process};
 use serde_json::Value;
 use workloads::{Op, ReadWriteTxn, Step, ledger};
 
-use crate::checks::backup::accounts;
-use crate::cluster::Cluster;
-use crate::cluster::deployment::{Client, Error};
-use crate::network::addresses::NodeId;
 use crate::run::outcome;
 use crate::run::worker::FINAL_PATIENCE;
-use crate::store;
-use crate::store::backups::{Backup, Contents, Outcome};
-use crate::store::old_data::OldData;
-use crate::store::run_end::RunEnd;
-use crate::util::clock::nanos;
-use crate::util::exit;
+use cluster::Cluster;
+use cluster::deployment::{Client, Error};
+use records::backups::{Backup, Contents, Outcome};
+use records::node::NodeId;
+use records::old_data::OldData;
+use records::run_end::RunEnd;
+use util::clock::nanos;
+use util::exit;
+use verdict::checks::backup::accounts;
 
 /// Most keys that were written last before the end of the backup, and most others.
 const SAMPLE: usize = 1000;
@@ -37,7 +36,7 @@ pub(super) fn choose(
 ) -> Result<Vec<(String, Op)>, exit::Error> {
     let mut written = HashMap::<String, (u64, Op)>::new();
     let mut later = BTreeMap::<String, Op>::new();
-    store::each_line(&run.join(store::HISTORY), |event: Event| {
+    records::each_line(&run.join(records::HISTORY), |event: Event| {
         if event.kind != Kind::Invoke {
             return;
         }

@@ -9,11 +9,11 @@ use checker::Kind;
 use sandbox::process::Exit;
 
 use super::output::Output;
-use crate::cluster::Cluster;
-use crate::cluster::guests::Guest;
-use crate::cluster::sdk::{InboxId, Sdk, Writer};
-use crate::network::addresses::NodeId;
-use crate::os::environment::ask_for_backtraces;
+use cluster::Cluster;
+use cluster::guests::Guest;
+use cluster::os::environment::ask_for_backtraces;
+use cluster::sdk::{InboxId, Sdk, Writer};
+use records::node::NodeId;
 
 /// Time in which a node ends if a call has died of its end. The kernel kills the guests of a container first.
 const HOST_FOLLOWS_WITHIN: Duration = Duration::from_secs(2);

@@ -13,15 +13,16 @@ use sandbox::process::{ProcessTree, Surroundings};
 
 use super::LOOK_EVERY;
 use super::output::Output;
-use crate::cluster::Cluster;
-use crate::cluster::actions::On;
-use crate::cluster::sdk::{Sdk, Writer};
-use crate::cluster::suite::Suite;
-use crate::network::addresses::{NodeId, RunAddresses};
 use crate::run::progress::Progress;
-use crate::store::calls::CheckResult;
-use crate::store::plan::Plan;
-use crate::store::run_end::RunEnd;
+use cluster::Cluster;
+use cluster::actions::On;
+use cluster::network::addresses::RunAddresses;
+use cluster::sdk::{Sdk, Writer};
+use cluster::suite::Suite;
+use records::calls::CheckResult;
+use records::node::NodeId;
+use records::plan::Plan;
+use records::run_end::RunEnd;
 
 /// Time in which a check that cannot decide is tried again. Its node may still be catching up.
 const RETRY_WITHIN: Duration = Duration::from_secs(5);

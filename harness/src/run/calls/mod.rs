@@ -14,14 +14,14 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use crate::cluster::Cluster;
 use crate::run::interpreter::CallEvent;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
-use crate::store::not_tested::{NotTested, Omission};
-use crate::store::obligations::{Obligation, Shortfall, Subject};
-use crate::store::plan::Plan;
-use crate::store::run_end::RunEnd;
+use cluster::Cluster;
+use records::not_tested::{NotTested, Omission};
+use records::obligations::{Obligation, Shortfall, Subject};
+use records::plan::Plan;
+use records::run_end::RunEnd;
 use runner::Runner;
 
 /// Time between two looks at the calls.

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 
 use sandbox::process::last_lines;
 
-use crate::cluster::log_search;
-use crate::store::calls;
-use crate::util::excerpt::excerpt;
+use cluster::log_search;
+use records::calls;
+use util::excerpt::excerpt;
 
 /// Bytes of the log that one call gets. Its last lines follow them.
 const PER_CALL: usize = 1 << 20;

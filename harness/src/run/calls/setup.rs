@@ -5,12 +5,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::cluster::Cluster;
-use crate::cluster::suite::TestCommand;
-use crate::store::account::CommandSetup;
-use crate::store::calls::SCRIPTS;
-use crate::store::plan::Plan;
-use crate::store::run_end::RunEnd;
+use cluster::Cluster;
+use cluster::suite::TestCommand;
+use records::account::CommandSetup;
+use records::calls::SCRIPTS;
+use records::plan::Plan;
+use records::run_end::RunEnd;
 
 /// Most scripts that a run keeps.
 const MOST_SCRIPTS: usize = 50;

@@ -13,14 +13,14 @@ use futures_util::future::try_join_all;
 use regex::bytes::Regex;
 use tracing::debug;
 
-use crate::cluster::deployment::Capability;
-use crate::cluster::{Cluster, SUPERVISOR, recovery};
-use crate::databases::prepared::mentions;
-use crate::nemesis::support;
-use crate::network::addresses::NodeId;
-use crate::store::old_data::{COPIES, DataSet};
-use crate::store::plan::Plan;
-use crate::util::files;
+use cluster::databases::prepared::mentions;
+use cluster::{Cluster, SUPERVISOR, recovery};
+use nemesis::support;
+use records::faults::Capability;
+use records::node::NodeId;
+use records::old_data::{COPIES, DataSet};
+use records::plan::Plan;
+use util::files;
 
 /// Most copies at a time: one for the search, one for tasks, and one for the experiments on a finding.
 const MOST_COPIES: usize = 3;

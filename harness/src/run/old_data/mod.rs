@@ -16,17 +16,17 @@ use workloads::allowances::When;
 use workloads::final_reads::Unreadable;
 use workloads::{Op, Reply};
 
-use crate::cluster::deployment::{self, Client};
-use crate::cluster::{Cluster, recovery};
-use crate::network::addresses::NodeId;
 use crate::run::outcome;
 use crate::run::progress::Progress;
-use crate::store::old_data::{Change, DataSet, Effort, OldData, OldKey};
-use crate::store::plan::Plan;
-use crate::util::counts::counted;
-use crate::util::exit::{Error, RunVerdict};
-use crate::util::sync::lock;
+use cluster::deployment::{self, Client};
+use cluster::{Cluster, recovery};
 use copy::SharedCopy;
+use records::node::NodeId;
+use records::old_data::{Change, DataSet, Effort, OldData, OldKey};
+use records::plan::Plan;
+use util::counts::counted;
+use util::exit::{Error, RunVerdict};
+use util::sync::lock;
 
 /// Number of keys that are read at the end: of all keys, and again of the changed ones.
 const SAMPLE: usize = 250;

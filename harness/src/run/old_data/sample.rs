@@ -10,11 +10,11 @@ use workloads::final_reads::Unreadable;
 use workloads::{Op, Reply};
 
 use super::{OldKeys, invoke};
-use crate::cluster::deployment::{Client, Error};
-use crate::network::addresses::NodeId;
 use crate::run::final_reads::may_be_stale;
 use crate::run::worker::FINAL_PATIENCE;
-use crate::store::old_data::OldKey;
+use cluster::deployment::{Client, Error};
+use records::node::NodeId;
+use records::old_data::OldKey;
 
 /// Number of clients at each node.
 const READERS: usize = 2;

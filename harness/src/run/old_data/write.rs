@@ -12,9 +12,9 @@ use workloads::{
 };
 
 use super::{OldKeys, invoke};
-use crate::cluster::deployment::{Client, Error};
-use crate::store::old_data::DataSet;
-use crate::util::sync::lock;
+use cluster::deployment::{Client, Error};
+use records::old_data::DataSet;
+use util::sync::lock;
 
 /// Most keys and bytes of a transaction. etcd takes 128 operations, and ZooKeeper 1 MB.
 const BATCH_KEYS: usize = 100;

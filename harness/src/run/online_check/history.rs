@@ -13,11 +13,10 @@ use checker::{Checker, Valid, Verdict};
 use workloads::native_queue;
 
 use super::Violations;
-use crate::checks::revisions;
-use crate::failures::Known;
-use crate::store;
-use crate::store::plan::Plan;
-use crate::util::whole_lines::WholeLines;
+use records::plan::Plan;
+use util::whole_lines::WholeLines;
+use verdict::checks::revisions;
+use verdict::failures::Known;
 
 /// Limits of one check for each key. The checks after the run judge the whole history again.
 const LIMITS: Limits = Limits {
@@ -45,7 +44,7 @@ impl<'a> HistoryCheck<'a> {
     pub(super) fn new(folder: &Path, plan: &'a Plan) -> HistoryCheck<'a> {
         HistoryCheck {
             plan,
-            lines: WholeLines::of(folder.join(store::HISTORY)),
+            lines: WholeLines::of(folder.join(records::HISTORY)),
             online: Online::default(),
             checkers: checkers(plan),
             is_wrong: false,
@@ -105,7 +104,7 @@ impl<'a> HistoryCheck<'a> {
 fn record(online: &mut Online, plan: &Plan, line: &[u8]) -> Option<()> {
     let event = (plan.stimulus.commands.as_ref())
         .and_then(|_| serde_json::from_slice::<checker::Event>(line).ok());
-    match event.filter(|event| store::calls::is_call(&event.f)) {
+    match event.filter(|event| records::calls::is_call(&event.f)) {
         Some(call) => online.record(&call.into_note()).ok(),
         None => online.record_line(line).ok(),
     }

@@ -13,14 +13,14 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use tokio::sync::watch;
 
-use crate::checks::{catalogue, whitebox};
-use crate::os::host_info;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
-use crate::store::plan::Plan;
-use crate::util::sync::lock;
+use cluster::os::host_info;
 use evidence::EvidenceCheck;
 use history::HistoryCheck;
+use records::plan::Plan;
+use util::sync::lock;
+use verdict::checks::{catalogue, whitebox};
 
 /// Shortest pause between two checks.
 const EVERY: Duration = Duration::from_millis(250);

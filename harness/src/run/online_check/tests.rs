@@ -5,8 +5,7 @@ use std::io::Write as _;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::report::fixture;
-use crate::store;
+use verdict::fixture;
 
 fn append(path: &Path, text: &str) {
     std::fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -21,7 +20,7 @@ fn append(path: &Path, text: &str) {
 /// the check reports after each.
 fn reports(workload: &str, operations: &[(Value, Value)]) -> Vec<String> {
     let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join(store::HISTORY);
+    let path = folder.path().join(records::HISTORY);
     let mut plan = fixture::valid().plan;
     plan.stimulus.workload = workload.into();
 
@@ -117,7 +116,7 @@ fn a_broken_invariant_is_reported_once_its_event_has_settled() {
     let record = |number: u64, event: Value| {
         let line = json!({"s": number, "t": number * SECOND, "e": event});
         append(
-            &store::evidence::file(folder.path(), 1),
+            &records::evidence::file(folder.path(), 1),
             &format!("{line}\n"),
         );
     };

@@ -3,9 +3,9 @@
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
+use crate::http_server::{self, Answer, Route};
 use crate::run::progress::Progress;
-use crate::util::exit::Error;
-use crate::util::http_server::{self, Answer, Route};
+use util::exit::Error;
 
 const PAGE: &str = include_str!("live_page.html");
 

@@ -29,8 +29,9 @@ use serde_json::{Value, json};
 use tokio::sync::broadcast;
 
 use crate::run::progress::dashboard::Dashboard;
-use crate::util::sync::lock;
-use crate::util::{debug_log, stdout, terminal};
+use cluster::os::debug_log;
+use util::sync::lock;
+use util::{stdout, terminal};
 
 pub(crate) use crate::run::progress::dashboard::bar;
 pub use crate::run::progress::snapshot::{Counts, NodeNow, ProgressSnapshot};

@@ -1,0 +1,333 @@
+//! Operator actions: what a system file says about them, and how they reach the database.
+
+mod members;
+mod perform;
+mod refusals;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use regex::bytes::{Regex, RegexBuilder};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
+use tokio::sync::Semaphore;
+
+use crate::deployment::{BoxFuture, Members};
+use crate::network::headers::Headers;
+use records::cause::LogLine;
+use records::layout::Service;
+use records::node::NodeId;
+use util::values;
+
+pub use crate::actions::members::tend;
+
+/// Action that makes its target the leader.
+pub const TRANSFER_LEADER: &str = "transfer-leader";
+/// Action that adds its target: as a learner if there is [`PROMOTE_MEMBER`], and else as a voter.
+pub const ADD_MEMBER: &str = "add-member";
+/// Action that lets a learner vote.
+pub const PROMOTE_MEMBER: &str = "promote-member";
+/// Action that makes a voter a learner.
+pub const DEMOTE_MEMBER: &str = "demote-member";
+/// Action that removes its target.
+pub const REMOVE_MEMBER: &str = "remove-member";
+/// Action that replaces all voters at once.
+pub const SET_VOTERS: &str = "set-voters";
+/// Actions that are steps of the faults `membership` and `evict`, and no faults by themselves.
+pub const OF_MEMBERS: [&str; 5] = [
+    ADD_MEMBER,
+    PROMOTE_MEMBER,
+    DEMOTE_MEMBER,
+    REMOVE_MEMBER,
+    SET_VOTERS,
+];
+
+/// Actions of a database, by name.
+pub type Actions = BTreeMap<String, Action>;
+
+/// Returns the names of the actions that are faults by themselves.
+pub fn faults(actions: &Actions) -> impl Iterator<Item = &str> {
+    let names = actions.keys().map(String::as_str);
+    names.filter(|name| !OF_MEMBERS.contains(name))
+}
+
+/// One table `[actions.NAME]`.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Action {
+    /// One sentence for lists.
+    pub about: Option<String>,
+    /// Service or group that it runs on. By default, the one with the leader.
+    pub service: Option<String>,
+    /// Nodes that it runs on.
+    pub on: Option<On>,
+    /// As in [`Call`].
+    pub command: Option<Vec<String>>,
+    /// As in [`Call`].
+    pub request: Option<String>,
+    /// As in [`Call`].
+    pub body: Option<String>,
+    /// As in [`Call`].
+    #[serde(default)]
+    pub headers: Headers,
+    /// As in [`Call`].
+    pub port: Option<String>,
+    /// Time limit of each call, and of the wait for the effect.
+    #[serde(default = "seconds::<10>", deserialize_with = "time")]
+    pub timeout: Duration,
+    /// Change that shows that the action has worked.
+    pub effect: Option<Effect>,
+    /// Call whose output changes if the action has worked.
+    pub probe: Option<Call>,
+    /// Call that runs first. Its output is `{input}`.
+    pub input: Option<Call>,
+    /// Call that runs at the heal.
+    pub undo: Option<Call>,
+    /// Restart of the node that follows.
+    pub restart: Option<Restart>,
+    /// True if a removed member may end by itself.
+    #[serde(default)]
+    pub ends_target: bool,
+    /// Trouble that the action repairs. It then runs by itself.
+    pub when: Option<Trouble>,
+    /// Time for which that trouble must have lasted.
+    #[serde(default = "seconds::<3>", deserialize_with = "time")]
+    pub after: Duration,
+}
+
+impl Action {
+    /// Returns true if it is routine work, and no repair.
+    pub fn is_task(&self) -> bool {
+        self.when.is_none()
+    }
+
+    /// Returns true if it is no repair and leaves nothing to undo, so that another fault can run it as one of its steps.
+    pub fn is_plain(&self) -> bool {
+        self.when.is_none() && self.undo.is_none() && self.restart.is_none()
+    }
+
+    /// Returns the call that does the action.
+    pub fn call(&self) -> Call {
+        Call {
+            command: self.command.clone(),
+            request: self.request.clone(),
+            body: self.body.clone(),
+            headers: self.headers.clone(),
+            port: self.port.clone(),
+            pattern: None,
+        }
+    }
+
+    /// Returns the nodes that the action with this name runs on. `None` if any will do.
+    pub fn on_or_usual(&self, name: &str) -> Option<On> {
+        self.on.or((name == TRANSFER_LEADER).then_some(On::Leader))
+    }
+
+    /// Returns true if it runs on the nodes of this service.
+    pub fn runs_on(&self, service: &Service) -> bool {
+        (self.service.as_ref()).map_or(service.has_leader, |name| service.is_named(name))
+    }
+
+    /// Returns true if the action names a second node.
+    pub fn has_target(&self) -> bool {
+        self.call().texts().any(|text| text.contains("{target."))
+            || (self.input.iter().flat_map(Call::texts)).any(|text| text.contains("{target."))
+    }
+}
+
+/// Nodes that an action runs on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum On {
+    /// The node that leads at that moment.
+    Leader,
+    /// One that does not.
+    Follower,
+    /// One node.
+    Any,
+    /// One node after the other.
+    All,
+}
+
+/// Change of the cluster that the harness can see by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Effect {
+    /// A node leads that did not.
+    Leader,
+    /// The list of members differs.
+    Members,
+}
+
+/// State from which a database comes back only with help.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Trouble {
+    /// Every node has ended since it last served, and nobody leads although all run again.
+    TotalOutage,
+    /// Nobody leads although all nodes run.
+    NoLeader,
+    /// Somebody leads, but a node that runs gives no status.
+    NodeOut,
+}
+
+/// Start of a node after an action.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Restart {
+    /// True if the node begins anew, without its data.
+    pub empty: bool,
+    /// Flags that its command gets until it has answered.
+    pub flags: Vec<String>,
+}
+
+/// Command or HTTP request. All texts may have placeholders.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Call {
+    /// Program and arguments.
+    pub command: Option<Vec<String>>,
+    /// Method and path, such as `POST /compact`.
+    pub request: Option<String>,
+    /// Body of the request.
+    pub body: Option<String>,
+    /// Headers of the request.
+    #[serde(default)]
+    pub headers: Headers,
+    /// Named port that gets the request. By default it is that for clients.
+    pub port: Option<String>,
+    /// Part of the output that counts: the first group, or the whole match.
+    #[serde(default, deserialize_with = "pattern")]
+    pub pattern: Option<Regex>,
+}
+
+impl Call {
+    /// Returns the texts that may have placeholders.
+    pub fn texts(&self) -> impl Iterator<Item = &String> {
+        let words = self.command.iter().flatten();
+        words
+            .chain(&self.request)
+            .chain(&self.body)
+            .chain(self.headers.texts())
+    }
+}
+
+fn seconds<const N: u64>() -> Duration {
+    Duration::from_secs(N)
+}
+
+fn time<'de, D: Deserializer<'de>>(input: D) -> Result<Duration, D::Error> {
+    let text = match toml::Value::deserialize(input)? {
+        toml::Value::String(text) => text,
+        toml::Value::Integer(seconds) => seconds.to_string(),
+        other => other.as_float().unwrap_or_default().to_string(),
+    };
+    values::time(0.1, 600.0)(&text).map_err(D::Error::custom)
+}
+
+fn pattern<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Regex>, D::Error> {
+    let text = String::deserialize(input)?;
+    let regex = RegexBuilder::new(&text).unicode(false).build();
+    regex.map(Some).map_err(|error| {
+        let error = error.to_string();
+        let why = error.lines().last().unwrap_or_default();
+        let why = why.trim_start_matches("error: ");
+        D::Error::custom(format!("'{text}' is no regular expression: {why}"))
+    })
+}
+
+/// Values of the placeholders of one call.
+#[derive(Clone, Debug)]
+pub struct Scope {
+    /// Node that the call runs on.
+    pub node: NodeId,
+    /// Other node that the action is about.
+    pub target: NodeId,
+    /// The leader, if one is known.
+    pub leader: Option<NodeId>,
+    /// The members, if the database lists them. For [`SET_VOTERS`] the voters are the wanted ones.
+    pub members: Option<Members>,
+    /// Output of [`Action::input`].
+    pub input: String,
+    /// Number of the backup that the call takes.
+    pub backup: Option<u32>,
+}
+
+/// Line of `[log] never` that an action has printed.
+#[derive(Clone, Debug)]
+pub struct ForbiddenOutput {
+    /// Node that the call ran on.
+    pub node: NodeId,
+    /// Beginning of the call.
+    pub began: Instant,
+    /// The line, with the name of the action.
+    pub line: LogLine,
+}
+
+/// Means by which the harness does the actions of a database.
+pub trait Operator: Send + Sync {
+    /// Returns the actions.
+    fn actions(&self) -> &Actions;
+    /// Makes a call of the action `name`, and returns its output. Nothing of it runs on when the future ends or is dropped.
+    ///
+    /// # Errors
+    /// It failed, or took longer than `within`. The text has the call and its last lines.
+    fn call(
+        &self,
+        name: &str,
+        call: &Call,
+        scope: &Scope,
+        within: Duration,
+    ) -> BoxFuture<'static, Result<String, String>>;
+    /// Returns the lines of `[log] never` that calls have printed.
+    fn forbidden_output(&self) -> Vec<ForbiddenOutput> {
+        Vec::new()
+    }
+    /// Sets flags that the command of `scope.node` gets from now on.
+    ///
+    /// # Errors
+    /// A placeholder has no value.
+    fn start_with(&self, flags: &[String], scope: &Scope) -> Result<(), String>;
+    /// Prepares the empty data folder of a node as before its first start.
+    ///
+    /// # Errors
+    /// A file cannot be written, or a setup command fails.
+    fn set_up(&self, node: NodeId) -> Result<(), String>;
+}
+
+/// Highest number of changes of members that run at the same time.
+const AT_ONCE: usize = 4;
+
+/// What the actions of a run have left to do.
+pub(super) struct Pending {
+    /// Notified when the run is told to stop.
+    stopped: tokio::sync::Notify,
+    nodes: Mutex<BTreeMap<NodeId, members::Standing>>,
+    /// One permit for each change of members that may begin.
+    changes: Arc<Semaphore>,
+    /// Actions whose undo has not succeeded yet.
+    undos: Mutex<Vec<(String, Scope)>>,
+    /// Time that each action took when it last succeeded.
+    lengths: Arc<Mutex<BTreeMap<String, Duration>>>,
+    /// Name of the action that began last.
+    latest: Mutex<String>,
+    /// Last failure of each action whose last call has failed.
+    failures: Arc<Mutex<BTreeMap<String, String>>>,
+    refusals: Mutex<refusals::Refusals>,
+}
+
+impl Default for Pending {
+    fn default() -> Pending {
+        Pending {
+            stopped: Default::default(),
+            nodes: Mutex::default(),
+            changes: Arc::new(Semaphore::new(AT_ONCE)),
+            undos: Mutex::default(),
+            lengths: Arc::default(),
+            latest: Mutex::default(),
+            failures: Arc::default(),
+            refusals: Mutex::default(),
+        }
+    }
+}

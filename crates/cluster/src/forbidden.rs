@@ -1,0 +1,111 @@
+//! Collects the lines of all nodes' logs and of the actions' output that fail a run by themselves.
+
+use crate::Diagnosis;
+use crate::log_search::{self, Log, Place};
+use crate::programs::End;
+use records::cause::{Cause, Kind, LogLine, Sign, Site};
+use records::logs;
+use records::node::NodeId;
+use util::clock::nanos;
+
+/// ThreadSanitizer and Go's race detector turn the code of a clean exit into this one, if they have reported anything.
+const RACED: i32 = 66;
+
+impl Diagnosis<'_> {
+    /// Returns the reports of sanitizers and the lines of `[log] never`, also those before a node's last start.
+    pub fn forbidden_lines(self) -> Vec<Cause> {
+        let patterns = self.0.deployment.log_patterns();
+        let folder = self.0.addresses.folder();
+
+        let mut causes: Vec<Cause> = Vec::new();
+        for file in logs::Log::all(folder) {
+            let mut nodes = self.0.programs.keys();
+            let Some(&node) = nodes.find(|node| node.to_string() == file.source.owner()) else {
+                continue;
+            };
+
+            let log = Log {
+                folder,
+                path: &file.path,
+                patterns: &patterns,
+                has_client: false,
+            };
+            let cause = |(line, place): (LogLine, Place)| Cause {
+                kind: Kind::ForbiddenLine,
+                node: node.to_string(),
+                time_ns: file.time_ns(line.offset).unwrap_or(self.0.now_ns()),
+                exit: None,
+                end: None,
+                waits_for: None,
+                line: Some(line),
+                former: None,
+                probed: None,
+                site: self.site(node, place),
+            };
+            causes.extend(
+                log_search::forbidden_lines(log, &self.own_parts(&file.path))
+                    .into_iter()
+                    .map(cause),
+            );
+        }
+
+        let operator = self.0.deployment.operator();
+        for output in operator
+            .iter()
+            .flat_map(|operator| operator.forbidden_output())
+        {
+            let time_ns = nanos(output.began.saturating_duration_since(self.0.began()));
+            let node = output.node.to_string();
+
+            // A server often logs the error that it sends. Only the action's copy names the action.
+            let is_same = |line: &LogLine| {
+                line.log != output.line.log && output.line.text.contains(&line.message)
+            };
+            let is_copy = |cause: &mut Cause| {
+                cause.node == node
+                    && cause.time_ns >= time_ns
+                    && cause.line.as_ref().is_some_and(is_same)
+            };
+            let copy = causes
+                .extract_if(.., is_copy)
+                .next()
+                .and_then(|cause| cause.line);
+
+            let mut line = output.line;
+            line.message = copy.map_or(line.message, |logged| logged.message);
+            causes.push(Cause {
+                kind: Kind::ForbiddenLine,
+                node,
+                time_ns,
+                exit: None,
+                end: None,
+                waits_for: None,
+                line: Some(line),
+                former: None,
+                probed: None,
+                site: Site::default(),
+            });
+        }
+
+        causes.sort_by_key(|cause| cause.time_ns);
+        causes
+    }
+
+    /// Returns true if an exit code only repeats that the log has a race, which fails the run anyway.
+    pub(super) fn only_recalls_race(self, node: NodeId, end: &End) -> bool {
+        if end.exit.code() != Some(RACED) {
+            return false;
+        }
+
+        let program = end.program.name.as_deref();
+        let span = self.span(node, program);
+        let log = Log {
+            folder: self.0.addresses.folder(),
+            path: &self.log_of(node, program),
+            patterns: &self.0.deployment.log_patterns(),
+            has_client: false,
+        };
+        let lines = log_search::forbidden_lines(log, std::slice::from_ref(&(span.begin..span.end)));
+        lines.iter().any(|(line, _)| line.sign == Sign::Panic)
+    }
+}

@@ -1,0 +1,336 @@
+//! The fault `link-scenario` leads any replicated database into a hard case, step by step.
+//!
+//! It knows no messages. It cuts, holds and restores whole links, and waits for what every database shows: a new
+//! leader, an acknowledged write, a follower that has caught up.
+
+mod blackout;
+mod disks;
+mod followers;
+mod leaders;
+mod members;
+
+use super::link_faults::effect_on;
+use super::prelude::*;
+use super::rot::Rot;
+use super::values::Files;
+
+use super::stage::{self, Props, Stage};
+use cluster::actions::ADD_MEMBER;
+use disks::Failing;
+pub(super) use followers::run_an_action;
+
+/// The fault `link-scenario`.
+pub const LINK_SCENARIO: Fault = Fault {
+    facts: &facts::LINK_SCENARIO,
+    swarm: Weights::new(0, 0),
+    settings: &[
+        Setting::new("name", Kind::Words(Script::WORDS), "").about("the scenario"),
+        stage::FAILOVER,
+        PROGRAM,
+    ],
+    // Each step has a limit of its own, and the fault ends with the last one.
+    least_time: Duration::from_secs(600),
+    trace: Trace::Clean,
+    scenarios: Script::WORDS,
+    admits,
+    ..Fault::of::<OnProgram<LinkScenario>>()
+};
+
+word_enum! {
+    /// The scenarios.
+    enum Script {
+        BadDisk = "bad-disk",
+        Blackout = "blackout",
+        BrokenTransfer = "broken-transfer",
+        CatchUp = "catch-up",
+        DamagedCopy = "damaged-copy",
+        DeafLeader = "deaf-leader",
+        Failover = "failover",
+        LateMessages = "late-messages",
+        Majorities = "majorities",
+        NewMembers = "new-members",
+        PausedLeader = "paused-leader",
+        Quiet = "quiet",
+        Rollback = "rollback",
+    }
+}
+
+/// Each scenario with its weight in the random choice, and its description. Those with more variants weigh more.
+const SCRIPTS: [(Script, u32, &str); 13] = [
+    (
+        Script::Blackout,
+        5,
+        "all nodes went down at once, in the middle of writes",
+    ),
+    (
+        Script::BrokenTransfer,
+        2,
+        "a node lost its source while it caught up, and restarted",
+    ),
+    // A run must give the votes back at its end, so it must know beforehand that this one comes.
+    (
+        Script::NewMembers,
+        0,
+        "members left and joined, while the cluster split and nodes restarted",
+    ),
+    (
+        Script::BadDisk,
+        5,
+        "a disk failed, and then the next majority needed its node",
+    ),
+    (
+        Script::CatchUp,
+        7,
+        "a node fell far behind, and was disturbed while it caught up",
+    ),
+    (
+        Script::DamagedCopy,
+        5,
+        "a file was damaged, and then the next majority needed its node",
+    ),
+    (
+        Script::DeafLeader,
+        1,
+        "the leader could send, but not receive",
+    ),
+    (
+        Script::Failover,
+        1,
+        "the leader was lost until the others served again",
+    ),
+    (
+        Script::LateMessages,
+        5,
+        "a leader was replaced, and its old messages arrived late",
+    ),
+    (
+        Script::Majorities,
+        5,
+        "one majority followed the other, often in the middle of an election",
+    ),
+    (
+        Script::PausedLeader,
+        4,
+        "the leader stood still until long after it was replaced",
+    ),
+    (Script::Quiet, 2, "a node came back while no client wrote"),
+    (
+        Script::Rollback,
+        4,
+        "a replaced leader rolled its writes back, restarted, and was needed",
+    ),
+];
+
+fn admits(settings: &Settings, view: &View) -> Result<(), String> {
+    let problem = match settings.word("name") {
+        Some(Script::BadDisk | Script::DamagedCopy)
+            if settings.spec.text(PROGRAM.name).is_some() =>
+        {
+            "all programs of a node share its disk: drop the setting program"
+        }
+        Some(Script::DamagedCopy) if view.promises.detects_damage_in.is_empty() => {
+            "the scenario damaged-copy damages only files with checksums: name them in the system file, as detects_damage_in = [\"wal/*\"] in [promises]"
+        }
+        Some(Script::NewMembers) if !view.actions.contains_key(ADD_MEMBER) => {
+            "the scenario new-members needs a system file with the actions add-member and remove-member"
+        }
+        Some(Script::NewMembers) if view.nodes != view.layout.led() => {
+            "the scenario new-members must be free to hit all nodes among which the leader is"
+        }
+        _ => return Ok(()),
+    };
+    Err(problem.into())
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct LinkScenario {
+    name: Script,
+    #[serde(flatten)]
+    props: Props,
+    failover_ms: Millis,
+    /// Time for which a connected majority may serve nobody. `None` if the database needs all nodes.
+    outage_ms: Option<Millis>,
+
+    /// Disk failure that `bad-disk` injects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    failing: Option<Failing>,
+    /// Damage that `damaged-copy` does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rot: Option<Rot>,
+    /// Older runs have these patterns in its place.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    files: Vec<Files>,
+}
+
+impl Injector for LinkScenario {
+    type Before = Counters;
+
+    fn nodes_down(&self, _targets: usize) -> usize {
+        1
+    }
+
+    fn plan(view: &View, settings: &Settings, rng: &mut StdRng) -> Planned<Self> {
+        let failing = Failing::possible(view).choose(rng).copied();
+        let promised = &view.promises.detects_damage_in;
+        let is_of_program = settings.spec.text(PROGRAM.name).is_some();
+        let weight = |(script, weight, _)| match script {
+            // Only kills and pauses can single out a program.
+            Script::DeafLeader | Script::LateMessages if is_of_program => (script, 0),
+            Script::BadDisk if failing.is_none() => (script, 0),
+            Script::DamagedCopy if promised.is_empty() || !view.has_disks => (script, 0),
+            // These take one failover, and the others up to six. So each gets a like share of a slow database's time.
+            Script::DeafLeader | Script::Failover | Script::LateMessages | Script::PausedLeader
+                if view.limits.is_slow() =>
+            {
+                (script, 5 * weight)
+            }
+            _ => (script, weight),
+        };
+        let drawn = weighted(&SCRIPTS.map(weight), rng);
+        let name = settings.word("name").unwrap_or(drawn);
+        let failover = stage::failover(view, settings, rng);
+        let outage = (!view.needs_all_nodes && !view.hides_writes)
+            .then(|| view.limits.outage_after(failover));
+        let happened = SCRIPTS.iter().find(|(script, ..)| *script == name);
+        Planned {
+            shape: name.word(),
+            description: format!("{} ({name})", happened.map_or("", |(.., words)| words)),
+            targets: view.nodes.clone(),
+            parameters: Self {
+                name,
+                props: Props::draw(view, rng),
+                failover_ms: Millis::of(failover),
+                outage_ms: outage.map(Millis::of),
+
+                failing: failing.filter(|_| name == Script::BadDisk),
+                rot: (name == Script::DamagedCopy).then(|| Rot::new(promised.clone())),
+                files: Vec::new(),
+            },
+        }
+    }
+
+    async fn inject(&self, cluster: &Cluster, _: &Active) -> Result<Counters, String> {
+        Ok(self.props.links.crossed(cluster.links()))
+    }
+
+    async fn act(&self, cluster: &Cluster, fault: &Active) -> Result<(), String> {
+        let mut stage = Stage::new(cluster, fault, &self.props, self.failover_ms).await;
+        if stage.begin_when_served().await.is_none() {
+            return Ok(());
+        }
+        // Scenarios of disks and of members count their own effect.
+        let is_of_disks = matches!(self.name, Script::BadDisk | Script::DamagedCopy);
+        if !is_of_disks && self.name != Script::NewMembers {
+            fault.count(1);
+        }
+
+        if is_of_disks && !cluster.disks().are_mounted() {
+            return Err(format!(
+                "{} needs the harness's disks: see `ordeal doctor`",
+                self.name
+            ));
+        }
+        match self.name {
+            Script::BadDisk => {
+                disks::bad_disk(&mut stage, self.failing.unwrap_or(Failing::Space)).await
+            }
+            Script::Blackout => blackout::blackout(&mut stage).await,
+            Script::BrokenTransfer => followers::broken_transfer(&mut stage).await,
+            Script::CatchUp => followers::catch_up(&mut stage).await,
+            Script::DamagedCopy => match &self.rot {
+                Some(rot) => disks::damaged_copy(&mut stage, rot).await,
+                None => disks::flipped_copy(&mut stage, &self.files).await,
+            },
+            Script::DeafLeader => leaders::deaf_leader(&mut stage).await,
+            Script::Failover => leaders::failover(&mut stage).await,
+            Script::LateMessages => leaders::late_messages(&mut stage).await,
+            Script::Majorities => leaders::majorities(&mut stage).await,
+            Script::NewMembers => members::new_members(&mut stage).await,
+            Script::PausedLeader => leaders::paused_leader(&mut stage).await,
+            Script::Quiet => followers::quiet(&mut stage).await,
+            Script::Rollback => followers::rollback(&mut stage).await,
+        }
+    }
+
+    fn as_acted(&self, _: &Cluster, fault: &Active) -> Option<Planned<Self>> {
+        let (rot, _) = self.rot.as_ref()?.as_acted()?;
+        let damage = rot.in_words();
+
+        Some(Planned {
+            shape: self.name.word(),
+            targets: fault.targets.clone(),
+            description: format!(
+                "{damage}, and the next majority needed that node ({})",
+                self.name
+            ),
+            parameters: LinkScenario {
+                rot: Some(rot),
+                ..self.clone()
+            },
+        })
+    }
+
+    async fn heal(&self, cluster: &Cluster, fault: &Active, before: Counters) -> Healed {
+        // A power loss can take seconds, and clients that have stopped meanwhile do not begin again.
+        cluster.serving().set_awaited(true);
+        let sprung = followers::spring_trap(cluster, fault);
+        self.wait_for_service(cluster).await;
+        cluster.serving().set_awaited(false);
+        sprung?;
+
+        let did = self.props.clear(cluster, fault, before)?;
+        let effect = format!("{} dropped, {} bytes held", amount(&did.dropped), did.held);
+
+        Ok((fault.counted() > 0).then(|| effect_on(cluster, effect)))
+    }
+}
+
+impl LinkScenario {
+    async fn wait_for_service(&self, cluster: &Cluster) {
+        if cluster.cores().nodes().is_empty() {
+            return;
+        }
+
+        let patience = 2 * self.failover_ms.time();
+        let served = stage::wait_for_service(cluster, patience);
+        if self.outage_ms.is_some() {
+            served.await;
+        } else {
+            // No verdict can follow, so a cluster that is slow to serve loses nothing.
+            let _ = tokio::time::timeout(patience, served).await;
+        }
+    }
+}
+
+#[test]
+fn disks_fail_only_as_far_as_the_promises_allow() {
+    use records::promises::Promises;
+    let drawn = |has_disks, promises: &str| {
+        let view = View {
+            nodes: (1..=3).map(NodeId).collect(),
+            has_disks,
+            promises: toml::from_str::<Promises>(promises).unwrap(),
+            ..View::default()
+        };
+        let (settings, rng) = (parsed("link-scenario"), &mut StdRng::seed_from_u64(1));
+        let all = (0..300).map(|_| LinkScenario::plan(&view, &settings, rng).parameters);
+        let words = all.filter_map(|one| match one.name {
+            Script::BadDisk => Some(one.failing.unwrap().to_string()),
+            Script::DamagedCopy => one.rot.map(|_| "damage".into()),
+            _ => None,
+        });
+        Vec::from_iter(std::collections::BTreeSet::<String>::from_iter(words)).join(" ")
+    };
+    let checked = "detects_damage_in = ['wal/*']";
+    assert_eq!(drawn(true, ""), "space sync write");
+    assert_eq!(drawn(true, "void_under = ['disk-error']"), "space");
+    assert_eq!(drawn(true, checked), "damage space sync write");
+    assert_eq!(drawn(false, checked), "");
+    for wrong in ["wal/[", "/wal/*", ""] {
+        let read = toml::from_str::<Promises>(&format!("detects_damage_in = ['{wrong}']"));
+        assert!(read.unwrap_err().message().contains("is no pattern"));
+    }
+    let check = |text| admits(&parsed(text), &View::default());
+    assert!(check("link-scenario:damaged-copy").is_err());
+    assert!(check("link-scenario").is_ok());
+}

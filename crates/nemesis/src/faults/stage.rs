@@ -1,0 +1,385 @@
+//! The cluster in which a scenario plays, and the steps that scenarios share.
+//!
+//! Times count in units of the scenario: failovers, or election timeouts if it steers single messages.
+
+use std::ops::Range;
+use std::time::Instant;
+
+use sandbox::links::LinkBackend;
+use tokio::sync::{Mutex, MutexGuard};
+
+use crate::faults::prelude::*;
+use cluster::cores::Standstill;
+use cluster::recovery;
+use records::observation::NodeStatus;
+
+/// Pause between two looks for an event.
+pub(super) const LOOK: Duration = Duration::from_millis(5);
+/// Pause between two looks at a core that serves nobody.
+const LOOK_FOR_CORE: Duration = Duration::from_millis(200);
+/// Longest wait for an event, in failovers. Restarts of nodes get their time on top.
+const PATIENCE: u32 = 5;
+/// Longest time that clients need to leave their traces, however slow a failover is.
+const LONGEST_WORK: Duration = Duration::from_secs(2);
+/// Share of the cuts that leave the minority connected. A quorum that is too small shows only if it can form.
+const RIVAL_SIDES: f64 = 0.7;
+
+/// Time of a failover, unless the setting or the system file names one.
+const USUAL_FAILOVER: Duration = Duration::from_secs(1);
+
+/// The setting `failover`.
+pub(super) const FAILOVER: Setting = Setting::new("failover", Kind::Time, "")
+    .about("the usual time of a failover, from which all waits follow");
+
+/// Returns the unit of a scenario's times.
+pub(super) fn failover(view: &View, settings: &Settings, rng: &mut StdRng) -> Duration {
+    let declared = view.limits.failover.filter(|time| !time.is_zero());
+    (settings.time(FAILOVER.name, rng).or(declared)).unwrap_or(USUAL_FAILOVER)
+}
+
+/// Leaves the cluster as it is while its core serves nobody, even after the end of the run. A heal would hide that it is
+/// stuck. A core that owes no service gets only this `patience`. Returns true if it has served.
+pub(super) async fn wait_for_service(cluster: &Cluster, patience: Duration) -> bool {
+    let service = cluster.serving();
+    let began = Instant::now();
+
+    let mut next_look = began + patience;
+    while cluster.members().last_served() < Some(began) {
+        if service.is_stopped() || !service.is_awaited() || cluster.cores().is_judged(began) {
+            return false;
+        }
+
+        if Instant::now() >= next_look {
+            // The cluster may need its operator before it owes any service, and the operator waits for the heal.
+            let is_owed = |still: Standstill| {
+                still.lasted.is_some() && !(still.is_recovering && service.is_repair_due())
+            };
+            if !cluster.members().standstill().is_some_and(is_owed) {
+                return false;
+            }
+            next_look += LOOK_FOR_CORE;
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+    true
+}
+
+/// A replay begins each scenario at its recorded time, when the one before may still go on.
+static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
+
+/// Parameters of every scenario.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Props {
+    draw: u32,
+    pub(super) means: CrashModel,
+    pub(super) links: Links,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) hides_writes: bool,
+}
+
+impl Props {
+    pub(super) fn draw(view: &View, rng: &mut StdRng) -> Props {
+        Props {
+            draw: rng.random(),
+            hides_writes: view.hides_writes,
+            means: process_faults::means(view),
+            links: Links::touching(&view.nodes, &view.hosts(), Direction::Both),
+        }
+    }
+
+    /// Restores links, disks and processes. Returns what the links have counted since `before`.
+    pub(super) fn clear(
+        &self,
+        cluster: &Cluster,
+        fault: &Active,
+        before: Counters,
+    ) -> Result<Counters, String> {
+        let did = self.links.restore(cluster.links(), fault, before);
+        process_faults::go_on(cluster, fault, &fault.targets);
+        for &node in &fault.targets {
+            cluster.processes().resume(fault.id, node);
+        }
+        process_faults::revive(cluster, fault).map(|()| did)
+    }
+}
+
+/// A cluster in which a scenario plays.
+pub(super) struct Stage<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) fault: &'a Active,
+    pub(super) rng: StdRng,
+    /// All nodes in random order. The first one led when the scenario began, if any did.
+    pub(super) nodes: Vec<NodeId>,
+    /// The nodes that take sides.
+    group: Vec<NodeId>,
+    pub(super) unit: Duration,
+    pub(super) props: &'a Props,
+    _alone: MutexGuard<'static, ()>,
+}
+
+impl<'a> Stage<'a> {
+    /// Waits for the end of the scenario before.
+    pub(super) async fn new(
+        cluster: &'a Cluster,
+        fault: &'a Active,
+        props: &'a Props,
+        unit: Millis,
+    ) -> Stage<'a> {
+        Stage {
+            _alone: ONE_AT_A_TIME.lock().await,
+            cluster,
+            fault,
+            rng: StdRng::seed_from_u64(props.draw.into()),
+            nodes: fault.targets.clone(),
+            group: fault.targets.clone(),
+            unit: unit.time(),
+            props,
+        }
+    }
+
+    /// Lets these nodes play, and not only the targets of the fault.
+    pub(super) fn widen(&mut self, nodes: Vec<NodeId>) {
+        self.group.clone_from(&nodes);
+        self.nodes = nodes;
+    }
+
+    /// Returns true if a node is on this side. The nodes of other services stay with it.
+    fn is_with(&self, side: &[NodeId], node: NodeId) -> bool {
+        side.contains(&node) || !self.group.contains(&node)
+    }
+
+    /// Draws the order of the nodes.
+    pub(super) fn cast(&mut self, leader: Option<NodeId>) {
+        self.nodes.shuffle(&mut self.rng);
+        self.nodes.sort_by_key(|node| Some(*node) != leader);
+    }
+
+    /// Lets the clients go on, if the scenario before has left them stopped. `None` if they must not.
+    pub(super) async fn end_quiet(&self) -> Option<()> {
+        if self.cluster.serving().is_quiet() {
+            // New writes would hide that a node has still not caught up.
+            self.recovers().await.then_some(())?;
+            self.cluster.set_quiet(false);
+        }
+        Some(())
+    }
+
+    /// Waits until the core serves, or has stood still for long enough. Returns true if it has served.
+    pub(super) async fn wait_for_service(&self) -> bool {
+        self.props.hides_writes || wait_for_service(self.cluster, self.patience()).await
+    }
+
+    /// Waits until all nodes are up, and clients write. `None` if they do not.
+    pub(super) async fn begin_when_served(&mut self) -> Option<()> {
+        let cluster = self.cluster;
+        self.end_quiet().await?;
+
+        let is_up = |node: &NodeId| cluster.processes().is_up(*node);
+        self.until(|| self.nodes.iter().all(is_up)).await;
+        self.serves(&self.nodes).await.then_some(())?;
+        self.cast(self.leader_now());
+        Some(())
+    }
+
+    /// Returns true with this probability.
+    pub(super) fn chance(&mut self, probability: f64) -> bool {
+        self.rng.random_bool(probability)
+    }
+
+    /// Draws a time.
+    pub(super) fn time(&mut self, failovers: Range<f64>) -> Duration {
+        let factor = self.rng.random_range(failovers);
+        self.unit.mul_f64(factor)
+    }
+
+    /// Waits for a drawn time.
+    pub(super) async fn wait(&mut self, failovers: Range<f64>) {
+        tokio::time::sleep(self.time(failovers)).await;
+    }
+
+    /// Lets clients work for a drawn time, and read at every node.
+    pub(super) async fn work(&mut self, failovers: Range<f64>) {
+        self.cluster.serving().stepped();
+        tokio::time::sleep(self.time(failovers).min(LONGEST_WORK)).await;
+    }
+
+    /// Returns the longest wait for an event.
+    pub(super) fn patience(&self) -> Duration {
+        self.unit * PATIENCE + 2 * self.cluster.behaviour().restart_time()
+    }
+
+    /// Waits for an event. Returns false if it does not come.
+    pub(super) async fn until(&self, has_come: impl Fn() -> bool) -> bool {
+        let began = Instant::now();
+        while !has_come() {
+            if began.elapsed() > self.patience() {
+                return false;
+            }
+            tokio::time::sleep(LOOK).await;
+        }
+        true
+    }
+
+    /// Returns the node of the stage that leads at the moment.
+    pub(super) fn leader_now(&self) -> Option<NodeId> {
+        self.cluster.members().leader_among(&self.nodes)
+    }
+
+    /// Returns true if this side has acknowledged a write that began after `since`, by itself or through another service.
+    pub(super) fn has_written(&self, side: &[NodeId], since: Instant) -> bool {
+        if self.props.hides_writes {
+            // One failover, and as much time for writes.
+            return since.elapsed() > 2 * self.unit;
+        }
+        let mut nodes = self.cluster.nodes();
+        nodes.retain(|node| self.is_with(side, *node));
+        self.cluster.serving().has_written(&nodes, since)
+    }
+
+    /// Waits until one of these nodes acknowledges a new write.
+    pub(super) async fn serves(&self, nodes: &[NodeId]) -> bool {
+        let began = Instant::now();
+        self.until(|| self.has_written(nodes, began)).await
+    }
+
+    /// Waits until a node has reached the position that the others have now. While clients write, it may never be level
+    /// with them.
+    pub(super) async fn catches_up(&self, node: NodeId) {
+        let began = Instant::now();
+        let lately = self
+            .cluster
+            .members()
+            .statuses_among(&self.nodes, began - LONGEST_WORK);
+        let goal = lately.iter().map(|(_, status)| status.last).max();
+        let has_reached =
+            |(asked, status): &(NodeId, NodeStatus)| *asked == node && Some(status.last) >= goal;
+        self.until(|| {
+            self.cluster
+                .members()
+                .statuses_since(began)
+                .iter()
+                .any(has_reached)
+        })
+        .await;
+    }
+
+    /// Waits until one node leads, and all others have caught up with it. Clients must be quiet.
+    pub(super) async fn recovers(&self) -> bool {
+        recovery::wait(self.cluster, self.patience()).await.is_ok()
+    }
+
+    /// Returns all nodes but this one.
+    pub(super) fn others(&self, node: NodeId) -> Vec<NodeId> {
+        self.nodes
+            .iter()
+            .copied()
+            .filter(|other| *other != node)
+            .collect()
+    }
+
+    /// Draws a node.
+    pub(super) fn any_node(&mut self) -> NodeId {
+        self.nodes[self.rng.random_range(0..self.nodes.len())]
+    }
+
+    /// Returns false if kills and pauses reach only one program of a node.
+    pub(super) fn hits_whole_nodes(&self) -> bool {
+        self.cluster.processes().aim(self.fault.id).is_none()
+    }
+
+    /// Draws a majority. Nodes with a lower `rank` come first.
+    pub(super) fn majority(&mut self, rank: impl Fn(NodeId) -> u8) -> Vec<NodeId> {
+        let mut side = self.nodes.clone();
+        side.shuffle(&mut self.rng);
+        side.sort_by_key(|node| rank(*node));
+        side.truncate(side.len() / 2 + 1);
+        side
+    }
+
+    /// Sets the rule of each link, by its sender and receiver.
+    pub(super) fn wire(&self, rule: impl Fn(NodeId, NodeId) -> Rule) {
+        for &(from, to) in &self.props.links.0 {
+            self.cluster
+                .links()
+                .want(self.fault.id, (from, to), rule(from, to));
+        }
+    }
+
+    /// Draws how links are cut: messages get lost, connections end, or messages arrive after the heal.
+    pub(super) fn draw_cut(&mut self) -> Rule {
+        match self.rng.random_range(0..3) {
+            0 => Rule::Drop,
+            1 => Rule::Reset,
+            _ => Rule::Hold(Duration::from_millis(self.rng.random_range(0..4))),
+        }
+    }
+
+    /// Returns a rule that lets no message pass, and leaves the opposite link alone.
+    pub(super) fn one_way_cut(&self) -> Rule {
+        match self.cluster.addresses().way() {
+            LinkBackend::Packets => Rule::lose_data(),
+            LinkBackend::Proxies | LinkBackend::None => Rule::Drop,
+        }
+    }
+
+    /// Cuts these nodes off from the others. The links among them get the rule `inside`.
+    pub(super) fn connect_with(&mut self, side: &[NodeId], inside: &Rule) {
+        let cut = self.draw_cut();
+        let outside = if self.chance(RIVAL_SIDES) {
+            Rule::Pass
+        } else {
+            cut.clone()
+        };
+
+        self.wire(
+            |from, to| match [from, to].map(|node| self.is_with(side, node)) {
+                [true, true] => inside.clone(),
+                [false, false] => outside.clone(),
+                _ => cut.clone(),
+            },
+        );
+    }
+
+    /// Cuts these nodes off from the others.
+    pub(super) fn connect(&mut self, side: &[NodeId]) {
+        self.connect_with(side, &Rule::Pass);
+    }
+
+    /// Restores all links.
+    pub(super) fn connect_all(&self) {
+        self.wire(|_, _| Rule::Pass);
+    }
+
+    /// Kills these nodes at the same moment. They stay down until [`Stage::start`].
+    pub(super) async fn kill(&mut self, nodes: &[NodeId]) -> Result<(), String> {
+        if self.props.means == CrashModel::PowerLoss && self.chance(0.5) {
+            // So they have something to lose.
+            let hang = Duration::from_millis(self.rng.random_range(5..60));
+            process_faults::hang(self.cluster, self.fault, nodes, hang, None).await;
+        }
+        self.kill_at_once(nodes).await
+    }
+
+    /// Does the same without a stall of their disks.
+    pub(super) async fn kill_at_once(&self, nodes: &[NodeId]) -> Result<(), String> {
+        let (cluster, fault, how) = (self.cluster, self.fault, How::kill(self.props.means));
+        if self.hits_whole_nodes() {
+            cluster.processes().freeze(nodes);
+        }
+        for &node in nodes {
+            process_faults::end(cluster, fault, node, how, None).await?;
+        }
+        Ok(())
+    }
+
+    /// Starts these nodes, if the scenario keeps them down.
+    pub(super) fn start(&self, nodes: &[NodeId]) -> Result<(), String> {
+        (nodes.iter()).try_for_each(|node| self.cluster.processes().revive(self.fault.id, *node))
+    }
+
+    /// Kills these nodes, and starts them again.
+    pub(super) async fn restart(&mut self, nodes: &[NodeId]) -> Result<(), String> {
+        self.kill(nodes).await?;
+        self.start(nodes)
+    }
+}

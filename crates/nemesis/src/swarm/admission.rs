@@ -1,0 +1,107 @@
+//! Decides whether the machine has CPU time for another episode.
+//!
+//! An estimate cannot decide that: episodes on an overloaded machine do less work, so they look cheap, and still more
+//! would begin. So beyond one episode for each core, the next one needs CPU time that was measured to be idle.
+//!
+//! The more overload the latest episodes met, the more idle time it needs. A heavy load waits until the cores for its
+//! rate are free, and keeps them until its episode ends.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Swarm;
+use super::profile::{BUSY, cores};
+use records::plan::Plan;
+
+/// Time from the start of a cluster until its clients show in the measured load.
+const LOAD_SHOWS: Duration = Duration::from_millis(1500);
+/// Longest start that may use no CPU time, because its nodes wait for their first election.
+const QUIET_START: Duration = Duration::from_secs(2);
+/// Share of the machine that all episodes may count on beside a heavy load.
+const FULL: f64 = 0.95;
+/// Weight of the latest episode in the average overload.
+const LATEST: f64 = 0.25;
+
+/// The state of the machine, as far as the swarm has caused it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Admission {
+    /// Cores of each running episode with a heavy load, by its seed.
+    reserved: BTreeMap<u64, f64>,
+    /// Share of the latest episodes' time in which the machine was overloaded.
+    overloaded: f64,
+}
+
+impl Admission {
+    pub(super) fn begins(&mut self, seed: u64, cores: Option<f64>) {
+        self.reserved.extend(cores.map(|cores| (seed, cores)));
+    }
+
+    pub(super) fn ended(&mut self, seed: u64) {
+        self.reserved.remove(&seed);
+    }
+
+    pub(super) fn note_overload(&mut self, share: f64) {
+        self.overloaded += LATEST * (share - self.overloaded);
+    }
+}
+
+impl Swarm {
+    /// Returns true if another episode may begin beside `going` ones, the last of which began `since` ago.
+    pub fn has_room(&self, going: usize, since: Duration, idle_cpus: f64) -> bool {
+        if going == 0 {
+            return true;
+        }
+
+        // A slow start takes much more CPU time than the rest.
+        let stagger = (self.profile.start() / 2).saturating_sub(Duration::from_secs(1));
+        if since < stagger {
+            return false;
+        }
+        if self.jobs.is_some() || self.needs_survey() {
+            return going < self.at_once();
+        }
+
+        let has_heavy_load = !self.profile.admission.reserved.is_empty();
+        if has_heavy_load && !self.has_cores(going, self.profile.cores_used()) {
+            return false;
+        }
+
+        let has_own_core = going < self.at_once().min(cores()) && stagger < QUIET_START;
+        has_own_core || self.has_lull(going, since, idle_cpus)
+    }
+
+    /// Returns false if the plan has a heavy load, which must wait until some of the `going` episodes have ended.
+    pub fn has_cores_for(&self, plan: &Plan, going: usize) -> bool {
+        let needed = self.profile.capacity.cores_for(plan.stimulus.rate);
+        going == 0
+            || self.jobs.is_some()
+            || needed.is_none_or(|needed| self.has_cores(going, needed))
+    }
+
+    fn has_cores(&self, going: usize, needed: f64) -> bool {
+        let reserved = &self.profile.admission.reserved;
+        let of_light = going.saturating_sub(reserved.len()) as f64 * self.profile.cores_used();
+
+        of_light + reserved.values().sum::<f64>() + needed <= cores() as f64 * FULL
+    }
+
+    fn has_lull(&self, going: usize, since: Duration, idle_cpus: f64) -> bool {
+        let profile = &self.profile;
+        let overloaded = profile.admission.overloaded;
+
+        // With many idle cores, several episodes may begin before the first one shows.
+        let shows = LOAD_SHOWS + profile.start().min(QUIET_START);
+        let has_shown = since >= shows.div_f64(idle_cpus.max(1.0));
+
+        // Clusters that wait for timeouts may all wake at the same moment. Recent overload says that they do.
+        let most = (2 * self.at_once() + 2) as f64 * (1.0 - overloaded);
+        let needed = profile.cores_used().min(1.0) * (0.5 + overloaded);
+
+        // Peaks need a reserve only where they have caused overload.
+        let reserve = cores() as f64 * (1.0 - BUSY).min(overloaded / 2.0);
+
+        has_shown
+            && going < profile.most_at_once().min(most.round() as usize)
+            && needed + reserve <= idle_cpus
+    }
+}

@@ -1,0 +1,164 @@
+//! Divides the time of a swarm among its themes. The theme that is furthest behind its share comes next.
+//!
+//! Shares count time and not episodes, because an episode of scenarios lasts as long as three others.
+
+use std::collections::BTreeMap;
+
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+
+use super::Swarm;
+use super::episode::main_fault;
+use super::theme::{Turn, usual};
+use crate::faults::{MEMBERSHIP, REQUEST_POINT};
+use cluster::recipe::{Recipe, Theme};
+use records::plan::Plan;
+
+/// Each theme with its weight for a cluster, and for a single server.
+///
+/// Most databases leave no evidence, so it takes a certain order of faults until clients see anything. That is why
+/// scenarios find the most. A single server has no such order: it fails by its disk, or by a race.
+const SHARES: [(Theme, u32, u32); 16] = [
+    (Theme::Scenarios, 36, 0),
+    (Theme::Disks, 26, 14),
+    (Theme::Breadth, 8, 8),
+    (Theme::Members, 12, 0),
+    (Theme::Cores, 10, 0),
+    (Theme::InterruptedTasks, 8, 10),
+    (Theme::Tasks, 6, 22),
+    (Theme::Failpoints, 7, 7),
+    (Theme::CrashPoints, 6, 10),
+    (Theme::Handovers, 5, 0),
+    (Theme::Schedule, 4, 0),
+    (Theme::Load, 2, 10),
+    (Theme::All, 2, 3),
+    (Theme::Clocks, 2, 0),
+    (Theme::Messages, 2, 0),
+    (Theme::Requests, 70, 70),
+];
+
+/// Factor for the share of [`Theme::Breadth`] while kinds of fault are untried.
+const URGENCY: u32 = 10;
+
+/// Number of faults without any request after which requests get no more time.
+const BLIND_WAITS: u32 = 8;
+
+/// Mixed into the seed, so that this choice is independent of the others.
+const SALT: u64 = 0x0074_6865_6d65;
+
+/// Seconds that each theme has had, divided by its weight at that time.
+#[derive(Clone, Debug, Default)]
+pub struct Shares(BTreeMap<Theme, f64>);
+
+impl Swarm {
+    /// Returns the recipe for the episode of a seed. `None` for the survey.
+    pub fn recipe(&self, seed: u64, base: &Plan) -> Option<Recipe> {
+        if self.needs_survey() {
+            return None;
+        }
+
+        Some(match self.white_box {
+            Some(white_box) => self.recipe_in_turn(&white_box.recipes(), seed),
+            None if !self.next_actions().is_empty() => usual(Theme::Actions),
+            None => usual(self.furthest_behind(seed, base)),
+        })
+    }
+
+    /// The episodes of a white box all have the same length, so its recipes simply take turns.
+    fn recipe_in_turn(&self, recipes: &[Recipe], seed: u64) -> Recipe {
+        let mut acting = recipes.to_vec();
+        acting.retain(|recipe| self.can_act(recipe.theme));
+        let recipe = Turn::of(seed).in_cycle(&acting);
+
+        if recipe.theme == Theme::All && self.has_untried_kinds() {
+            return Recipe {
+                theme: Theme::Breadth,
+                alone: 0.0,
+                scheduled: 0.0,
+                ..recipe
+            };
+        }
+        recipe
+    }
+
+    fn furthest_behind(&self, seed: u64, base: &Plan) -> Theme {
+        let mut rng = StdRng::seed_from_u64(seed ^ SALT);
+
+        // A night on a slow database has fewer episodes than themes. This jitter of about two episodes lets each
+        // night begin with other themes, in proportion to their shares.
+        let jitter_s = (8 * self.profile.least() + 2 * self.profile.extra()).as_secs_f64();
+
+        let due = SHARES.iter().filter_map(|&(theme, ..)| {
+            let weight = self.weight(theme, base);
+            let had = self.shares.0.get(&theme).copied().unwrap_or(0.0);
+            let jitter_s = rng.random_range(0.0..jitter_s);
+
+            (weight > 0).then(|| (theme, had + jitter_s / f64::from(weight)))
+        });
+        due.min_by(|left, right| left.1.total_cmp(&right.1))
+            .map_or(Theme::All, |(theme, _)| theme)
+    }
+
+    /// Counts the planned time of an episode towards its theme, this many times.
+    pub(super) fn charge(&mut self, theme: Theme, plan: &Plan, times: u32) {
+        let time = times * (plan.stimulus.time + self.profile.extra());
+        let weight = self.weight(theme, plan).max(1);
+
+        *self.shares.0.entry(theme).or_default() += time.as_secs_f64() / f64::from(weight);
+    }
+
+    fn weight(&self, theme: Theme, plan: &Plan) -> u32 {
+        let row = SHARES.iter().find(|row| row.0 == theme);
+        let Some(&(_, in_cluster, alone)) = row.filter(|_| self.can_act(theme)) else {
+            return 0;
+        };
+        let weight = if self.is_cluster() { in_cluster } else { alone };
+
+        // Only transactions are likely to go wrong under load alone.
+        let is_of_transactions = |name: &String| ["append", "wr"].contains(&name.as_str());
+        let has_transactions = plan.has_clients() && self.workloads.iter().any(is_of_transactions);
+
+        match theme {
+            Theme::Load if !has_transactions => 1,
+            // A slow database would spend a whole short night on this.
+            Theme::Breadth if self.has_untried_kinds() && !plan.limits().is_slow() => {
+                URGENCY * weight
+            }
+            // These repeat the favourites among the same kinds.
+            Theme::All | Theme::Clocks | Theme::Messages if self.has_untried_kinds() => 0,
+            _ => weight,
+        }
+    }
+
+    fn can_act(&self, theme: Theme) -> bool {
+        let has_main_fault = main_fault(theme).is_none_or(|fault| self.has(fault));
+
+        match theme {
+            Theme::Members => self.is_cluster() && self.has(&MEMBERSHIP),
+            Theme::Messages | Theme::Cores => self.is_cluster() && has_main_fault,
+            Theme::Breadth | Theme::Disks => self.kinds_of(theme).next().is_some(),
+            Theme::Tasks | Theme::InterruptedTasks => {
+                self.faults.iter().any(|name| self.is_task(name))
+            }
+            Theme::Requests => self.fails_requests(),
+            Theme::Load => self.faults.len() != 1 || !self.fails_requests(),
+            _ => has_main_fault,
+        }
+    }
+
+    fn is_cluster(&self) -> bool {
+        self.view.layout.has_several() || self.sizes.iter().any(|size| *size > 2)
+    }
+
+    /// Returns true unless requests cannot fail, or the proxy has been tried and has seen none, as with TLS.
+    fn fails_requests(&self) -> bool {
+        let kinds = &self.earlier.kinds;
+        self.has(&REQUEST_POINT) && (!kinds.requests.is_empty() || kinds.blind_waits < BLIND_WAITS)
+    }
+}
+
+/// Returns true if a theme exists for this fault alone.
+pub(super) fn has_own_theme(name: &str) -> bool {
+    let mut main_faults = SHARES.iter().filter_map(|row| main_fault(row.0));
+    main_faults.any(|fault| fault.name == name && !fault.is_hidden())
+}

@@ -1,0 +1,123 @@
+//! The size of an episode's values, and the rate that goes with it.
+
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+
+use cluster::recipe::one;
+
+/// Largest size that an episode's usual rate can carry. Recipes draw no more, so every client that pads must take it.
+pub const SMALL: usize = 1100;
+
+/// Sizes at which databases change their ways: a sector, a row that moves out of its page, pages, a length of 16 bits.
+const EDGES: [usize; 9] = [512, 2048, 4096, 4096, 8192, 8192, 16_384, 32_768, 65_536];
+/// A database adds a key and headers of about so many bytes at most. The edge is then that much nearer.
+const HEADERS: usize = 160;
+const LARGEST: usize = 500_000;
+const LARGE: [usize; 4] = [20_000, 100_000, 250_000, LARGEST];
+
+/// Limits for the size times the operations. Above them, an episode would test the machine's disk and memory.
+const BYTES_A_SECOND: f64 = 1e6;
+const BYTES_AN_EPISODE: f64 = 200e6;
+/// The same for values that are so large that the rate cannot fall further.
+const MOST_BYTES_A_SECOND: f64 = 5e6;
+
+/// Returns the rate below which too few operations succeed for a verdict, because faults fail many.
+fn lowest_rate(time: Duration) -> f64 {
+    (400.0 / time.as_secs_f64()).ceil().max(10.0)
+}
+
+/// Returns the largest size for a workload, if the database takes values up to `limit`.
+pub fn largest(workload: &str, limit: usize) -> usize {
+    match workload {
+        // Many parts share the rate, a late watch gets all that it missed at once, and lists are not padded.
+        "mix" | "watch" | "lease" | "append" | "set" => limit.min(8200),
+        // One request has up to eight values.
+        "wr" | "transactions" | "bank" => limit.div_ceil(4),
+        _ => limit.min(LARGEST),
+    }
+}
+
+/// Draws a size up to `limit`. `None` keeps that of the recipe.
+pub(super) fn draw(
+    workload: &str,
+    time: Duration,
+    limit: usize,
+    rng: &mut StdRng,
+) -> Option<usize> {
+    let bytes_a_second = MOST_BYTES_A_SECOND.min(BYTES_AN_EPISODE / time.as_secs_f64());
+    let affordable = bytes_a_second / lowest_rate(time);
+    let largest = largest(workload, limit).min(affordable as usize);
+
+    match rng.random_range(0..10) {
+        0..3 => {
+            let below = one(
+                [
+                    0,
+                    1,
+                    2,
+                    rng.random_range(0..HEADERS),
+                    rng.random_range(0..HEADERS),
+                ],
+                rng,
+            );
+            Some(one(EDGES, rng) + 1 - below).filter(|size| *size <= largest)
+        }
+        3..6 if largest >= LARGE[0] => Some(one(LARGE, rng).min(largest)),
+        _ => None,
+    }
+}
+
+/// Lowers a rate to what values of this size allow.
+pub(super) fn fit_rate(rate: f64, size: usize, time: Duration) -> f64 {
+    if size <= SMALL {
+        return rate;
+    }
+    let bytes_a_second = BYTES_A_SECOND.min(BYTES_AN_EPISODE / time.as_secs_f64());
+    rate.min(
+        (bytes_a_second / size as f64)
+            .floor()
+            .max(lowest_rate(time)),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use rand::SeedableRng as _;
+
+    use super::*;
+
+    fn sizes(workload: &str, time: Duration, limit: usize) -> BTreeSet<usize> {
+        let mut rng = StdRng::seed_from_u64(1);
+        (0..3000)
+            .filter_map(|_| draw(workload, time, limit, &mut rng))
+            .collect()
+    }
+
+    #[test]
+    fn sizes_reach_both_sides_of_a_page_and_hundreds_of_kilobytes() {
+        let drawn = sizes("register", Duration::from_secs(40), 1_000_000);
+        assert!(drawn.is_superset(&[4095, 4096, 4097, 500_000].into()));
+    }
+
+    #[test]
+    fn no_episode_exceeds_the_limit_or_its_bytes() {
+        for time in [5, 40, 600].map(Duration::from_secs) {
+            for limit in [600, 30_000, 1_000_000] {
+                for size in ["register", "wr", "mix"]
+                    .into_iter()
+                    .flat_map(|name| sizes(name, time, limit))
+                {
+                    let bytes = fit_rate(300.0, size, time) * size as f64 * time.as_secs_f64();
+                    assert!(
+                        size <= limit && bytes <= BYTES_AN_EPISODE,
+                        "{size} for {time:?}"
+                    );
+                }
+            }
+        }
+    }
+}

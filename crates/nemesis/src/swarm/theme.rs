@@ -1,0 +1,135 @@
+//! The recipes of the themes, and the turns in which workloads come, so that even a short swarm has all frequent ones.
+
+use rand::rngs::StdRng;
+use workloads::mix;
+
+use super::tasks;
+use cluster::recipe::{self, Recipe, Theme, one};
+
+/// Number of turns. Every number up to 16 divides it, and so do 20, 24, 28 and 32. So no cycle is cut short at its end.
+const TURNS: u64 = 720_720 * 16;
+
+/// Number of turns after which a choice by weight begins elsewhere.
+const ROUND: usize = 32;
+
+/// Workloads that come more often than others. In a mix, each fault meets all verbs. But a race within one verb needs all
+/// clients on few keys, so some episodes have one workload.
+const WORKLOADS: [(&str, u32); 4] = [
+    (mix::NAME, 60),
+    ("register", 10),
+    ("append", 6),
+    ("delete", 3),
+];
+/// The same for episodes without faults, which search for mistakes in the isolation of transactions.
+const WITHOUT_FAULTS: [(&str, u32); 4] = [("append", 24), ("wr", 4), ("register", 4), ("mix", 4)];
+/// Most clients of a database whose clients are processes. Servers often accept only a hundred connections.
+pub(super) const MOST_PROGRAMS: usize = 40;
+
+/// Returns the usual recipe for a theme.
+pub(super) fn usual(theme: Theme) -> Recipe {
+    let with_faults = Recipe {
+        theme,
+        workloads: &WORKLOADS,
+        alone: match theme {
+            Theme::CrashPoints | Theme::Failpoints | Theme::Load => 0.5,
+            // Damage needs other nodes.
+            Theme::Disks => 0.25,
+            _ => 0.0,
+        },
+        scheduled: 0.0,
+        load: load_under_faults,
+    };
+    let heavy = Recipe {
+        workloads: &WITHOUT_FAULTS,
+        load: |nodes, _, rng| recipe::Load {
+            clients: one([10, 20, 30], rng),
+            rate: if nodes > 1 { 1000.0 } else { 2000.0 },
+            keys: one([2, 5, 10], rng),
+            ..Default::default()
+        },
+        ..with_faults
+    };
+
+    match theme {
+        Theme::Load => heavy,
+        Theme::Tasks => tasks::busy(with_faults),
+        _ => with_faults,
+    }
+}
+
+/// Draws a light load, because more episodes find more than more operations do.
+fn load_under_faults(nodes: usize, workload: &str, rng: &mut StdRng) -> recipe::Load {
+    if workload == mix::NAME {
+        return recipe::Load {
+            // Each part needs clients at each node, and gets only a share of the rate for its keys.
+            clients: (10 * nodes).clamp(15, MOST_PROGRAMS),
+            rate: one([80.0, 120.0, 200.0], rng),
+            keys: one([2, 2, 2, 4], rng),
+            ..recipe::Load::varied(rng)
+        };
+    }
+
+    recipe::Load {
+        clients: (nodes * one([4, 8, 12], rng)).clamp(8, MOST_PROGRAMS),
+        rate: one([60.0, 100.0, 150.0, 300.0], rng),
+        // A stale read needs a hot key. A damaged value must wait for its reader, so it needs a cold one.
+        keys: one([1, 2, 5, 20], rng),
+        ..recipe::Load::varied(rng)
+    }
+}
+
+/// Returns the seed of an episode. The first one has that of the swarm, so `--seed` with a short `--time` draws a single
+/// episode again. Each has the turn after that of the one before.
+pub fn seed(of_swarm: u64, number: u32) -> u64 {
+    of_swarm.wrapping_add(u64::from(number) * (TURNS + 1))
+}
+
+/// Place of an episode in the cycles.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Turn(usize);
+
+impl Turn {
+    pub(super) fn of(seed: u64) -> Turn {
+        Turn((seed % TURNS) as usize)
+    }
+
+    /// Returns the element of a cycle whose turn it is.
+    pub(super) fn in_cycle<T: Copy>(self, cycle: &[T]) -> T {
+        cycle[self.0 % cycle.len()]
+    }
+
+    /// Does the same for a cycle that begins elsewhere in each round, so that it does not repeat in step with the themes.
+    pub(super) fn in_shifting_cycle<T>(self, cycle: &[T]) -> Option<&T> {
+        let round = self.0.checked_div(cycle.len())?;
+        let shift = (round as f64 * std::f64::consts::SQRT_2).fract() * cycle.len() as f64;
+        cycle.get((self.0 + shift as usize) % cycle.len())
+    }
+
+    /// Chooses by weight. Steps of the golden ratio give each choice its share within few turns.
+    pub(super) fn by_weight<T: Copy>(self, all: &[T], weight: impl Fn(T) -> u32) -> Option<T> {
+        let sum: u32 = all.iter().copied().map(&weight).sum();
+
+        // A whole cycle of such steps is close to a simple fraction, so a theme would meet few choices. Each cycle has a step of its own.
+        let in_cycle = (self.0 % ROUND) as f64 * 0.618_033_988_749_895;
+        let of_cycle = (self.0 / ROUND) as f64 * std::f64::consts::SQRT_2;
+
+        let mut left = (in_cycle + of_cycle).fract() * f64::from(sum);
+        all.iter().copied().find(|one| {
+            left -= f64::from(weight(*one));
+            left < 0.0
+        })
+    }
+}
+
+#[test]
+fn each_turn_of_the_cycle_meets_each_workload_within_twenty_cycles() {
+    let workloads = Vec::from_iter(0..11);
+
+    for first in 0..ROUND {
+        let turns = (0..20).map(|cycle| Turn(first + cycle * ROUND));
+        let met = std::collections::BTreeSet::from_iter(
+            turns.map(|turn| turn.by_weight(&workloads, |_| 1)),
+        );
+        assert_eq!(met.len(), workloads.len());
+    }
+}

@@ -1,0 +1,103 @@
+//! An operator's tasks: the actions that are no repairs. At the aimed cadence they take turns in a lane of their own.
+//!
+//! Two tasks at a time would mostly wait for each other's locks, and a failure could not be traced to one of them.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+use tokio::sync::watch;
+
+use super::faults::Settings;
+use super::lane::Deck;
+use super::moments::Came;
+use super::{Nemesis, SPREAD, sleep};
+use records::node::NodeId;
+
+/// Time between two looks at the cluster.
+const LOOK: Duration = Duration::from_millis(10);
+/// Time after which a task gives up its turn. Its node may be down for good, or wait for a repair that the task holds up.
+const SERVES_WITHIN: Duration = Duration::from_secs(3);
+/// Pauses between tasks are this many times shorter than those between faults, so that a fault soon finds a task to hit.
+const HASTE: u32 = 4;
+/// Longest time for which a fault lets the operator work in peace.
+const SUCCEEDS_WITHIN: Duration = Duration::from_secs(8);
+
+impl Nemesis {
+    pub(super) fn is_task(&self, name: &str) -> bool {
+        let action = self.cluster.actions().find(name);
+        action.is_ok_and(|(_, action)| action.is_task())
+    }
+
+    /// Runs one task after the other.
+    pub(super) async fn run_tasks(
+        self: Arc<Self>,
+        tasks: Vec<Settings>,
+        interval: Duration,
+        mut rng: StdRng,
+        until: Instant,
+        mut stop: watch::Receiver<bool>,
+    ) {
+        let mut deck = Deck::new(tasks);
+        let mut took = Duration::ZERO;
+
+        while let Some(task) = deck.deal(&mut rng) {
+            // A task may stop the service, and the next one has work only after new writes.
+            let ended = Instant::now();
+            while self.has_clients && !self.cluster.serving().has_served_since(ended) {
+                if !sleep(LOOK, until, &mut stop).await {
+                    return;
+                }
+            }
+
+            let pause = interval.max(took).mul_f64(rng.random_range(SPREAD)) / HASTE;
+            if !sleep(pause, until, &mut stop).await {
+                return;
+            }
+
+            let began = Instant::now();
+            let lasts = interval.mul_f64(rng.random_range(SPREAD));
+            let had_effect = self
+                .inject(
+                    &task,
+                    (None, Came::default()),
+                    lasts,
+                    &mut rng,
+                    until,
+                    &mut stop,
+                )
+                .await;
+            took = began.elapsed();
+            deck.dealt(task, had_effect);
+        }
+    }
+
+    /// Waits until another task has had its effect, or for [`SUCCEEDS_WITHIN`].
+    pub(super) async fn let_task_succeed(&self, until: Instant, stop: &mut watch::Receiver<bool>) {
+        let effects = || self.cluster.behaviour().task_effects();
+        let before = effects();
+        let until = until.min(Instant::now() + SUCCEEDS_WITHIN);
+
+        while effects() == before && sleep(LOOK, until, stop).await {}
+    }
+
+    /// Waits until one of the nodes of a task serves. Returns false if none does in time.
+    pub(super) async fn wait_until_serving(
+        &self,
+        nodes: &[NodeId],
+        until: Instant,
+        stop: &mut watch::Receiver<bool>,
+    ) -> bool {
+        let cluster = &self.cluster;
+        let until = until.min(Instant::now() + SERVES_WITHIN);
+        let is_up = || nodes.iter().any(|node| cluster.processes().is_up(*node));
+
+        while !(is_up() && self.pacing.serves(cluster)) {
+            if !sleep(LOOK, until, stop).await {
+                return false;
+            }
+        }
+        true
+    }
+}

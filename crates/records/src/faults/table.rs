@@ -1,0 +1,510 @@
+//! One row for each fault, sorted by name.
+
+use super::{Capability, Facts, Family, Hatch, NOT_RUNNING, Power, Reported};
+
+/// All faults.
+pub static ALL: &[&Facts] = &[
+    &BANDWIDTH,
+    &BIT_FLIP,
+    &BIT_ROT,
+    &CLIENT_PARTITION,
+    &CLOCK_RATE,
+    &CLOCK_SKEW,
+    &CLOCK_STROBE,
+    &CORRUPT,
+    &CRASH_POINT,
+    &DISK_ERROR,
+    &DISK_FULL,
+    &DISK_SLOW,
+    &DISK_STALL,
+    &DUPLICATE,
+    &EVICT,
+    &FAILPOINT,
+    &FD_EXHAUSTION,
+    &FLAKY,
+    &FSYNC_LIES,
+    &HALF_OPEN,
+    &HANDOVER,
+    &HEALTHY_CORE,
+    &HOLD,
+    &KILL,
+    &LATENCY,
+    &LINK_SCENARIO,
+    &LOSS,
+    &MEMBERSHIP,
+    &MEMORY,
+    &MESSAGES,
+    &PARTITION,
+    &PAUSE,
+    &POWER_LOSS,
+    &REORDER,
+    &REQUEST_POINT,
+    &RESET,
+    &ROLLING_RESTART,
+    &SCENARIO,
+    &SLOW_CPU,
+    &SWIZZLE,
+    &SYNC_ERROR,
+    &TERM,
+    &WIPE,
+];
+
+const USUAL: Facts = Facts {
+    name: "",
+    about: "",
+    needs: Capability::Signals,
+    style: (Family::Other, Hatch::Plain),
+    least_nodes: (1, ""),
+    ends_nodes: false,
+    power: Power::Kept,
+    is_survivable: true,
+    leaves_damage: false,
+    changes_members: false,
+    tests_service: false,
+    sets_traps: false,
+    has_targets: true,
+    has_shapes: false,
+    is_scenario: false,
+    without_effect: None,
+    reported: None,
+};
+
+const WITH_LINKS: (u16, &str) = (2, "a cluster of one node has no links");
+
+const ON_LINKS: Facts = Facts {
+    needs: Capability::Links,
+    least_nodes: WITH_LINKS,
+    ..USUAL
+};
+
+const ON_DISKS: Facts = Facts {
+    needs: Capability::Disk,
+    ..USUAL
+};
+
+const ON_CLOCKS: Facts = Facts {
+    needs: Capability::Clocks,
+    without_effect: Some("no process of its targets read a wrong time"),
+    ..USUAL
+};
+
+const ENDING: Facts = Facts {
+    ends_nodes: true,
+    without_effect: Some("it ended no running node"),
+    ..USUAL
+};
+
+/// Every operator action of a system file.
+pub const ACTION: Facts = Facts {
+    name: "",
+    about: "an operator action of the system file",
+    ..USUAL
+};
+
+pub const BANDWIDTH: Facts = Facts {
+    name: "bandwidth",
+    about: "limit the bytes per second of each connection on links of one, some or all nodes",
+    style: (Family::Disturbed, Hatch::Level),
+    ..ON_LINKS
+};
+
+pub const BIT_FLIP: Facts = Facts {
+    name: "bit-flip",
+    about: "SIGKILL a node, flip a bit of its log or snapshot, and start it: it must refuse; the bit is flipped back to heal",
+    style: (Family::Resource, Hatch::Crossed),
+    needs: Capability::Checksums,
+    ends_nodes: true,
+    ..USUAL
+};
+
+pub const BIT_ROT: Facts = Facts {
+    name: "bit-rot",
+    about: "SIGKILL a node, damage one of its files, and let the cluster need it: it may refuse or repair, but never serve the damage",
+    style: (Family::Resource, Hatch::Double),
+    needs: Capability::Disk,
+    least_nodes: (3, "it needs at least three nodes"),
+    without_effect: Some("no file matched, or too few writes followed its bytes"),
+    ends_nodes: true,
+    leaves_damage: true,
+    ..USUAL
+};
+
+pub const CLIENT_PARTITION: Facts = Facts {
+    name: "client-partition",
+    about: "cut clients off from nodes that still reach each other; if only answers are lost, the node does the work but no client learns of it",
+    style: (Family::Cut, Hatch::Tees),
+    needs: Capability::Clients,
+    ..USUAL
+};
+
+pub const CLOCK_RATE: Facts = Facts {
+    name: "clock-rate",
+    about: "make the monotonic clock of one, some or all nodes run fast or slow; it never jumps, and keeps its offset",
+    style: (Family::Clock, Hatch::Crossed),
+    ..ON_CLOCKS
+};
+
+pub const CLOCK_SKEW: Facts = Facts {
+    name: "clock-skew",
+    about: "move the wall clock of one, some or all nodes forward or back until the heal, by default by a second to an hour",
+    style: (Family::Clock, Hatch::Dots),
+    reported: Some(Reported::ClockOffset),
+    ..ON_CLOCKS
+};
+
+pub const CLOCK_STROBE: Facts = Facts {
+    name: "clock-strobe",
+    about: "move the wall clock of one, some or all nodes back and forth, many times a second",
+    style: (Family::Clock, Hatch::Zigzag),
+    ..ON_CLOCKS
+};
+
+pub const CORRUPT: Facts = Facts {
+    name: "corrupt",
+    about: "flip one bit in single messages of one, some or all nodes; their checksum must catch it",
+    style: (Family::Disturbed, Hatch::Crossed),
+    needs: Capability::Frames,
+    ..ON_LINKS
+};
+
+pub const CRASH_POINT: Facts = Facts {
+    name: "crash-point",
+    about: "take a node's power right before or after one step of its disk, or fail that step; rare steps come first, also those of a recovery",
+    style: (Family::Down, Hatch::Upright),
+    power: Power::Lost,
+    needs: Capability::Disk,
+    sets_traps: true,
+    without_effect: Some("no such step came while it waited"),
+    ends_nodes: true,
+    ..USUAL
+};
+
+pub const DISK_ERROR: Facts = Facts {
+    name: "disk-error",
+    about: "fail one write, sync or read of a node's files with EIO; a node that ends restarts at the heal",
+    style: (Family::Resource, Hatch::Dots),
+    ends_nodes: true,
+    ..ON_DISKS
+};
+
+pub const DISK_FULL: Facts = Facts {
+    name: "disk-full",
+    about: "fail writes of one, some or all nodes with ENOSPC until the heal",
+    style: (Family::Resource, Hatch::Rising),
+    needs: Capability::Files,
+    reported: Some(Reported::FullDisk),
+    ends_nodes: true,
+    ..USUAL
+};
+
+pub const DISK_SLOW: Facts = Facts {
+    name: "disk-slow",
+    about: "delay every read, write and sync of one, some or all nodes",
+    style: (Family::Resource, Hatch::Falling),
+    ..ON_DISKS
+};
+
+pub const DISK_STALL: Facts = Facts {
+    name: "disk-stall",
+    about: "let no sync of one node return before the heal; reads and writes go on",
+    style: (Family::Resource, Hatch::Tees),
+    ..ON_DISKS
+};
+
+pub const DUPLICATE: Facts = Facts {
+    name: "duplicate",
+    about: "deliver single messages of one, some or all nodes twice",
+    style: (Family::Disturbed, Hatch::Upright),
+    needs: Capability::Frames,
+    ..ON_LINKS
+};
+
+pub const EVICT: Facts = Facts {
+    name: "evict",
+    about: "cut the leader off with some nodes, and ask it to remove all others from the cluster",
+    style: (Family::Members, Hatch::Crossed),
+    power: Power::AsKill,
+    needs: Capability::Membership,
+    changes_members: true,
+    least_nodes: (3, "it needs at least three voters"),
+    ends_nodes: true,
+    has_targets: false,
+    ..USUAL
+};
+
+pub const FAILPOINT: Facts = Facts {
+    name: "failpoint",
+    about: "hold one thread at a function, then let it go on, kill the node, take its power or cut its links; rare functions come first",
+    style: (Family::Down, Hatch::Grid),
+    power: Power::AsKill,
+    needs: Capability::Tracing,
+    without_effect: Some("no thread reached such a function while it waited"),
+    ends_nodes: true,
+    ..USUAL
+};
+
+pub const FD_EXHAUSTION: Facts = Facts {
+    name: "fd-exhaustion",
+    about: "give one or some nodes no more file descriptors (soft RLIMIT_NOFILE) while idle clients use up the rest",
+    style: (Family::Resource, Hatch::Grid),
+    needs: Capability::Limits,
+    ends_nodes: true,
+    ..USUAL
+};
+
+pub const FLAKY: Facts = Facts {
+    name: "flaky",
+    about: "cut and restore links of one, some or all nodes many times a second; a stream that lost bytes is reset",
+    style: (Family::Cut, Hatch::Upright),
+    needs: Capability::Links,
+    least_nodes: WITH_LINKS,
+    ..USUAL
+};
+
+pub const FSYNC_LIES: Facts = Facts {
+    name: "fsync-lies",
+    about: "let syncs of one, some or all nodes succeed without effect, and take their power at the heal; no database can survive that on a majority",
+    style: (Family::Resource, Hatch::Zigzag),
+    power: Power::Lost,
+    is_survivable: false,
+    ends_nodes: true,
+    ..ON_DISKS
+};
+
+pub const HALF_OPEN: Facts = Facts {
+    name: "half-open",
+    about: "end connections for the accepting side only, while the other side goes on sending; reset them at the heal",
+    style: (Family::Cut, Hatch::Level),
+    ..ON_LINKS
+};
+
+pub const HANDOVER: Facts = Facts {
+    name: "handover",
+    about: "let one majority replace another again and again; the nodes that belong to both restart in between",
+    style: (Family::Cut, Hatch::Boxes),
+    power: Power::AsKill,
+    needs: Capability::Links,
+    least_nodes: (3, "fewer than three nodes have only one majority"),
+    ends_nodes: true,
+    has_targets: false,
+    ..USUAL
+};
+
+pub const HEALTHY_CORE: Facts = Facts {
+    name: "healthy-core",
+    about: "leave a quorum healthy, and let the others half work for many failover times; it comes after all other faults",
+    style: (Family::Cut, Hatch::Double),
+    power: Power::AsKill,
+    needs: Capability::Links,
+    least_nodes: (3, "with fewer than three nodes, a quorum needs all"),
+    without_effect: Some("no quorum was healthy, or the nodes outside it did nothing"),
+    tests_service: true,
+    ends_nodes: true,
+    has_targets: false,
+    is_scenario: true,
+    ..USUAL
+};
+
+pub const HOLD: Facts = Facts {
+    name: "hold",
+    about: "hold messages back without losing any; at the heal release them gradually, in order on each link",
+    style: (Family::Disturbed, Hatch::Falling),
+    ..ON_LINKS
+};
+
+pub const KILL: Facts = Facts {
+    name: "kill",
+    about: "SIGKILL one, some or all nodes, as a power loss or as a crash of the process; they restart at once, after a while or at the heal",
+    style: (Family::Down, Hatch::Plain),
+    power: Power::AsKill,
+    ..ENDING
+};
+
+pub const LATENCY: Facts = Facts {
+    name: "latency",
+    about: "delay messages of one, some or all nodes, with jitter, in order",
+    style: (Family::Disturbed, Hatch::Plain),
+    ..ON_LINKS
+};
+
+pub const LINK_SCENARIO: Facts = Facts {
+    name: "link-scenario",
+    about: "lead any cluster step by step into a hard case, such as late messages of a replaced leader; a connected majority must serve",
+    style: (Family::Cut, Hatch::Grid),
+    power: Power::AsKill,
+    needs: Capability::Links,
+    least_nodes: (3, "fewer than three nodes have only one majority"),
+    sets_traps: true,
+    without_effect: Some(
+        "the cluster acknowledged no write before it, or no file matched detects_damage_in",
+    ),
+    ends_nodes: true,
+    has_targets: false,
+    is_scenario: true,
+    ..USUAL
+};
+
+pub const LOSS: Facts = Facts {
+    name: "loss",
+    about: "drop single messages of one, some or all nodes without breaking connections",
+    style: (Family::Disturbed, Hatch::Dots),
+    needs: Capability::Frames,
+    ..ON_LINKS
+};
+
+pub const MEMBERSHIP: Facts = Facts {
+    name: "membership",
+    about: "remove voters, demote them to learners, or replace the whole set, often with the leader; all vote again at the heal",
+    style: (Family::Members, Hatch::Double),
+    needs: Capability::Membership,
+    changes_members: true,
+    least_nodes: (3, "it needs at least three voters"),
+    has_targets: false,
+    has_shapes: true,
+    ..USUAL
+};
+
+pub const MEMORY: Facts = Facts {
+    name: "memory",
+    about: "limit the memory of one or some nodes to what they use and a little (RLIMIT_DATA) while clients send large requests; restart those that stop at the heal",
+    style: (Family::Resource, Hatch::Upright),
+    needs: Capability::Memory,
+    without_effect: Some("no process ran out of memory"),
+    ends_nodes: true,
+    ..USUAL
+};
+
+pub const MESSAGES: Facts = Facts {
+    name: "messages",
+    about: "drop, delay or double messages of some kinds only, such as votes' answers, appends or a snapshot's last piece",
+    style: (Family::Disturbed, Hatch::Grid),
+    needs: Capability::Frames,
+    ..ON_LINKS
+};
+
+pub const PARTITION: Facts = Facts {
+    name: "partition",
+    about: "cut links, as a black hole or by resets: around the leader, all primaries or one node, halves, a third, a ring of majorities, a bridge, one way, the leader with one follower, between services",
+    style: (Family::Cut, Hatch::Plain),
+    needs: Capability::Links,
+    without_effect: Some("nothing was sent over the links that it cut"),
+    least_nodes: (2, "a cluster of one node has no links to cut"),
+    has_targets: false,
+    has_shapes: true,
+    ..USUAL
+};
+
+pub const PAUSE: Facts = Facts {
+    name: "pause",
+    about: "SIGSTOP one, some or all nodes, as a long stall of the machine or a debugger would; SIGCONT to heal",
+    style: (Family::Halted, Hatch::Falling),
+    needs: Capability::Signals,
+    without_effect: Some(NOT_RUNNING),
+    ..USUAL
+};
+
+pub const POWER_LOSS: Facts = Facts {
+    name: "power-loss",
+    about: "SIGKILL one, some or all nodes, and take what they had not synced: all of it, a random part, or all after a torn write",
+    style: (Family::Down, Hatch::Crossed),
+    power: Power::Lost,
+    needs: Capability::Disk,
+    ..ENDING
+};
+
+pub const REORDER: Facts = Facts {
+    name: "reorder",
+    about: "let later messages of one, some or all nodes overtake earlier ones, by up to 40 ms",
+    style: (Family::Disturbed, Hatch::Zigzag),
+    needs: Capability::Frames,
+    ..ON_LINKS
+};
+
+pub const REQUEST_POINT: Facts = Facts {
+    name: "request-point",
+    about: "fail one HTTP request: refuse it, hide or lose its reply, apply it late, or let its caller hang up or die; rare kinds of requests come first",
+    style: (Family::Disturbed, Hatch::Tees),
+    needs: Capability::Requests,
+    without_effect: Some("no such request came while it waited"),
+    ..USUAL
+};
+
+pub const RESET: Facts = Facts {
+    name: "reset",
+    about: "reset all connections of one, some or all nodes again and again; new ones work",
+    style: (Family::Cut, Hatch::Crossed),
+    needs: Capability::Links,
+    least_nodes: WITH_LINKS,
+    ..USUAL
+};
+
+pub const ROLLING_RESTART: Facts = Facts {
+    name: "rolling-restart",
+    about: "restart one node after the other, as an upgrade does, each after the previous one answers; with other flags if asked",
+    style: (Family::Down, Hatch::Rising),
+    needs: Capability::Signals,
+    ends_nodes: true,
+    ..USUAL
+};
+
+pub const SCENARIO: Facts = Facts {
+    name: "scenario",
+    about: "steer the cluster message by message into a hard case of consensus, such as a split vote",
+    style: (Family::Cut, Hatch::Rising),
+    power: Power::AsKill,
+    needs: Capability::Frames,
+    changes_members: true,
+    least_nodes: (3, "fewer than three nodes have only one majority"),
+    ends_nodes: true,
+    has_targets: false,
+    is_scenario: true,
+    ..USUAL
+};
+
+pub const SLOW_CPU: Facts = Facts {
+    name: "slow-cpu",
+    about: "let one, some or all nodes run for a share of the time only, by stopping them many times a second",
+    style: (Family::Halted, Hatch::Dots),
+    needs: Capability::Signals,
+    without_effect: Some(NOT_RUNNING),
+    ..USUAL
+};
+
+pub const SWIZZLE: Facts = Facts {
+    name: "swizzle",
+    about: "cut off, stop or kill nodes one by one, then bring them back in another order",
+    style: (Family::Cut, Hatch::Zigzag),
+    needs: Capability::Links,
+    least_nodes: (2, "in a cluster of one node there is no order to change"),
+    ends_nodes: true,
+    ..USUAL
+};
+
+pub const SYNC_ERROR: Facts = Facts {
+    name: "sync-error",
+    about: "fail one sync (fsync, fdatasync) of one or some nodes with EIO and lose its data; the nodes must stop, and restart at once, after a while or at the heal",
+    style: (Family::Resource, Hatch::Level),
+    power: Power::AsKill,
+    needs: Capability::Preload,
+    ends_nodes: true,
+    ..USUAL
+};
+
+pub const TERM: Facts = Facts {
+    name: "term",
+    about: "SIGTERM one, some or all nodes, which must shut down within 5 s; they restart at once, after a while or at the heal",
+    style: (Family::Down, Hatch::Level),
+    ..ENDING
+};
+
+pub const WIPE: Facts = Facts {
+    name: "wipe",
+    about: "SIGKILL a node and start it with a new disk, as after a repair; a database that lets it vote at once can lose acknowledged writes",
+    style: (Family::Resource, Hatch::Boxes),
+    needs: Capability::Disk,
+    // Without a change of members, the majority that has a write may shrink to a minority.
+    is_survivable: false,
+    least_nodes: (3, "it needs at least three nodes"),
+    ends_nodes: true,
+    ..USUAL
+};

@@ -1,0 +1,287 @@
+//! Plan of a run (`plan.json`). The harness decides it and writes it before it starts anything.
+//!
+//! A plan has a part for each party that chooses, and a field's part decides what happens to it when the run is done again.
+
+mod contract;
+mod limits;
+mod stimulus;
+mod stored;
+mod target;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base::disk::DiskModel;
+use checker::Checker;
+use serde::{Deserialize, Serialize};
+use workloads::allowances::Allowances;
+use workloads::lasting;
+
+use crate::calls::{self, CommandLoad};
+use crate::layout::{Layout, Service};
+use crate::promises::{Promises, Quorum};
+use crate::replication::{AckGuarantee, Replication};
+use stored::StoredPlan;
+
+pub use crate::fault_spec::FaultSpec;
+pub use contract::{Contract, CrashModel};
+pub use limits::TimeLimits;
+pub use stimulus::{
+    Cadence, FaultPlan, MOST_KEYS, MaxDown, MilderCrashes, ScheduledFault, Spared, Stimulus,
+};
+pub use target::Target;
+
+/// Everything that determines a run. The same plan with the same seed chooses the same operations
+/// and faults.
+///
+/// Where two parts have a say, a method such as [`Plan::limits`] returns the value that acts.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredPlan", into = "StoredPlan")]
+pub struct Plan {
+    /// The database under test.
+    pub target: Target,
+    /// What it must survive, and by what it is judged.
+    pub contract: Contract,
+    /// What happens to it.
+    pub stimulus: Stimulus,
+    /// Where the plan comes from.
+    pub origin: Origin,
+}
+
+/// Notes about a plan that have no effect on its run. Each run gets new ones.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Origin {
+    /// Version of Ordeal that made the plan.
+    pub version: String,
+    /// Labels of the user, by name.
+    pub labels: BTreeMap<String, String>,
+    /// Command that repeats this plan.
+    pub command: String,
+    /// Directory name of the run whose faults this run injects again. `None` if it repeats no run.
+    pub repeats: Option<String>,
+}
+
+impl Origin {
+    /// Returns the origin of a plan that this release makes.
+    pub fn new() -> Origin {
+        Origin {
+            version: env!("CARGO_PKG_VERSION").into(),
+            ..Origin::default()
+        }
+    }
+}
+
+impl Plan {
+    /// Returns the same target and contract with another stimulus.
+    #[must_use]
+    pub fn with(&self, stimulus: Stimulus) -> Plan {
+        Plan {
+            target: self.target.clone(),
+            contract: self.contract.clone(),
+            stimulus,
+            origin: self.origin.clone(),
+        }
+    }
+
+    /// Returns the flags of every node. The user's come last, so that they win.
+    pub fn node_flags(&self) -> Vec<String> {
+        [&self.stimulus.drawn_flags[..], &self.target.node_flags].concat()
+    }
+
+    /// Returns the settings of the system file that the user or the swarm has chosen.
+    pub fn settings(&self) -> BTreeMap<String, String> {
+        let mut settings = self.stimulus.drawn_settings.clone();
+        settings.extend(self.target.settings.clone());
+        settings
+    }
+
+    /// Returns the flags of the nodes that have a value, and the settings, as names and values.
+    pub fn values(&self) -> impl Iterator<Item = (&str, &str)> {
+        let flags = self
+            .stimulus
+            .drawn_flags
+            .iter()
+            .chain(&self.target.node_flags);
+        let settings = self
+            .stimulus
+            .drawn_settings
+            .iter()
+            .chain(&self.target.settings);
+
+        flags
+            .filter_map(|flag| flag.split_once('='))
+            .chain(settings.map(|(name, value)| (name.as_str(), value.as_str())))
+    }
+
+    /// Returns the choices among the user's own commands, with all skips. `None` if the system has no commands.
+    pub fn commands(&self) -> Option<CommandLoad> {
+        let mut load = self.stimulus.commands.clone()?;
+        let own = &self.contract.skipped_commands;
+
+        load.skipped.retain(|name| !own.contains(name));
+        load.skipped.splice(..0, own.iter().cloned());
+        Some(load)
+    }
+
+    /// Returns the limits for an operation, the start and a failover.
+    pub fn limits(&self) -> TimeLimits {
+        self.contract.limits.or(self.stimulus.fitted_limits)
+    }
+
+    /// Returns the failure that SIGKILL simulates.
+    pub fn crash_model(&self) -> CrashModel {
+        if self.stimulus.milder.kills_keep_power {
+            CrashModel::Process
+        } else {
+            self.contract.crash_model
+        }
+    }
+
+    /// Returns the file system whose power losses the disks imitate.
+    pub fn disk_model(&self) -> DiskModel {
+        let milder = self.stimulus.milder.disk_model;
+        milder.unwrap_or(self.contract.disk_model)
+    }
+
+    /// Moves flags and settings from the target to the stimulus, for a plan that does not say who chose them.
+    pub fn mark_as_drawn(&mut self, is_drawn: impl Fn(&String) -> bool) {
+        let flags = self.target.node_flags.extract_if(.., |flag| is_drawn(flag));
+        self.stimulus.drawn_flags.extend(flags);
+
+        let (drawn, own) = std::mem::take(&mut self.target.settings)
+            .into_iter()
+            .partition::<BTreeMap<_, _>, _>(|(name, value)| is_drawn(&format!("{name}={value}")));
+        self.stimulus.drawn_settings.extend(drawn);
+        self.target.settings = own;
+    }
+
+    /// Sorts a plan of an earlier release by who chose what. That release listed only the `drawn` flags and settings.
+    ///
+    /// Its limits, its skips and a mild crash model may be the swarm's, so the stimulus keeps them.
+    pub fn migrate(&mut self, drawn: &[String]) {
+        self.mark_as_drawn(|choice| drawn.contains(choice));
+
+        self.stimulus.commands = self.commands();
+        self.contract.skipped_commands.clear();
+        self.stimulus.fitted_limits = self.limits();
+        self.contract.limits = TimeLimits::default();
+        self.stimulus.milder.kills_keep_power = self.crash_model() == CrashModel::Process;
+    }
+
+    /// Returns the services and their nodes.
+    pub fn layout(&self) -> Layout {
+        self.stimulus.layout()
+    }
+
+    /// Returns the time to allow for the user's last commands and checks, beside the plan.
+    pub fn time_for_last_commands(&self) -> Duration {
+        let has_any = self.stimulus.commands.is_some() || !self.contract.checks.is_empty();
+        self.limits().command.unwrap_or(calls::TIMEOUT) * u32::from(has_any)
+    }
+
+    /// Returns false if the user's commands are the only load.
+    pub fn has_clients(&self) -> bool {
+        self.stimulus.has_clients()
+    }
+
+    /// Returns the settings for the workload.
+    pub fn for_workload(&self) -> workloads::Load {
+        workloads::Load {
+            nodes: self.layout().serving(),
+            keys: self.stimulus.keys,
+            seed: self.stimulus.seed,
+            skew: self.stimulus.load.skew,
+            reads: self
+                .stimulus
+                .load
+                .reads
+                .map(|percent| f64::from(percent) / 100.0),
+            values_above: if self.stimulus.load.lasting_writes {
+                workloads::lasting::SHORT_VALUES
+            } else {
+                0
+            },
+            verbs: self.target.verbs.clone(),
+            shape: workloads::Shape {
+                length: self.stimulus.load.txn_length,
+                writes_per_key: self.stimulus.load.writes_per_key,
+                tables: self.stimulus.load.tables,
+                keys_per_table: self.stimulus.load.keys_per_table,
+            },
+            open_watches: self.stimulus.load.open_watches,
+        }
+    }
+
+    /// Says why the load cannot have lasting writes, nor old data. `None` if it can.
+    pub fn why_no_lasting_writes(&self) -> Option<&'static str> {
+        match workloads::find(&self.stimulus.workload) {
+            Some(workload) => lasting::obstacle(workload, &self.for_workload()),
+            None => Some("commands are the only load"),
+        }
+    }
+
+    /// Returns the checkers of the clients' history.
+    pub fn checkers(&self, allowances: &Allowances) -> Vec<Box<dyn Checker>> {
+        match workloads::find(&self.stimulus.workload) {
+            Some(workload) if self.stimulus.load.lasting_writes => {
+                lasting::checkers(workload, &self.terms(), allowances)
+            }
+            Some(workload) => workload.checkers_allowing(&self.terms(), allowances),
+            None => Vec::new(),
+        }
+    }
+
+    /// Returns the terms on which the history is judged.
+    pub fn terms(&self) -> workloads::Terms {
+        let contract = &self.contract;
+        let model = contract.consistency_model.as_deref();
+        let model = model.or(contract.documented_model.as_deref());
+
+        workloads::Terms {
+            promise: model.and_then(|model| model.parse().ok()),
+            may_be_old: contract.reads_anywhere,
+            is_shared: self.stimulus.commands.is_some(),
+        }
+    }
+
+    /// Returns the promises that count in this run: none with `--strict`.
+    pub fn promised(&self) -> Promises {
+        if self.contract.strict {
+            self.contract.promises.demands()
+        } else {
+            self.contract.promises.clone()
+        }
+    }
+
+    /// Returns the guarantee that an acknowledged write has in this run.
+    pub fn promise(&self) -> AckGuarantee {
+        AckGuarantee {
+            mode: self.target.replication,
+            nodes: self.layout().serving(),
+            strict: self.contract.strict,
+        }
+    }
+
+    /// Returns true if the database promises to serve clients while only a majority of its nodes is connected.
+    pub fn serves_with_majority(&self) -> bool {
+        let needs_all = |service: &Service| self.promised().of(service).serves_with == Quorum::All;
+        let layout = self.layout();
+        self.target.replication == Replication::Majority && !layout.services().iter().any(needs_all)
+    }
+
+    /// Returns true if one fault with an effect is enough. In a short episode, some faults have no time to act.
+    pub fn takes_any_effect(&self) -> bool {
+        self.is_aimed() && !self.stimulus.needs_each_fault
+    }
+
+    /// Returns true if the faults follow each other fast and aim at leaders.
+    pub fn is_fast(&self) -> bool {
+        self.stimulus.cadence != Cadence::Classic
+    }
+
+    /// Returns true if the faults also aim at important followers and at new leaders, and clients read
+    /// everywhere after each heal.
+    pub fn is_aimed(&self) -> bool {
+        self.stimulus.cadence == Cadence::Aimed
+    }
+}

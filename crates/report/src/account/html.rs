@@ -1,0 +1,124 @@
+//! The details of an account in HTML. The report of a run and the card of a finding share these parts.
+
+use maud::{Markup, Render, html};
+
+use crate::account::{core, request_words, words};
+use crate::html::Table;
+use crate::units;
+use records::account::{Account, Incident, PowerLoss, Role};
+use records::calls;
+use verdict::failures;
+
+/// Returns why an incident is a failure, with the output or the line of the log that says more.
+pub fn explanation(incident: &Incident) -> Markup {
+    html! {
+        @if let Some(output) = failures::output_of(incident) {
+            blockquote {
+                pre tabindex="0" { (output) }
+                small { "The end of the call's output, from " code { (calls::LOG) } }
+            }
+        } @else if let Some(words) = words::explanation(incident) {
+            p.prose { (words) }
+        }
+        @if let Some(line) = &incident.line {
+            blockquote {
+                pre { (line.text) }
+                small { code { (line.log) } ", line " (units::count(line.number)) }
+            }
+        }
+    }
+}
+
+/// Returns the last operations on the key and the faults between them, and then the failed requests. Empty if there are none.
+pub fn table(account: &Account) -> Markup {
+    let caption = match &account.incident.key {
+        Some(key) => format!("The last operations on key {key}"),
+        None => "The operations involved".into(),
+    };
+
+    let mut table = Table::new(caption, &["Time", "Node", "What happened"]);
+    for row in words::table(account) {
+        let class = match row.role {
+            Some(Role::Wrong) => "wrong",
+            Some(Role::Involved) => "essential",
+            Some(Role::Context) => "around",
+            None => "fault",
+        };
+        table.push_with_class(class, &[&row.time, &row.node, &row.words]);
+    }
+
+    html! {
+        @if !table.is_empty() { div.account { (table) } }
+        (request_words::html(account))
+    }
+}
+
+/// Returns the short answers about an account, each with its question.
+pub fn answers(account: &Account) -> Vec<(&'static str, Markup)> {
+    let certain =
+        (account.incident.certain_ns).map(|at_ns| format!("{} into the run", units::moment(at_ns)));
+    let losses = account.losses.iter().filter(|loss| loss.is_suspect);
+    let answers = [
+        ("In full", vec![words::headline(&account.incident)]),
+        ("Became certain", Vec::from_iter(certain)),
+        ("Nearest faults", words::faults(account)),
+        ("Power losses", losses.map(words::loss).collect()),
+        ("Who led then", words::leaders(account)),
+        ("What worked then", core::clauses(account)),
+        ("What still held", Vec::from_iter(words::held(account))),
+    ];
+
+    answers
+        .map(|(question, clauses)| (question, list(clauses)))
+        .into()
+}
+
+/// Returns the items of an answer. It is empty without any.
+pub fn list(items: impl IntoIterator<Item: Render>) -> Markup {
+    let items: Vec<_> = items.into_iter().collect();
+
+    match &items[..] {
+        [] => html! {},
+        [only] => only.render(),
+        several => html! { ul { @for item in several { li { (item) } } } },
+    }
+}
+
+/// Returns the questions that have an answer.
+pub fn questions(answers: &[(&str, Markup)]) -> Markup {
+    html! {
+        dl.answers {
+            @for (question, answer) in answers {
+                @if !answer.0.is_empty() { div { dt { (question) } dd { (answer) } } }
+            }
+        }
+    }
+}
+
+/// Returns a table of the changes that a power loss took.
+pub fn changes(loss: &PowerLoss) -> Table {
+    let more = match loss.unlisted {
+        0 => String::new(),
+        more => format!(" The list lacks {}.", units::counted(more, "more change")),
+    };
+
+    let caption = format!("Changes that the node had not synced.{more}");
+    let mut table = Table::new(caption, &["File", "Lost", "Possible in the disk models"]);
+    for (position, change) in loss.changes.iter().enumerate() {
+        let class = if position < loss.named_in_log {
+            "wrong"
+        } else {
+            ""
+        };
+        let path = html! { code { (change.path) } };
+        table.push_with_class(
+            class,
+            &[
+                &path,
+                &words::lost(&change.lost),
+                &words::disk_models(change),
+            ],
+        );
+    }
+    table
+}

@@ -1,0 +1,508 @@
+//! An account in words. The terminal, the pages and `report.md` share these sentences.
+
+use std::cmp::Ordering;
+
+use base::disk::{Change, LostChange};
+
+use crate::units::{count, counted, duration, moment};
+use records::account::{
+    Account, Blame, Fault, Held, Incident, Kind, Leader, Operation, Outcome, PowerLoss, Role,
+};
+use records::verdict::LOST_WRITE;
+use verdict::failures;
+
+/// Most changes of a power loss that a sentence names.
+const NAMED: usize = 3;
+/// Most faults in the table of operations.
+const MOST_FAULTS: usize = 4;
+/// Longest time from the end of a node until its power loss is recorded.
+const SAME_EVENT_NS: u64 = 100_000_000;
+
+/// A row of a table in the order of time.
+pub struct Row {
+    at_ns: u64,
+    /// Its time, or its start and its end.
+    pub time: String,
+    /// The node that it concerns. Empty for a fault.
+    pub node: String,
+    /// What happened.
+    pub words: String,
+    /// Its part in the failure. `None` unless it is an operation, or the failure itself.
+    pub role: Option<Role>,
+}
+
+/// Returns the name of an incident: `stale read`, `n2 crashed`.
+pub fn name(incident: &Incident) -> String {
+    let node = incident.node.as_deref();
+
+    match (&incident.kind, node) {
+        (Kind::Gone { .. }, _) => LOST_WRITE.into(),
+        (
+            Kind::Undone(name) | Kind::Anomaly(name) | Kind::Invariant(name) | Kind::OwnTest(name),
+            _,
+        ) => name.clone(),
+        (Kind::NoOrder, _) => "a reply that fits no order".into(),
+        (Kind::Crash, _) => format!("{} crashed", node.unwrap_or("a node")),
+        (Kind::Logged, _) => format!("{} reported a bug", node.unwrap_or("a node")),
+        (Kind::FailedStart, _) => format!("{} did not start", node.unwrap_or("the cluster")),
+        (Kind::NoRecovery, Some(node)) => format!("{node} answered for the last time"),
+        (Kind::NoRecovery, None) => "the wait for the recovery began".into(),
+        (Kind::Other, _) => "the failure began".into(),
+    }
+}
+
+/// Returns an incident with its time, node and fault: `stale read at 12.204 s on n1 (key k3) while n1 was cut off`.
+pub fn clause(incident: &Incident) -> String {
+    let (name, fault) = (name(incident), blame(incident));
+    let key = (incident.key.as_ref()).map_or(String::new(), |key| format!(" (key {key})"));
+    let Some(at_ns) = incident.at_ns else {
+        return name + &key;
+    };
+
+    let shown = match (&incident.kind, &incident.node) {
+        (Kind::Crash | Kind::Logged | Kind::FailedStart | Kind::NoRecovery, _) | (_, None) => {
+            format!("{name} at {}{key}", moment(at_ns))
+        }
+        (_, Some(node)) => format!("{name} at {} on {node}{key}", moment(at_ns)),
+    };
+    let Some(write) = incident.lost_write() else {
+        return shown + &fault;
+    };
+
+    let holder = node(write);
+    let seen_at = moment(end_ns(write));
+    let last_seen = format!("{holder} {} the write at {seen_at}{fault}", had(write));
+    if end_ns(write) == at_ns {
+        format!("{name}{key}: {last_seen}")
+    } else {
+        format!("{shown}; {last_seen}")
+    }
+}
+
+/// Returns an incident in one sentence that can stand alone. It has no full stop.
+pub fn headline(incident: &Incident) -> String {
+    let explanation = incident.explanation.as_deref().unwrap_or_default();
+
+    match (&incident.kind, incident.lost_write()) {
+        (Kind::Gone { lost, acknowledged }, Some(write)) => format!(
+            "{lost} of {} {} lost — {} {} a write{} at {}{}",
+            counted(*acknowledged, "acknowledged write"),
+            if *lost == 1 { "was" } else { "were" },
+            node(write),
+            had(write),
+            (incident.key.as_ref()).map_or(String::new(), |key| format!(" to key {key}")),
+            moment(end_ns(write)),
+            blame(incident),
+        ),
+        (Kind::Invariant(_), _) => format!("a node broke an invariant — {}", clause(incident)),
+        (Kind::NoRecovery, _) if incident.node.is_some() => {
+            format!("the cluster did not recover: {}", clause(incident))
+        }
+        (Kind::NoRecovery | Kind::Other, _) => explanation.trim_end_matches('.').into(),
+        _ => clause(incident),
+    }
+}
+
+/// Returns the end of a clause that has just named the time at which an incident began.
+fn blame(incident: &Incident) -> String {
+    let (fault, others) = match &incident.blame {
+        Blame::Unknown | Blame::Cleared => return String::new(),
+        Blame::NoFaults => return ", without any fault".into(),
+        Blame::BeforeAnyFault => return ", before any fault".into(),
+        Blame::Fault { fault, others } => (fault, *others),
+    };
+    let (began_ns, words) = (incident.began_ns().unwrap_or(fault.from_ns), &fault.words);
+
+    match fault.to_ns {
+        _ if began_ns < fault.from_ns => {
+            format!(", {} before {words}", duration(fault.from_ns - began_ns))
+        }
+        Some(to_ns) if began_ns > to_ns => {
+            format!(
+                ", {} after the end of a fault ({words})",
+                duration(began_ns - to_ns)
+            )
+        }
+        _ if others == 0 => format!(" while {words}"),
+        _ => format!(" while {words} (and {})", counted(others, "other fault")),
+    }
+}
+
+/// Says why an incident is a failure. That is one sentence, unless a check has more to say. `None` if the headline has it.
+pub fn explanation(incident: &Incident) -> Option<String> {
+    let is_in_headline = incident.kind == Kind::Other
+        || incident.kind == Kind::NoRecovery && incident.node.is_none();
+    if is_in_headline {
+        return None;
+    }
+
+    let sentence = match (&incident.explanation, &incident.wrong, &incident.missed) {
+        (Some(own), ..) => failures::without_faults(own).into(),
+        (None, Some(wrong), Some(missed)) => format!(
+            "{} {} \"{}\" at {}, although {} had {} \"{}\" at {}, before that request began.",
+            node(wrong),
+            deed(wrong),
+            wrong.words,
+            moment(end_ns(wrong)),
+            node(missed),
+            deed(missed),
+            missed.words,
+            moment(end_ns(missed)),
+        ),
+        _ => return None,
+    };
+    Some([&[sentence][..], &incident.notes].concat().join("\n"))
+}
+
+/// Says how the last operation with a lost write has shown it.
+fn had(operation: &Operation) -> &'static str {
+    match operation.outcome {
+        Outcome::Acknowledged => "had acknowledged",
+        _ => "had still shown",
+    }
+}
+
+fn deed(operation: &Operation) -> &'static str {
+    match operation.outcome {
+        Outcome::Acknowledged => "acknowledged",
+        _ => "answered",
+    }
+}
+
+/// Returns the node that answered an operation.
+pub fn node(operation: &Operation) -> &str {
+    operation.node.as_deref().unwrap_or("the database")
+}
+
+/// Returns the end of an operation, or its start if it has none.
+pub fn end_ns(operation: &Operation) -> u64 {
+    operation.end_ns.unwrap_or(operation.start_ns)
+}
+
+/// Returns the last operations on the key, with the faults and power losses between them. Empty if there are none.
+pub fn table(account: &Account) -> Vec<Row> {
+    let operations = &account.operations;
+    let Some(last_ns) = operations.iter().map(end_ns).max() else {
+        return Vec::new();
+    };
+    let until_ns = account.incident.certain_ns.unwrap_or(u64::MAX).max(last_ns);
+
+    // An old write with an unknown outcome must not bring in all faults since then.
+    let certain = operations
+        .iter()
+        .find(|operation| operation.outcome != Outcome::Unknown);
+    let from_ns = certain.unwrap_or(&operations[0]).start_ns;
+
+    let mut faults = Vec::from_iter(
+        account
+            .faults
+            .iter()
+            .rev()
+            .filter(|fault| fault.meets(from_ns, until_ns)),
+    );
+    faults.sort_by_key(|fault| Some(*fault) != account.incident.fault());
+    let losses = account.losses.iter().filter(|loss| loss.is_suspect);
+
+    let rows = operations.iter().map(of_operation);
+    in_order(
+        rows.chain(faults.into_iter().take(MOST_FAULTS).map(of_fault))
+            .chain(losses.map(of_loss)),
+    )
+}
+
+/// Returns what was done to the cluster until the failure, and the last operations on its key.
+pub fn steps(account: &Account) -> Vec<Row> {
+    let incident = &account.incident;
+    let at = |at_ns, node: &str, words: String| Row {
+        at_ns,
+        time: moment(at_ns),
+        node: node.into(),
+        words,
+        role: None,
+    };
+
+    let mut rows = Vec::from_iter(
+        account
+            .setup
+            .load_began_ns
+            .map(|at_ns| at(at_ns, "", "the clients began".into())),
+    );
+    for fault in &account.faults {
+        let mut row = of_fault(fault);
+        row.words += &format!(
+            "; effect: {}",
+            fault.effect.as_deref().unwrap_or("none was measured")
+        );
+        rows.push(row);
+    }
+    for change in &account.processes {
+        // The row of its power loss says more.
+        let is_loss = |loss: &PowerLoss| {
+            let ends = (account.processes.iter()).filter(|end| !end.is_up && end.node == loss.node);
+            let nearest = ends.min_by_key(|end| end.at_ns.abs_diff(loss.at_ns));
+            nearest == Some(change) && loss.at_ns.abs_diff(change.at_ns) < SAME_EVENT_NS
+        };
+        if !change.is_up && account.losses.iter().any(is_loss) {
+            continue;
+        }
+
+        let words = if change.is_up {
+            "started again"
+        } else {
+            "went down"
+        };
+        rows.push(at(change.at_ns, &change.node, words.into()));
+    }
+    rows.extend(account.losses.iter().map(of_loss));
+
+    rows.extend(account.operations.iter().map(of_operation));
+    if let Some(certain_ns) = incident.certain_ns.filter(|_| incident.wrong.is_none()) {
+        let (node, words) = match &incident.kind {
+            Kind::NoRecovery => (None, "the cluster had still not recovered".into()),
+            Kind::Other => (None, headline(incident)),
+            _ => (incident.node.as_deref(), name(incident)),
+        };
+        rows.push(Row {
+            role: Some(Role::Wrong),
+            ..at(certain_ns, node.unwrap_or_default(), words)
+        });
+    }
+    in_order(rows)
+}
+
+fn in_order(rows: impl IntoIterator<Item = Row>) -> Vec<Row> {
+    let mut rows = Vec::from_iter(rows);
+    rows.sort_by_key(|row| row.at_ns);
+    rows
+}
+
+/// Formats a period: `1.204 – 1.206 s`.
+fn period(from_ns: u64, to_ns: Option<u64>) -> String {
+    let from = moment(from_ns);
+    match to_ns.map(moment) {
+        Some(to) if to == from => from,
+        Some(to) => format!("{} – {to}", from.trim_end_matches(" s")),
+        None => format!("from {from}"),
+    }
+}
+
+/// Describes an operation with its outcome: `write 5: acknowledged`.
+pub(crate) fn with_outcome(operation: &Operation) -> String {
+    let error = (operation.error.as_ref()).map_or(String::new(), |error| format!(" ({error})"));
+    let outcome = match operation.outcome {
+        Outcome::Acknowledged => ": acknowledged".into(),
+        Outcome::Answered => String::new(),
+        Outcome::Failed => format!(": failed{error}"),
+        Outcome::Unknown => format!(": outcome unknown{error}"),
+    };
+
+    format!("{}{outcome}", operation.words)
+}
+
+fn of_operation(operation: &Operation) -> Row {
+    Row {
+        at_ns: operation.start_ns,
+        time: period(operation.start_ns, operation.end_ns),
+        node: operation.node.clone().unwrap_or_default(),
+        words: with_outcome(operation),
+        role: Some(operation.role),
+    }
+}
+
+fn of_fault(fault: &Fault) -> Row {
+    Row {
+        at_ns: fault.from_ns,
+        time: period(fault.from_ns, fault.to_ns),
+        node: String::new(),
+        words: format!("fault: {}", fault.words),
+        role: None,
+    }
+}
+
+fn of_loss(loss: &PowerLoss) -> Row {
+    let named = loss.changes.iter().take(NAMED).map(ToString::to_string);
+
+    Row {
+        at_ns: loss.at_ns,
+        time: moment(loss.at_ns),
+        node: loss.node.clone(),
+        words: format!(
+            "lost power, and with it {}{}",
+            Vec::from_iter(named).join(", "),
+            further_changes(loss)
+        ),
+        role: None,
+    }
+}
+
+fn further_changes(loss: &PowerLoss) -> String {
+    match loss.changes.len().saturating_sub(NAMED) as u64 + loss.unlisted {
+        0 => String::new(),
+        more => format!(" and {}", counted(more, "more change")),
+    }
+}
+
+/// Returns the disk models in which a change can be lost: `journaled, posix`.
+pub fn disk_models(change: &LostChange) -> String {
+    Vec::from_iter(change.models.iter().map(|model| model.name())).join(", ")
+}
+
+/// Names the first changes of a power loss: `all data of meta.dets (disk models: journaled, posix) and 4 more changes`.
+pub fn changes(loss: &PowerLoss) -> String {
+    let named = &loss.changes[..loss.changes.len().min(NAMED)];
+    let groups = named
+        .chunk_by(|change, next| change.models == next.models)
+        .map(|group| {
+            let changes = Vec::from_iter(group.iter().map(ToString::to_string));
+            format!(
+                "{} (disk models: {})",
+                changes.join(", "),
+                disk_models(&group[0])
+            )
+        });
+
+    Vec::from_iter(groups).join(", ") + &further_changes(loss)
+}
+
+/// Describes a power loss in a clause.
+pub fn loss(loss: &PowerLoss) -> String {
+    format!(
+        "the power loss of {} at {} took {}",
+        loss.node,
+        moment(loss.at_ns),
+        changes(loss)
+    )
+}
+
+/// Says which faults acted, or that none did. Each item is a clause.
+pub fn faults(account: &Account) -> Vec<String> {
+    let incident = &account.incident;
+    let describe = |fault: &Fault| {
+        format!(
+            "{}: {}, {}",
+            fault.name,
+            fault.words,
+            period(fault.from_ns, fault.to_ns)
+        )
+    };
+
+    match (&incident.blame, &account.next_fault) {
+        (Blame::NoFaults, _) => vec!["no fault acted in this run".into()],
+        (Blame::BeforeAnyFault, Some(next)) if account.faults.is_empty() => vec![format!(
+            "no fault had acted: the failure was certain before any fault. The first began at {}: {}",
+            moment(next.from_ns),
+            next.words
+        )],
+        (Blame::Fault { fault: blamed, .. }, _) => {
+            let at_ns = incident.began_ns().unwrap_or(blamed.from_ns);
+            let beside = (account.faults.iter())
+                .filter(|fault| *fault != blamed && fault.meets(at_ns, at_ns));
+
+            let when = match (blamed.from_ns.cmp(&at_ns), blamed.to_ns) {
+                (Ordering::Greater, _) if incident.lost_write().is_some() => {
+                    let is_write = |write: &Operation| write.outcome == Outcome::Acknowledged;
+                    let event = if incident.lost_write().is_some_and(is_write) {
+                        "acknowledged"
+                    } else {
+                        "last seen"
+                    };
+
+                    format!(
+                        ", which began {} after the write was {event}",
+                        duration(blamed.from_ns - at_ns)
+                    )
+                }
+                (Ordering::Greater, _) => {
+                    format!(", which began {} later", duration(blamed.from_ns - at_ns))
+                }
+                (_, Some(to_ns)) if to_ns < at_ns => {
+                    format!(", which had ended {} before", duration(at_ns - to_ns))
+                }
+                _ => String::new(),
+            };
+            [describe(blamed) + &when]
+                .into_iter()
+                .chain(beside.map(describe))
+                .collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Says who claimed to lead. Each item is a clause, and a database without leaders has none.
+pub fn leaders(account: &Account) -> Vec<String> {
+    let describe = |leader: &Leader| {
+        let term = leader
+            .term
+            .map_or(String::new(), |term| format!(" in term {term}"));
+        let until = leader.to_ns.map_or("the end".into(), moment);
+        let rival = (leader.rival.as_ref()).map_or(String::new(), |rival| {
+            format!(", even after {rival} had begun to lead")
+        });
+
+        format!(
+            "{} claimed to lead{term} from {} to {until}{rival}",
+            leader.node,
+            moment(leader.from_ns)
+        )
+    };
+
+    match account.leaders.as_deref() {
+        None => Vec::new(),
+        Some([]) if account.incident.kind == Kind::Crash => Vec::new(),
+        Some([]) => vec!["no node claimed to lead at that time".into()],
+        Some(leaders) => leaders.iter().map(describe).collect(),
+    }
+}
+
+/// Says what still held. `None` if nothing is known to have.
+pub fn held(account: &Account) -> Option<String> {
+    account.held.iter().find_map(|held| match held {
+        Held::ReadAfterWrite(reads) => Some(format!(
+            "no checked read returned an acknowledged value after it was overwritten ({}), so none was stale by time",
+            counted(*reads, "read")
+        )),
+        Held::ReadYourWrites => Some(
+            "no checked read returned an acknowledged value after its own client had overwritten it".into(),
+        ),
+        Held::Consistency | Held::Durability | Held::NoCrash | Held::Recovery => None,
+    })
+}
+
+/// Returns the decisive lines of the logs, each with its time and its node.
+pub fn log(account: &Account) -> String {
+    let lines = account.lines.iter().map(|line| {
+        let time = line.at_ns.map(moment).unwrap_or_default();
+        format!("{time:>9}  {}  {}", line.source, line.text)
+    });
+    Vec::from_iter(lines).join("\n")
+}
+
+/// Says what a file has lost: `all data: 90 bytes became 0`.
+pub fn lost(change: &Change) -> String {
+    match change {
+        Change::Data {
+            pages,
+            length_before,
+            length_after,
+            after_failed_sync,
+        } => {
+            let [before, after] = [length_before, length_after].map(|bytes| count(*bytes));
+            let mut pages = counted(*pages, "page");
+            if *after_failed_sync {
+                pages += " after a failed sync";
+            }
+
+            match length_after {
+                0 => format!("all data: {before} bytes became 0"),
+                _ if before == after => format!("writes to {pages}"),
+                _ => format!("writes to {pages}: {before} bytes became {after}"),
+            }
+        }
+        // One power loss can take both of the same name, so neither says whether the file is there.
+        Change::Creation => "its creation".into(),
+        Change::Removal => "its removal".into(),
+        Change::Rename { to } => format!("its rename to {to}"),
+        Change::Exchange { with } => format!("its exchange with {with}"),
+    }
+}

@@ -1,0 +1,45 @@
+//! The first page of a folder for a CI system, which holds the reports of a few runs.
+
+use std::path::{Path, PathBuf};
+
+use maud::{Render, html};
+
+use crate::ci_job::CiRun;
+use crate::html::{Table, finish};
+use crate::small_page::{small_page, verdict};
+use crate::units::counted;
+use verdict::findings::Finding;
+
+/// Returns the page. Each run comes with the path of its folder, relative to the page, or `None` if the
+/// folder had no room for it.
+pub fn artifacts(runs: &[(&CiRun, Option<PathBuf>)], limit_mb: u64) -> String {
+    let heads = ["Run", "Result", "What happened", "Repeat it"];
+    let mut table = Table::new("The result leads to the report of the run.", &heads);
+    for (run, folder) in runs {
+        table.push(&[
+            &run.title(),
+            &verdict(run.verdict, folder.as_deref()),
+            &run.sentence,
+            &html! { code { (run.command) } },
+        ]);
+    }
+    let missing = runs.iter().filter(|(_, folder)| folder.is_none()).count();
+    let about = match missing {
+        0 => "All reports are in this directory.".into(),
+        _ => format!(
+            "{} are not in this directory, because it may have {limit_mb} MB, or because the run has none.",
+            counted(missing as u64, "report")
+        ),
+    };
+    let heading = counted(runs.len() as u64, "run");
+    small_page("Ordeal", &heading, &about, table.render())
+}
+
+/// Returns the page of the campaign in `out` with commands that work in the page's own directory.
+pub fn with_local_commands(page: &str, findings: &[&Finding], out: &Path) -> String {
+    findings.iter().fold(page.to_owned(), |page, finding| {
+        let [distant, local] =
+            [out, Path::new("")].map(|directory| finish(finding.command(directory).render()));
+        page.replace(&distant, &local)
+    })
+}

@@ -1,0 +1,278 @@
+//! A finding as a bug report in Markdown, for the makers of the database. They need not know Ordeal.
+
+mod commands;
+mod observed;
+mod setup;
+#[cfg(test)]
+mod tests;
+
+use checker::terminal;
+
+use crate::{cause, story};
+use records::PLOTS;
+use records::account::Account;
+use records::campaign::PICTURE;
+use records::faults;
+use records::plan::Spared;
+use util::markdown::{block, cell, code};
+use verdict::failures::{Class, RunFailure, Symptom};
+use verdict::findings::{Claim, Finding};
+
+/// All above this heading is proven, by the run or by experiments.
+const SUSPECTED: &str = "Suspected, but not proven";
+
+const INTRODUCTION: &str = "Ordeal, a fault-injection tester, ran this database on one machine, recorded every request and reply, \
+and checked them. Nodes have names such as n1, and times count from the start of the nodes.\n";
+
+/// Returns the report of a finding. It needs nothing but the journal.
+pub fn bug_report(finding: &Finding) -> String {
+    let failure = finding.example();
+    let cleared = finding.account();
+    let account = cleared.as_ref();
+    let of_account = |part: fn(&Account) -> String| account.map(part).unwrap_or_default();
+
+    let opening = match account {
+        Some(account) => opening(
+            &failure.circumstances.full_system(),
+            account,
+            Some(&failure.symptom),
+            PICTURE,
+        ),
+        None => format!(
+            "# {}\n\nA check reported this. A process is a client.\n\n{}",
+            cell(&failure.to_string()),
+            quotation(failure.evidence())
+        ),
+    };
+
+    // Until a cause is proven, the controls are the best answer.
+    let controls = controls(finding.examination.claims());
+    let mut experiments = cause::markdown(finding);
+    let answer = if finding.has_cause() {
+        experiments = paragraphs([experiments, controls]);
+        section("Cause", &(cause::short_markdown(finding) + "\n"))
+    } else {
+        let so_far = paragraphs([controls, std::mem::take(&mut experiments)]);
+        paragraphs([
+            section("Cause, as far as known", &so_far),
+            section(SUSPECTED, &of_account(observed::suspects)),
+        ])
+    };
+
+    paragraphs([
+        opening,
+        format!("**Expected:** {}\n", expectation(failure)),
+        unsurvivable(failure),
+        command(finding),
+        other_errors(finding),
+        answer,
+        details(&[
+            ("Experiments", experiments),
+            ("Steps", setup::steps(finding)),
+            ("Evidence", of_account(observed::evidence)),
+            ("Log lines", of_account(observed::log)),
+            ("Version and configuration", setup::of_finding(finding)),
+            ("How to repeat it", repetition(finding)),
+        ]),
+    ])
+}
+
+/// Says that the counts of a finding include other errors. Empty if they cannot.
+fn other_errors(finding: &Finding) -> String {
+    let errors = finding.other_errors(code);
+    errors.map_or_else(String::new, |errors| {
+        format!("The counts include {errors}.\n")
+    })
+}
+
+/// Returns the report of a single run, on which no experiment was made.
+pub(super) fn of_run(
+    system: &str,
+    account: &Account,
+    symptom: Option<&Symptom>,
+    command: &str,
+) -> String {
+    paragraphs([
+        opening(system, account, symptom, &format!("{PLOTS}/{PICTURE}")),
+        block("sh", command),
+        section(SUSPECTED, &observed::suspects(account)),
+        details(&[
+            ("Steps", setup::steps_of_run(account)),
+            ("Evidence", observed::evidence(account)),
+            ("Log lines", observed::log(account)),
+            ("Version and configuration", setup::of_run(account)),
+        ]),
+    ])
+}
+
+fn opening(system: &str, account: &Account, symptom: Option<&Symptom>, picture: &str) -> String {
+    let system = story::clipped(
+        system.rsplit('/').next().unwrap_or(system),
+        story::LONGEST_HEADLINE / 3,
+    );
+    let room = story::LONGEST_HEADLINE - system.chars().count() - ": ".len();
+
+    paragraphs([
+        format!(
+            "# {}: {}\n",
+            cell(&system),
+            cell(&story::headline(account, symptom, room))
+        ),
+        format!("**Found:** {}\n", cell(&story::sentence(account))),
+        story::quotation(&account.incident)
+            .as_deref()
+            .map(quotation)
+            .unwrap_or_default(),
+        format!("![The failure over time, with a lane for each node]({picture})\n"),
+    ])
+}
+
+fn details(sections: &[(&str, String)]) -> String {
+    let sections = sections
+        .iter()
+        .map(|(heading, body)| section(heading, body));
+    paragraphs(
+        [section("Details", INTRODUCTION)]
+            .into_iter()
+            .chain(sections),
+    )
+}
+
+/// It is empty without a body.
+fn section(heading: &str, body: &str) -> String {
+    if body.is_empty() {
+        return String::new();
+    }
+    format!("## {heading}\n\n{body}")
+}
+
+/// Joins the parts that are not empty. Each ends with a line feed.
+fn paragraphs(parts: impl IntoIterator<Item = String>) -> String {
+    Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("\n")
+}
+
+/// Returns text from outside as a block, without anything that a terminal would obey.
+fn quotation(text: &str) -> String {
+    let lines = text
+        .lines()
+        .map(|line| terminal::one_line(&line.replace('\t', "    ")).into_owned());
+    block("text", &Vec::from_iter(lines).join("\n"))
+}
+
+fn expectation(failure: &RunFailure) -> &'static str {
+    let is_old_value =
+        (failure.account.as_ref()).is_some_and(|account| account.incident.explanation.is_none());
+    let is_read_after_write =
+        (failure.account.as_ref()).is_some_and(|account| !account.setup.reads.is_linearizable());
+
+    match failure.symptom.class {
+        Class::LostWrite => "A write that the database has acknowledged stays.",
+        Class::Anomaly if is_old_value && is_read_after_write => {
+            "Once a write is acknowledged, every later read finds it or a newer one (read-after-write)."
+        }
+        Class::Anomaly if is_old_value => {
+            "Once a reply has shown a value, no later request finds the value that it replaced (linearizability)."
+        }
+        Class::Anomaly => "The replies to all clients fit the consistency model under test.",
+        Class::Assertion => "The assertion holds.",
+        Class::Command => "The command succeeds.",
+        Class::Invariant => "The nodes keep the invariants of their protocol.",
+        Class::Damage => "The nodes keep their files intact, and notice damage.",
+        Class::Backup => {
+            "A backup that has reported success can be restored, and has the earlier writes in whole transactions."
+        }
+        Class::Logged => "No node logs such a report.",
+        Class::Crash => "No node ends by itself, and a node that was stopped starts again.",
+        Class::Stuck | Class::NoRecovery => {
+            "Once all faults have ended, the cluster serves clients again."
+        }
+        Class::Outage => "A majority of nodes that are up and connected serves clients.",
+        Class::Calm => {
+            "While a majority of nodes is healthy, its leader stays, and an operator's actions do what they say."
+        }
+        Class::ServiceLevel => "Clients get the service level that the test demands.",
+    }
+}
+
+/// Warns that a fault of the run is one that no database is expected to survive. Empty if there is none.
+fn unsurvivable(failure: &RunFailure) -> String {
+    let mut rows = (failure.circumstances.faults.iter()).filter_map(|name| faults::find(name));
+    let Some(fault) = rows.find(|fault| !fault.is_survivable) else {
+        return String::new();
+    };
+
+    format!(
+        "**This need not be a bug of the database.** The test asked for the fault {}, which a database cannot always survive: {}.\n",
+        code(fault.name),
+        cell(fault.about)
+    )
+}
+
+fn controls(claims: &[Claim]) -> String {
+    if claims.is_empty() {
+        return String::new();
+    }
+
+    let item = |claim: &Claim| {
+        let is_decided = claim.shows_need() || claim.rate.failed > 0;
+        let mark = if is_decided {
+            "Shown by experiment: "
+        } else {
+            "Without a result: "
+        };
+        format!("- {mark}{}\n", claim.sentence())
+    };
+    let items: String = claims.iter().map(item).collect();
+    format!("The test was repeated with one thing changed at a time.\n\n{items}")
+}
+
+fn command(finding: &Finding) -> String {
+    if finding.examination.smallest().is_none() {
+        return String::new();
+    }
+
+    let rate = finding.examination.reproduced();
+    let result = if rate.tries == 0 {
+        "It has not been repeated yet".into()
+    } else {
+        format!("It failed in {rate}")
+    };
+    format!(
+        "**Repeat it** with Ordeal, in the directory of this report. {result}.\n\n{}",
+        block("sh", "ordeal --replay . --out ../replays")
+    )
+}
+
+fn repetition(finding: &Finding) -> String {
+    if finding.examination.smallest().is_none() {
+        return String::new();
+    }
+
+    let unfinished = finding
+        .unfinished()
+        .map(|_| "The search for a shorter test is not finished.\n".to_owned());
+    let absence = finding
+        .absence()
+        .map(|absence| format!("In the latest test it did not fail. {}\n", cell(&absence)));
+    let spared = match finding
+        .examination
+        .smallest()
+        .map(|case| &case.plan.stimulus.milder.spared)
+    {
+        Some(Spared::Only(files)) => format!(
+            "To keep another bug out, these steps sync {} before each power loss.\n",
+            Vec::from_iter(files.iter().map(|file| code(file))).join(", ")
+        ),
+        _ => String::new(),
+    };
+
+    paragraphs([
+        spared,
+        unfinished.unwrap_or_default(),
+        absence.unwrap_or_default(),
+
+        "A system file tells Ordeal how to start the database. Add `--system FILE` if that file has another path on your machine. Add `--binary PATH` to test another build. \
+         If the run was kept, its system file, report and logs are in this directory, or in `latest/` after `ordeal shrink`.\n"
+            .into(),
+    ])
+}

@@ -1,0 +1,156 @@
+//! The parts of a bug report that say what one failed run showed.
+
+use crate::account::core;
+use crate::account::request_words;
+use crate::account::words::{self, Row};
+use crate::bug_report::{paragraphs, quotation};
+use crate::units::{counted, moment};
+use crate::{stacks, story};
+use records::account::{Account, Kind, Operation, Outcome, PowerLoss, Role};
+use records::verdict::DOUBT;
+use util::markdown::{cell, code};
+use verdict::failures;
+
+/// Returns what the run showed, beyond the first screen and the steps.
+pub(super) fn evidence(account: &Account) -> String {
+    let losses = account
+        .losses
+        .iter()
+        .filter(|loss| loss.is_suspect)
+        .map(lost_files);
+    let held = words::held(account).map(|held| format!("In that run, {held}"));
+    let clauses = words::leaders(account)
+        .into_iter()
+        .chain(core::clauses(account))
+        .chain(held);
+    let facts = losses.chain(clauses.map(|clause| format!("{}.", cell(&clause))));
+
+    paragraphs([
+        explanation(account),
+        facts.map(|fact| format!("- {fact}\n")).collect(),
+        stacks::markdown(&account.stacks),
+        request_words::markdown(account),
+    ])
+}
+
+/// Returns the words of the check or the command, unless the first screen has them all.
+fn explanation(account: &Account) -> String {
+    let incident = &account.incident;
+    if let Some(output) = failures::output_of(incident) {
+        if story::quotation(incident).as_deref() == Some(output.trim()) {
+            return String::new();
+        }
+        return format!("The output of the call ends with:\n\n{}", quotation(output));
+    }
+
+    let sentence = story::sentence(account).to_lowercase();
+    let whole = words::explanation(incident)
+        .or_else(|| incident.explanation.clone())
+        .unwrap_or_default();
+    let untold = whole
+        .lines()
+        .filter(|line| !sentence.contains(line.to_lowercase().trim_end_matches('.')));
+    let explanation = untold.collect::<Vec<_>>().join("\n");
+    if explanation.is_empty() {
+        return explanation;
+    }
+    if matches!(incident.kind, Kind::OwnTest(_) | Kind::Invariant(_)) {
+        return quotation(&explanation);
+    }
+
+    // That question is for the user of Ordeal. The database's makers need only the fact behind it.
+    let for_makers = |line: &str| match line
+        .strip_prefix(DOUBT)
+        .and_then(|doubt| doubt.rsplit_once(" If an operation"))
+    {
+        Some((fact, _)) => {
+            format!("{fact} The test assumes that such an operation never takes effect.")
+        }
+        None => line.into(),
+    };
+    let lines = explanation.lines().map(|line| cell(&for_makers(line)));
+    format!("The check says: {}\n", Vec::from_iter(lines).join(" "))
+}
+
+/// Returns rows as a table. Empty if there are none.
+pub(super) fn table(rows: &[Row]) -> String {
+    if rows.is_empty() {
+        return String::new();
+    }
+
+    let mut table = "| time | node | what happened |\n|--:|---|---|\n".to_owned();
+    for row in rows {
+        let words = match row.role {
+            Some(Role::Wrong) => format!("**{}** ← the failure", cell(&row.words)),
+            Some(Role::Involved) => format!("**{}**", cell(&row.words)),
+            _ => cell(&row.words),
+        };
+        table += &format!("| {} | {} | {words} |\n", row.time, cell(&row.node));
+    }
+    table
+}
+
+/// Returns what came just before the failure, and so may be its cause.
+pub(super) fn suspects(account: &Account) -> String {
+    let mut items: Vec<String> = story::suspect(account)
+        .iter()
+        .map(|fault| cell(fault))
+        .collect();
+    if let Some(loss) = account.suspect_losses().next() {
+        items.push(format!(
+            "The power loss of {} took {}.",
+            cell(&loss.node),
+            cell(&story::taken(&account.incident, loss))
+        ));
+    }
+
+    let is_unanswered = |operation: &&Operation| {
+        operation.outcome == Outcome::Unknown && operation.role != Role::Wrong
+    };
+    let unanswered = Vec::from_iter(account.operations.iter().filter(is_unanswered));
+    if let Some(last) = unanswered.last() {
+        items.push(format!(
+            "Before it, {} on this key had an unknown outcome. The last was {} at {}.",
+            counted(unanswered.len(), "operation"),
+            code(&last.words),
+            moment(last.start_ns)
+        ));
+    }
+
+    items.iter().map(|item| format!("- {item}\n")).collect()
+}
+
+fn lost_files(loss: &PowerLoss) -> String {
+    let mut item = format!(
+        "{} lost power at {}. It had not synced these changes in its data directory, so they were lost:",
+        cell(&loss.node),
+        moment(loss.at_ns)
+    );
+
+    for (position, change) in loss.changes.iter().enumerate() {
+        item += &format!(
+            "\n  - {} lost {}.",
+            code(&change.path),
+            cell(&words::lost(&change.lost))
+        );
+        if position < loss.named_in_log {
+            item += " **The error names this file.**";
+        }
+    }
+    if loss.unlisted > 0 {
+        item += &format!("\n  - and {}", counted(loss.unlisted, "more change"));
+    }
+    item
+}
+
+/// Returns the decisive lines of the logs. Empty if there are none.
+pub(super) fn log(account: &Account) -> String {
+    if account.lines.is_empty() {
+        return String::new();
+    }
+
+    format!(
+        "The nodes logged these lines around the failure.\n\n{}",
+        quotation(&words::log(account))
+    )
+}

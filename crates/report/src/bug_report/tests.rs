@@ -1,0 +1,85 @@
+//! Tests of what a bug report says, and of what it never says.
+
+use super::*;
+use crate::account::tests::{account_of, vanished_key};
+use verdict::findings::Night;
+use verdict::findings::scripted::{Database, failed};
+use verdict::fixture;
+
+#[track_caller]
+fn assert_has(report: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(report.contains(part), "{part} is missing in {report}");
+    }
+}
+
+#[test]
+fn a_journal_without_accounts_gives_the_smallest_plan_and_the_controls() {
+    let report = bug_report(&Database::broken(1.0, 1).first_night().findings[0]);
+
+    assert_has(
+        &report,
+        &[
+            "# db: an acknowledged write is lost",
+            "Start 1 node",
+            "--cache=on",
+            "| power-loss",
+            "- Shown by experiment: Did not fail with three nodes",
+            "ordeal --replay .",
+        ],
+    );
+    assert!(!report.contains("| pause"), "{report}");
+}
+
+#[test]
+fn the_report_of_a_journal_has_the_whole_account() {
+    let mut record = failed(Class::LostWrite, "");
+    record.failures[0].account = Some(Box::new(account_of(&vanished_key(15))));
+
+    // Nothing but the journal's text is left of the run.
+    let record = serde_json::from_str(&serde_json::to_string(&record).unwrap()).unwrap();
+    let report = bug_report(&Night::default().with([record]).findings[0]);
+
+    assert_has(
+        &report,
+        &[
+            "**read → no value** ← the failure",
+            "write 519: outcome unknown (timed out)",
+            "](failure.svg)",
+            "## Suspected, but not proven\n\n- pause at 15.000 s",
+            "| 15.000 – 15.500 s |",
+            "- Version: db git:31415ad",
+            "db --sync=off",
+        ],
+    );
+    assert!(!report.contains("lead"), "{report}");
+}
+
+#[test]
+fn a_run_alone_claims_no_experiment() {
+    let report = of_run("db", &account_of(&fixture::invalid()), None, "ordeal");
+
+    assert_has(
+        &report,
+        &[
+            "claimed to lead in term",
+            "was cut off from all other nodes",
+        ],
+    );
+    assert!(!report.contains("Experiments"), "{report}");
+}
+
+#[test]
+fn a_log_line_stays_text() {
+    let night = Night::default().with([failed(Class::Crash, "<b>\n```\n\u{1b}[2J")]);
+    let report = bug_report(&night.findings[0]);
+
+    assert!(
+        report.starts_with("# db: a node crashes: \\<b>"),
+        "{report}"
+    );
+    assert!(
+        report.contains("````text\n") && !report.contains('\u{1b}'),
+        "{report}"
+    );
+}

@@ -1,0 +1,117 @@
+//! The top of the page: the result of the night in one line.
+
+use maud::{Markup, Render, html};
+
+use crate::campaign::{CampaignPage, tally, work};
+use crate::story;
+use util::counts::counted;
+use util::excerpt::excerpt;
+use util::exit::RunVerdict;
+use verdict::findings::{State, Tolerance};
+
+/// Most characters of a run's sentence in the heading.
+const LONGEST_REASON: usize = 240;
+
+pub(super) struct Header<'a> {
+    page: &'a CampaignPage<'a>,
+    /// Class of the page's body, which colours it.
+    pub(super) tone: &'static str,
+    result: String,
+    reason: String,
+}
+
+impl<'a> Header<'a> {
+    pub(super) fn of(page: &'a CampaignPage<'a>) -> Header<'a> {
+        let summary = page.summary;
+        let header = |tone, result: &str, reason: String| Header {
+            page,
+            tone,
+            result: result.into(),
+            reason,
+        };
+
+        let failing: Vec<_> = summary
+            .findings
+            .iter()
+            .filter(|finding| summary.fails(finding))
+            .collect();
+        if let [gravest, others @ ..] = failing.as_slice() {
+            let more = match others.len() {
+                0 => String::new(),
+                count => format!(", and {}", counted(count, "more finding")),
+            };
+            let room = story::LONGEST_HEADLINE - format!("{}: {more}", gravest.state()).len();
+            let title = story::clipped(&gravest.title(), room) + &more;
+            return header("invalid", &gravest.state().to_string(), title);
+        }
+
+        let verdict = summary.verdict(Tolerance::Half);
+        if verdict != RunVerdict::Valid {
+            let tone = if verdict == RunVerdict::Unknown {
+                "unknown"
+            } else {
+                "invalid"
+            };
+            let reason = match (summary.deciding_run(verdict), &summary.undecided) {
+                (Some(run), _) => run.sentence.clone(),
+                (None, Some(undecided)) => undecided.to_string(),
+                (None, None) => "no run has a verdict".into(),
+            };
+            return header(tone, verdict.word(), excerpt(&reason, LONGEST_REASON));
+        }
+
+        if let Some(unproven) = summary.unproven().filter(|_| page.is_strict) {
+            return header("unknown", "unknown", format!("nothing new, but {unproven}"));
+        }
+
+        let open = summary.findings.iter().filter(|finding| {
+            finding.state() == State::Open && finding.entry(summary.known).is_none()
+        });
+        let runs = counted(summary.runs.len(), "run");
+        match open.count() {
+            0 if summary.findings.iter().any(|finding| finding.is_seen()) => header(
+                "valid",
+                "nothing new",
+                format!("only known failures in {runs}"),
+            ),
+            0 => header("valid", "nothing found", format!("no failure in {runs}")),
+            count => header(
+                "unknown",
+                "nothing new",
+                format!("{} did not show in {runs}", counted(count, "open finding")),
+            ),
+        }
+    }
+
+    /// Returns `Campaign nightly: 12 valid, 1 invalid`.
+    pub(super) fn title(&self) -> String {
+        let part = self
+            .page
+            .shard
+            .map(|shard| format!(", part {shard}"))
+            .unwrap_or_default();
+        format!(
+            "Campaign {}{part}: {}",
+            self.page.name,
+            tally(&self.page.summary.runs)
+        )
+    }
+}
+
+impl Render for Header<'_> {
+    fn render(&self) -> Markup {
+        let summary = self.page.summary;
+        let systems = super::grouped(&summary.runs, |run| summary.name_of(&run.system));
+        let title = self.title();
+        let about: Vec<&str> = systems.into_keys().chain([title.as_str()]).collect();
+
+        html! {
+            header.verdict {
+                p.run { (about.join(" · ")) }
+                h1 { strong { (self.result) ":" } " " (self.reason) }
+                p { (self.page.state) }
+                @if let Some(work) = work(&summary.runs) { p { "This rests on " (work) "." } }
+            }
+        }
+    }
+}

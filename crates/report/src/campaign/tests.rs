@@ -1,0 +1,248 @@
+//! Tests of the page on scripted nights.
+
+use super::*;
+use records::verdict::{FaultFigures, Figures};
+use util::exit::RunVerdict;
+use verdict::failures::{Class, Known};
+use verdict::findings::Night;
+use verdict::findings::scripted::{Database, failed, valid};
+
+fn draw(night: &Night, earlier: &[Vec<Record>]) -> String {
+    draw_for_job(night, earlier, false)
+}
+
+fn draw_for_job(night: &Night, earlier: &[Vec<Record>], is_strict: bool) -> String {
+    campaign(&CampaignPage {
+        is_strict,
+        name: "nightly",
+        shard: None,
+        state: "It has ended.",
+        summary: &Summary::of(night, &Known::default()),
+        out: Path::new("out"),
+        faults: &["kill", "pause", "wipe"].map(String::from),
+        workloads: &["register", "set"].map(String::from),
+        idle: &[],
+        earlier,
+        left_out: &[("db bank kill".into(), "no such operation".into())],
+    })
+}
+
+fn under(fault: &str, with_effect: u64, record: Record) -> Record {
+    let faults = vec![FaultFigures {
+        fault: fault.into(),
+        with_effect,
+        ..FaultFigures::default()
+    }];
+    let figures = Figures {
+        faults,
+        ..Figures::default()
+    };
+
+    Record {
+        drawn_workload: "set".into(),
+        figures: Some(figures),
+        ..record
+    }
+}
+
+#[track_caller]
+fn assert_has(page: &str, parts: &[&str]) {
+    let (_, body) = page.split_once("<body").unwrap();
+    for part in parts {
+        assert!(body.contains(part), "{part} is missing in {body}");
+    }
+}
+
+#[test]
+fn a_card_has_needs_nights_and_the_command() {
+    let mut database = Database::broken(1.0, 1);
+    let first = database.first_night();
+    assert_has(
+        &draw(&first, &[]),
+        &[
+            "<strong>new:</strong> an acknowledged write is lost",
+            "<strong>Did not fail with three nodes (0 of 4 tries, against 5 of 5)",
+            "--replay 'out/findings/lost-write-",
+            "nodes = 1",
+        ],
+    );
+
+    database.chance = 0.0;
+    let unproven = database.next_night(&first, 1);
+    assert_has(
+        &draw(&unproven, &[]),
+        &[
+            "1 open finding did not show",
+            "1 night ago: seen in 1 run",
+            "This night: 1 valid replay",
+        ],
+    );
+}
+
+#[test]
+fn the_grid_counts_only_faults_with_an_effect_in_runs_with_a_verdict() {
+    let night = Night::default().with([
+        under("kill", 1, valid()),
+        under("kill", 1, failed(Class::Crash, "torn")),
+        under(
+            "kill",
+            1,
+            Record {
+                reported: RunVerdict::Unknown,
+                ..valid()
+            },
+        ),
+        under("pause", 0, valid()),
+    ]);
+
+    assert_has(
+        &draw(&night, &[]),
+        &[
+            "<b>1 of 6</b>",
+            ">1/2</i>",
+            ">?</i>",
+            "Not tried as a fault of its own:</span> wipe.",
+            "33 % (6–79 %)",
+            "no such operation",
+        ],
+    );
+}
+
+#[test]
+fn the_page_is_not_green_if_one_unknown_run_fails_the_job() {
+    let unknown = Record {
+        reported: RunVerdict::Unknown,
+        ..valid()
+    };
+    let night = Night::default().with([valid(), valid(), unknown]);
+
+    assert_has(
+        &draw_for_job(&night, &[], true),
+        &["nothing new, but 1 of 3 runs proved nothing"],
+    );
+    assert_has(&draw_for_job(&night, &[], false), &["nothing found"]);
+}
+
+#[test]
+fn a_green_page_says_what_it_rests_on() {
+    let run = |with_effect: u64, overloaded_s: f64| {
+        let figures = Figures {
+            ok: 900,
+            mismatches: 100,
+            info: 50,
+            loaded_s: 90.0,
+            overloaded_s,
+            faults: vec![FaultFigures {
+                injections: 3,
+                with_effect,
+                ..FaultFigures::default()
+            }],
+            ..Figures::default()
+        };
+
+        Record {
+            figures: Some(figures),
+            ..valid()
+        }
+    };
+
+    assert_has(
+        &draw(&Night::default().with([run(3, 0.0), run(2, 45.0)]), &[]),
+        &[
+            "<strong>nothing found:",
+            "2,000 successful operations, 5 of 6 faults with an effect, 3 min under load",
+            "overloaded for 25 % of that time",
+        ],
+    );
+}
+
+#[test]
+fn a_system_shows_its_directory_only_beside_another_of_its_name() {
+    let of = |system: &str| Record {
+        system: system.into(),
+        ..valid()
+    };
+    let night = Night::default().with(["/old/db.toml", "/new/db.toml", "/new/cache.toml"].map(of));
+
+    let page = draw(&night, &[]);
+    assert_has(&page, &["/new/db.toml · /old/db.toml · cache.toml"]);
+    assert!(!page.contains("/new/cache.toml"), "{page}");
+}
+
+#[test]
+fn a_night_without_verdicts_is_not_green() {
+    let night = Night::default().with([Record {
+        reported: RunVerdict::Unknown,
+        ..valid()
+    }]);
+
+    assert_has(&draw(&night, &[]), &["<strong>unknown:"]);
+    assert_has(&draw(&Night::default(), &[]), &["<strong>unknown:"]);
+}
+
+#[test]
+fn a_log_line_stays_text() {
+    let page = draw(
+        &Night::default().with([failed(Class::Crash, "<img src=x>")]),
+        &[],
+    );
+
+    assert!(page.contains("&lt;img src=x&gt;") && !page.contains("<img"));
+}
+
+#[test]
+fn trends_compare_only_runs_with_the_same_settings() {
+    let run = |p99_ms, setting| Record {
+        setting,
+        figures: Some(Figures {
+            p99_ms: Some(p99_ms),
+            ..Figures::default()
+        }),
+        ..valid()
+    };
+    let night = Night::default().with([run(5.0, 1), run(9.0, 2)]);
+
+    let page = draw(&night, &[vec![run(2.0, 1), run(3.0, 3)]]);
+    assert!(page.contains("2.00 ms → 5.00 ms") && !page.contains("3.00 ms"));
+}
+
+#[test]
+#[ignore = "writes sample pages to the directory REPORTS"]
+fn draws_pages_of_campaigns() {
+    let temporary = tempfile::tempdir().unwrap();
+    let directory = std::env::var_os("REPORTS").map_or(temporary.path().to_owned(), Into::into);
+    let crashes = |numbers: std::ops::Range<usize>| {
+        numbers.map(|number| {
+            under(
+                "kill",
+                1,
+                failed(
+                    Class::Crash,
+                    &format!(
+                        "check {number}: {}",
+                        "page N is torn; ".repeat(number % 12 + 1)
+                    ),
+                ),
+            )
+        })
+    };
+
+    let mut database = Database::broken(0.8, 1);
+    let first = database.first_night();
+    let mut later = database.next_night(&first, 50);
+    for night in 0..12 {
+        database.chance = if night < 8 { 0.8 } else { 0.0 };
+        later = database
+            .next_night(&later, 50)
+            .with(crashes(2 * night..2 * night + 7));
+    }
+
+    for night in [
+        Night::default().with([under("kill", 1, valid())]),
+        first,
+        later,
+    ] {
+        let file = directory.join(format!("campaign-{}.html", night.findings.len()));
+        std::fs::write(file, draw(&night, &[])).unwrap();
+    }
+}

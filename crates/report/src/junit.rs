@@ -1,0 +1,233 @@
+//! Results for continuous integration, in the XML format of JUnit.
+//!
+//! `--junit` writes a test suite for each run, and a case for each check. With several runs, an extra first suite lists
+//! the findings. Known failures are marked as skipped. In a run with an unknown verdict, all cases that did not
+//! fail are marked as skipped.
+
+use checker::{Valid, Verdict};
+use maud::{Markup, PreEscaped, html};
+
+use crate::ci_job::{CiFinding, CiJob, CiRun};
+use crate::html::finish;
+use records::assertions::Unreached;
+use util::exit::RunVerdict;
+use verdict::checks;
+
+/// Result of a test case.
+enum Case {
+    Passed,
+    /// With the reason.
+    Skipped(String),
+    /// With the message and the details.
+    Failed(String, String),
+}
+
+/// Returns the whole file. An unknown run has no passed cases: a CI system would show them as a success.
+pub fn junit(job: &CiJob<'_>) -> String {
+    let mut suites = Vec::new();
+
+    if let Some(headline) = job.headline.as_ref().filter(|_| !job.is_single) {
+        suites.push(suite(
+            headline,
+            "failures",
+            0.0,
+            job.findings.iter().map(case_of_finding).collect(),
+        ));
+    }
+    if let Some(why) = &job.why_unknown {
+        let case = Case::Failed(why.clone(), String::new());
+        suites.push(suite(
+            "the job is unknown",
+            "evidence",
+            0.0,
+            vec![("evidence".into(), case)],
+        ));
+    }
+
+    if let Some(Unreached { heading, all }) = &job.unreached {
+        let case = |name: &String| {
+            let why = "it never held".into();
+            (
+                name.clone(),
+                if job.fails_unreached {
+                    Case::Failed(why, String::new())
+                } else {
+                    Case::Skipped(why)
+                },
+            )
+        };
+        suites.push(suite(
+            heading,
+            "assertions",
+            0.0,
+            all.iter().map(case).collect(),
+        ));
+    }
+
+    for run in &job.runs {
+        suites.push(suite(
+            &run.title(),
+            &run.name.replace(' ', "."),
+            run.seconds,
+            cases_of_run(run),
+        ));
+    }
+
+    finish(html! {
+        (PreEscaped(r#"<?xml version="1.0" encoding="UTF-8"?>"#)) "\n"
+        testsuites name="ordeal" { "\n" @for suite in &suites { (suite) "\n" } } "\n"
+    })
+}
+
+/// The name of the case stays the same, so CI can follow it over nights.
+fn case_of_finding(finding: &CiFinding) -> (String, Case) {
+    let CiFinding {
+        heading,
+        details,
+        command,
+        ..
+    } = finding;
+
+    let case = match &finding.entry {
+        Some(entry) => {
+            let command = command.as_deref().unwrap_or_default();
+            Case::Failed(
+                heading.clone(),
+                format!("{}\nrepeat: {command}\n\n{entry}\n", details.join("\n")),
+            )
+        }
+        None if finding.is_gone => Case::Passed,
+        None => Case::Skipped(format!("{heading}. {}", details.join(" "))),
+    };
+    (finding.name.clone(), case)
+}
+
+fn cases_of_run(run: &CiRun) -> Vec<(String, Case)> {
+    let case = |check: &Verdict| {
+        let summary = checks::plain(&check.summary).to_owned();
+        match check.valid {
+            Valid::No if run.verdict == RunVerdict::Unknown => Case::Skipped(run.sentence.clone()),
+            Valid::No if run.is_excused || run.excused_checks.contains(&check.checker) => {
+                Case::Skipped(format!("known failure: {summary}"))
+            }
+            Valid::No => Case::Failed(summary, details(run)),
+            Valid::Unknown => Case::Skipped(summary),
+            Valid::Yes if run.verdict == RunVerdict::Unknown => {
+                Case::Skipped("the result of the run is unknown".into())
+            }
+            Valid::Yes => Case::Passed,
+        }
+    };
+    let mut cases =
+        Vec::from_iter((run.checks.iter()).map(|one| (one.checker.to_string(), case(one))));
+    let has = |valid: Valid| run.checks.iter().any(|check| check.valid == valid);
+    let rest = match run.verdict {
+        RunVerdict::Valid => None,
+        _ if has(Valid::No) => None,
+        RunVerdict::Unknown => (!has(Valid::Unknown)).then(|| Case::Skipped(run.sentence.clone())),
+        _ if run.is_excused => Some(Case::Skipped(format!("known failure: {}", run.sentence))),
+        _ => Some(Case::Failed(run.sentence.clone(), details(run))),
+    };
+    cases.extend(rest.map(|case| ("run".into(), case)));
+    cases
+}
+
+fn suite(name: &str, class: &str, seconds: f64, cases: Vec<(String, Case)>) -> Markup {
+    let results = || cases.iter().map(|(_, case)| case);
+    let failed = results()
+        .filter(|case| matches!(case, Case::Failed(..)))
+        .count();
+    let skipped = results()
+        .filter(|case| matches!(case, Case::Skipped(_)))
+        .count();
+
+    html! {
+        testsuite name=(name) tests=(cases.len()) failures=(failed) errors="0" skipped=(skipped) time=(format!("{seconds:.3}")) {
+            "\n"
+            @for (name, case) in &cases {
+                testcase name=(name) classname=(class) {
+                    @match case {
+                        Case::Passed => {}
+                        Case::Skipped(why) => { skipped message=(why) {} }
+                        Case::Failed(why, more) => { failure message=(why) { (more) } }
+                    }
+                }
+                "\n"
+            }
+        }
+    }
+}
+
+/// Returns what helps to understand a failure.
+fn details(run: &CiRun) -> String {
+    let report = run
+        .report
+        .as_ref()
+        .map(|path| format!("report: {}\n", path.display()));
+    format!("{}repeat: {}\n", report.unwrap_or_default(), run.command)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use util::exit;
+
+    fn junit(runs: [CiRun; 1]) -> String {
+        super::junit(&CiJob {
+            runs: runs.into(),
+            ..CiJob::default()
+        })
+    }
+
+    fn run(verdict: RunVerdict, checks: &[(&str, Valid)]) -> CiRun {
+        let check = |(name, valid): &(&str, Valid)| Verdict {
+            checker: (*name).into(),
+            valid: *valid,
+            summary: "k1 < \"k2\"".into(),
+            violations: Vec::new(),
+            details: serde_json::Value::Null,
+        };
+        CiRun {
+            name: "node register kill".into(),
+            seed: Some(7),
+            verdict,
+            sentence: "it was killed".into(),
+            command: "harness --seed 7".into(),
+            report: Some("results/x/report.html".into()),
+            seconds: 1.5,
+            checks: checks.iter().map(check).collect(),
+            ..CiRun::default()
+        }
+    }
+
+    #[test]
+    fn each_check_is_a_case_and_an_unknown_run_never_passes() {
+        let broken = junit([run(
+            RunVerdict::Invalid,
+            &[("a", Valid::No), ("b", Valid::Yes)],
+        )]);
+        assert!(
+            broken.contains("tests=\"2\" failures=\"1\" errors=\"0\" skipped=\"0\""),
+            "{broken}"
+        );
+        assert!(
+            broken.contains("<failure message=\"k1 &lt; &quot;k2&quot;\">report: results/x"),
+            "{broken}"
+        );
+        let unknown = junit([run(
+            RunVerdict::Unknown,
+            &[("a", Valid::Unknown), ("b", Valid::Yes)],
+        )]);
+        assert!(
+            unknown.contains("tests=\"2\" failures=\"0\" errors=\"0\" skipped=\"2\""),
+            "{unknown}"
+        );
+        let killed = junit([run(RunVerdict::Unknown, &[])]);
+        assert!(
+            killed.contains("<skipped message=\"it was killed\">"),
+            "{killed}"
+        );
+        let crashed = junit([run(RunVerdict::Aborted(exit::INTERNAL), &[])]);
+        assert!(crashed.contains("failures=\"1\""), "{crashed}");
+    }
+}

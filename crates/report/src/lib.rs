@@ -1,0 +1,83 @@
+//! The report of a run: one self-contained HTML file that begins with the verdict.
+
+#![allow(missing_docs, reason = "only the harness uses this crate")]
+
+pub mod cause;
+mod fault_styles;
+pub mod terminal;
+
+mod account;
+mod artifacts;
+mod bug_report;
+mod campaign;
+mod ci_job;
+mod data;
+mod embed;
+mod fault_groups;
+mod html;
+mod junit;
+mod modes;
+mod operation;
+mod page;
+mod palette;
+mod pictures;
+mod plots;
+mod sections;
+mod small_page;
+pub mod stacks;
+mod story;
+mod timeline;
+mod units;
+
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+
+use util::exit::Error;
+use verdict::accounts;
+
+pub use account::words::headline;
+pub use artifacts::{artifacts, with_local_commands};
+pub use bug_report::bug_report;
+pub use campaign::{CampaignPage, IdleFaults, campaign, tally, unpromised, work};
+pub use campaign::{coverage_json, coverage_lines};
+pub use ci_job::{CiFinding, CiJob, CiRun};
+pub use junit::junit;
+pub use modes::modes;
+pub use sections::planted;
+pub use story::picture;
+pub use units::{counted, duration, round};
+pub use verdict::accounts::Run;
+
+/// Returns the whole page. It loads nothing, and it can be read without JavaScript. The script only
+/// adds interactive plots and copy buttons.
+///
+/// Takes O(n log n) time for n operations. The size of the page is bounded, however long the run
+/// was. Plots show a selection of the operations, and tables have a maximum length. The last
+/// section lists everything that was left out.
+pub fn render(run: &Run) -> String {
+    page::page(&data::Data::new(run))
+}
+
+/// Writes the accounts of the failures, the report and its plots into the run's folder.
+///
+/// # Errors
+/// Exit code 73 if a file cannot be written.
+pub fn draw(run: &Run, folder: &Path) -> Result<(), Error> {
+    let write = |path: &Path, content: &str| {
+        records::write_whole(path, content.as_bytes())
+            .map_err(|error| records::cannot_write(path, &error))
+    };
+    records::account::write(folder, &accounts::of_failures(run))?;
+
+    let plots = folder.join(records::PLOTS);
+    std::fs::create_dir_all(&plots).map_err(|error| records::cannot_write(&plots, &error))?;
+    let data = data::Data::new(run);
+    // The page draws the plots on one thread and packs its data on another.
+    let page = page::page(&data);
+    for (name, picture) in pictures::pictures(&data) {
+        write(&plots.join(name), &picture)?;
+    }
+    write(&folder.join(records::REPORT), &page)
+}

@@ -1,0 +1,41 @@
+//! Plot of the version that each node ran during an upgrade.
+
+use crate::data::Data;
+use crate::palette::Colour;
+use crate::plots::Panel;
+use crate::plots::canvas::{Screen, seconds};
+use crate::plots::strip::{Bar, Row, Words, strip};
+use records::upgrade;
+
+/// Returns the plot, with a row for each node. `None` if no node was upgraded.
+pub fn panel(data: &Data<'_>) -> Option<Panel> {
+    let versions = upgrade::versions(&data.run.injections)?;
+    let (old, new) = (Colour::STALL, Colour::node(0));
+    let bar = |from_ns, to_ns, colour| Bar {
+        from: seconds(from_ns),
+        to: seconds(to_ns),
+        colour,
+        opacity: 0.75,
+        words: Words::None,
+    };
+    let row = |node: &String| {
+        let at = upgrade::replaced_ns(node, &data.run.injections, &data.run.observations);
+        let mut bars = vec![bar(0, at.unwrap_or(data.end_ns), old)];
+        bars.extend(at.map(|at| bar(at, data.end_ns, new)));
+        let label = data.label(node);
+        Row { label, bars }
+    };
+    let tested = data
+        .run
+        .plan
+        .layout()
+        .nodes_where(|service| service.is_tested);
+    let rows: Vec<Row> = tested.iter().map(|node| row(&node.to_string())).collect();
+    Some(Panel {
+        title: "Version".into(),
+        about: "The program that each node ran.".into(),
+        legend: vec![(old, versions.from), (new, versions.to)],
+        svg: strip(data, Screen::Wide, 30, &rows),
+        left_out: None,
+    })
+}

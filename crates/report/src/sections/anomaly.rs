@@ -1,0 +1,184 @@
+//! Section about violations. Each violation has an explanation, a drawing, and a table of the
+//! operations involved.
+
+use checker::{AnomalyKind, Valid, Verdict, Violation};
+use maud::{Markup, Render, html};
+
+use crate::account::{html, words};
+use crate::data::Data;
+use crate::html::Table;
+use crate::sections::{self, crashes, lost};
+use crate::{operation, story, units};
+use records::account::Incident;
+use records::verdict::LOST_WRITE;
+use verdict::accounts;
+
+/// Maximum number of violations that are shown in full.
+const SHOWN: usize = 5;
+/// Maximum number of operations in the table of a violation.
+const ROWS: usize = 40;
+
+/// Returns the section: the violations, the nodes that are down, and the result of every check.
+pub fn anomaly(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
+    let mut violations: Vec<(&Incident, &Violation)> = (data.incidents.iter())
+        .filter_map(|incident| Some((incident, data.run.violation_of(incident)?)))
+        .collect();
+    // One lost write stands for all, which have a table. So the other checks keep their room.
+    let is_lost = |violation: &Violation| violation.anomaly == LOST_WRITE;
+    violations.dedup_by(|(_, one), (_, other)| is_lost(one) && is_lost(other));
+    if violations.len() > SHOWN {
+        let all = data
+            .run
+            .verdicts
+            .iter()
+            .flat_map(|verdict| &verdict.violations);
+        let rest = all.skip(SHOWN).count();
+        left_out.push(format!(
+            "{} beyond the first {SHOWN}: verdict.json has them all.",
+            units::counted(rest, "violation")
+        ));
+    }
+
+    html! {
+        @for (incident, violation) in violations.iter().take(SHOWN) { (article(data, incident, violation, left_out)) }
+        (lost::lost(data, left_out))
+        (crashes::articles(data))
+        (judged(data))
+    }
+}
+
+/// Returns the result of every check. Checks that passed are folded.
+fn judged(data: &Data<'_>) -> Markup {
+    let is_plain = |verdict: &&Verdict| verdict.checker == AVAILABILITY;
+    let all = data
+        .run
+        .verdicts
+        .iter()
+        .filter(|verdict| !is_plain(verdict));
+    let (passed, others): (Vec<&Verdict>, Vec<&Verdict>) =
+        all.partition(|verdict| verdict.valid == Valid::Yes);
+    let names: Vec<&str> = passed.iter().map(|check| check.checker.as_str()).collect();
+
+    html! {
+        @if data.run.verdicts.is_empty() { p { "No check ran." } }
+        @if !others.is_empty() { (checks("Checks that did not pass", &others)) }
+        @if !passed.is_empty() {
+            details.passed {
+                summary { span.badge.valid { (units::counted(passed.len(), "check")) " passed" } ": " (names.join(", ")) }
+                (checks("Checks that passed", &passed))
+            }
+        }
+    }
+}
+
+/// Name of the check that only reports figures, so it can neither pass nor fail.
+const AVAILABILITY: &str = "availability";
+
+fn checks(caption: &str, verdicts: &[&Verdict]) -> Table {
+    let mut table = Table::new(caption, &["Check", "Result", "In a sentence"]);
+    for verdict in verdicts {
+        let word = sections::word(verdict.valid);
+        let badge = html! { span class={ "badge " (word.to_lowercase()) } { (word) } };
+        let summary = if verdict.valid == Valid::Yes {
+            units::with_separators(&verdict.summary)
+        } else {
+            verdict.summary.clone()
+        };
+        table.push(&[&verdict.checker.as_str(), &badge, &summary]);
+    }
+    table
+}
+
+fn article(
+    data: &Data<'_>,
+    incident: &Incident,
+    violation: &Violation,
+    left_out: &mut Vec<String>,
+) -> Markup {
+    let Some(verdict) = data.run.verdict_of(incident) else {
+        return html! {};
+    };
+    let is_on_first_screen = data
+        .first()
+        .is_some_and(|first| std::ptr::eq(first, incident));
+
+    html! {
+        article.violation {
+            h3 {
+                (violation.anomaly)
+                @if let Some(key) = &incident.key { " on key " (key) }
+            }
+            p.note { (words::clause(incident)) "." }
+            (html::explanation(incident))
+            p.note { "Found by the checker " (verdict.checker) "." (gloss(verdict, violation)) }
+            @if !is_on_first_screen { (story::figure(&accounts::of(data.run, incident))) }
+            @if !violation.operations.is_empty() {
+                details { summary { "The whole operations" } (operations(data, violation, left_out)) }
+            }
+            (crashes::power_losses(data, incident))
+        }
+    }
+}
+
+/// Returns a short definition of the property that the checker tests. Empty for checkers without a
+/// definition here.
+fn gloss(verdict: &Verdict, violation: &Violation) -> &'static str {
+    let stale = matches!(
+        violation.kind(),
+        Some(AnomalyKind::StaleRead | AnomalyKind::StaleFinalRead | AnomalyKind::StaleTransaction)
+    );
+    match verdict.checker.as_str() {
+        "linearizable" if stale => {
+            " Linearizable: every operation takes effect at one moment between its call and its answer, so nobody reads what had been overwritten before."
+        }
+        "linearizable" => {
+            " Linearizable: every operation takes effect once, as a whole, at one moment between its call and its answer."
+        }
+        _ => "",
+    }
+}
+
+fn operations(data: &Data<'_>, violation: &Violation, left_out: &mut Vec<String>) -> Markup {
+    let mut table = Table::new(
+        "The operations involved; those that the contradiction needs are marked",
+        &[
+            "Operation",
+            "Outcome",
+            "By",
+            "#Invoked",
+            "#Completed",
+            "#Events",
+        ],
+    );
+    for involved in violation.operations.iter().take(ROWS) {
+        let wrong = violation.is_last(involved);
+        let class = match (wrong, involved.essential) {
+            (true, _) => "wrong",
+            (false, true) => "essential",
+            (false, false) => "around",
+        };
+        let completed = involved.end_ns.map_or("never known".into(), units::moment);
+        let events = match involved.complete {
+            Some(complete) => format!("{}–{complete}", involved.invoke),
+            None => format!("{}–", involved.invoke),
+        };
+        table.push_with_class(
+            class,
+            &[
+                &operation::words(involved),
+                &operation::outcome(&involved.outcome),
+                &operation::actor(involved, &data.names),
+                &units::moment(involved.start_ns),
+                &completed,
+                &events,
+            ],
+        );
+    }
+    if violation.operations.len() > ROWS {
+        left_out.push(format!(
+            "{} of a violation beyond the first {ROWS}: verdict.json has them.",
+            units::counted((violation.operations.len() - ROWS) as u64, "operation")
+        ));
+    }
+    table.render()
+}

@@ -1,0 +1,42 @@
+//! Nodes that crashed or did not come back, each with the line of its log that says why and the files that power losses
+//! changed.
+
+use maud::{Markup, html};
+
+use crate::account::{html, words};
+use crate::data::Data;
+use crate::units;
+use records::account::{Incident, Kind};
+use verdict::accounts::losses;
+
+/// Returns an article for each node that is down or has reported a bug, or for a cluster that did not recover.
+pub fn articles(data: &Data<'_>) -> Markup {
+    let is_down = |incident: &&Incident| {
+        matches!(
+            incident.kind,
+            Kind::Crash | Kind::Logged | Kind::FailedStart | Kind::NoRecovery
+        )
+    };
+
+    html! {
+        @for incident in data.incidents.iter().filter(is_down) {
+            article.violation.down {
+                h3 { (words::headline(incident)) }
+                (html::explanation(incident))
+                (power_losses(data, incident))
+            }
+        }
+    }
+}
+
+/// Returns the files of each power loss that may explain an incident. Only the likeliest is unfolded.
+pub fn power_losses(data: &Data<'_>, incident: &Incident) -> Markup {
+    html! {
+        @for (position, loss) in losses::suspects(data.run, incident).iter().enumerate() {
+            details.losses open[position == 0] {
+                summary { "Files of the power loss of " (loss.node) " at " (units::moment(loss.at_ns)) }
+                (html::changes(loss))
+            }
+        }
+    }
+}

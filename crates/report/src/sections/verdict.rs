@@ -1,0 +1,267 @@
+//! First section of the page: the verdict in one sentence, the main facts about a violation, and
+//! the command that repeats the run.
+
+use checker::Valid;
+use maud::{Markup, html};
+
+use crate::account::html;
+use crate::data::Data;
+use crate::sections::explanation::answers;
+use crate::sections::tiles::tiles;
+use crate::{bug_report, plots, stacks, story, units};
+use records::account::Account;
+use records::built_in::BUGS;
+use records::host_facts;
+use records::liveness::Liveness;
+use records::plan::Plan;
+use util::exit::{self, RunVerdict};
+
+const MAY_DIFFER: &str =
+    "This command repeats the plan. Real processes are not deterministic, so it can end otherwise.";
+
+/// Returns the word for a verdict.
+pub fn word(valid: Valid) -> &'static str {
+    match valid {
+        Valid::Yes => "Valid",
+        Valid::Unknown => "Unknown",
+        Valid::No => "Invalid",
+    }
+}
+
+/// Returns the first words of the page. A missed service level or a failed node is not called
+/// invalid.
+pub fn headline(data: &Data<'_>) -> &'static str {
+    match (data.valid(), data.run.verdict) {
+        (Valid::No, RunVerdict::NotLive) => "Service broken",
+        (Valid::No, RunVerdict::NodeFailed) => "Node failed",
+        (valid, _) => word(valid),
+    }
+}
+
+/// Returns the section.
+pub fn verdict(data: &Data<'_>) -> Markup {
+    match &data.account {
+        Some(account) => of_failure(data, account),
+        None => without_failure(data),
+    }
+}
+
+fn of_failure(data: &Data<'_>, account: &Account) -> Markup {
+    let plan = &data.run.plan;
+    let command = to_repeat(plan);
+    let failure = data
+        .run
+        .failures
+        .iter()
+        .find(|failure| failure.incident == Some(0));
+    let symptom = failure.map(|failure| &failure.symptom);
+    let room = story::LONGEST_HEADLINE - headline(data).len() - ": ".len();
+    let what = story::headline(account, symptom, room);
+
+    html! {
+        div.verdict {
+            p.run {
+                (plan.target.system) " · " (plan.stimulus.workload) " · " (units::counted(plan.stimulus.nodes, "node"))
+                @for bug in &plan.target.bugs { " · planted bug " (bug) }
+            }
+            h1 { strong { (headline(data)) ":" } " " (what) }
+            (story::opening(account, &what, None))
+        }
+        (story::figure(account))
+        (story::to_copy(&command))
+        p.note { (MAY_DIFFER) }
+        details.more {
+            summary { "Details of the failure" }
+            (html::explanation(&account.incident))
+            (html::table(account))
+            (answers(data))
+            (stacks::html(&stacks::of_run(data.run)))
+        }
+        details.more {
+            summary { "Bug report as Markdown" }
+            (story::to_copy(&bug_report::of_run(&plan.target.system, account, symptom, &command)))
+        }
+        h2 { "The whole run" }
+        p.note { (facts(data).join(" · ")) }
+        (remarks(data))
+        (tiles(data))
+        (plots::overview(data))
+    }
+}
+
+fn without_failure(data: &Data<'_>) -> Markup {
+    let whole = sentence(data);
+    let room = story::LONGEST_HEADLINE - headline(data).len() - ": ".len();
+    let ends = ["; ", ": ", " (", ", and "]
+        .iter()
+        .filter_map(|sign| whole.find(sign));
+    let end = ends.min().filter(|_| whole.chars().count() > room);
+    let what = story::clipped(&whole[..end.unwrap_or(whole.len())], room);
+
+    html! {
+        div.verdict {
+            p.run { (facts(data).join(" · ")) }
+            h1 { strong { (headline(data)) ":" } " " (what) }
+            @if what != whole { p.lead { "In full: " (whole) "." } }
+            @if let Some(warning) = beyond(data.run.verdict) { p.warning { (warning) } }
+            (remarks(data))
+        }
+        (answers(data))
+        (stacks::html(&stacks::of_run(data.run)))
+        (tiles(data))
+        (plots::overview(data))
+        details {
+            summary { "Repeat this plan" }
+            (story::to_copy(&to_repeat(&data.run.plan)))
+            p.note { (MAY_DIFFER) }
+        }
+    }
+}
+
+/// Returns what limits the verdict.
+fn remarks(data: &Data<'_>) -> Markup {
+    let run = data.run;
+    let passed = run
+        .verdicts
+        .iter()
+        .filter(|verdict| verdict.valid == Valid::Yes);
+    let unpromised =
+        passed.filter(|verdict| Liveness::of([*verdict]).unpromised().next().is_some());
+
+    // A short run weakens a valid verdict, but not a failure.
+    let class = if data.account.is_some() {
+        "note"
+    } else {
+        "warning"
+    };
+
+    html! {
+        @if !run.plan.target.bugs.is_empty() { p.planted { (planted(&run.plan, data.valid())) } }
+        @for note in &run.notes { p class=(class) { (note) } }
+        @for verdict in unpromised { p.note { "Seen: " (verdict.summary) "." } }
+        @for untested in &run.not_tested { p.note { "Not tested: " (untested) "." } }
+    }
+}
+
+/// Returns the main facts about a run: build, workload, nodes, faults, duration, end time, seed,
+/// version and labels.
+fn facts(data: &Data<'_>) -> Vec<String> {
+    let plan = &data.run.plan;
+    let faults = match plan.stimulus.nemesis.join(", ") {
+        none if none.is_empty() => "no faults".into(),
+        faults => format!("faults: {faults}"),
+    };
+    let known = |label: &str| {
+        let mut environment = data.run.environment.iter();
+        let found = environment.find(|(name, _)| name == label);
+        found.map(|(_, value)| value.clone())
+    };
+    let build = known(host_facts::BUILD).unwrap_or_else(|| plan.target.system.clone());
+    let time_ns = u64::try_from(plan.stimulus.time.as_nanos()).unwrap_or(u64::MAX);
+    let mut facts = vec![
+        build,
+        plan.stimulus.workload.clone(),
+        units::counted(plan.stimulus.nodes, "node"),
+        faults,
+        units::duration(time_ns),
+    ];
+    facts.extend(known(host_facts::FINISHED));
+    facts.push(format!("seed {}", plan.stimulus.seed));
+    facts.push(format!("Ordeal {}", plan.origin.version));
+    let labels = plan.origin.labels.iter();
+    facts.extend(labels.map(|(name, value)| format!("{name}: {value}")));
+    facts
+}
+
+/// Returns the command of the plan without flags that are not needed to repeat the run. These are
+/// `--out`, and `--binary` if the run has planted bugs, because the harness then builds the binary.
+fn to_repeat(plan: &Plan) -> String {
+    let mut command = plan.origin.command.clone();
+    let needless = [
+        (" --out '", true),
+        (" --binary '", !plan.target.bugs.is_empty()),
+    ];
+    for (flag, _) in needless.iter().filter(|(_, drop)| *drop) {
+        if let Some((before, rest)) = command.split_once(flag)
+            && let Some((_, after)) = rest.split_once('\'')
+        {
+            command = format!("{before}{after}");
+        }
+    }
+    command
+}
+
+/// Returns an explanation of the verdict for a database with planted bugs.
+pub fn planted(plan: &Plan, valid: Valid) -> String {
+    let bugs: Vec<String> = (plan.target.bugs.iter())
+        .map(|name| match BUGS.iter().find(|bug| bug.name == name) {
+            Some(bug) => format!("{name}: {}", bug.about),
+            None => name.clone(),
+        })
+        .collect();
+    let bugs = format!(
+        "The system under test has planted bugs ({})",
+        bugs.join("; ")
+    );
+    match valid {
+        Valid::No => format!("{bugs}. The run found a violation, as it should."),
+        _ => format!("{bugs}. The run found nothing: try other seeds or more time."),
+    }
+}
+
+/// Returns the verdict of a run without a failure in one sentence, without its first word.
+fn sentence(data: &Data<'_>) -> String {
+    let summary = data.worst().map_or_else(
+        || "nothing was checked, because no check ran.".to_string(),
+        |verdict| verdict.summary.clone(),
+    );
+    // The summary of a checker may begin with the same word.
+    let word = word(data.valid()).to_lowercase();
+    let rest = (summary.get(..word.len()))
+        .filter(|begin| begin.eq_ignore_ascii_case(&word))
+        .map(|_| summary[word.len()..].trim_start_matches([':', ' ']));
+    let rest = rest.filter(|rest| !rest.is_empty()).unwrap_or(&summary);
+    let rest = rest.trim_end_matches('.');
+
+    // Any other summary may quote an error, whose numbers are no counts.
+    if data.valid() == Valid::Yes {
+        units::with_separators(rest)
+    } else {
+        rest.into()
+    }
+}
+
+/// Returns an explanation of an exit code that means more than the verdict. `None` for other codes.
+fn beyond(verdict: RunVerdict) -> Option<&'static str> {
+    match verdict {
+        RunVerdict::NotLive => {
+            Some("Exit code 3: the cluster did not recover, or missed a service level.")
+        }
+        RunVerdict::NodeFailed => Some(
+            "Exit code 4: a node panicked, reported a bug, or refused to start; its log says why.",
+        ),
+        RunVerdict::Aborted(exit::INTERNAL) => {
+            Some("Exit code 70: the harness itself failed; see the configuration section.")
+        }
+        RunVerdict::Aborted(exit::CANNOT_WRITE) => {
+            Some("Exit code 73: results could not be written completely.")
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use verdict::fixture;
+
+    #[test]
+    fn a_command_is_told_without_what_repeating_does_not_need() {
+        let mut plan = fixture::invalid().plan;
+        plan.origin.command = "run --seed 3 --out '/a b' --binary '/c'".into();
+        plan.target.bugs = vec!["x".into()];
+        assert_eq!(to_repeat(&plan), "run --seed 3");
+        plan.target.bugs.clear();
+        assert_eq!(to_repeat(&plan), "run --seed 3 --binary '/c'");
+    }
+}

@@ -1,0 +1,84 @@
+//! The first screen of a failure: a headline, a sentence, the suspect and one picture.
+//!
+//! ```text
+//! account ─► lanes (what is shown) ─► layout (where) ─► svg
+//! ```
+
+mod axis;
+mod lanes;
+mod layout;
+mod rings;
+mod svg;
+#[cfg(test)]
+mod tests;
+mod text;
+mod wording;
+
+use maud::{Markup, html};
+
+use crate::pictures;
+use records::account::Account;
+
+pub(super) use text::clipped;
+pub(super) use wording::{LONGEST_HEADLINE, headline, quotation, sentence, suspect, taken};
+
+/// Widths of the picture in pixels: on a page, on a phone, and in an issue tracker.
+const ROOMY: i32 = 1060;
+const TIGHT: i32 = 360;
+const IN_FILE: i32 = 880;
+
+/// Returns all that follows the headline. `proven` has a result of experiments, with its label.
+pub(super) fn opening(account: &Account, headline: &str, proven: Option<(&str, Markup)>) -> Markup {
+    html! {
+        p.lead { (sentence(account)) }
+        @if let Some(quotation) = quotation(&account.incident).filter(|text| !headline.contains(text)) {
+            blockquote { pre { (quotation) } }
+        }
+        dl.why {
+            @if let Some((label, answer)) = proven {
+                dt.proven { (label) }
+                dd { (answer) }
+            }
+            @if let Some(suspect) = suspect(account) {
+                dt { "Suspect" }
+                dd { (suspect) }
+            }
+        }
+    }
+}
+
+/// Returns the picture for a page. Its text cannot flow, so the style sheet chooses one of two layouts.
+pub(super) fn figure(account: &Account) -> Markup {
+    let description = sentence(account);
+
+    html! {
+        figure.story {
+            @for (class, width) in [("roomy", ROOMY), ("tight", TIGHT)] {
+                @let (content, height) = svg::draw(account, width);
+                svg class=(class) viewBox={ "0 0 " (width) " " (height) } role="img" aria-label=(description) { (content) }
+            }
+        }
+    }
+}
+
+/// Returns the picture of a failure as an SVG file.
+pub fn picture(account: &Account) -> String {
+    let (content, height) = svg::draw(account, IN_FILE);
+    pictures::file(
+        &sentence(account),
+        &format!("0 0 {IN_FILE} {height}"),
+        &content,
+    )
+}
+
+/// Returns a text with a button that copies it.
+pub(super) fn to_copy(content: &str) -> Markup {
+    html! {
+        div.repeat {
+            div {
+                pre tabindex="0" { code { (content) } }
+                button.copy type="button" hidden { "Copy" }
+            }
+        }
+    }
+}

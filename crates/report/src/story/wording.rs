@@ -1,0 +1,310 @@
+//! The few words of the first screen. Each has a limit, and the details below have the rest.
+
+use std::collections::BTreeSet;
+
+use checker::AnomalyKind;
+
+use crate::account::words;
+use crate::story::text::clipped;
+use crate::units::{count, counted, duration, moment, shortened};
+use records::account::{Account, Blame, Incident, Kind, Operation, Outcome, PowerLoss, Role};
+use verdict::failures::{self, Class, Symptom};
+
+/// Most characters of a headline.
+pub(crate) const LONGEST_HEADLINE: usize = 80;
+/// Most characters of a sentence or a quotation: two lines of a page.
+const LONGEST: usize = 250;
+/// Most characters of an operation in a sentence.
+const LONGEST_OPERATION: usize = 70;
+/// Fewest words of a clause that can stand alone.
+const TELLING_WORDS: usize = 4;
+
+/// Says what broke and where, in at most `most` characters.
+pub fn headline(account: &Account, symptom: Option<&Symptom>, most: usize) -> String {
+    let incident = &account.incident;
+    let name = words::name(incident);
+    let node = incident.node.as_deref();
+    let on_node = node.map_or(String::new(), |node| format!(" on {node}"));
+    let with_line = |subject: String| match &incident.line {
+        Some(line) => format!(
+            "{subject}: {}",
+            innermost(&line.message, most.saturating_sub(subject.len() + 2))
+        ),
+        None => subject,
+    };
+
+    let headline = match &incident.kind {
+        Kind::Gone { lost, .. } => {
+            let writer = lost_write(account).and_then(|write| write.node.as_deref());
+            let others = if *lost > 1 {
+                format!(", and {} more", count(lost - 1))
+            } else {
+                String::new()
+            };
+            format!(
+                "a write that {} acknowledged is lost{others}",
+                writer.unwrap_or("the database")
+            )
+        }
+        _ if !account.scene.cycle.is_empty() => {
+            format!("transactions depend on each other in a cycle ({name})")
+        }
+        Kind::Undone(_) | Kind::Anomaly(_) | Kind::NoOrder => match (meaning(&name), key(incident))
+        {
+            (Some(meaning), _) => format!("{meaning}{on_node} ({name})"),
+            (None, Some(key)) => format!("{name}{on_node} (key {key})"),
+            (None, None) => format!("{name}{on_node}"),
+        },
+        Kind::Invariant(_) => format!("{} broke the invariant {name}", node.unwrap_or("a node")),
+        // A command that hung or was killed had no chance to say why.
+        Kind::OwnTest(_) => match message(incident) {
+            Some(message) if name.contains(" exited with ") => message.into(),
+            _ => name + &on_node,
+        },
+        Kind::Crash | Kind::Logged | Kind::FailedStart => with_line(name),
+        Kind::NoRecovery => with_line(format!("{} did not recover", node.unwrap_or("the cluster"))),
+        Kind::Other => from_summary(incident, symptom, most),
+    };
+    clipped(&headline, most)
+}
+
+/// Drops the context before an error until it fits, as in `Server - cannot start: page 7 is torn`.
+fn innermost(message: &str, most: usize) -> &str {
+    // Only the name of a logger ends with a dash. A later one may be a minus.
+    let after_logger = message
+        .match_indices(" - ")
+        .filter(|(at, _)| !message[..*at].contains([' ', '(']));
+    let signs = message.match_indices(": ").chain(after_logger);
+    let ends = signs
+        .map(|(at, sign)| &message[at + sign.len()..])
+        .chain([message]);
+
+    // A very short end is rather a value than an error.
+    let fitting = ends.filter(|end| (most / 3..=most).contains(&end.chars().count()));
+    fitting.max_by_key(|end| end.len()).unwrap_or(message)
+}
+
+/// Returns the first clause of a check's own words if it can stand alone, and else the title of the symptom.
+fn from_summary(incident: &Incident, symptom: Option<&Symptom>, most: usize) -> String {
+    let summary = incident.explanation.as_deref().unwrap_or_default();
+    let ends = [": ", "; ", ", although ", "\n"]
+        .iter()
+        .filter_map(|sign| summary.find(sign));
+    let clause = summary[..ends.min().unwrap_or(summary.len())].trim_end_matches('.');
+
+    // The first of several sentences only begins a story.
+    let stands_alone = !clause.contains(". ")
+        && clause.split(' ').count() >= TELLING_WORDS
+        && clause.chars().count() <= most;
+
+    match symptom {
+        Some(symptom) if symptom.class == Class::Command => {
+            format!("the check {} failed: {summary}", incident.check)
+        }
+        _ if stands_alone => clause.into(),
+        Some(symptom) => {
+            symptom.title() + &key(incident).map_or(String::new(), |key| format!(" (key {key})"))
+        }
+        None => format!("the check {} failed", incident.check),
+    }
+}
+
+/// Explains the names of anomalies that say nothing by themselves.
+fn meaning(name: &str) -> Option<&'static str> {
+    Some(match AnomalyKind::named(name)? {
+        AnomalyKind::AbortedRead => "read of an aborted write",
+        AnomalyKind::IntermediateRead => "read of an intermediate write",
+        AnomalyKind::LostAppend => "an acknowledged append is missing",
+        AnomalyKind::Internal => "a transaction contradicts itself",
+        AnomalyKind::IncompatibleOrder => "two versions of one list",
+        AnomalyKind::NoWriteOrder => "transactions fit no order",
+        _ => return None,
+    })
+}
+
+fn key(incident: &Incident) -> Option<&str> {
+    incident.key.as_deref().filter(|key| !key.is_empty())
+}
+
+fn lost_write(account: &Account) -> Option<&Operation> {
+    account.proof().into_iter().find(|operation| {
+        operation.outcome == Outcome::Acknowledged && operation.role == Role::Involved
+    })
+}
+
+/// Returns the line in which a failed command says why.
+fn message(incident: &Incident) -> Option<&str> {
+    failures::message_in_output(failures::output_of(incident)?)
+}
+
+/// Says how the failure showed.
+pub fn sentence(account: &Account) -> String {
+    let incident = &account.incident;
+    let explanation = words::explanation(incident)
+        .or_else(|| incident.explanation.clone())
+        .unwrap_or_default();
+    let first_line = explanation.lines().next().unwrap_or_default();
+    let at = incident
+        .at_ns
+        .map_or(String::new(), |at_ns| format!(" at {}", moment(at_ns)));
+
+    let sentence = match (&incident.kind, lost_write(account)) {
+        (Kind::Gone { .. }, Some(write)) => of_loss(incident, write),
+        (Kind::Undone(name), Some(write)) if name == AnomalyKind::LostAppend.name() => of_loss(incident, write),
+        _ if !account.scene.cycle.is_empty() => "Each of these transactions must have come before the next, and the last before the first".into(),
+        (Kind::OwnTest(name), _) if incident.wrong.is_some() => {
+            let place = incident.node.as_ref().map_or(String::new(), |node| format!(" on {node}"));
+            format!("The command {name}{place}{at}")
+        }
+        (Kind::Crash, _) => format!("{}{at}", first_line.trim_end_matches('.')),
+        (Kind::Logged, _) => format!("{}{at}, and went on", words::name(incident)),
+        // The quotation has the line, which the check's own words repeat.
+        (Kind::NoRecovery, _) if incident.node.is_some() && incident.at_ns.is_some() && incident.line.is_some() => {
+            format!("{}{at}, and did not come back after all faults had ended", words::name(incident))
+        }
+        _ => first_line.into(),
+    };
+
+    // Whole sentences read better than a longer part that breaks off.
+    let mut sentence = clipped(&sentence, LONGEST);
+    if sentence.ends_with('…')
+        && let Some(end) = sentence.rfind(". ")
+    {
+        sentence.truncate(end);
+    }
+    if !sentence.ends_with(['.', '…']) {
+        sentence.push('.');
+    }
+    sentence
+        .strip_prefix("the ")
+        .map_or(sentence.clone(), |rest| format!("The {rest}"))
+}
+
+fn of_loss(incident: &Incident, write: &Operation) -> String {
+    let unnamed_key = key(incident).filter(|key| !write.words.contains(key));
+    let missing = match &incident.wrong {
+        Some(read) => format!(
+            "the reply of {} at {} lacks it",
+            words::node(read),
+            moment(words::end_ns(read))
+        ),
+        None => "at the end it is gone".into(),
+    };
+
+    format!(
+        "{} acknowledged \"{}\"{} at {}, but {missing}",
+        words::node(write),
+        clipped(&write.words, LONGEST_OPERATION),
+        unnamed_key.map_or(String::new(), |key| format!(" on key {key}")),
+        moment(words::end_ns(write)),
+    )
+}
+
+/// Returns the program's own words: the line of a log, a command's message, or the details of an assertion.
+pub(crate) fn quotation(incident: &Incident) -> Option<String> {
+    let text = match (&incident.line, &incident.kind) {
+        (Some(line), _) => line.message.clone(),
+        (None, Kind::OwnTest(_)) if incident.wrong.is_some() => message(incident)?.into(),
+        (None, Kind::OwnTest(_)) => words::explanation(incident)?.lines().nth(1)?.into(),
+        _ => return None,
+    };
+    Some(shortened(&text, LONGEST))
+}
+
+/// Names the likeliest fault, or says why there is none. `None` if faults cannot matter.
+pub(crate) fn suspect(account: &Account) -> Option<String> {
+    let incident = &account.incident;
+    let fault = match &incident.blame {
+        Blame::Fault { fault, .. } => fault,
+        Blame::NoFaults => return Some("None: no fault acted in this run.".into()),
+        Blame::Cleared => return Some("None: it also happens without faults.".into()),
+        Blame::BeforeAnyFault => return Some("None: it happened before any fault.".into()),
+        Blame::Unknown => {
+            let last = account.faults.last()?;
+            let faults = counted(account.faults.len() + account.earlier_faults, "fault");
+            return Some(format!(
+                "Unknown: the check cannot tell when it happened. The run had {faults}; in the last, {}.",
+                clipped(&last.words, LONGEST / 2)
+            ));
+        }
+    };
+
+    let began_ns = incident.began_ns().unwrap_or(fault.from_ns);
+    let hit_ns = account.suspect_request().map(|failed| failed.request.at_ns);
+    let when = match fault.to_ns {
+        _ if hit_ns.is_some() => String::new(),
+        _ if began_ns < fault.from_ns && incident.lost_write().is_some() => {
+            format!(
+                ", {} after the write was last seen",
+                duration(fault.from_ns - began_ns)
+            )
+        }
+        Some(to_ns) if to_ns < began_ns => format!(", until {}", moment(to_ns)),
+        _ => String::new(),
+    };
+
+    let mut suspect = format!(
+        "{} at {}{when}: {}.",
+        fault.name,
+        moment(hit_ns.unwrap_or(fault.from_ns)),
+        clipped(&fault.words, LONGEST)
+    );
+
+    if let Some(effect) = fault.effect.as_ref().filter(|_| fault.is_by_role()) {
+        suspect += &format!(" Its effect: {}.", clipped(effect, LONGEST / 3));
+    }
+
+    let until_ns = incident.certain_ns.unwrap_or(u64::MAX);
+    let mut names = BTreeSet::from([fault.name.as_str()]);
+    let mut others = Vec::new();
+    for other in &account.faults {
+        if !other.was_idle() && other.meets(began_ns, until_ns) && names.insert(other.name.as_str())
+        {
+            others.push(format!("{} at {}", other.name, moment(other.from_ns)));
+        }
+    }
+    if !others.is_empty() {
+        suspect += &format!(" Also possible: {}.", others.join(", "));
+    }
+
+    // A command that began after the last fault may have found the damage of any.
+    let is_afterwards = |call: &Operation| fault.to_ns.is_some_and(|to_ns| to_ns < call.start_ns);
+    let earlier = (account.faults.len() + account.earlier_faults).saturating_sub(1);
+    if matches!(incident.kind, Kind::OwnTest(_))
+        && incident.wrong.as_ref().is_some_and(is_afterwards)
+        && earlier > 0
+    {
+        suspect += &format!(
+            " The command cannot rule out {}.",
+            counted(earlier, "other fault")
+        );
+    }
+    Some(suspect)
+}
+
+/// Says what a power loss took. It names a file only if the error does, if its sync had failed, or if nothing points elsewhere.
+pub fn taken(incident: &Incident, loss: &PowerLoss) -> String {
+    let total = loss.changes.len() as u64 + loss.unlisted;
+    let is_telling = loss.named_in_log > 0 || total == 1 && incident.line.is_none();
+
+    match loss
+        .changes
+        .first()
+        .filter(|first| is_telling || first.lost.is_after_failed_sync())
+    {
+        Some(first) if total == 1 => first.to_string(),
+        Some(first) => format!("{first}, and {}", counted(total - 1, "more change")),
+        None => counted(total, "unsynced change"),
+    }
+}
+
+#[test]
+fn a_headline_drops_the_name_of_a_logger_but_no_half_of_a_difference() {
+    assert_eq!(
+        innermost("org.db.Server - page 7 is torn", 20),
+        "page 7 is torn"
+    );
+
+    let assertion = "failed: last_index - first_index > 0";
+    assert_eq!(innermost(assertion, 20), assertion);
+}

@@ -1,0 +1,189 @@
+//! The verdict of a run as text on standard output.
+
+use std::io::Write;
+use std::path::Path;
+
+use checker::{Valid, Verdict};
+
+use crate::account::{core, request_words, words};
+use crate::{Run, stacks};
+use records::account::{Account, Incident, Kind, Role};
+use records::liveness::Liveness;
+use util::exit::RunVerdict;
+use util::program;
+use util::sparse_files::disk_use;
+use util::stdout::shown;
+use util::terminal::{Colour, paint};
+use verdict::accounts::{self, losses};
+use verdict::checks::plain;
+
+/// Size of the nodes' data and evidence above which the verdict says how to save that space.
+const LARGE_BYTES: u64 = 150_000_000;
+
+/// Prints the verdict, the result of each check, and the path of the report.
+pub fn print(run: &Run, folder: &Path) {
+    // Printing fails if the reader has closed the pipe. The verdict is also in its file and in the
+    // exit code.
+    let _ = write_verdict(run, folder, &mut std::io::stdout().lock());
+}
+
+/// Says when the failure of an account showed, and under which fault.
+pub fn incident_of(account: &Account) -> Option<String> {
+    let incident = &account.incident;
+    (incident.kind != Kind::Other).then(|| words::clause(incident))
+}
+
+pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Result<()> {
+    let (word, colour) = match run.verdict {
+        RunVerdict::Valid => ("VALID", Colour::Good),
+        RunVerdict::Invalid => ("INVALID", Colour::Bad),
+        RunVerdict::Unknown => ("UNKNOWN", Colour::Doubtful),
+        RunVerdict::NotLive => ("SERVICE LEVEL OR RECOVERY BROKEN", Colour::Bad),
+        RunVerdict::NodeFailed => ("NODE FAILED", Colour::Bad),
+        RunVerdict::Aborted(_) => ("FAILED", Colour::Bad),
+    };
+    writeln!(out, "{}", paint(word, colour))?;
+    let incidents = &run.incidents;
+    let first = incidents.first();
+    for note in &run.notes {
+        line(out, &format!("  {note}"))?;
+    }
+    if !run.plan.target.bugs.is_empty() {
+        let valid = run
+            .verdicts
+            .iter()
+            .map(|verdict| verdict.valid)
+            .max()
+            .unwrap_or(Valid::Unknown);
+        line(out, &format!("  {}", crate::planted(&run.plan, valid)))?;
+    }
+    let mut verdicts: Vec<&Verdict> = run.verdicts.iter().collect();
+    verdicts.sort_by_key(|verdict| !first.is_some_and(|first| first.is_of(verdict)));
+    for verdict in verdicts {
+        let mark = match verdict.valid {
+            // This check only reports figures, so it can neither pass nor fail.
+            Valid::Yes if verdict.checker == "availability" => "--",
+            // This one has found something that no promise rules out.
+            Valid::Yes if Liveness::of([verdict]).unpromised().next().is_some() => "--",
+            Valid::Yes => "ok",
+            Valid::Unknown => "??",
+            Valid::No => "XX",
+        };
+        let (checker, summary) = (&verdict.checker, plain(&verdict.summary));
+        line(out, &format!("  {mark} {checker}: {summary}"))?;
+
+        // Of many violations the simplest is enough. Each node that is down has its own cause.
+        let most = if verdict.violations.is_empty() {
+            usize::MAX
+        } else {
+            1
+        };
+        for incident in incidents
+            .iter()
+            .filter(|incident| incident.is_of(verdict))
+            .take(most)
+        {
+            for text in in_short(run, incident) {
+                line(out, &format!("     {text}"))?;
+            }
+        }
+        if let Some(first) = first.filter(|first| first.is_of(verdict)) {
+            for text in details(&accounts::of(run, first)) {
+                line(out, &format!("     {text}"))?;
+            }
+        }
+    }
+    for text in stacks::lines(&stacks::of_run(run)) {
+        line(out, &format!("  {text}"))?;
+    }
+    let acted = run
+        .injections
+        .iter()
+        .filter(|injection| injection.effect.is_some())
+        .count();
+    writeln!(
+        out,
+        "  faults: {} injected, {acted} with a measured effect",
+        run.injections.len()
+    )?;
+    for untested in &run.not_tested {
+        line(out, &format!("  not tested: {untested}"))?;
+    }
+
+    let spare = records::keep::spare_bytes(folder);
+    if run.verdict == RunVerdict::Valid && spare > LARGE_BYTES {
+        let all = disk_use(folder);
+        writeln!(
+            out,
+            "  size: {} with --keep all, {} with --keep failed",
+            crate::units::bytes(all),
+            crate::units::bytes(all.saturating_sub(spare))
+        )?;
+    }
+
+    let report = folder.join(records::REPORT);
+    // A path that is not valid UTF-8 must be quoted, or users could not paste it into a shell.
+    let report = match report.to_str() {
+        Some(text) => text.to_owned(),
+        None => program::quoted_path(&report),
+    };
+    line(out, &format!("  report: {report}"))?;
+    line(out, &format!("  repeat: {}", run.plan.origin.command))
+}
+
+/// Returns the lines that each failed check gets: when and where, the likeliest power loss, and why it is wrong.
+fn in_short(run: &Run, incident: &Incident) -> Vec<String> {
+    let mut lines = Vec::from_iter(incident.at_ns.map(|_| words::clause(incident)));
+    lines.extend(losses::suspects(run, incident).first().map(words::loss));
+
+    // Without a violation, the summary of the check has the explanation.
+    if let Some(explanation) = incident.violation.and(words::explanation(incident)) {
+        let named = format!("{}: {explanation}", words::name(incident));
+        lines.extend(named.lines().map(String::from));
+    }
+    lines
+}
+
+/// Returns the lines that only the first incident gets: the operations on its key, rival leaders, and what still held.
+fn details(account: &Account) -> Vec<String> {
+    let mut lines = Vec::new();
+
+    // The clause has said all about a single operation.
+    if account.operations.len() > 1 {
+        let rows = words::table(account);
+        let width = |cell: fn(&words::Row) -> &str| {
+            rows.iter()
+                .map(|row| cell(row).chars().count())
+                .max()
+                .unwrap_or(0)
+        };
+        let (times, nodes) = (width(|row| &row.time), width(|row| &row.node));
+
+        for row in &rows {
+            let mark = match row.role {
+                Some(Role::Wrong) => '!',
+                Some(Role::Involved) => '*',
+                _ => ' ',
+            };
+            lines.push(format!(
+                "{mark} {:>times$}  {:nodes$}  {}",
+                row.time, row.node, row.words
+            ));
+        }
+    }
+
+    lines.extend(request_words::lines(account));
+    let has_rivals = (account.leaders.iter().flatten()).any(|leader| leader.rival.is_some());
+    if has_rivals || account.core.is_some() {
+        lines.extend(words::leaders(account));
+    }
+    lines.extend(core::clauses(account));
+    lines.extend(words::held(account).map(|held| format!("still held: {held}")));
+    lines
+}
+
+/// Prints a line. It can contain keys, names and errors from outside, so it is made safe for
+/// terminals.
+fn line(out: &mut impl Write, text: &str) -> std::io::Result<()> {
+    writeln!(out, "{}", shown(text))
+}

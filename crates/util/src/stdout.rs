@@ -1,0 +1,88 @@
+//! Output for users and programs. It escapes control characters, so names and errors from outside
+//! cannot move the cursor or start a new line. It masks secrets.
+
+use std::borrow::Cow;
+use std::fmt::Arguments;
+use std::io::Write as _;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use checker::terminal;
+use serde_json::Value;
+
+use crate::terminal::{Colour, paint, width};
+use crate::{program, secrets};
+
+/// Moves to the start of the line, and erases it.
+const ERASE: &str = "\r\x1b[K";
+
+/// True while the last line of the terminal is a [`status`].
+static HAS_STATUS: AtomicBool = AtomicBool::new(false);
+
+/// Prints one line on standard output, with the arguments of `println!`. It ignores a closed
+/// output, such as a pipe to `head`.
+#[macro_export]
+macro_rules! print_line {
+    ($($words:tt)*) => { $crate::stdout::line(format_args!($($words)*)) };
+}
+pub use print_line;
+
+/// Prints a line on standard output. The macro `print_line` calls this.
+pub fn line(words: Arguments<'_>) {
+    erase_status();
+    let _ = writeln!(std::io::stdout(), "{}", shown(&words.to_string()));
+}
+
+/// Prints one line on standard error.
+pub fn complain(text: &str) {
+    erase_status();
+    let _ = writeln!(std::io::stderr(), "{}", shown(text));
+}
+
+/// Prints one line on standard error, after a label of our own.
+pub fn labelled(label: &str, colour: Option<Colour>, text: &str) {
+    let label = colour.map_or(label.into(), |colour| paint(label, colour));
+    erase_status();
+    let _ = writeln!(std::io::stderr(), "{label} {}", shown(text));
+}
+
+/// Shows a line that the next line replaces. Standard error must be a terminal.
+pub fn status(text: &str) {
+    // A line that wraps could not be erased.
+    let line: String = shown(text)
+        .chars()
+        .take(width().unwrap_or(80) - 1)
+        .collect();
+    HAS_STATUS.store(true, Ordering::Relaxed);
+    let _ = write!(std::io::stderr(), "{ERASE}{line}");
+}
+
+/// Erases the [`status`], if there is one.
+pub fn erase_status() {
+    if HAS_STATUS.swap(false, Ordering::Relaxed) {
+        let _ = write!(std::io::stderr(), "{ERASE}");
+    }
+}
+
+/// Prints a JSON object as one line on standard output.
+pub fn json(value: &Value) {
+    let line = terminal::json(value);
+    let _ = writeln!(
+        std::io::stdout(),
+        "{}",
+        secrets::current().masked_json(&line)
+    );
+}
+
+/// Makes a line safe for a terminal. In advice it also replaces `ordeal …` by the command that
+/// works here.
+pub fn shown(text: &str) -> Cow<'_, str> {
+    let masked = secrets::current().masked_output(text);
+
+    if masked.contains("`ordeal ") {
+        terminal::one_line(&program::advice(&masked))
+            .into_owned()
+            .into()
+    } else {
+        terminal::one_line(&masked).into_owned().into()
+    }
+}

@@ -1,0 +1,122 @@
+//! The times and nodes that explain an incident, and the lines of a log that stand out in them.
+
+use std::cmp::Reverse;
+use std::collections::HashSet;
+use std::ops::RangeInclusive;
+
+use crate::accounts::lines::line::{self, Tone};
+use crate::accounts::{Run, focus, losses};
+use records::account::{Incident, Kind};
+use records::metrics::fault_windows::Window;
+
+pub const SECOND: u64 = 1_000_000_000;
+
+/// Times and nodes that explain an incident.
+pub struct Focus {
+    /// Key moments, the most important first.
+    pub moments: Vec<u64>,
+    periods: Vec<RangeInclusive<u64>>,
+    pub nodes: Vec<String>,
+    /// Names of the files that power losses changed.
+    files: Vec<String>,
+}
+
+impl Focus {
+    /// Returns the focus of an incident. `None` if its time is unknown.
+    pub fn on(run: &Run, incident: &Incident) -> Option<Focus> {
+        let (at_ns, began_ns) = (incident.at_ns?, incident.began_ns()?);
+        let fault = incident.fault();
+        let first_ns = run
+            .violation_of(incident)
+            .map_or(at_ns, |violation| focus::first_ns(violation, at_ns));
+        let from_ns = fault
+            .map_or(0, |fault| fault.from_ns)
+            .min(first_ns)
+            .min(began_ns);
+
+        let periods = match (&incident.kind, fault) {
+            (Kind::FailedStart, _) => vec![0..=u64::MAX],
+            // A node that an earlier fault broke can go on answering for a while.
+            (Kind::NoRecovery, _) => {
+                let hits = |window: &Window<'_>| {
+                    incident
+                        .node_id
+                        .iter()
+                        .any(|node| window.injection.targets.contains(node))
+                };
+                let windows = Window::all(&run.injections, u64::MAX);
+                let hit = windows
+                    .iter()
+                    .rfind(|window| window.from_ns <= at_ns && hits(window));
+                vec![hit.map_or(from_ns, |hit| hit.from_ns.min(from_ns))..=u64::MAX]
+            }
+            (Kind::Other, _) => vec![from_ns..=incident.certain_ns.unwrap_or(at_ns)],
+            // Nodes roll writes back when they meet again, long before a final read shows it.
+            (_, Some(fault)) if incident.lost_write().is_some() => {
+                let met_ns = fault
+                    .to_ns
+                    .unwrap_or(u64::MAX)
+                    .max(began_ns)
+                    .saturating_add(5 * SECOND);
+                let shown = at_ns.saturating_sub(SECOND / 4)..=at_ns + SECOND / 4;
+                vec![fault.from_ns.min(began_ns)..=met_ns, shown]
+            }
+            _ => vec![from_ns..=at_ns + SECOND / 4],
+        };
+
+        let mut moments = vec![at_ns, began_ns];
+        moments.dedup();
+        let suspects = losses::suspects(run, incident);
+        let changes = suspects.iter().flat_map(|loss| &loss.changes);
+        Some(Focus {
+            moments,
+            periods,
+            nodes: [&incident.holder_id, &incident.node_id]
+                .into_iter()
+                .flatten()
+                .cloned()
+                .collect(),
+            files: changes
+                .flat_map(losses::file_names)
+                .map(String::from)
+                .collect(),
+        })
+    }
+
+    pub fn includes(&self, time_ns: u64) -> bool {
+        self.periods.iter().any(|period| period.contains(&time_ns))
+    }
+
+    pub fn distance(&self, time_ns: u64) -> u64 {
+        let distances = self.moments.iter().map(|moment| moment.abs_diff(time_ns));
+        distances.min().unwrap_or(0)
+    }
+}
+
+/// Returns the tones and positions of the striking lines in the focus, the most striking first, and only the
+/// first line of each message.
+pub fn striking(lines: &[(u64, &str)], focus: &Focus) -> impl Iterator<Item = (Tone, usize)> {
+    let (mut before, mut within) = (HashSet::new(), HashSet::new());
+    let mut found = Vec::new();
+    for (at, (time_ns, text)) in lines.iter().enumerate() {
+        if focus.periods.iter().all(|period| time_ns > period.end()) {
+            break;
+        }
+        let shape = line::shape(text);
+        if !focus.includes(*time_ns) {
+            before.insert(shape);
+        } else if within.insert(shape) {
+            let tone = match focus.files.iter().any(|file| text.contains(file.as_str())) {
+                true => Tone::Grave,
+                false => Tone::of(text),
+            };
+            // A warning that the database prints at every start explains nothing.
+            let is_new = !before.contains(&shape);
+            if is_new || tone == Tone::Grave {
+                found.push((Reverse((is_new, tone)), at));
+            }
+        }
+    }
+    found.sort_unstable();
+    found.into_iter().map(|(Reverse((_, tone)), at)| (tone, at))
+}

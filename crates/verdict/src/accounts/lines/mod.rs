@@ -1,0 +1,168 @@
+//! Chooses the few lines of the logs that go into the account of an incident.
+
+pub mod excerpt;
+pub mod focus;
+pub mod line;
+
+use std::collections::BTreeSet;
+
+use crate::accounts::Run;
+use crate::accounts::lines::excerpt::{Excerpt, Wanted};
+use crate::accounts::lines::focus::{Focus, striking};
+use crate::accounts::lines::line::Tone;
+use records::account::{Incident, Kind, Line};
+use records::cause::LogLine;
+use records::logs::{Log, Source};
+use records::node_names::NodeNames;
+use records::observation::Observation;
+use util::excerpt::shortened;
+
+/// Bytes of each log that the search reads, around the moments of the incident.
+const BYTES: u64 = 400_000;
+/// Most lines of an account.
+const MOST: usize = 20;
+/// Most characters of a line.
+const LONGEST: usize = 400;
+/// Lines before the one that says why, and lines after it. Those have the stack trace.
+const AROUND_CAUSE: (usize, usize) = (2, 10);
+/// Last lines of a silent node that has logged no cause.
+const LAST: usize = 4;
+/// First lines of a node that started again before a wrong reply. They say what it has recovered.
+const AFTER_RESTART: usize = 4;
+/// Most alarming lines of a node that the incident concerns, and of another one.
+const ALARMING: (usize, usize) = (3, 1);
+
+/// Returns the line that says why with its neighbours, and alarming lines that were new at that time.
+pub fn decisive_lines(run: &Run, incident: &Incident) -> Vec<Line> {
+    let focus = Focus::on(run, incident);
+
+    // Each node that keeps a cluster from recovering has a line of its own.
+    let mut causes = Vec::from_iter(incident.line.clone());
+    if incident.kind == Kind::NoRecovery {
+        causes.extend(run.recovery_lines.iter().cloned());
+    }
+    let restart = last_restart(run, incident);
+    let fault_ns = incident.fault().map(|fault| fault.from_ns);
+    let wanted = Wanted {
+        failures: [incident.began_ns(), incident.certain_ns]
+            .into_iter()
+            .flatten()
+            .collect(),
+        events: fault_ns
+            .into_iter()
+            .chain(restart.map(|(at_ns, _)| at_ns))
+            .collect(),
+        causes: causes
+            .iter()
+            .map(|line| (line.log.clone(), line.offset))
+            .collect(),
+        end_ns: incident.certain_ns.unwrap_or_default(),
+    };
+
+    // The logs that matter most come first, so that the limit cuts the others.
+    let is_concerned = |log: &Log| {
+        [&incident.node_id, &incident.holder_id]
+            .into_iter()
+            .flatten()
+            .any(|node| node == log.source.owner())
+    };
+    let mut logs = Vec::from_iter(
+        run.logs
+            .iter()
+            .filter(|log| matches!(log.source, Source::Node { .. })),
+    );
+    logs.sort_by_key(|log| {
+        (
+            causes.first().is_none_or(|line| line.log != log.name()),
+            !is_concerned(log),
+        )
+    });
+
+    let mut lines = Vec::new();
+    for log in logs {
+        let Ok(excerpt) = Excerpt::read(log, BYTES, &wanted) else {
+            continue;
+        };
+        let all: Vec<(u64, &str)> = excerpt.lines().collect();
+        let has_times = log.stamps().next().is_some();
+
+        let mut chosen = of_causes(&excerpt, log, &causes);
+        let is_down = matches!(
+            incident.kind,
+            Kind::NoRecovery | Kind::Crash | Kind::FailedStart
+        );
+        if chosen.is_empty() && is_down && is_concerned(log) {
+            let until_ns = incident.certain_ns.unwrap_or(u64::MAX);
+            let end = all.partition_point(|(at_ns, _)| *at_ns <= until_ns);
+            chosen.extend(end.saturating_sub(LAST)..end);
+        }
+        if let Some((restart_ns, node)) = restart
+            && has_times
+            && node == log.source.owner()
+        {
+            let first = all.partition_point(|(at_ns, _)| *at_ns < restart_ns);
+            chosen.extend(first..first + AFTER_RESTART);
+        }
+        if let Some(focus) = focus.as_ref().filter(|_| has_times) {
+            let alarming = striking(&all, focus).filter(|(tone, _)| *tone > Tone::Calm);
+            let most = if is_concerned(log) {
+                ALARMING.0
+            } else {
+                ALARMING.1
+            };
+            chosen.extend(alarming.take(most).map(|(_, position)| position));
+        }
+
+        lines.extend(
+            chosen
+                .into_iter()
+                .filter_map(|position| all.get(position))
+                .map(|(at_ns, text)| Line {
+                    at_ns: has_times.then_some(*at_ns),
+                    source: source(&run.names(), log),
+                    text: shortened(text, LONGEST),
+                }),
+        );
+    }
+
+    lines.truncate(MOST);
+    lines.sort_by_key(|line| line.at_ns);
+    lines
+}
+
+/// Returns the time and the node of the last restart between an operation and the reply that contradicts it.
+fn last_restart<'a>(run: &'a Run, incident: &Incident) -> Option<(u64, &'a str)> {
+    let between = incident.missed.as_ref()?.start_ns..incident.certain_ns.unwrap_or(u64::MAX);
+
+    let changes = run
+        .observations
+        .iter()
+        .filter_map(Observation::start_or_end);
+    let mut restarts = changes.filter(|(at_ns, _, is_up)| *is_up && between.contains(at_ns));
+    let (at_ns, node, _) = restarts
+        .rfind(|(_, node, _)| incident.node_id.as_deref().is_none_or(|own| own == *node))?;
+    Some((at_ns, node))
+}
+
+/// Returns the positions of the causes in a log. The first cause also gets its neighbours.
+fn of_causes(excerpt: &Excerpt, log: &Log, causes: &[LogLine]) -> BTreeSet<usize> {
+    let mut chosen = BTreeSet::new();
+
+    for (number, cause) in causes
+        .iter()
+        .enumerate()
+        .filter(|(_, cause)| cause.log == log.name())
+    {
+        let (before, after) = if number == 0 { AROUND_CAUSE } else { (0, 0) };
+        if let Some(position) = excerpt.position(cause.offset) {
+            chosen.extend(position.saturating_sub(before)..=position + after);
+        }
+    }
+    chosen
+}
+
+/// Names the writer of a log: its node, and perhaps a program.
+pub fn source(names: &NodeNames, log: &Log) -> String {
+    let owner = log.source.owner();
+    log.source.to_string().replacen(owner, names.of(owner), 1)
+}

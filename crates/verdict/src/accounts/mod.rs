@@ -1,0 +1,183 @@
+//! Builds the [`Account`] of an incident: what else the files of its run show about that time. No verdict rests on it.
+//!
+//! ```text
+//! incident ─► account ─► terminal, report.html, card, report.md
+//! ```
+
+mod blame;
+mod core;
+mod first_miss;
+pub mod focus;
+mod gist;
+mod held;
+mod leaders;
+pub mod lines;
+pub mod losses;
+mod naming;
+mod operations;
+mod requests;
+mod run;
+mod scene;
+pub mod stacks;
+
+use std::collections::BTreeSet;
+
+use crate::failures::RunFailure;
+use records::account::{Account, Fault, Incident, Load, OfFailure, ProcessChange, Scene, Setup};
+use records::host_facts;
+use records::metrics::fault_windows::Window;
+use records::observation::Observation;
+use util::secrets;
+
+pub use run::Run;
+
+/// Most faults of an account.
+const MOST_FAULTS: usize = 10;
+/// Most kinds of operations in an account.
+const MOST_VERBS: usize = 20;
+/// Most starts and ends of nodes in an account.
+const MOST_PROCESSES: usize = 10;
+
+/// Returns the account of one incident.
+pub fn of(run: &Run, incident: &Incident) -> Account {
+    let certain_ns = incident.certain_ns.unwrap_or(u64::MAX);
+
+    let (before, later): (Vec<_>, Vec<_>) = blame::windows(run)
+        .into_iter()
+        .partition(|window| window.from_ns <= certain_ns);
+    let faults = nearest_faults(
+        run,
+        &before,
+        incident.began_ns().unwrap_or(certain_ns),
+        incident.fault(),
+    );
+
+    let mut account = Account {
+        incident: incident.clone(),
+        operations: operations::around(run, incident),
+        earlier_faults: before.len() - faults.len(),
+        later_faults: later.len(),
+        next_fault: later.first().map(|window| blame::fault(run, window)),
+        processes: processes(run, &faults, certain_ns),
+        faults,
+        losses: losses::before(run, incident),
+        requests: requests::suspects(run, incident),
+        leaders: leaders::around(run, incident),
+        core: core::during(run, incident),
+        scene: Scene {
+            end_ns: scene::end_ns(run),
+            ..Scene::default()
+        },
+        lines: lines::decisive_lines(run, incident),
+        stacks: stacks::of_incident(run, incident),
+        held: held::guarantees(run, incident),
+        setup: setup(run),
+    };
+
+    for own in [&mut account.incident.wrong, &mut account.incident.missed]
+        .into_iter()
+        .flatten()
+    {
+        if let Some(short) = account
+            .operations
+            .iter()
+            .find(|short| short.invoke == own.invoke)
+        {
+            own.words.clone_from(&short.words);
+        }
+    }
+    account.scene = scene::of(run, &account);
+
+    // Markdown escapes some letters, after which nobody could find a secret.
+    secrets::current().mask_in(&mut account);
+    account
+}
+
+/// Returns the account of each failure of a run.
+pub fn of_failures(run: &Run) -> Vec<OfFailure> {
+    let account = |failure: &RunFailure| {
+        Some(OfFailure {
+            account: of(run, run.incidents.get(failure.incident?)?),
+            symptom: failure.symptom.clone(),
+        })
+    };
+    run.failures.iter().filter_map(account).collect()
+}
+
+/// Returns the faults that are nearest to a moment, and the blamed one in any case.
+fn nearest_faults(
+    run: &Run,
+    windows: &[Window<'_>],
+    at_ns: u64,
+    blamed: Option<&Fault>,
+) -> Vec<Fault> {
+    let distance = |fault: &Fault| {
+        let since_end = at_ns.saturating_sub(fault.to_ns.unwrap_or(u64::MAX));
+        since_end.max(fault.from_ns.saturating_sub(at_ns))
+    };
+
+    let mut faults = Vec::from_iter(windows.iter().map(|window| blame::fault(run, window)));
+    faults.sort_by_key(|fault| (Some(fault) != blamed, distance(fault)));
+    faults.truncate(MOST_FAULTS);
+    faults.sort_by_key(|fault| fault.from_ns);
+    faults
+}
+
+/// Returns the last starts and ends of nodes during these faults and after them.
+fn processes(run: &Run, faults: &[Fault], certain_ns: u64) -> Vec<ProcessChange> {
+    let Some(first) = faults.first() else {
+        return Vec::new();
+    };
+    let names = run.names();
+
+    let all = run
+        .observations
+        .iter()
+        .filter_map(Observation::start_or_end);
+    let mut changes: Vec<ProcessChange> = all
+        .rev()
+        .filter(|(at_ns, ..)| (first.from_ns..certain_ns).contains(at_ns))
+        .take(MOST_PROCESSES)
+        .map(|(at_ns, node, is_up)| ProcessChange {
+            at_ns,
+            node: names.of(node).into(),
+            is_up,
+        })
+        .collect();
+    changes.reverse();
+    changes
+}
+
+fn setup(run: &Run) -> Setup {
+    let fact = |label: &str| {
+        let (_, value) = run.environment.iter().find(|(name, _)| name == label)?;
+        Some(value.clone())
+    };
+    let operations = run.history.operations();
+    let first = operations.first();
+    let verbs = BTreeSet::from_iter(
+        operations
+            .iter()
+            .map(|operation| run.history.verb(operation).as_str()),
+    );
+
+    let mut nodes = run.setups.clone();
+    for setup in &mut nodes {
+        setup.node = run.names().of(&setup.node).into();
+    }
+
+    Setup {
+        reads: run.plan.promised().reads,
+        build: fact(host_facts::BUILD),
+        kernel: fact(host_facts::KERNEL),
+        load: Load::of(&run.plan),
+        verbs: verbs
+            .into_iter()
+            .take(MOST_VERBS)
+            .map(String::from)
+            .collect(),
+        load_began_ns: first.map(|operation| run.history.columns().time_ns(operation.invoke())),
+        nodes,
+        commands: run.command_setup.clone(),
+    }
+}

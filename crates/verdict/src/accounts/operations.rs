@@ -1,0 +1,120 @@
+//! Chooses the operations of an account: those that contradict each other, and the last ones on their key.
+
+use std::collections::BTreeMap;
+
+use checker::{History, Involved};
+
+use crate::accounts::Run;
+use crate::accounts::gist::Gist;
+use crate::failures::operations::{describe, on_key};
+use records::account::{Incident, Operation, Role};
+
+/// Most operations of the contradiction itself. A chain of compare-and-sets can have thousands.
+const MOST_INVOLVED: usize = 8;
+/// Number of the last operations on the key.
+const LAST: usize = 4;
+/// Number of the last writes with an unknown outcome. They may take effect at any later time.
+const UNKNOWN: usize = 3;
+/// Number of the last writes that failed. A node that is down refuses many.
+const FAILED: usize = 1;
+
+/// Returns the numbers of the last operations on a key before the event `until`, and of its last writes with an unknown
+/// outcome. The operation that began with the event `own` does not count.
+fn last_on_key(history: &History, key: Option<&str>, own: u64, until: u64) -> Vec<usize> {
+    let [mut recent, mut failed, mut unknown] = [const { Vec::new() }; 3];
+
+    for number in on_key(history, key, until) {
+        let operation = &history.operations()[number];
+        let (chosen, most) = match operation.outcome {
+            _ if operation.invoke() as u64 == own => continue,
+            checker::Outcome::Ok => (&mut recent, LAST),
+            // A read without a reply shows nothing.
+            _ if history.verb(operation) == "read" => continue,
+            checker::Outcome::Fail => (&mut failed, FAILED),
+            checker::Outcome::Info => (&mut unknown, UNKNOWN),
+        };
+        if chosen.len() < most {
+            chosen.push(number);
+        }
+    }
+    [recent, failed, unknown].concat()
+}
+
+/// Returns the operations of an incident's account, in the order of their starts.
+pub fn around(run: &Run, incident: &Incident) -> Vec<Operation> {
+    let names = run.names();
+    let mut chosen: BTreeMap<u64, Operation> = BTreeMap::new();
+
+    if let Some(last) = incident.wrong.as_ref().or(incident.missed.as_ref()) {
+        let until = last.complete.unwrap_or(last.invoke);
+        for number in last_on_key(&run.history, incident.key.as_deref(), last.invoke, until) {
+            let other = describe(
+                &run.history,
+                &names,
+                &Involved::new(&run.history, number, false),
+                Role::Context,
+            );
+            chosen.insert(other.invoke, other);
+        }
+    }
+
+    // If a client has met a loss earlier, the final read would only stretch the table.
+    let involved = run
+        .violation_of(incident)
+        .into_iter()
+        .flat_map(|violation| &violation.operations);
+    let involved = involved.filter(|operation| {
+        operation.essential && operation.start_ns <= incident.certain_ns.unwrap_or(u64::MAX)
+    });
+    let involved = involved.rev().take(MOST_INVOLVED);
+
+    let pair = [&incident.missed, &incident.wrong]
+        .into_iter()
+        .flatten()
+        .cloned();
+    for operation in involved
+        .map(|operation| describe(&run.history, &names, operation, Role::Involved))
+        .chain(pair)
+    {
+        chosen.insert(operation.invoke, operation);
+    }
+
+    let mut operations: Vec<Operation> = chosen.into_values().collect();
+    shorten(run, incident, &mut operations);
+    operations
+}
+
+/// Returns the operation that began with this event.
+pub(super) fn invoked_by(run: &Run, event: u64) -> Option<Involved> {
+    let number = run
+        .history
+        .operations()
+        .binary_search_by_key(&event, |operation| operation.invoke() as u64);
+    Some(Involved::new(&run.history, number.ok()?, true))
+}
+
+/// Leaves out the steps and elements that have no part in the incident.
+fn shorten(run: &Run, incident: &Incident, operations: &mut [Operation]) {
+    let Some(violation) = run.violation_of(incident) else {
+        return;
+    };
+    let whole = |operation: &Operation| {
+        let named = violation
+            .operations
+            .iter()
+            .find(|named| named.invoke == operation.invoke);
+        named.cloned().or_else(|| invoked_by(run, operation.invoke))
+    };
+
+    let proof: Vec<Involved> = operations
+        .iter()
+        .filter(|operation| operation.role != Role::Context)
+        .filter_map(whole)
+        .collect();
+    let gist = Gist::of(&proof, incident.key.as_deref(), &violation.explanation);
+    for operation in operations {
+        if let Some(words) = whole(operation).and_then(|whole| gist.words(&whole)) {
+            operation.words = words;
+        }
+    }
+}

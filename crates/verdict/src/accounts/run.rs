@@ -1,0 +1,246 @@
+//! Input of accounts and reports, collected from a run's folder.
+
+use std::path::Path;
+
+use checker::whitebox::Judgement;
+use checker::{History, Verdict, Violation};
+
+use crate::accounts::{blame, first_miss, focus, requests};
+use crate::checks::JudgedRun;
+use crate::failures::{self, Records, RunFailure, operations};
+use records::account::{CommandSetup, Incident, NodeSetup};
+use records::cause::{Kind, LogLine};
+use records::injection::Injection;
+use records::load::{self, StoredRun};
+use records::logs::Log;
+use records::messages::Messages;
+use records::node_events::{self, NodeEvent};
+use records::not_tested::NotTested;
+use records::observation::Observation;
+use records::plan::Plan;
+use records::repeats;
+use records::stacks::{self, Dump};
+use records::verdict::{Evidence, VerdictFile};
+use util::exit::{Error, RunVerdict};
+
+/// Input of a report. All of it comes from the run's folder, so the report can be drawn again
+/// later.
+pub struct Run {
+    /// Plan of the run.
+    pub plan: Plan,
+    /// History of the clients' operations.
+    pub history: History,
+    /// Injected faults.
+    pub injections: Vec<Injection>,
+    /// Observations of the harness about the nodes and its own machine.
+    pub observations: Vec<Observation>,
+    /// Messages between nodes.
+    pub messages: Messages,
+    /// Events of the nodes, in the order of time. Empty if the nodes left no evidence.
+    pub node_events: Vec<NodeEvent>,
+    /// Logs of the nodes and of the clients. The report reads parts of them.
+    pub logs: Vec<Log>,
+    /// Time at which clients and faults had ended. `None` if the run broke off before.
+    pub main_phase_ended_ns: Option<u64>,
+    /// Results of all checks, worst first.
+    pub verdicts: Vec<Verdict>,
+    /// Verdict of the run.
+    pub verdict: RunVerdict,
+    /// What went wrong, the gravest first.
+    pub failures: Vec<RunFailure>,
+    /// Each thing that a check found, the simplest explanation first.
+    pub incidents: Vec<Incident>,
+    /// Lines of the logs that say why nodes did not recover.
+    pub recovery_lines: Vec<LogLine>,
+    /// How the first node of each service starts.
+    pub setups: Vec<NodeSetup>,
+    /// Setup of the user's commands.
+    pub command_setup: Option<CommandSetup>,
+    /// Stacks of the nodes that hung or crashed.
+    pub stacks: Vec<Dump>,
+    /// Notes that a reader needs in addition to the verdict, as sentences. For example, the run was
+    /// interrupted.
+    pub notes: Vec<String>,
+    /// What the verdict says nothing about, in a few lines.
+    pub not_tested: Vec<String>,
+    /// Result of the white-box check. `None` if the nodes left no evidence.
+    pub judgement: Option<Judgement>,
+    /// Facts about the machine and the run for the last section, as pairs of label and value.
+    pub environment: Vec<(String, String)>,
+}
+
+impl Run {
+    /// Collects the input from a checked run, and from the evidence that the nodes left in
+    /// `folder`.
+    pub fn new(judged: JudgedRun, folder: &Path) -> Run {
+        let JudgedRun {
+            recorded,
+            mut file,
+            inside,
+        } = judged;
+        failures::complete(&mut file, Records::of(folder, &recorded), &recorded.history);
+
+        let causes = recorded.ending.iter().flat_map(|ending| &ending.causes);
+        let unrecovered = causes.filter(|cause| cause.kind == Kind::FailedRecovery);
+        let notes = notes(&recorded, folder, &file.evidence);
+        let began_monotonic_ns = (recorded.ending.as_ref()).and_then(|e| e.began_monotonic_ns);
+        let node_events = began_monotonic_ns.map(|began_ns| {
+            let stretches = focus::stretches(&recorded.history, &file.verdicts);
+            let turns = inside.as_ref().and_then(|inside| inside.turns.as_ref());
+            match turns {
+                Some(turns) if stretches.is_empty() => node_events::of_turns(turns, began_ns),
+                _ => node_events::read(folder, recorded.plan.stimulus.nodes, began_ns, &stretches),
+            }
+        });
+        let judgement = inside.map(|judged| judged.judgement);
+        Run {
+            failures: file.failures,
+            incidents: file.incidents,
+            recovery_lines: unrecovered.filter_map(|cause| cause.line.clone()).collect(),
+            setups: (recorded.ending.as_ref()).map_or(Vec::new(), |ending| ending.setups.clone()),
+            command_setup: (recorded.ending.as_ref())
+                .and_then(|ending| ending.command_setup.clone()),
+            plan: recorded.plan,
+            history: recorded.history,
+            injections: recorded.injections,
+            observations: recorded.observations,
+            messages: recorded.messages,
+            node_events: node_events.unwrap_or_default(),
+            logs: Log::all(folder),
+            stacks: stacks::read(folder),
+            main_phase_ended_ns: (recorded.ending.as_ref()).map(|end| end.main_phase_ended_ns),
+            verdicts: file.verdicts,
+            verdict: file.verdict,
+            notes,
+            not_tested: NotTested::lines(&file.not_tested),
+            judgement: judgement.filter(|judgement| judgement.events > 0),
+            environment: (recorded.ending)
+                .map(|ending| ending.environment)
+                .unwrap_or_default(),
+        }
+        .explained()
+    }
+
+    /// Collects the input from the folder of a run whose cluster did not start. It has a verdict,
+    /// but no history.
+    ///
+    /// # Errors
+    /// The plan or the verdict is missing (exit code 66), or a file is damaged (65).
+    pub fn of_failed_start(folder: &Path) -> Result<Run, Error> {
+        let file: VerdictFile = records::read_json(&folder.join(records::VERDICT))?;
+        let plan = load::plan(folder)?;
+
+        Ok(Run {
+            failures: file.failures,
+            incidents: file.incidents,
+            recovery_lines: Vec::new(),
+            setups: Vec::new(),
+            command_setup: None,
+            plan,
+            history: History::default(),
+            injections: Vec::new(),
+            observations: load::observations(folder)?,
+            messages: Messages::default(),
+            node_events: Vec::new(),
+            logs: Log::all(folder),
+            stacks: stacks::read(folder),
+            main_phase_ended_ns: None,
+            verdicts: file.verdicts,
+            verdict: file.verdict,
+            notes: Vec::new(),
+            not_tested: Vec::new(),
+            judgement: None,
+            environment: Vec::new(),
+        }
+        .explained())
+    }
+
+    /// Returns the time at which a violation became visible, in nanoseconds since the run began.
+    /// `None` if it is unknown.
+    ///
+    /// If clients saw the violation, this is the end of the shortest wrong prefix of the history.
+    /// If the white-box check found it, this is the time of the node's event.
+    pub fn moment_ns(&self, violation: &Violation) -> Option<u64> {
+        operations::moment_ns(&self.history, violation).or_else(|| {
+            let mut incidents = self.incidents.iter();
+            incidents
+                .find(|incident| self.violation_of(incident) == Some(violation))?
+                .at_ns
+        })
+    }
+
+    /// Returns the result of the check that found an incident.
+    pub fn verdict_of(&self, incident: &Incident) -> Option<&Verdict> {
+        self.verdicts.iter().find(|verdict| incident.is_of(verdict))
+    }
+
+    /// Returns the proof of an incident, if its check has such.
+    pub fn violation_of(&self, incident: &Incident) -> Option<&Violation> {
+        self.verdict_of(incident)?
+            .violations
+            .get(incident.violation?)
+    }
+
+    /// Gives its sentences the names that readers know, and each incident its closest fault.
+    #[must_use]
+    pub fn explained(self) -> Run {
+        let mut run = self.with_names();
+        let mut incidents = std::mem::take(&mut run.incidents);
+
+        let windows = blame::windows(&run);
+        for (position, incident) in incidents.iter_mut().enumerate() {
+            // The search is too slow for each of a hundred lost writes.
+            if position == 0
+                || run
+                    .failures
+                    .iter()
+                    .any(|failure| failure.incident == Some(position))
+            {
+                first_miss::date(&run, incident);
+            }
+
+            incident.blame = blame::of(&run, incident, &windows);
+            requests::blame_suspect(&run, incident, &windows);
+        }
+        Run { incidents, ..run }
+    }
+}
+
+/// Returns the notes that a reader needs in addition to the verdict.
+fn notes(recorded: &StoredRun, folder: &Path, evidence: &Evidence) -> Vec<String> {
+    let mut notes: Vec<String> = repeats::verdicts_of_plan(folder, &recorded.plan)
+        .into_iter()
+        .collect();
+    match &recorded.ending {
+        None => notes
+            .push("The run stopped before its end. The checks cover what it had recorded.".into()),
+        Some(ending) if ending.interrupted => notes.push(format!(
+            "The run was interrupted after {:.1} s of {} s. The checks cover that part.",
+            ending.main_phase_ended_ns as f64 / 1e9,
+            recorded.plan.stimulus.time.as_secs_f64()
+        )),
+        Some(ending)
+            if (recorded.plan.stimulus.stop_on_violation || ending.stopped_by_violation)
+                && u128::from(ending.main_phase_ended_ns)
+                    < recorded.plan.stimulus.time.as_nanos() =>
+        {
+            notes.push(format!(
+                "The run ended after {:.1} s of {} s, as soon as a violation was certain or a node had crashed.",
+                ending.main_phase_ended_ns as f64 / 1e9,
+                recorded.plan.stimulus.time.as_secs_f64()
+            ));
+        }
+        Some(_) => {}
+    }
+    if recorded.torn {
+        notes.push("The last line of the history was incomplete and is left out.".into());
+    }
+    if !evidence.not_judged_again.is_empty() {
+        notes.push(format!(
+            "These checks keep their earlier verdict, because their files are missing or incomplete: {}. Delete {} to check only what is left.",
+            evidence.not_judged_again.join(", "),
+            records::VERDICT
+        ));
+    }
+    notes
+}

@@ -1,0 +1,142 @@
+//! Checks how the user's own commands and checks ended.
+
+use std::collections::BTreeSet;
+
+use checker::{Operation, Outcome, Valid, Verdict};
+use serde_json::json;
+
+use crate::checks::{Input, Output, failed_calls, injected_damage, verdict};
+use crate::failures::Detection;
+use records::calls::{self, Prefix};
+use records::load::StoredRun;
+use records::observation::{ActionRun, Observation};
+use util::counts::counted;
+use util::exit::{self, Error};
+
+/// Returns the run as its clients saw it, if it has both loads. To their checks, a call would be an unknown operation.
+pub(super) fn hidden(run: &StoredRun) -> Result<Option<StoredRun>, Error> {
+    if run.plan.stimulus.commands.is_none() || !run.plan.has_clients() {
+        return Ok(None);
+    }
+    let history = run.history.without(calls::is_call);
+    Ok(Some(StoredRun {
+        plan: run.plan.clone(),
+        history: history.map_err(|error| Error::new(exit::DAMAGED, error.to_string()))?,
+        torn: run.torn,
+        injections: run.injections.clone(),
+        observations: run.observations.clone(),
+        ending: run.ending.clone(),
+        messages: Default::default(),
+    }))
+}
+
+/// Checks that no call failed.
+pub(super) fn commands(on: &Input<'_>) -> Option<Output> {
+    let (run, history) = (on.run, on.with_calls);
+    run.plan.stimulus.commands.as_ref()?;
+    let prefix = |one: &Operation| Prefix::of(history.columns().verb(one.invoke()));
+    let all = Vec::from_iter(
+        history
+            .operations()
+            .iter()
+            .enumerate()
+            .filter_map(|(at, one)| Some((at, prefix(one)?, one.outcome))),
+    );
+    let with = |outcome| all.iter().filter(move |call| call.2 == outcome);
+    let failed = with(Outcome::Fail).map(|call| call.0);
+    let (violations, detections) = failed_calls::explain(history, failed, &run.injections);
+    let [ok, failed, killed] =
+        [Outcome::Ok, Outcome::Fail, Outcome::Info].map(|one| with(one).count());
+    let (valid, summary) = match (violations.first(), counted(all.len(), "call")) {
+        (Some(first), calls) => (
+            Valid::No,
+            format!("{failed} of {calls} failed: {}", first.anomaly),
+        ),
+        (None, _) if on.gap.is_some() => (Valid::Unknown, on.gap.clone()?),
+        (None, calls) if killed == 0 => (Valid::Yes, format!("{calls}, and none failed")),
+        (None, calls) => (
+            Valid::Yes,
+            format!("{calls}, and none failed; faults or the end of the run killed {killed}"),
+        ),
+    };
+    let verdict = Verdict {
+        violations,
+        details: json!({"ok": ok, "failed": failed, "killed": killed}),
+        ..verdict(valid, summary)
+    };
+    Some(Output {
+        verdict,
+        detections,
+    })
+}
+
+/// Names the tasks of a run. Damage that shows only at the end has no moment, so no account points to one of them.
+fn earlier_tasks(run: &StoredRun) -> Option<String> {
+    // After the last heal, Ordeal itself hands the lead over for its final reads.
+    let heals = run.injections.iter().filter_map(|fault| fault.healed_ns);
+    let healed_ns = heals.map(|[_, end]| end).max().unwrap_or(0);
+    let is_own =
+        |action: &ActionRun| action.successor.is_some() && action.time_ns().start > healed_ns;
+
+    let names = run.observations.iter().filter_map(|seen| match seen {
+        Observation::Action(action) if !is_own(action) => Some(action.name.as_str()),
+        _ => None,
+    });
+    let names: BTreeSet<&str> = names.collect();
+    let names: Vec<&str> = names.into_iter().collect();
+
+    (!names.is_empty()).then(|| format!(" (after the operator ran {})", names.join(", ")))
+}
+
+/// Returns a verdict for each command of `[checks]`.
+pub(super) fn checks(on: &Input<'_>) -> Vec<Output> {
+    let of = |name: &String| -> Output {
+        let Some(result) = on.run.ending.as_ref().and_then(|end| end.checks.get(name)) else {
+            let summary = if on
+                .run
+                .ending
+                .as_ref()
+                .is_some_and(|end| !end.has_all_calls())
+            {
+                "it did not run, because it may need the files of a command that did not finish"
+            } else {
+                "the run stopped before this check had decided"
+            };
+            return verdict(Valid::Unknown, summary.into()).into();
+        };
+        let mut summary = match result.output.replace('\n', "; ") {
+            output if output.is_empty() => format!("it {}, and printed nothing", result.ended),
+            output if result.valid == Valid::Unknown => format!("it {}: {output}", result.ended),
+            output => output,
+        };
+        if let Some(node) = &result.node {
+            summary = format!("on {node}: {summary}");
+        }
+        if result.needs_nodes && result.valid == Valid::No {
+            summary.extend(earlier_tasks(on.run));
+        }
+
+        let mut output = Output {
+            detections: vec![Detection::own_check(name, &result.output, &summary)],
+            verdict: Verdict {
+                details: json!({"output": result.output}),
+                ..verdict(result.valid, summary)
+            },
+        };
+        if result.needs_nodes {
+            injected_damage::doubt(
+                &mut output.verdict,
+                result.node.as_deref(),
+                &on.run.injections,
+            );
+        }
+        output
+    };
+
+    let named = |name: &String| {
+        let mut output = of(name);
+        output.verdict.checker.clone_from(name);
+        output
+    };
+    on.run.plan.contract.checks.iter().map(named).collect()
+}

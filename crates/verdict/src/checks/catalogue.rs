@@ -1,0 +1,207 @@
+//! Catalogue of all checks. A row has a check's name, the class of its failures, the files that it needs, and its function.
+
+use checker::Verdict;
+
+use crate::checks::{
+    Input, Output, assertions, backup, calls, clients, convergence, faults, forbidden_lines, kept,
+    liveness, machine, old_data, promises, revisions, rollback, run_end, slo, status, upgrade,
+};
+use crate::failures::Class;
+use util::exit::RunVerdict;
+
+/// The names that Ordeal had before any file could have a check. Never add one: a user's check may have it already.
+const RESERVED: &str = "workload assertions commands own-checks kept convergence revisions rollback promises enough recovery \
+    outages nodes faults upgrade availability white-box progress files service-level harness interrupted";
+/// Comes before the name of a check of Ordeal if a user's check has that name. Those have no colon.
+const QUALIFIER: &str = "ordeal:";
+
+/// Entry of the catalogue.
+#[derive(Clone, Copy, Debug)]
+pub struct Check {
+    /// Name in `verdict.json`.
+    pub name: &'static str,
+    /// Description for the manual.
+    pub about: &'static str,
+    /// Class of most of its failures. `None` if it can only find that a run proves too little.
+    pub class: Option<Class>,
+    /// Files of the run that the check needs. If one is incomplete, the result is unknown.
+    pub rests_on: &'static [&'static str],
+    /// Returns no verdict if the check does not apply. A verdict without a name gets that of the row, so a row can also
+    /// stand for several checks whose names only the run knows.
+    pub(super) run: fn(&Input<'_>) -> Vec<Output>,
+}
+
+impl Check {
+    /// Returns the worst verdict that it can give a run.
+    pub fn worst_verdict(&self) -> RunVerdict {
+        self.class.map_or(RunVerdict::Unknown, Class::verdict)
+    }
+}
+
+/// Defines the checks. Their comments are also the manual's table.
+macro_rules! checks {
+    ($($(#[doc = $about:literal])+ $check:ident = $name:literal, $class:expr, [$($file:ident),*], $run:expr;)*) => {
+        $($(#[doc = $about])+
+        pub const $check: Check = Check {
+            name: $name,
+            about: concat!($($about),+),
+            class: $class,
+            rests_on: &[$(records::$file),*],
+            run: |input| input.apply($run),
+        };)*
+        /// All checks, in the order in which they run.
+        pub const ALL: &[Check] = &[$($check),*];
+    };
+}
+
+checks! {
+    /// Stands for the checks of the workload, which have their own names.
+    WORKLOAD = "workload", Some(Class::Anomaly), [HISTORY, ENDING], clients::workload;
+    /// Checks that no command and no server broke an assertion, and that all records could be read.
+    ASSERTIONS = "assertions", Some(Class::Assertion), [ASSERTIONS], |on| assertions::check(&on.assertions, &on.run.injections, on.gap.as_deref());
+    /// Checks that no call of the user's commands failed or hung, and that a driver and the last commands finished.
+    COMMANDS = "commands", Some(Class::Command), [HISTORY, ENDING], calls::commands;
+    /// Stands for the commands of the table `checks`, which have their own names.
+    OWN = "own-checks", Some(Class::Command), [ENDING], calls::checks;
+    /// Checks that every acknowledged write was kept.
+    KEPT = "kept", Some(Class::LostWrite), [HISTORY, ENDING], kept::check;
+    /// Checks that a sample of the keys of `--preload` is right at every node that answers.
+    OLD_DATA = "old-data", Some(Class::LostWrite), [HISTORY, INJECTIONS, OBSERVATIONS, ENDING], old_data::check;
+    /// Checks that all nodes gave the same answers in the end, if reads may be stale.
+    CONVERGENCE = "convergence", Some(Class::Anomaly), [HISTORY, ENDING], convergence::check;
+    /// Checks that the revisions in the replies contradict neither the order of writes nor each other.
+    REVISIONS = "revisions", Some(Class::Anomaly), [HISTORY, ENDING], |on| revisions::check_allowing(on.losses, &on.run.history);
+    /// Checks that no node rolled back a log entry after its acknowledgement to a client.
+    ROLLBACK = "rollback", Some(Class::LostWrite), [HISTORY, OBSERVATIONS, ENDING], rollback::check;
+    /// Counts the anomalies that the promises of the database have allowed.
+    PROMISES = "promises", None, [HISTORY, INJECTIONS, OBSERVATIONS], promises::count;
+    /// Names an unmet obligation for which no other check speaks.
+    MINIMUM_WORK = "enough", None, [HISTORY, ENDING], |_| None::<Verdict>;
+    /// Checks that the cluster recovered after the last heal, and took writes again.
+    RECOVERY = "recovery", Some(Class::NoRecovery), [ENDING], |on| run_end::recovery(on.records);
+    /// Checks that a healthy core served clients, beside clean faults and the half-working ones that `serves_through` names.
+    OUTAGES = "outages", Some(Class::Outage), [HISTORY, OBSERVATIONS, ENDING], |on| liveness::outages(on.run, on.records).filter(|_| on.gap.is_none());
+    /// Checks that a healthy core kept its leader, that its nodes caught up, and that actions worked in it.
+    CALM = "calm", Some(Class::Calm), [HISTORY, OBSERVATIONS, ENDING], |on| liveness::calm(on.run, on.records).filter(|_| on.gap.is_none());
+    /// Checks that no node ended by itself.
+    NODES = "nodes", Some(Class::Crash), [ENDING], |on| run_end::nodes(on.records);
+    /// Checks that no node logged the report of a sanitizer, or a line of `[log] never`. It appears only if one did.
+    LOG_LINES = "log-lines", Some(Class::Logged), [], |on| forbidden_lines::check(on.records);
+    /// Checks that all faults were injected and healed as planned.
+    FAULTS = "faults", None, [INJECTIONS, ENDING], |on| faults::check(&on.run.plan, &on.run.injections);
+    /// Checks that the upgrade of `--upgrade-to` reached every node.
+    UPGRADE = "upgrade", None, [INJECTIONS], |on| upgrade::check(&on.run.plan, &on.run.injections);
+    /// Reports when clients were served, and checks that some were.
+    AVAILABILITY = "availability", None, [HISTORY, ENDING], clients::availability;
+    /// Checks that the nodes' statuses kept the `invariants` that the system file promises.
+    STATUS = "status", Some(Class::Invariant), [OBSERVATIONS], status::check;
+    /// Checks that the nodes kept the invariants of the protocol. It reports missing evidence itself.
+    WHITE_BOX = "white-box", Some(Class::Invariant), [], |on| Some((on.inside)()?.output(on.records.ending.and_then(|ending| ending.began_monotonic_ns)));
+    /// Checks that the nodes kept the rules without which a cluster can get stuck. It appears only if they did not.
+    PROGRESS = "progress", Some(Class::Stuck), [], |on| Some(Output::of_class(Class::Stuck, (on.inside)()?.progress.clone()?));
+    /// Checks that the data directories were intact at the end.
+    FILES = "files", Some(Class::Damage), [ENDING], |on| run_end::files(on.run.ending.as_ref()?);
+    /// Checks that restored backups start, and have the earlier writes in whole transactions.
+    BACKUP = "backup", Some(Class::Backup), [HISTORY, INJECTIONS, OBSERVATIONS, BACKUPS, ENDING], backup::check;
+
+    /// Checks that clients got the service that `--slo` demands.
+    SERVICE_LEVEL = "service-level", Some(Class::ServiceLevel), [SLO, HISTORY, INJECTIONS, ENDING], slo::check;
+    /// Checks that the harness itself had enough file descriptors and disk space, and that its kills acted.
+    HARNESS = "harness", None, [], |on| machine::trouble(on.run).or(machine::shortage(&on.run.observations));
+    /// Checks that the run was not interrupted, if the user chose `--interrupted-is unknown`.
+    INTERRUPTED = "interrupted", None, [], |on| run_end::interrupted(on.run);
+}
+
+/// Returns true if the check with this name rests on nothing but what clients saw: it belongs to a workload, or checks
+/// the revisions in their replies.
+pub fn is_of_clients(name: &str) -> bool {
+    [WORKLOAD.name, CONVERGENCE.name, REVISIONS.name].contains(&named(name).name)
+}
+
+/// Returns true if the check with this name works for every database: it needs only what clients saw, and whether
+/// the nodes run and answer.
+pub fn is_from_outside(name: &str) -> bool {
+    is_of_clients(name) || [NODES.name, OUTAGES.name, CALM.name, RECOVERY.name].contains(&name)
+}
+
+/// Returns true if a check needs the operations of a workload. The exit code of a command says too little for it.
+pub(super) fn needs_clients(check: &Check) -> bool {
+    [
+        KEPT,
+        REVISIONS,
+        ROLLBACK,
+        PROMISES,
+        OUTAGES,
+        CALM,
+        AVAILABILITY,
+    ]
+    .iter()
+    .any(|one| one.name == check.name)
+}
+
+/// Returns true if a row is unknown when too little happened, or when a search reached its limit. In all others, an unknown
+/// result may hide a failure.
+pub(super) fn is_unknown_by_chance(name: &str) -> bool {
+    [
+        WORKLOAD,
+        OLD_DATA,
+        FAULTS,
+        UPGRADE,
+        AVAILABILITY,
+        BACKUP,
+        SERVICE_LEVEL,
+        INTERRUPTED,
+    ]
+    .iter()
+    .any(|check| check.name == name)
+}
+
+/// Returns true if a row may be unable to decide unless the cluster has recovered.
+pub(super) fn needs_recovery(name: &str) -> bool {
+    [
+        WORKLOAD,
+        KEPT,
+        OLD_DATA,
+        CONVERGENCE,
+        ROLLBACK,
+        FAULTS,
+        UPGRADE,
+    ]
+    .iter()
+    .any(|check| check.name == name)
+}
+
+/// Returns true if the user has named the anomalies of a check, so that their words mean nothing to Ordeal.
+pub fn is_users_own(verdict: &Verdict) -> bool {
+    [ASSERTIONS.name, COMMANDS.name].contains(&verdict.checker.as_str())
+}
+
+/// Finds a check by name. A name without a row counts as a check of the workload.
+pub fn named(name: &str) -> Check {
+    let name = name.strip_prefix(QUALIFIER).unwrap_or(name);
+    let known = ALL.iter().copied().find(|check| check.name == name);
+    known.unwrap_or(WORKLOAD)
+}
+
+/// Finds the check that gave a verdict, in a run whose user has the checks `own`.
+pub(super) fn of(verdict: &Verdict, own: &[String]) -> Check {
+    if own.contains(&verdict.checker) {
+        OWN
+    } else {
+        named(&verdict.checker)
+    }
+}
+
+/// Returns the name that a check of Ordeal has in a run whose user has the checks `own`.
+pub fn name_beside(name: &str, own: &[String]) -> String {
+    if own.iter().any(|own| own == name) {
+        format!("{QUALIFIER}{name}")
+    } else {
+        name.into()
+    }
+}
+
+/// Returns true if no check of a user may have this name.
+pub fn is_reserved(name: &str) -> bool {
+    RESERVED.split(' ').any(|reserved| reserved == name)
+}

@@ -1,0 +1,85 @@
+//! Checks that replicas agree in the end. Where reads may be stale, no other check notices copies that stay apart.
+
+use checker::{AnomalyKind, History, Involved, Valid, Verdict, Violation};
+use serde_json::json;
+use workloads::allowances::When;
+use workloads::ledger::Difference;
+
+use crate::checks::{Input, verdict};
+use util::counts::counted;
+
+/// Most keys that the verdict explains.
+const EXPLAINED: usize = 10;
+
+pub(super) fn check(input: &Input<'_>) -> Option<Verdict> {
+    let ending = input.run.ending.as_ref()?;
+    if !ending.compares_replicas || input.gap.is_some() {
+        return None;
+    }
+    let (audit, nodes) = (input.audit(), input.run.plan.layout().serving());
+    let certain = audit.differences.iter().filter(|one| one.is_certain);
+    let (keys, answered) = (counted(audit.compared, "key"), audit.nodes.len());
+    // Otherwise only a leader may answer.
+    let all_must_answer = input.allowances.stale_reads == When::Always;
+    let (valid, summary) = match (certain.clone().count(), audit.differences.len()) {
+        (0, 0) if all_must_answer && answered < nodes.into() => (
+            Valid::Unknown,
+            format!(
+                "only {answered} of {nodes} nodes answered final reads, so the others may differ"
+            ),
+        ),
+        (0, 0) if audit.compared == 0 => return None,
+        (0, 0) => (
+            Valid::Yes,
+            format!("{answered} nodes agreed on {keys} in the end"),
+        ),
+        (0, open) => (
+            Valid::Unknown,
+            format!(
+                "nodes disagreed on {open} of {keys}, but their answers were still changing or had stopped"
+            ),
+        ),
+        (apart, _) => (
+            Valid::No,
+            format!(
+                "the replicas did not converge: they still disagreed on {apart} of {keys} after {:.0} s without faults and writes",
+                ending.recovers_within_ns as f64 / 1e9
+            ),
+        ),
+    };
+    let explained = certain.take(EXPLAINED);
+    Some(Verdict {
+        violations: explained
+            .map(|one| violation(&input.run.history, one))
+            .collect(),
+        details: json!({ "compared": audit.compared, "different": audit.differences.len() }),
+        ..verdict(valid, summary)
+    })
+}
+
+fn violation(history: &History, difference: &Difference) -> Violation {
+    let reads = difference.reads.map(|event| {
+        let number = (history.operations()).partition_point(|one| one.invoke() < event);
+        Involved::new(history, number, true)
+    });
+    let [first, second] = reads.each_ref().map(|read| {
+        let value = read.value.to_string();
+        let (node, value) = (
+            read.node.as_deref().unwrap_or("A node"),
+            checker::terminal::shortened(&value, 200),
+        );
+        format!(
+            "{node} answered {value} at {:.3} s",
+            read.start_ns as f64 / 1e9
+        )
+    });
+    Violation {
+        key: Some(difference.key.clone()),
+        anomaly: AnomalyKind::DivergedReplicas.into(),
+        explanation: format!(
+            "{first}, and {second}. Both had given these answers before, and nobody wrote any more. Reads may be stale, but not for ever."
+        ),
+        prefix_end: reads[1].complete.unwrap_or(reads[1].invoke),
+        operations: reads.into(),
+    }
+}

@@ -1,0 +1,173 @@
+//! Judges runs in which a client appends to a hundred lists, and two of three nodes answer final reads.
+
+use checker::{Event, Kind, Process};
+
+use super::*;
+use crate::checks::kept::join;
+use crate::checks::verdict;
+use records::replication::{AckGuarantee, Replication};
+use records::run_end::AppliedLog;
+
+const KEYS: i64 = 100;
+const ELEMENTS: i64 = 300;
+
+/// `has` returns whether the list of a node has an element. Nobody reads the first `unread` keys.
+fn history(unread: i64, has: impl Fn(&str, i64) -> bool) -> History {
+    let mut events = Vec::new();
+    let mut run = |node: &str, is_final, asked: Value, answer: Value| {
+        for (kind, value) in [(Kind::Invoke, asked), (Kind::Ok, answer)] {
+            events.push(Event {
+                node: Some(node.into()),
+                is_final,
+                ..Event::new(events.len() as u64, Process::Client(0), kind, "txn", value)
+            });
+        }
+    };
+    for element in 0..ELEMENTS {
+        let append = json!([["append", format!("k{}", element % KEYS), element]]);
+        run("n1", false, append.clone(), append);
+    }
+    for (key, node) in (unread..KEYS).flat_map(|key| [(key, "n1"), (key, "n2")]) {
+        let all = (key..ELEMENTS).step_by(KEYS as usize);
+        let list: Vec<i64> = all.filter(|element| has(node, *element)).collect();
+        let key = format!("k{key}");
+        run(
+            node,
+            true,
+            json!([["r", key, null]]),
+            json!([["r", key, list]]),
+        );
+    }
+    History::new(events).expect("a history")
+}
+
+fn ending() -> RunEnd {
+    RunEnd {
+        reads_every_key: true,
+        ..RunEnd::default()
+    }
+}
+
+fn judge(history: &History, ending: &RunEnd, mode: Replication) -> Verdict {
+    let promise = AckGuarantee {
+        mode,
+        nodes: 3,
+        strict: false,
+    };
+    let losses = Losses::of(promise, ending.applied_logs.as_deref().unwrap_or_default());
+    let audit = workloads::ledger::Ledger::of(history).audit();
+    check(history, audit, ending, losses).expect("writes were acknowledged")
+}
+
+fn said(history: &History) -> (Valid, String) {
+    let verdict = judge(history, &ending(), Replication::Majority);
+    let summary = verdict.summary.strip_suffix("; n3 answered no final read");
+    (verdict.valid, summary.expect("n3 is named").into())
+}
+
+#[test]
+fn a_write_that_no_node_has_is_lost_and_one_that_some_node_has_is_stale() {
+    let lost = history(0, |_, element| element != 107);
+    let text = "1 of 300 acknowledged writes was lost";
+    assert_eq!(said(&lost), (Valid::No, text.into()));
+    let verdict = judge(&lost, &ending(), Replication::Majority);
+    let explanation = &verdict.violations[0].explanation;
+    assert!(
+        explanation.starts_with("n1 acknowledged the append of 107 to k7"),
+        "{explanation}"
+    );
+    assert_eq!(verdict.details["lost"][0]["event"], 215);
+    for behind in ["n1", "n2"] {
+        let late = history(0, |node, element| element != 107 || node != behind);
+        let text = "the final reads found 300 of 300 acknowledged writes; 1 was missing only from stale reads";
+        assert_eq!(said(&late), (Valid::Yes, text.into()));
+    }
+}
+
+#[test]
+fn a_vanished_register_counts_all_its_writes_and_explains_the_last_one() {
+    let mut events = Vec::new();
+    let mut run = |verb: &str, value: Value| {
+        for kind in [Kind::Invoke, Kind::Ok] {
+            let index = events.len() as u64;
+            events.push(Event {
+                time: std::time::Duration::from_secs(index),
+                key: Some("k".into()),
+                node: Some("n1".into()),
+                is_final: value.is_null(),
+                ..Event::new(index, Process::Client(0), kind, verb, value.clone())
+            });
+        }
+    };
+    (1..=20).for_each(|value| run("write", json!(value)));
+    run("read", json!(20));
+    run("read", Value::Null);
+
+    let history = History::new(events).unwrap();
+    let verdict = judge(&history, &ending(), Replication::Majority);
+    assert!(verdict.summary.starts_with("20 of 20 acknowledged writes"));
+
+    let [violation] = &verdict.violations[..] else {
+        panic!("{verdict:?}");
+    };
+    let words = &violation.explanation;
+    assert!(
+        words.contains("the write of 20 to k at 39.000 s"),
+        "{words}"
+    );
+    assert!(words.ends_with("still showed it at 41.000 s."), "{words}");
+}
+
+#[test]
+fn unread_writes_are_counted_and_more_than_a_few_are_unknown() {
+    let text = "the final reads found 297 of 300 acknowledged writes; 3 could not be read again";
+    assert_eq!(said(&history(1, |_, _| true)), (Valid::Yes, text.into()));
+    let text = "6 of 300 acknowledged writes could not be read again";
+    assert_eq!(
+        said(&history(2, |_, _| true)),
+        (Valid::Unknown, text.into())
+    );
+    assert_eq!(said(&history(2, |_, element| element != 107)).0, Valid::No);
+}
+
+#[test]
+fn a_node_that_did_not_recover_may_have_the_missing_writes() {
+    let ending = RunEnd {
+        not_recovered: Some("n3 did not answer".into()),
+        ..ending()
+    };
+    let behind = history(0, |_, element| element < 290);
+    assert_eq!(
+        judge(&behind, &ending, Replication::Majority).valid,
+        Valid::Unknown
+    );
+}
+
+#[test]
+fn asynchronous_replication_may_lose_writes_only_with_a_leader() {
+    let lost = history(0, |_, element| element != 107);
+    for (terms, valid) in [(&["1@1", "9@2"][..], Valid::Yes), (&["1@1"], Valid::No)] {
+        let log = AppliedLog {
+            node: "n1".into(),
+            applied: "300@2".into(),
+            terms: terms.iter().map(ToString::to_string).collect(),
+        };
+        let ending = RunEnd {
+            applied_logs: Some(vec![log]),
+            ..ending()
+        };
+        let verdict = judge(&lost, &ending, Replication::Async);
+        assert_eq!(verdict.valid, valid);
+        assert_eq!(verdict.details["lost"][0]["value"], 107);
+    }
+}
+
+#[test]
+fn a_whole_log_does_not_hide_a_write_that_clients_cannot_read() {
+    let by_reads = |has| judge(&history(0, |_, _| has), &ending(), Replication::Majority);
+    let by_log = || Some(verdict(Valid::Yes, "the log".into()));
+    let joined = |has| join(Some(by_reads(has)), by_log()).expect("a verdict");
+    assert_eq!(joined(false).valid, Valid::No);
+    assert_eq!(joined(true).summary, "the log");
+    assert_eq!(joined(true).details["final_reads"]["found"], 300);
+}

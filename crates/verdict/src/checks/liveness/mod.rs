@@ -1,0 +1,402 @@
+//! The checks `outages` and `calm`: a healthy core must serve clients, and it must stay calm.
+//!
+//! Each rule searches the [spans](Span) of the run for breaches. A breach is a failure if the database has promised to serve
+//! through all that happened outside the core meanwhile. Otherwise the verdict only names it.
+
+mod actions;
+mod doubts;
+mod laggards;
+mod leaders;
+mod partial;
+mod standstills;
+mod starvation;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use checker::{Valid, Verdict};
+use serde_json::json;
+
+use crate::checks::{Output, StoredRun, verdict};
+use crate::failures::{Detection, Records};
+use records::cores::{Duty, Period, Span, Terms, Timeline, Voters};
+use records::half_working;
+use records::liveness::{self, Breach, Liveness, Rule};
+use records::metrics::operations::Samples;
+use records::metrics::pauses::Pauses;
+use records::observation::{self, ActionRun, NodeStatus, Observation};
+use util::clock::nanos;
+use util::counts::counted;
+use util::median::median;
+
+/// Most breaches in a verdict.
+const MOST_BREACHES: usize = 20;
+
+/// Records of a run that the rules read.
+struct Evidence<'a> {
+    run: &'a StoredRun,
+    samples: Samples<'a>,
+    timeline: Timeline<'a>,
+    duty: Duty,
+    /// True if a fault has asked for other members.
+    changes_members: bool,
+    /// Median of the run's failovers. `None` if it had none.
+    failover: Option<Duration>,
+    /// Time for which a core may serve nobody.
+    limit: Duration,
+    /// `None` without the promise `serves_through`.
+    promised: Option<Terms>,
+    /// Times in which the machine may be to blame.
+    starved: Pauses,
+    /// Times in which it was overloaded, even if the nodes answered promptly.
+    overloaded: Pauses,
+    /// Times in which an operator's action ran.
+    operated: Pauses,
+    actions: Vec<&'a ActionRun>,
+    /// Answers of each node to the monitor, with their times.
+    statuses: BTreeMap<&'a str, Vec<(u64, Option<&'a NodeStatus>)>>,
+    /// By term.
+    backlogs: BTreeMap<u64, doubts::Backlog<'a>>,
+}
+
+/// A breach, and the key of its failure. A plain outage has none.
+struct Found {
+    breach: Breach,
+    key: Option<String>,
+    /// True if its words say why the database may not be to blame.
+    is_in_doubt: bool,
+}
+
+impl Found {
+    /// Makes it no failure, for a reason that does not blame the database.
+    fn doubt(&mut self, reason: &str) {
+        self.breach.is_promised = false;
+        self.breach.words += &format!("; but {reason}");
+        self.is_in_doubt = true;
+    }
+}
+
+/// Checks that every healthy core served clients. Returns `None` if there is nothing to say.
+pub(super) fn outages(run: &StoredRun, records: Records<'_>) -> Option<Output> {
+    let periods = periods(run);
+    let evidence = Evidence::of(run, &periods)?;
+
+    let mut found = evidence.whole_standstills();
+    if let Some(fewest) = lacks_clients(run) {
+        for found in found.iter_mut().filter(|found| !found.is_in_doubt) {
+            found.doubt(&format!("the check needs --concurrency {fewest} or more"));
+        }
+    }
+
+    found.extend(evidence.search(partial::standstills));
+    if found.is_empty() && lacks_clients(run).is_some() {
+        return None;
+    }
+
+    let found = distinct(found);
+    let served_through = standstills::served_through(&evidence, &found);
+
+    let mut allowed = format!("the limit is {:.1} s", evidence.limit.as_secs_f64());
+    if let Some(failover) = evidence.failover {
+        allowed += &format!(", and its failovers took {:.2} s", failover.as_secs_f64());
+    }
+
+    let mut output = match judge(found, &format!("; {allowed}"), records) {
+        Some(output) => output,
+        None if served_through.is_empty() && run.plan.limits().outage.is_none() => return None,
+        None => {
+            let mut summary = format!("no healthy core stood still; {allowed}");
+            let kinds = Vec::from_iter(served_through.keys().map(ToString::to_string));
+            if !kinds.is_empty() {
+                summary += &format!("; it served through {}", kinds.join(", "));
+            }
+            verdict(Valid::Yes, summary).into()
+        }
+    };
+
+    let details = &mut output.verdict.details;
+    details["limit_ns"] = json!(nanos(evidence.limit));
+    details[liveness::FIELD]["served_through"] = json!(served_through);
+    Some(output)
+}
+
+/// Returns the number of clients that the check needs, if the run had fewer. A node may then have none of its own.
+fn lacks_clients(run: &StoredRun) -> Option<usize> {
+    let fewest = 2 * usize::from(run.plan.layout().serving()) - 1;
+    (run.plan.stimulus.concurrency < fewest).then_some(fewest)
+}
+
+/// Returns that number if only the lack of clients keeps a standstill from being a failure.
+pub(super) fn clients_wanted(run: &StoredRun) -> Option<usize> {
+    let fewest = lacks_clients(run)?;
+    let periods = periods(run);
+    let found = Evidence::of(run, &periods)?.whole_standstills();
+
+    found
+        .iter()
+        .any(|found| found.breach.is_promised)
+        .then_some(fewest)
+}
+
+/// Checks that every healthy core kept its leader, that its nodes caught up, and that actions worked in it. Returns `None`
+/// if all that holds.
+pub(super) fn calm(run: &StoredRun, records: Records<'_>) -> Option<Output> {
+    let periods = periods(run);
+    let evidence = Evidence::of(run, &periods)?;
+
+    let mut found = evidence.search(leaders::depositions);
+    found.extend(evidence.search(laggards::stuck_nodes));
+    found.extend(actions::failures(&evidence));
+
+    judge(distinct(found), "", records)
+}
+
+fn periods(run: &StoredRun) -> Vec<Period> {
+    let period = |observation: &Observation| match observation {
+        Observation::Majority(period) => Some(period.clone()),
+        _ => None,
+    };
+    run.observations.iter().filter_map(period).collect()
+}
+
+/// Keeps one breach of a rule at a time. The promised ones come first, and among them the longest.
+fn distinct(mut found: Vec<Found>) -> Vec<Found> {
+    // The rules find the breaches with the fewest faults first, and the sort is stable.
+    found.sort_by_key(|found| !found.breach.is_promised);
+
+    let mut kept: Vec<Found> = Vec::new();
+    for next in found {
+        let is_same = |known: &Found| {
+            known.breach.rule == next.breach.rule && known.breach.meets(&next.breach.time_ns())
+        };
+        if !kept.iter().any(is_same) {
+            kept.push(next);
+        }
+    }
+
+    kept.sort_by_key(|found| Reverse((found.breach.is_promised, found.breach.length_ns())));
+    kept
+}
+
+/// Makes the verdict on some breaches. `None` if there are none.
+fn judge(mut found: Vec<Found>, limit: &str, records: Records<'_>) -> Option<Output> {
+    let more = match found.len().checked_sub(1)? {
+        0 => String::new(),
+        count => format!(" (and in {})", counted(count, "other period")),
+    };
+
+    // One breach of each key is enough for its failure.
+    let mut keys = BTreeSet::new();
+    let mut detections = Vec::new();
+    for Found { breach, key, .. } in found.iter().filter(|found| found.breach.is_promised) {
+        if keys.insert(key) {
+            let summary = format!("{}{limit}", breach.words);
+            detections.push(Detection::breach(breach, key.as_deref(), &summary, records));
+        }
+    }
+
+    let reason = if found[0].is_in_doubt {
+        ""
+    } else {
+        ", because serves_through in [promises] does not cover it"
+    };
+
+    found.truncate(MOST_BREACHES);
+    let breaches = Vec::from_iter(found.into_iter().map(|found| found.breach));
+    let worst = breaches[0].clone();
+    let mut details = json!({ liveness::FIELD: Liveness { breaches, ..Liveness::default() } });
+
+    let verdict = if worst.is_promised {
+        details["from_ns"] = json!(worst.from_ns);
+        details["to_ns"] = json!(worst.to_ns);
+        details["connected"] = json!(worst.core);
+        verdict(Valid::No, format!("{}{limit}{more}", worst.words))
+    } else {
+        let summary = format!("{}{more}; this is no failure{reason}", worst.words);
+        verdict(Valid::Yes, summary)
+    };
+    Some(Output {
+        verdict: Verdict { details, ..verdict },
+        detections,
+    })
+}
+
+impl<'a> Evidence<'a> {
+    fn of(run: &'a StoredRun, periods: &'a [Period]) -> Option<Evidence<'a>> {
+        let recovery = Duration::from_nanos(run.ending.as_ref()?.recovers_within_ns);
+
+        let mut failovers_s = Vec::new();
+        let mut actions = Vec::new();
+        let mut statuses: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for observation in &run.observations {
+            let time_ns = observation::time_ns(observation);
+            match observation {
+                Observation::Failover { duration_ns, .. } => {
+                    failovers_s.push(seconds(*duration_ns))
+                }
+                Observation::Action(action) => actions.push(action),
+                Observation::Status { node, status, .. } => {
+                    let own = statuses.entry(node.as_str()).or_default();
+                    own.push((time_ns, status.as_ref()));
+                }
+                _ => {}
+            }
+        }
+
+        let failover = median(failovers_s).map(Duration::from_secs_f64);
+        let limit = run.plan.limits().outage_after(failover.unwrap_or_default());
+
+        // The last period only marks the end of the one before.
+        let end_ns = periods.last()?.time_ns;
+        let mut voters = periods.iter().filter_map(|period| period.voters.as_ref());
+        let changes_members =
+            run.plan.changes_members() || voters.any(|voters| voters.certain != voters.possible);
+
+        let mut evidence = Evidence {
+            run,
+            changes_members,
+            samples: Samples::new(&run.history),
+            timeline: Timeline::new(periods, end_ns, limit),
+            duty: Duty::of(
+                &run.plan,
+                recovery,
+                records::faults::cuts_ns(&run.injections),
+            ),
+            failover,
+            limit,
+            promised: run.plan.serves_through().map(|kinds| Terms {
+                kinds,
+                latency: true,
+            }),
+            starved: Pauses::new([]),
+            overloaded: Pauses::overloads(&run.observations),
+            operated: Pauses::new(actions.iter().map(|action| action.time_ns())),
+            actions,
+            statuses,
+            backlogs: BTreeMap::new(),
+        };
+
+        evidence.starved = starvation::times(&evidence);
+        evidence.backlogs = doubts::backlogs(&evidence);
+        Some(evidence)
+    }
+
+    /// Returns the voters of a period, unless all nodes vote or the cluster has had its learners from the start.
+    fn changed_voters<'p>(&self, period: &'p Period) -> Option<&'p Voters> {
+        period.voters.as_ref().filter(|_| self.changes_members)
+    }
+
+    fn whole_standstills(&self) -> Vec<Found> {
+        let mut found = self.search(standstills::of_all_operations);
+        found.extend(self.search(standstills::of_writes));
+        found
+    }
+
+    /// Applies a rule to all spans. Those with fewer kinds of faults come first: a long breach may have a part that is
+    /// promised, or that has a simpler explanation.
+    fn search(&self, rule: fn(&Evidence<'_>, &Span) -> Vec<Found>) -> Vec<Found> {
+        let promised = self.promised.clone().unwrap_or_default();
+        let all_terms = [
+            Terms::default(),
+            promised.clone().steady(),
+            promised,
+            Terms::all().steady(),
+            Terms::all(),
+        ];
+
+        let mut seen = BTreeSet::new();
+        let spans = all_terms
+            .iter()
+            .flat_map(|terms| self.timeline.spans(&self.duty, terms));
+        let new = spans.filter(|span| seen.insert((span.periods.start, span.periods.end)));
+        new.flat_map(|span| rule(self, &span)).collect()
+    }
+
+    /// Describes a breach. `describe` gets the words for the half-working faults of its time, which may be empty.
+    fn breach(
+        &self,
+        rule: Rule,
+        time_ns: Range<u64>,
+        core: &[String],
+        describe: impl FnOnce(&str) -> String,
+    ) -> Breach {
+        let terms = self.timeline.terms_during(&time_ns);
+        let under = if terms.kinds.is_empty() {
+            String::new()
+        } else {
+            format!(" under {}", half_working::list(&terms.kinds))
+        };
+
+        Breach {
+            rule,
+            from_ns: time_ns.start,
+            to_ns: time_ns.end,
+            core: core.to_vec(),
+            is_promised: self
+                .promised
+                .as_ref()
+                .is_some_and(|promised| promised.include(&terms)),
+            under: terms.kinds,
+            words: describe(&under),
+        }
+    }
+
+    /// Returns what a node answered to the monitor in a time.
+    fn statuses(&self, node: &str, time_ns: &Range<u64>) -> &[(u64, Option<&'a NodeStatus>)] {
+        let all = self.statuses.get(node).map_or(&[][..], Vec::as_slice);
+        let [from, to] = [time_ns.start, time_ns.end]
+            .map(|end_ns| all.partition_point(|(at_ns, _)| *at_ns < end_ns));
+        &all[from..to.max(from)]
+    }
+
+    /// Does the same without the requests that got no answer.
+    fn answers(
+        &self,
+        node: &str,
+        time_ns: &Range<u64>,
+    ) -> impl DoubleEndedIterator<Item = (u64, &'a NodeStatus)> + Clone + use<'_, 'a> {
+        let all = self.statuses(node, time_ns).iter();
+        all.filter_map(|(at_ns, status)| Some((*at_ns, (*status)?)))
+    }
+
+    /// Returns the length of a time, without the parts in which the machine or the operator may be to blame.
+    fn own_time(&self, time_ns: &Range<u64>) -> Duration {
+        let excused_ns = [&self.starved, &self.operated]
+            .map(|times| times.within_ns(time_ns.start, time_ns.end));
+        let length_ns = time_ns.end.saturating_sub(time_ns.start);
+
+        Duration::from_nanos(length_ns.saturating_sub(excused_ns.iter().sum()))
+    }
+
+    /// Returns the time that a failover takes, as far as anything says so.
+    fn failover(&self) -> Duration {
+        self.failover
+            .unwrap_or_default()
+            .max(self.run.plan.limits().failover())
+    }
+}
+
+fn seconds(ns: u64) -> f64 {
+    ns as f64 / 1e9
+}
+
+/// Formats a time: `from 1.2 s to 14.5 s`.
+fn from_to(time_ns: &Range<u64>) -> String {
+    format!(
+        "from {:.1} s to {:.1} s",
+        seconds(time_ns.start),
+        seconds(time_ns.end)
+    )
+}
+
+/// Returns the clause `although n2, n3 were up and connected`.
+fn although(core: &[String]) -> String {
+    match core {
+        [only] => format!("although {only} was up"),
+        _ => format!("although {} were up and connected", core.join(", ")),
+    }
+}

@@ -1,0 +1,294 @@
+//! Makes the verdict. A run is valid only if it has no failure, and has met every obligation of its plan.
+//!
+//! The submodules answer the obligations from the run's files. One that nobody answers is unmet.
+
+mod clients;
+mod commands;
+mod conditions;
+mod effects;
+mod kinds;
+mod load;
+mod service;
+#[cfg(test)]
+mod tests;
+
+use checker::{Valid, Verdict};
+
+use crate::checks::{Input, assertions, catalogue, plain, run_end, run_verdict, verdict};
+use records::calls::Prefix;
+use records::load::StoredRun;
+use records::obligations::{Answer, Obligation, Shortfall, Subject, Unmet};
+use records::plan::Plan;
+use util::exit::RunVerdict;
+
+pub(super) use clients::details;
+pub(super) use commands::without_result;
+pub(super) use kinds::Coverage;
+
+/// Result of a run.
+pub(super) struct Decision {
+    pub valid: Valid,
+    pub verdict: RunVerdict,
+    pub obligations: Vec<Obligation>,
+}
+
+/// Returns what a run must show. `cast` has the names of the commands that its seed has chosen.
+fn required(plan: &Plan, cast: &[String]) -> Vec<Subject> {
+    let check = |name: &str| Subject::Check(name.into());
+    let mut subjects = vec![Subject::Records];
+
+    subjects.extend(effects::demanded(plan).into_iter().map(Subject::Effect));
+    if plan.has_clients() {
+        subjects.extend([
+            Subject::Operations,
+            Subject::FinalReads,
+            check(catalogue::WORKLOAD.name),
+        ]);
+    }
+    if !plan.stimulus.nemesis.is_empty() {
+        subjects.extend([Subject::AnyEffect, Subject::LoadMetFaults]);
+    }
+
+    if plan.stimulus.commands.is_some() {
+        subjects.extend([Subject::Drivers, Subject::Calls]);
+    } else if !plan.has_clients() {
+        subjects.push(Subject::EntryPoint);
+    }
+    let must_end = |name: &&String| Prefix::of(name).is_some_and(Prefix::runs_alone);
+    subjects.extend(cast.iter().filter(must_end).cloned().map(Subject::Command));
+
+    subjects.extend([Subject::Recovery, check(catalogue::NODES.name)]);
+    subjects.extend(
+        plan.target
+            .upgrade_to
+            .iter()
+            .map(|_| check(catalogue::UPGRADE.name)),
+    );
+    subjects.extend(plan.contract.checks.iter().map(|name| check(name)));
+    subjects
+}
+
+/// Answers the obligations for which the result of a check does not speak.
+pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
+    let run = input.run;
+    let mut answers = vec![records(input)];
+
+    if let Some(ending) = &run.ending {
+        answers.extend(ending.obligations.iter().cloned());
+        answers.push(run_end::recovery_observed(
+            input.records,
+            ending,
+            load::follows_last_heal(input),
+        ));
+    }
+    // A known assertion that has failed must not hide this.
+    let lost = assertions::lost(
+        &input.assertions,
+        input.gaps.among(&[records::ASSERTIONS]).as_deref(),
+    );
+    answers.extend(lost.map(|reason| {
+        Subject::Check(catalogue::ASSERTIONS.name.into()).unmet(Shortfall::Missing, reason)
+    }));
+
+    answers.extend(effects::answers(&run.plan, &run.injections));
+    answers.extend(clients::answers(input));
+    answers.extend(commands::answers(input));
+    answers.extend(load::of_entry_point(input));
+    answers.extend(load::met_faults(input));
+    answers
+}
+
+fn records(input: &Input<'_>) -> Obligation {
+    let gap = if input.run.ending.is_some() {
+        input.gaps.among(&[records::HISTORY, records::INJECTIONS])
+    } else {
+        Some("the run stopped before its end, or ending.json is missing".into())
+    };
+
+    match gap {
+        Some(gap) => Subject::Records.unmet(
+            Shortfall::Missing,
+            format!("{gap}: the checks cover only what is left"),
+        ),
+        None => Subject::Records.met("the run reached its end, and its files are complete"),
+    }
+}
+
+/// Makes the verdict from the answers and the results of the checks. Adds the reasons of unmet obligations to these results.
+pub(super) fn decide(
+    run: &StoredRun,
+    mut answers: Vec<Obligation>,
+    verdicts: &mut Vec<Verdict>,
+) -> Decision {
+    answers.extend(verdicts.iter().filter_map(|verdict| of_check(run, verdict)));
+    let cast = run
+        .ending
+        .as_ref()
+        .map_or(&[][..], |ending| &ending.commands);
+    let mut obligations = resolve(required(&run.plan, cast), answers);
+
+    let is_failed_recovery = |verdict: &Verdict| {
+        verdict.checker == catalogue::RECOVERY.name && verdict.valid == Valid::No
+    };
+    let is_cut_short = run
+        .ending
+        .as_ref()
+        .is_some_and(|ending| ending.recovery_cut_short);
+    if verdicts.iter().any(is_failed_recovery) {
+        attribute(&mut obligations, &run.plan, Shortfall::Failure);
+    } else if is_cut_short {
+        attribute(&mut obligations, &run.plan, Shortfall::Interrupted);
+    }
+
+    let unmet = Vec::from_iter(obligations.iter().filter_map(Obligation::unmet));
+    let failures = Vec::from_iter(
+        verdicts
+            .iter()
+            .filter(|verdict| verdict.valid == Valid::No)
+            .map(|verdict| run_verdict(verdict, &run.plan)),
+    );
+    let (valid, mut verdict) = if !failures.is_empty() {
+        (Valid::No, RunVerdict::worst(failures))
+    } else if !unmet.is_empty() {
+        (Valid::Unknown, RunVerdict::Unknown)
+    } else {
+        (Valid::Yes, RunVerdict::Valid)
+    };
+    if run_end::interrupted(run).is_some() && verdict != RunVerdict::Invalid {
+        verdict = RunVerdict::Unknown;
+    }
+
+    show(&unmet, verdicts);
+    Decision {
+        valid,
+        verdict,
+        obligations,
+    }
+}
+
+/// Gives each subject one answer: the worst, or the first of equal ones. Answers to other subjects count too.
+fn resolve(mut subjects: Vec<Subject>, answers: Vec<Obligation>) -> Vec<Obligation> {
+    for answer in &answers {
+        if !subjects.contains(&answer.subject) {
+            subjects.push(answer.subject.clone());
+        }
+    }
+
+    let worst = |subject: Subject| {
+        let own = answers
+            .iter()
+            .rev()
+            .filter(|answer| answer.subject == subject);
+        let worst = own.max_by_key(|answer| answer.unmet().map(|unmet| unmet.shortfall));
+        worst.cloned().unwrap_or_else(|| {
+            let reason = format!("nothing shows that {subject}");
+            subject.unmet(Shortfall::Missing, reason)
+        })
+    };
+    subjects.into_iter().map(worst).collect()
+}
+
+/// Turns the result of a check into an answer. A check that found a failure has decided, too.
+fn of_check(run: &StoredRun, verdict: &Verdict) -> Option<Obligation> {
+    let row = catalogue::named(&verdict.checker).name;
+    let is_own = run.plan.contract.checks.contains(&verdict.checker);
+    let subject = match row {
+        _ if is_own => Subject::Check(verdict.checker.clone()),
+        _ if row == catalogue::RECOVERY.name => Subject::Recovery,
+        _ if row == catalogue::COMMANDS.name => Subject::Calls,
+        _ => Subject::Check(catalogue::name_beside(row, &run.plan.contract.checks)),
+    };
+
+    let summary = plain(&verdict.summary);
+    if verdict.valid != Valid::Unknown {
+        // The other subjects need more than the absence of a failure.
+        return matches!(subject, Subject::Check(_)).then(|| subject.met(summary));
+    }
+
+    let is_skipped = |ending: &records::run_end::RunEnd| {
+        ending.interrupted && !ending.checks.contains_key(&verdict.checker)
+    };
+    let own_result = run
+        .ending
+        .as_ref()
+        .and_then(|ending| ending.checks.get(verdict.checker.as_str()));
+    let needs_nodes = own_result.is_some_and(|result| result.needs_nodes);
+
+    let shortfall = if is_own && run.ending.as_ref().is_some_and(is_skipped) {
+        Shortfall::Interrupted
+    } else if needs_nodes || !is_own && catalogue::is_unknown_by_chance(row) {
+        Shortfall::Chance
+    } else {
+        Shortfall::Missing
+    };
+    Some(subject.unmet(shortfall, summary))
+}
+
+/// Names the cause of the gaps that follow if the cluster has not recovered.
+fn attribute(obligations: &mut [Obligation], plan: &Plan, cause: Shortfall) {
+    for Obligation { subject, answer } in obligations {
+        let needs_recovery = match subject {
+            Subject::LoadMetFaults | Subject::FinalReads | Subject::Calls => true,
+            Subject::Command(name) => Prefix::of(name).is_some_and(Prefix::is_last),
+            Subject::Check(name) => {
+                plan.contract.checks.contains(name) || catalogue::needs_recovery(name)
+            }
+            _ => false,
+        };
+        if needs_recovery && let Answer::Unmet { shortfall, .. } = answer {
+            *shortfall = cause;
+        }
+    }
+}
+
+/// Puts the reasons into the results of the checks, where the terminal, the report and JUnit files show them.
+fn show(unmet: &[Unmet], verdicts: &mut Vec<Verdict>) {
+    let mut others = Vec::new();
+    for unmet in unmet {
+        let name = match &unmet.subject {
+            Subject::Drivers | Subject::Calls | Subject::Command(_) => catalogue::COMMANDS.name,
+            Subject::Recovery => catalogue::RECOVERY.name,
+            Subject::Check(name) => name,
+            _ => catalogue::MINIMUM_WORK.name,
+        };
+
+        // A check that did not pass has given its own reason.
+        let has_said_it = |verdict: &Verdict| {
+            verdict.valid != Valid::Yes
+                && (verdict.checker == name || catalogue::named(&verdict.checker).name == name)
+        };
+        if matches!(unmet.subject, Subject::Check(_) | Subject::Recovery)
+            && verdicts.iter().any(has_said_it)
+        {
+            continue;
+        }
+
+        match verdicts.iter_mut().find(|verdict| verdict.checker == name) {
+            Some(verdict) if verdict.valid == Valid::Yes => {
+                verdict.valid = Valid::Unknown;
+                verdict.summary.clone_from(&unmet.reason);
+            }
+            Some(verdict) if verdict.valid == Valid::Unknown => {
+                if verdict.summary != unmet.reason {
+                    verdict.summary += &format!("; {}", unmet.reason);
+                }
+            }
+            _ => others.push(unmet),
+        }
+    }
+
+    // The first of the gravest reasons usually explains the rest. But each idle fault has its own.
+    let Some(gravest) = others.iter().rev().max_by_key(|unmet| unmet.shortfall) else {
+        return;
+    };
+    let is_effect = |unmet: &Unmet| matches!(unmet.subject, Subject::Effect(_));
+    let shown = others
+        .iter()
+        .filter(|unmet| *unmet == gravest || is_effect(gravest) && is_effect(unmet));
+    let mut reasons = Vec::from_iter(shown.map(|unmet| unmet.reason.as_str()));
+    reasons.dedup();
+    verdicts.push(Verdict {
+        checker: catalogue::MINIMUM_WORK.name.into(),
+        ..verdict(Valid::Unknown, reasons.join("; "))
+    });
+}

@@ -1,0 +1,114 @@
+//! Tests of the rule that makes the verdict.
+
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+
+use super::*;
+use crate::fixture;
+use records::run_end::RunEnd;
+
+fn run() -> StoredRun {
+    let mut plan = fixture::calm().plan;
+    plan.stimulus.nemesis = vec!["kill".into(), "pause".into()];
+    plan.contract.checks = vec!["ledger".into()];
+
+    StoredRun {
+        plan,
+        history: Default::default(),
+        torn: false,
+        injections: Vec::new(),
+        observations: Vec::new(),
+        ending: Some(RunEnd {
+            commands: vec!["first_a".into(), "finally_a".into()],
+            ..RunEnd::default()
+        }),
+        messages: Default::default(),
+    }
+}
+
+fn result(name: &str, valid: Valid) -> Verdict {
+    Verdict {
+        checker: name.into(),
+        ..verdict(valid, format!("{name} says so"))
+    }
+}
+
+#[test]
+fn a_run_is_valid_only_if_each_obligation_has_evidence_and_no_objection() {
+    let run = run();
+    let subjects = required(&run.plan, &run.ending.as_ref().unwrap().commands);
+
+    for seed in 0..500 {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut answers = Vec::new();
+        let mut lacking = Vec::new();
+        for subject in &subjects {
+            let has_evidence = rng.random_bool(0.97);
+            let has_objection = rng.random_bool(0.03);
+            answers.extend(has_evidence.then(|| subject.clone().met("seen")));
+            answers.extend(
+                has_objection.then(|| subject.clone().unmet(Shortfall::Chance, "too short")),
+            );
+            lacking.extend((!has_evidence || has_objection).then(|| subject.clone()));
+        }
+        answers.shuffle(&mut rng);
+        let has_failed = rng.random_bool(0.2);
+        let mut verdicts = vec![result("recovery", Valid::Yes)];
+        verdicts.extend(has_failed.then(|| result("kept", Valid::No)));
+
+        let decision = decide(&run, answers, &mut verdicts);
+
+        let expected = match (has_failed, lacking.len()) {
+            (true, _) => RunVerdict::Invalid,
+            (false, 0) => RunVerdict::Valid,
+            (false, _) => RunVerdict::Unknown,
+        };
+        assert_eq!(decision.verdict, expected, "{seed}");
+        let unmet = decision.obligations.iter().filter_map(Obligation::unmet);
+        assert_eq!(
+            Vec::from_iter(unmet.map(|unmet| unmet.subject)),
+            lacking,
+            "{seed}"
+        );
+        assert_eq!(
+            verdicts.iter().map(|verdict| verdict.valid).max(),
+            Some(decision.valid),
+            "{seed}"
+        );
+
+        let stored = serde_json::to_string(&decision.obligations).unwrap();
+        assert_eq!(
+            serde_json::from_str::<Vec<Obligation>>(&stored).unwrap(),
+            decision.obligations
+        );
+    }
+}
+
+#[test]
+fn only_a_failed_recovery_excuses_the_checks_that_need_a_cluster() {
+    let forgivable = |failed: &str| {
+        let mut verdicts = vec![result(failed, Valid::No)];
+        verdicts.extend(["kept", "ledger", "assertions"].map(|name| result(name, Valid::Unknown)));
+        let obligations = decide(&run(), Vec::new(), &mut verdicts).obligations;
+        let unmet = obligations.iter().filter_map(Obligation::unmet);
+        Vec::from_iter(
+            unmet
+                .filter(Unmet::is_forgivable)
+                .map(|unmet| unmet.subject),
+        )
+    };
+
+    assert_eq!(forgivable("commands"), []);
+    assert_eq!(
+        forgivable("recovery"),
+        [
+            Subject::FinalReads,
+            Subject::Check("workload".into()),
+            Subject::LoadMetFaults,
+            Subject::Command("finally_a".into()),
+            Subject::Check("ledger".into()),
+            Subject::Check("kept".into()),
+        ]
+    );
+}

@@ -1,0 +1,87 @@
+//! Applies the promises of a database to a run, and counts what they have allowed.
+//!
+//! In `verdict.json`, the check `promises` counts the allowed anomalies in `details.allowed`, and lists the failovers
+//! in `details.failovers_ns`. The workload's check keeps its strict result in `details.strict`.
+
+use checker::{Valid, Verdict};
+use serde_json::json;
+use workloads::allowances::{Allowances, Allowed, When};
+
+use crate::checks::{Input, StoredRun, failovers, verdict};
+use records::details::{self, Kept};
+use util::clock::nanos;
+
+/// Returns the anomalies that this run may have.
+pub(super) fn allowances(run: &StoredRun) -> Allowances {
+    let promises = run.plan.promised();
+    // No lock with a time limit can stop a holder that is paused.
+    let expired_holders = !run.plan.contract.strict;
+    if !promises.allow_anomalies_at_times() {
+        return Allowances {
+            expired_holders,
+            ..promises.allowances()
+        };
+    }
+    let (began_ns, margin_ns) = (clients_ns(run)[0], nanos(promises.margin()));
+    Allowances {
+        expired_holders,
+        failovers: failovers::of_run(run, began_ns, margin_ns),
+        ..promises.allowances()
+    }
+}
+
+/// Returns the times at which the first and the last operation began.
+fn clients_ns(run: &StoredRun) -> [u64; 2] {
+    let (all, columns) = (run.history.operations(), run.history.columns());
+    [all.first(), all.last()].map(|one| one.map_or(0, |one| columns.time_ns(one.invoke())))
+}
+
+/// Returns a verdict that counts what the promises have allowed. The checks before it report what goes beyond them.
+pub(super) fn count(input: &Input<'_>) -> Option<Verdict> {
+    let (run, allowances, excuses) = (input.run, input.allowances, input.excuses?);
+    if let Some(gap) = &input.gap {
+        let summary = format!("not all failovers are known: {gap}");
+        return Some(verdict(Valid::Unknown, summary));
+    }
+    let lost = input
+        .verdicts
+        .iter()
+        .flat_map(|verdict| Kept::of(verdict).lost);
+    let known_losses = lost.filter(|lost| lost.beyond.is_none()).count();
+    let mut allowed: Vec<Allowed> = excuses.count(known_losses);
+    allowed.extend(input.verdicts.iter().flat_map(details::allowed));
+    allowed.retain(|one| one.count > 0);
+    let clauses = allowed.chunk_by(|a, b| a.promise == b.promise).map(|same| {
+        let counts: Vec<String> = (same.iter())
+            .map(|one| format!("{} ({})", one.what, one.count))
+            .collect();
+        format!("{} allowed {}", same[0].promise, counts.join(" and "))
+    });
+    let mut clauses: Vec<String> = clauses.collect();
+    let spurious = run.plan.promised().spurious_mismatches;
+    if spurious != When::Never {
+        clauses.push(format!(
+            "spurious_mismatches = \"{spurious}\" lets the database refuse a true condition"
+        ));
+    }
+    if clauses.is_empty() {
+        clauses.push("no anomaly was counted as allowed".into());
+    }
+    let [first_ns, last_ns] = clients_ns(run);
+    let failovers: Vec<[u64; 2]> = (allowances.failovers.iter())
+        .map(|one| [one.start, one.end].map(|ns| ns.clamp(first_ns, last_ns)))
+        .collect();
+    let covered_ns: u64 = failovers.iter().map(|[from, to]| to - from).sum();
+    if !failovers.is_empty() {
+        clauses.push(format!(
+            "failovers with their margins took {:.0} % of the time",
+            100.0 * covered_ns as f64 / (last_ns - first_ns).max(1) as f64
+        ));
+    } else if run.plan.promised().allow_anomalies_at_times() {
+        clauses.push("there was no failover".into());
+    }
+    Some(Verdict {
+        details: json!({ "allowed": allowed, "failovers_ns": failovers }),
+        ..verdict(Valid::Yes, clauses.join("; "))
+    })
+}

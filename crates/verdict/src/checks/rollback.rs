@@ -1,0 +1,187 @@
+//! Checks the log entries that nodes rolled back when a new leader replaced them. Those that were acknowledged to a
+//! client must have come back.
+//!
+//! That is possible: a leader replaces an entry on some nodes, and another node that still has it leads next. It can
+//! then commit the entry.
+
+use std::collections::{HashMap, HashSet};
+
+use checker::{AnomalyKind, Event, History, Kind, Valid, Verdict, Violation};
+use serde_json::json;
+use smol_str::{SmolStr, ToSmolStr};
+
+use crate::checks::kept::Log;
+use crate::checks::losses::Losses;
+use crate::checks::{Input, verdict};
+use records::observation::Observation;
+
+pub(super) fn check(input: &Input<'_>) -> Option<Verdict> {
+    let (run, gap) = (input.run, input.gaps.among(&[records::OBSERVATIONS]));
+    rolled_back(input.losses, &run.history, (&run.observations, gap))
+}
+
+/// Checks the entries that nodes rolled back. A new leader may replace the last entries of a
+/// deposed one, but no entry that was acknowledged to a client may stay away. Replication modes that acknowledge
+/// writes early may also lose those.
+///
+/// Returns `None` if the database does not name log entries, because there is nothing to compare.
+/// `gap` describes what is missing in the observations.
+fn rolled_back(
+    losses: Losses<'_>,
+    history: &History,
+    (observations, gap): (&[Observation], Option<String>),
+) -> Option<Verdict> {
+    let columns = history.columns();
+    let all = || 0..columns.len();
+    if !all().any(|event| columns.to_entry(event).is_some()) {
+        return None;
+    }
+    let rolled_back = observations
+        .iter()
+        .filter_map(|observation| match observation {
+            Observation::RolledBack { entries, .. } => Some(entries),
+            _ => None,
+        });
+    let rolled_back: HashSet<&str> = rolled_back.flatten().map(String::as_str).collect();
+    // Backwards, so that each entry keeps its first event.
+    let acknowledged: HashMap<SmolStr, usize> = all()
+        .rev()
+        .filter(|event| !rolled_back.is_empty() && columns.kind(*event) == Kind::Ok)
+        .filter_map(|event| Some((columns.to_entry(event)?, event)))
+        .filter(|(entry, _)| rolled_back.contains(entry.as_str()))
+        .collect();
+    // Count each entry once. Several nodes may drop it, and a node that receives it
+    // again may drop it again.
+    let mut dropped: HashSet<SmolStr> = HashSet::new();
+    let longest = Log::longest(losses.logs);
+    let (mut violations, mut open) = (Vec::new(), 0);
+    for observation in observations {
+        let Observation::RolledBack { node, entries, .. } = observation else {
+            continue;
+        };
+        for entry in entries.iter().map(|entry| entry.to_smolstr()) {
+            if !dropped.insert(entry.clone()) || !acknowledged.contains_key(&entry) {
+                continue;
+            }
+            match longest.as_ref().and_then(|log| log.has(&entry)) {
+                Some(false) => {}
+                Some(true) => continue,
+                None => {
+                    open += 1;
+                    continue;
+                }
+            }
+            let event = acknowledged.get(&entry).copied();
+            let event = event.map(|event| columns.event(event));
+            violations.extend(event.map(|event| acknowledged_and_dropped(node, &entry, &event)));
+        }
+    }
+    let dropped = dropped.len();
+    let allowed = !losses.guarantee.keeps() || losses.at_failover.is_some();
+    let betrayed = violations.len();
+    if allowed {
+        // This mode allows it. Another check reports which acknowledged writes were lost for good.
+        violations.clear();
+    }
+    let unknown =
+        || format!("{open} acknowledged entries were rolled back, and may have come back");
+    let gap = gap.or_else(|| (open > 0 && !allowed).then(unknown));
+    if let Some(gap) = gap.filter(|_| violations.is_empty()) {
+        let summary = format!("not all rolled back entries are known: {gap}");
+        return Some(verdict(Valid::Unknown, summary));
+    }
+    let summary = if dropped == 0 {
+        "no entry was rolled back".into()
+    } else if allowed && betrayed > 0 {
+        format!(
+            "{dropped} entries were rolled back, {betrayed} of them acknowledged, which {} allows",
+            losses.allowed_by()
+        )
+    } else if dropped == 1 && violations.is_empty() {
+        "1 entry was rolled back, and no acknowledged one was lost".into()
+    } else if violations.is_empty() {
+        format!("{dropped} entries were rolled back, and no acknowledged one was lost")
+    } else {
+        format!(
+            "{} of {dropped} rolled back entries had been acknowledged to clients",
+            violations.len()
+        )
+    };
+    let valid = if violations.is_empty() {
+        Valid::Yes
+    } else {
+        Valid::No
+    };
+    Some(Verdict {
+        violations,
+        details: json!({ "rolled_back": dropped }),
+        ..verdict(valid, summary)
+    })
+}
+
+fn acknowledged_and_dropped(node: &str, entry: &str, event: &Event) -> Violation {
+    let key = event.key.clone();
+    let name = key.clone().unwrap_or_default();
+    Violation {
+        explanation: format!(
+            "The {} of {} on {name} was acknowledged at {:.3} s as log entry {entry}, but {node} dropped that entry.",
+            event.f,
+            event.value,
+            event.time.as_secs_f64()
+        ),
+        key,
+        anomaly: AnomalyKind::RolledBackEntry.into(),
+        prefix_end: event.index,
+        operations: Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use checker::Process;
+
+    use super::*;
+    use crate::fixture;
+    use records::run_end::AppliedLog;
+
+    /// Judges a run in which n3 dropped entry 5@3, which a client had written. At the end, `terms` are the first
+    /// entries of each term.
+    fn judged(terms: &[&str]) -> Valid {
+        let event = |index, kind, entry: Option<&str>| Event {
+            key: Some("k1".into()),
+            node: Some("n3".into()),
+            entry: entry.map(Into::into),
+            ..Event::new(index, Process::Client(1), kind, "write", json!(866))
+        };
+        let events = [
+            event(0, Kind::Invoke, None),
+            event(1, Kind::Ok, Some("5@3")),
+        ];
+        let history = History::new(events).unwrap();
+        let dropped = [Observation::RolledBack {
+            time_ns: 3,
+            node: "n3".into(),
+            entries: vec!["5@3".into()],
+        }];
+        let log = (!terms.is_empty()).then(|| AppliedLog {
+            node: "n1".into(),
+            applied: "9@5".into(),
+            terms: terms.iter().map(ToString::to_string).collect(),
+        });
+        let logs: Vec<AppliedLog> = log.into_iter().collect();
+        let plan = fixture::valid().plan;
+        let verdict = rolled_back(
+            Losses::of(plan.promise(), &logs),
+            &history,
+            (&dropped, None),
+        );
+        verdict.unwrap().valid
+    }
+
+    #[test]
+    fn a_dropped_entry_may_come_back_with_the_next_leader() {
+        assert_eq!(judged(&["1@3", "6@5"]), Valid::Yes);
+        assert_eq!(judged(&["1@3", "5@5"]), Valid::No);
+        assert_eq!(judged(&[]), Valid::Unknown);
+    }
+}

@@ -1,0 +1,199 @@
+//! Checks the end of a run: whether the cluster recovered, the files are intact, and
+//! no node ended by itself.
+
+use checker::{Valid, Verdict};
+use serde_json::json;
+
+use crate::checks::{Output, StoredRun, verdict};
+use crate::failures::{Class, Detection, Records};
+use records::cause::{self, Cause, Kind};
+use records::metrics::rivals;
+use records::obligations::{NotTested, Obligation, Shortfall, Subject};
+use records::run_end::RunEnd;
+use util::counts::counted;
+
+/// Checks that the recovery after the last heal did not fail. [`recovery_observed`] says whether anybody saw it.
+pub(super) fn recovery(run: Records<'_>) -> Option<Output> {
+    let ending = run.ending?;
+    let Some(problem) = &ending.not_recovered else {
+        return Some(verdict(Valid::Yes, signs_of_recovery(run, ending)).into());
+    };
+
+    let causes = causes(ending, Kind::FailedRecovery);
+    if let Some(failure) = &ending.operator_failed {
+        let summary = format!(
+            "the cluster did not recover ({problem}), but it needed an operator, and {failure}"
+        );
+        return Some(verdict(Valid::Unknown, cause::explained(summary, &causes)).into());
+    }
+
+    let summary = format!("the cluster did not recover after everything was healed: {problem}");
+    let verdict = Verdict {
+        details: json!({ "causes": causes, "silent": ending.silent }),
+        ..verdict(Valid::No, cause::explained(summary, &causes))
+    };
+    let detections = Detection::failed_recovery(&causes, &verdict.summary, run);
+    Some(Output {
+        verdict,
+        detections,
+    })
+}
+
+/// Answers whether somebody saw how the recovery ended. `load_follows` is true if a call ended after the last heal.
+pub(super) fn recovery_observed(
+    run: Records<'_>,
+    ending: &RunEnd,
+    load_follows: bool,
+) -> Obligation {
+    let subject = Subject::Recovery;
+    if let Some(problem) = &ending.not_recovered {
+        subject.met(format!("it failed: {problem}"))
+    } else if ending.recovery_cut_short {
+        subject.unmet(
+            Shortfall::Interrupted,
+            "the run was interrupted before the cluster had its time to recover",
+        )
+    } else if ending.recovered_after_ns.is_none() {
+        subject.unmet(Shortfall::Missing, "recovery was not checked")
+    } else if ending.wrote_again == Some(false) {
+        let reason = format!(
+            "{}, but no write succeeded or failed after the last heal",
+            state_of_nodes(run, ending)
+        );
+        subject.unmet(Shortfall::Chance, reason)
+    } else if ending.asked.as_ref().is_some_and(Vec::is_empty) && !load_follows {
+        subject.unmet(Shortfall::Missing, "nobody asked the servers after the last heal: add a health check (`ready`) or an eventually_ command")
+    } else {
+        subject.met(signs_of_recovery(run, ending))
+    }
+}
+
+fn signs_of_recovery(run: Records<'_>, ending: &RunEnd) -> String {
+    format!(
+        "{} {:.2} s after the last heal, without new writes{}",
+        state_of_nodes(run, ending),
+        ending.recovered_after_ns.unwrap_or_default() as f64 / 1e9,
+        ending.wrote_again.map_or("", |_| "; writes work")
+    )
+}
+
+fn state_of_nodes(run: Records<'_>, ending: &RunEnd) -> String {
+    let groups = run.plan.layout().groups();
+    let mut claims = groups
+        .iter()
+        .map(|group| rivals::since(run.observations, &group.nodes, ending.main_phase_ended_ns));
+    if let Some(rivals) = claims.find(|rivals| !rivals.is_empty()) {
+        return format!(
+            "{} claimed to lead at the same time; all nodes answered again",
+            rivals.join(" and ")
+        );
+    }
+
+    let is_of_port = |gap: &NotTested| matches!(gap, NotTested::Answers { .. });
+    match ending.asked.as_deref() {
+        _ if ending.compares_positions => "one leader, and all nodes caught up".into(),
+        _ if ending.not_tested.iter().any(is_of_port) => {
+            "all processes ran, and their ports were open again".into()
+        }
+        None => "all nodes answered again".into(),
+        Some([]) => "no node could be asked, but all processes ran".into(),
+        Some(asked) => format!(
+            "{} answered again, and the other processes ran",
+            asked.join(", ")
+        ),
+    }
+}
+
+/// Checks that no node started with a damaged file, and invariant V30: data directories are intact at the end.
+/// `None` if none was examined.
+pub(super) fn files(ending: &RunEnd) -> Option<Output> {
+    if let Some(first) = ending.unnoticed.first() {
+        let summary = format!(
+            "a node started with a damaged file and served clients, so it does not check its files: {first} was changed"
+        );
+        let verdict = Verdict {
+            details: json!({ "unnoticed": ending.unnoticed }),
+            ..verdict(Valid::No, summary)
+        };
+        return Some(Output::summarized(Class::Damage, "unnoticed", verdict));
+    }
+    let (valid, summary) = match ending.damaged.as_slice() {
+        [] if ending.verified == 0 => return None,
+        [] => {
+            let count = ending.verified;
+            (
+                Valid::Yes,
+                format!(
+                    "the data directories of {} were intact at the end",
+                    counted(count, "node")
+                ),
+            )
+        }
+        damaged => {
+            // Each text begins with the name of its node, and may be long.
+            let parts: Vec<(&str, &str)> = (damaged.iter())
+                .map(|text| text.split_once(": ").unwrap_or((text, "")))
+                .collect();
+            let nodes: Vec<&str> = parts.iter().map(|(node, _)| *node).collect();
+            let first = parts[0].1.split(['\n', ';']).next().unwrap_or_default();
+            let summary = format!(
+                "data directories were damaged when the run ended (V30): {}; {} says: {first}",
+                nodes.join(", "),
+                nodes[0]
+            );
+            (Valid::No, summary)
+        }
+    };
+    let verdict = Verdict {
+        details: json!({ "damaged": ending.damaged }),
+        ..verdict(valid, summary)
+    };
+    Some(Output::summarized(Class::Damage, "at the end", verdict))
+}
+
+pub(super) fn nodes(run: Records<'_>) -> Option<Output> {
+    let ending = run.ending?;
+    if ending.node_failures.is_empty() {
+        return Some(verdict(Valid::Yes, "no node stopped unexpectedly".into()).into());
+    }
+
+    let causes = causes(ending, Kind::Crash);
+    let summary = format!(
+        "nodes stopped unexpectedly: {}",
+        ending.node_failures.join("; ")
+    );
+    Some(Output {
+        detections: causes
+            .iter()
+            .filter_map(|cause| Detection::cause(cause, run.directory))
+            .collect(),
+        verdict: Verdict {
+            details: json!({ "causes": causes }),
+            ..verdict(Valid::No, summary)
+        },
+    })
+}
+
+/// Without this check, a run that was cancelled after one second could pass as valid.
+pub(super) fn interrupted(run: &StoredRun) -> Option<Verdict> {
+    let summary = "the run was interrupted, which counts as unknown (--interrupted-is unknown)";
+    let counts = run.ending.as_ref()?.interrupted && run.plan.contract.interrupted_is_unknown;
+    counts.then(|| verdict(Valid::Unknown, summary.into()))
+}
+
+fn causes(ending: &RunEnd, kind: Kind) -> Vec<Cause> {
+    let of_kind = ending.causes.iter().filter(|cause| cause.kind == kind);
+    // A node can log its fatal error before the wait for recovery ends, and exit only afterwards.
+    let has_crashed = |cause: &Cause| {
+        let mut crashes = ending.causes.iter().filter(|one| one.kind == Kind::Crash);
+        crashes.find(|crash| cause.line.is_some() && crash.line == cause.line)
+    };
+    let with_exit = |cause: &Cause| match has_crashed(cause).filter(|_| cause.exit.is_none()) {
+        Some(crash) => Cause {
+            kind,
+            ..crash.clone()
+        },
+        None => cause.clone(),
+    };
+    of_kind.map(with_exit).collect()
+}

@@ -1,0 +1,132 @@
+//! Checks the nodes' statuses against the invariants of Raft that the system file promises.
+
+mod rules;
+mod samples;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use checker::{NO_EVENT, Valid, Violation};
+
+use crate::checks::{Input, Output, verdict};
+use crate::failures::{Class, Detection};
+use records::load::StoredRun;
+use records::not_tested::NotTested;
+use records::replica::StatusRule;
+use rules::{Breach, Outcome};
+
+/// Result for the statuses of all groups.
+#[derive(Default)]
+struct Results<'a> {
+    statuses: usize,
+    tested: BTreeSet<StatusRule>,
+    broken: BTreeMap<StatusRule, Breach<'a>>,
+}
+
+/// Returns no verdict if no invariant was tested, or if missing observations may hide a violation.
+pub(super) fn check(input: &Input<'_>) -> Option<Output> {
+    let results = test_groups(input.run);
+    if results.tested.is_empty() {
+        return None;
+    }
+
+    let mut broken: Vec<_> = results.broken.into_iter().collect();
+    broken.sort_by_key(|(_, breach)| breach.sample.time_ns);
+    let Some((first_rule, first)) = broken.first() else {
+        let names: Vec<String> = results.tested.iter().map(ToString::to_string).collect();
+        let summary = format!(
+            "{} statuses of the nodes kept {}",
+            results.statuses,
+            names.join(", ")
+        );
+        return input
+            .gap
+            .is_none()
+            .then(|| verdict(Valid::Yes, summary).into());
+    };
+
+    let mut summary = format!("a status breaks {first_rule}: {}", first.what);
+    let later: Vec<String> = broken[1..]
+        .iter()
+        .map(|(rule, _)| rule.to_string())
+        .collect();
+    if !later.is_empty() {
+        summary += &format!("; also broken: {}", later.join(", "));
+    }
+
+    let mut output = Output::from(verdict(Valid::No, summary));
+    for (rule, breach) in &broken {
+        let violation = violation(*rule, breach);
+        let detection = Detection::named(Class::Invariant, &violation)
+            .seen(Some(breach.sample.node.into()), Some(breach.sample.time_ns));
+
+        output.detections.push(detection);
+        output.verdict.violations.push(violation);
+    }
+    Some(output)
+}
+
+/// Names the promised invariants that no status could have broken.
+pub(super) fn not_tested(input: &Input<'_>) -> Vec<NotTested> {
+    let promised = &input.run.plan.contract.promises.invariants;
+    let tested = test_groups(input.run).tested;
+
+    promised
+        .difference(&tested)
+        .map(|rule| NotTested::Invariant { name: *rule })
+        .collect()
+}
+
+/// Each group has its own log and its own terms.
+fn test_groups(run: &StoredRun) -> Results<'_> {
+    let promises = &run.plan.contract.promises;
+    let layout = run.plan.layout();
+    let covered = layout.nodes_where(|service| {
+        promises
+            .service
+            .as_ref()
+            .is_none_or(|name| service.is_named(name))
+    });
+    let mut results = Results::default();
+
+    for group in layout.groups() {
+        let nodes = group.nodes.iter().filter(|node| covered.contains(node));
+        let nodes: Vec<String> = nodes.map(ToString::to_string).collect();
+        let samples = samples::of(&run.observations, &nodes);
+        results.statuses += samples.len();
+
+        for &rule in &promises.invariants {
+            match rules::test(rule, &samples, &nodes) {
+                Outcome::Untested => continue,
+                Outcome::Kept => {}
+                Outcome::Broken(breach) => {
+                    results.broken.entry(rule).or_insert(breach);
+                }
+            }
+            results.tested.insert(rule);
+        }
+    }
+    results
+}
+
+fn violation(rule: StatusRule, breach: &Breach<'_>) -> Violation {
+    let mut explanation = format!("{}.", breach.what);
+    for sample in breach.earlier.iter().chain([&breach.sample]) {
+        explanation += &format!(
+            "\nStatus of {} at {:.3} s: {} in term {}.",
+            sample.node,
+            sample.time_ns as f64 / 1e9,
+            sample.status.role.as_str().escape_debug(),
+            sample.status.term,
+        );
+    }
+
+    Violation {
+        key: None,
+        anomaly: format!("{rule}: {}", rule.violation()),
+        prefix_end: NO_EVENT,
+        operations: Vec::new(),
+        explanation,
+    }
+}

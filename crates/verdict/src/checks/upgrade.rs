@@ -1,0 +1,48 @@
+//! Checks that the upgrade of `--upgrade-to` has reached every node.
+
+use checker::{Valid, Verdict};
+
+use crate::checks::verdict;
+use records::injection::Injection;
+use records::plan::Plan;
+use records::upgrade;
+use util::counts::counted;
+
+/// Returns the verdict unknown if the upgrade did not finish. `None` if the run had none.
+pub(super) fn check(plan: &Plan, faults: &[Injection]) -> Option<Verdict> {
+    plan.target.upgrade_to.as_ref()?;
+    let layout = plan.layout();
+    let tested = layout.services().iter().filter(|one| one.is_tested);
+    let of = match layout.has_several() {
+        true => format!(
+            " of {}",
+            Vec::from_iter(tested.map(|one| &*one.name)).join(", ")
+        ),
+        false => String::new(),
+    };
+    let done = upgrade::steps(faults)
+        .filter(|step| step.effect.is_some())
+        .count();
+    let (valid, summary) = match upgrade::versions(faults) {
+        Some(versions) if done == usize::from(plan.layout().size()) => {
+            let (from, to) = (versions.from, versions.to);
+            (
+                Valid::Yes,
+                format!("every node{of} went from {from} to {to}, and answered again"),
+            )
+        }
+        _ => {
+            let why = upgrade::steps(faults).find_map(|step| step.failure.as_deref());
+            let why = why.unwrap_or("the run ended first; give it more --time");
+            let nodes = plan.layout().size();
+            (
+                Valid::Unknown,
+                format!(
+                    "the upgrade did not finish, it reached {done} of {}: {why}",
+                    counted(nodes, "node")
+                ),
+            )
+        }
+    };
+    Some(verdict(valid, summary))
+}

@@ -1,0 +1,244 @@
+//! The circumstances of a failure, and those without which it does not occur.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use base::disk::{Lost, pattern};
+
+use crate::failures::scope::{Reach, Scope};
+use crate::failures::{Circumstances, Class, Detection, Records, RunFailure, versions};
+use records::host_facts::BUILD;
+use records::injection::Injection;
+use records::observation::{Harm, Observation};
+use records::upgrade;
+use records::verdict::Figures;
+use util::system_name;
+
+/// This fault stops a node for milliseconds at a time, which nobody would call a pause.
+const SLOW_CPU: &str = "slow-cpu";
+
+pub(super) fn of(run: Records<'_>, figures: &Figures, detections: &[Detection]) -> Circumstances {
+    let effective = effective_faults(run, figures);
+    let mut faults = &effective | &harmful_faults(run, &Scope::WHOLE_RUN);
+
+    // An outage can keep a scenario from reaching its goal. The scenario has acted all the same.
+    for outage in detections
+        .iter()
+        .filter(|detection| matches!(detection.symptom.class, Class::Outage | Class::Calm))
+    {
+        faults.extend(
+            outage
+                .faults_meanwhile(run)
+                .map(|injection| injection.fault.clone()),
+        );
+    }
+
+    // Under this control, a fault of that name only kills.
+    if run.plan.stimulus.milder.keeps_unsynced {
+        faults.remove(&Harm::PowerLoss.to_string());
+    }
+
+    Circumstances {
+        versions: versions_of(run).unwrap_or_default(),
+        workload: Some(run.plan.stimulus.workload.clone()),
+        nodes: Some(run.plan.layout().size().into()),
+        settings: run.plan.settings(),
+        faults,
+        effective,
+        damaged_files: damaged_files(run, &Scope::WHOLE_RUN),
+        damaged_elsewhere: Vec::new(),
+        clues: run
+            .ending
+            .map(|ending| ending.clues.clone())
+            .unwrap_or_default(),
+        ..of_system(&run.plan.target.system)
+    }
+}
+
+/// Returns those that follow from the value of `--system` alone.
+pub(super) fn of_system(system: &str) -> Circumstances {
+    let path = Path::new(system);
+    let name = path.file_stem().unwrap_or_default();
+    let (_, variant) = system_name::split(system);
+
+    Circumstances {
+        system: name.to_string_lossy().into(),
+        variant: path.extension().map(|_| variant.unwrap_or_default().into()),
+        ..Circumstances::default()
+    }
+}
+
+/// Removes the faults, clues and damaged files that lie outside a scope.
+fn narrow(circumstances: &mut Circumstances, scope: &Scope, run: Records<'_>) {
+    // A name that the records lack stays, because nothing says when it acted.
+    let outside = &fault_names(run, &Scope::WHOLE_RUN) - &fault_names(run, scope);
+    circumstances.faults.retain(|name| !outside.contains(name));
+
+    let lines = run.ending.map_or(&[][..], |ending| &ending.clue_lines);
+    circumstances.clues.retain(|name| {
+        let mut own = lines.iter().filter(|clue| clue.name == *name).peekable();
+        own.peek().is_none() || own.any(|clue| scope.has_clue(clue))
+    });
+
+    let inside = damaged_files(run, scope);
+    let all = damaged_files(run, &Scope::WHOLE_RUN);
+    let is_outside = |file: &mut String| !inside.contains(file) && all.contains(file);
+    circumstances
+        .damaged_elsewhere
+        .extend(circumstances.damaged_files.extract_if(.., is_outside));
+
+    let earlier = damaged_files(run, &scope.of_all_nodes());
+    circumstances
+        .damaged_elsewhere
+        .retain(|file| earlier.contains(file));
+}
+
+/// Keeps of its circumstances only what can have caused the `own` detections.
+pub(super) fn narrow_to_failure(failure: &mut RunFailure, own: &[&Detection], run: Records<'_>) {
+    let circumstances = &mut failure.circumstances;
+    if let Some(scope) = Scope::of_nodes(&failure.symptom, own, run) {
+        narrow(circumstances, &scope, run);
+    }
+    if let Some(certain_ns) = failure
+        .certain_ns
+        .filter(|_| failure.symptom.class != Class::Crash)
+    {
+        narrow(circumstances, &Scope::until(certain_ns), run);
+    }
+
+    // A log can lose thousands of writes, but to few different power losses.
+    let losses_ns: Vec<u64> = run
+        .observations
+        .iter()
+        .filter_map(|observation| match observation {
+            Observation::PowerLoss { time_ns, .. } => Some(*time_ns),
+            _ => None,
+        })
+        .collect();
+    let mut seen = BTreeSet::new();
+
+    for time_ns in own.iter().flat_map(|own| &own.lost_within_ns) {
+        let scope = Scope::during(time_ns);
+        let within: Vec<&u64> = losses_ns
+            .iter()
+            .filter(|at_ns| scope.has_time(**at_ns))
+            .collect();
+        if seen.insert(within) {
+            circumstances
+                .damaged_since_writes
+                .insert(damaged_files(run, &scope));
+        }
+    }
+    circumstances
+        .damaged_since_writes
+        .remove(&circumstances.damaged_files);
+}
+
+fn effective_faults(run: Records<'_>, figures: &Figures) -> BTreeSet<String> {
+    let kinds = figures.faults.iter().filter(|kind| kind.with_effect > 0);
+    let injections = run
+        .injections
+        .iter()
+        .filter(|injection| injection.was_drawn() && injection.has_acted());
+    let parts = injections.flat_map(Injection::names);
+
+    kinds
+        .map(|kind| &kind.fault)
+        .chain(parts)
+        .cloned()
+        .collect()
+}
+
+/// Returns the names of the faults within a scope, and what they did.
+fn fault_names(run: Records<'_>, scope: &Scope) -> BTreeSet<String> {
+    let injections = run
+        .injections
+        .iter()
+        .filter(|injection| scope.has_fault(injection, run));
+
+    let mut names = harmful_faults(run, scope);
+    names.extend(injections.flat_map(Injection::names).cloned());
+    names
+}
+
+/// Returns what was done to the nodes, and the names of the faults that did it.
+fn harmful_faults(run: Records<'_>, scope: &Scope) -> BTreeSet<String> {
+    let injections: BTreeMap<u64, &Injection> = run
+        .injections
+        .iter()
+        .map(|injection| (injection.id, injection))
+        .collect();
+
+    let mut faults = BTreeSet::new();
+    for observation in run.observations {
+        let (id, time_ns, node, harms) = match observation {
+            Observation::Harm {
+                fault,
+                time_ns,
+                node,
+                harm,
+            } => (fault, time_ns, node.as_deref(), std::slice::from_ref(harm)),
+            Observation::PowerLoss {
+                fault,
+                time_ns,
+                node,
+                ..
+            } => (
+                fault,
+                time_ns,
+                Some(node.as_str()),
+                &[Harm::Kill, Harm::PowerLoss][..],
+            ),
+            _ => continue,
+        };
+        let Some(injection) = injections.get(id) else {
+            continue;
+        };
+
+        for &harm in harms {
+            let reach = scope.reach_of(harm, node, *time_ns, injection, run);
+
+            // To the other nodes, a power loss is only a kill.
+            let is_felt = match reach {
+                Reach::None => continue,
+                Reach::ThroughCluster => injection.fault != Harm::PowerLoss.to_string(),
+                Reach::Direct => true,
+            };
+            faults.extend(is_felt.then(|| injection.fault.clone()));
+            faults.extend((injection.fault != SLOW_CPU).then(|| harm.to_string()));
+        }
+    }
+    faults
+}
+
+fn damaged_files(run: Records<'_>, scope: &Scope) -> Vec<String> {
+    let mut all = Lost::default();
+    for observation in run.observations {
+        if let Observation::PowerLoss {
+            lost,
+            node,
+            time_ns,
+            ..
+        } = observation
+            && scope.has(node, *time_ns)
+        {
+            all.add(lost.clone());
+        }
+    }
+    Vec::from_iter(all.damaged.iter().map(|path| pattern(path.as_ref())))
+}
+
+fn versions_of(run: Records<'_>) -> Option<Vec<String>> {
+    let (_, first) = run
+        .ending?
+        .environment
+        .iter()
+        .find(|(label, _)| label == BUILD)?;
+    let upgraded = upgrade::versions(run.injections).map(|versions| versions.to);
+
+    [first]
+        .into_iter()
+        .chain(&upgraded)
+        .map(|line| versions::find(line))
+        .collect()
+}

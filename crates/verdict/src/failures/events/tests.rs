@@ -1,0 +1,283 @@
+//! Tests of which detections are one event.
+
+use std::path::Path;
+use std::sync::LazyLock;
+
+use checker::{Involved, Violation};
+use rand::rngs::StdRng;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use rand::{RngExt as _, SeedableRng as _};
+use serde_json::json;
+
+use super::*;
+use records::layout::Service;
+use records::observation::Observation;
+use records::plan::Plan;
+
+const SECOND: u64 = 1_000_000_000;
+const LOSS: &str = "an acknowledged write is lost";
+
+static PLAN: LazyLock<Plan> = LazyLock::new(|| {
+    let mut plan = crate::fixture::calm().plan;
+    plan.stimulus.nodes = 1;
+    plan.stimulus.restart_crashed = true;
+    plan
+});
+
+/// Groups detections of a run in which n1 was down from second 49 to 50.
+fn events(plan: &Plan, detections: &[Detection]) -> BTreeMap<Symptom, Vec<Report>> {
+    let observations =
+        [(49, "killed"), (50, "started")].map(|(second, event)| Observation::Process {
+            time_ns: second * SECOND,
+            node: "n1".into(),
+            event: event.into(),
+            detail: None,
+        });
+    let run = Records {
+        directory: Path::new(""),
+        plan,
+        ending: None,
+        injections: &[],
+        observations: &observations,
+    };
+
+    group(&mut detections.to_vec(), run)
+}
+
+fn titles(plan: &Plan, detections: &[Detection]) -> Vec<String> {
+    events(plan, detections)
+        .keys()
+        .map(Symptom::title)
+        .collect()
+}
+
+/// Returns a violation with an operation at each of these seconds.
+fn violation(name: &str, seconds: &[u64]) -> Violation {
+    let operation = |second: &u64| -> Involved {
+        let fields = json!({
+            "invoke": second, "complete": second, "process": 0, "f": "read", "value": 0, "outcome": "ok",
+            "start_ns": second * SECOND, "end_ns": second * SECOND, "essential": true,
+        });
+        serde_json::from_value(fields).unwrap()
+    };
+
+    Violation {
+        key: None,
+        anomaly: name.into(),
+        explanation: String::new(),
+        prefix_end: 0,
+        operations: seconds.iter().map(operation).collect(),
+    }
+}
+
+fn anomaly(name: &str, seconds: [u64; 2]) -> Detection {
+    Detection::anomaly(&violation(name, &seconds))
+}
+
+fn logged(kind: &str, node: &str, sign: &str, message: &str) -> Detection {
+    let line = json!({"log": "none", "offset": 0, "number": 1, "text": message, "message": message, "sign": sign});
+    let exit = (sign == "panic").then_some("exited with 2");
+    let cause =
+        json!({"kind": kind, "node": node, "time_ns": 40 * SECOND, "exit": exit, "line": line});
+
+    Detection::cause(&serde_json::from_value(cause).unwrap(), Path::new(""))
+        .unwrap()
+        .by(kind)
+}
+
+fn crash(node: &str, message: &str) -> Detection {
+    logged("crash", node, "panic", message)
+}
+
+fn driver(second: u64, output: &str) -> Detection {
+    Detection::call(
+        &violation("parallel_driver_a exited with 1", &[second]),
+        output,
+    )
+}
+
+fn call(second: u64, output: &str) -> Detection {
+    Detection::call(&violation("read exited with 1", &[second]), output)
+}
+
+#[test]
+fn an_anomaly_is_a_lost_write_only_across_a_restart_of_all_nodes() {
+    let across = anomaly("lease that ended early", [48, 52]);
+    let mut three_nodes = PLAN.clone();
+    three_nodes.stimulus.nodes = 3;
+
+    assert_eq!(titles(&PLAN, std::slice::from_ref(&across)), [LOSS]);
+    for (plan, detections) in [
+        (&three_nodes, vec![across.clone()]),
+        (
+            &*PLAN,
+            vec![across, anomaly("lease that ended early", [10, 12])],
+        ),
+        (&*PLAN, vec![anomaly("stale read", [48, 52])]),
+        (&*PLAN, vec![anomaly("duplicate delivery", [48, 52])]),
+    ] {
+        assert!(
+            events(plan, &detections)
+                .keys()
+                .all(|symptom| symptom.class == Class::Anomaly)
+        );
+    }
+}
+
+#[test]
+fn a_lost_write_explains_only_the_anomalies_that_are_tied_to_it() {
+    for (name, seconds, failures) in [
+        ("stale read", [20, 25], 1),
+        ("stale read", [19, 25], 2),
+        ("missed change", [19, 25], 1),
+        ("missed change", [5, 9], 2),
+        ("garbage-read", [19, 60], 2),
+    ] {
+        let detections = [anomaly("lost write", [20, 30]), anomaly(name, seconds)];
+        assert_eq!(
+            events(&PLAN, &detections).len(),
+            failures,
+            "{name} at {seconds:?}"
+        );
+    }
+}
+
+#[test]
+fn a_lost_write_explains_no_anomaly_of_another_key() {
+    let on = |key: &str, name, seconds: [u64; 2]| {
+        Detection::anomaly(&Violation {
+            key: Some(key.into()),
+            ..violation(name, &seconds)
+        })
+    };
+
+    for (key, failures) in [("k1", 1), ("k2", 2)] {
+        let detections = [
+            on("k1", "lost write", [20, 30]),
+            on(key, "lost update", [19, 25]),
+        ];
+        assert_eq!(events(&PLAN, &detections).len(), failures);
+    }
+}
+
+#[test]
+fn a_crash_explains_complaints_but_no_other_cause() {
+    for (other, failures) in [
+        (logged("failed-recovery", "n2", "error", "no quorum"), 1),
+        (logged("failed-recovery", "n2", "fatal", "no config"), 2),
+        (crash("n2", "page 9 is torn"), 1),
+        (crash("n1", "the log is empty"), 2),
+        (call(45, "connection refused"), 1),
+        (call(20, "connection refused"), 2),
+        (call(70, "connection refused"), 2),
+        (call(40, "curl: (52) Empty reply from server"), 1),
+        (call(45, "no luck"), 2),
+        (call(40, "the accounts do not add up"), 2),
+        (call(45, "the accounts do not add up"), 2),
+        (driver(45, ""), 1),
+        (driver(45, "row missing"), 2),
+        (driver(45, "checksum mismatch"), 2),
+        (call(45, "the backup is corrupt: unexpected EOF"), 2),
+        (driver(45, "the accounts do not add up"), 2),
+        (call(38, "a row is missing"), 2),
+        (call(70, "a row is missing"), 2),
+    ] {
+        let stays_down = logged("failed-recovery", "n1", "panic", "page 5 is torn");
+        let found = titles(&PLAN, &[crash("n1", "page 5 is torn"), stays_down, other]);
+        assert_eq!(found.len(), failures, "{found:?}");
+    }
+}
+
+#[test]
+fn a_crash_in_a_cluster_explains_only_the_calls_that_ended_with_it() {
+    let mut plan = PLAN.clone();
+    plan.stimulus.nodes = 3;
+
+    for (seconds, failures) in [
+        (39..=40, 1),
+        (10..=41, 1),
+        (39..=45, 2),
+        (41..=41, 2),
+        (30..=38, 2),
+    ] {
+        let mut call = call(0, "unexpected EOF");
+        call.time_ns = Some(seconds.start() * SECOND..=seconds.end() * SECOND);
+
+        assert_eq!(
+            events(&plan, &[crash("n1", "torn"), call]).len(),
+            failures,
+            "{seconds:?}"
+        );
+    }
+}
+
+#[test]
+fn services_fail_apart_unless_they_are_numbered_replicas() {
+    let services = ["db-1", "db-2", "s3"].map(|name| Service {
+        name: name.into(),
+        nodes: 1,
+        ..Service::default()
+    });
+    let mut plan = PLAN.clone();
+    plan.stimulus.nodes = 3;
+    plan.stimulus.services = services.into();
+
+    let crashes = ["n1", "n2", "n3"].map(|node| crash(node, "torn"));
+    assert_eq!(
+        titles(&plan, &crashes),
+        ["db crashes: torn", "s3 crashes: torn"]
+    );
+}
+
+#[test]
+fn any_order_gives_the_same_symptoms_and_loses_no_report() {
+    let names = [
+        "lost write",
+        "acknowledged write lost",
+        "stale read",
+        "missed change",
+        "garbage-read",
+    ];
+    let others = [
+        crash("n1", "torn"),
+        crash("n2", "empty"),
+        logged("failed-recovery", "n1", "panic", "torn"),
+        logged("failed-recovery", "n2", "error", "no quorum"),
+        logged("failed-recovery", "n3", "fatal", "torn"),
+        call(45, "connection refused"),
+    ];
+
+    for seed in 0..500 {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let mut detections: Vec<Detection> = others
+            .iter()
+            .filter(|_| rng.random_bool(0.4))
+            .cloned()
+            .collect();
+        for _ in 0..rng.random_range(0..4) {
+            let first = rng.random_range(45..52);
+            detections.push(anomaly(names.choose(rng).unwrap(), [first, first + 3]));
+        }
+
+        let found = events(&PLAN, &detections);
+        assert!(
+            found.values().all(|reports| !reports[0].follows),
+            "seed {seed}"
+        );
+        for detection in &detections {
+            assert!(
+                found
+                    .values()
+                    .flatten()
+                    .any(|report| report.what == detection.report.what),
+                "seed {seed}"
+            );
+        }
+
+        detections.shuffle(rng);
+        assert!(
+            events(&PLAN, &detections).keys().eq(found.keys()),
+            "seed {seed}"
+        );
+    }
+}

@@ -1,0 +1,71 @@
+//! The one rule for "the same failure".
+
+use serde::{Deserialize, Serialize};
+
+use crate::failures::{Class, KeyPattern, RunFailure, Symptom, wording};
+use records::cause::Site;
+
+/// All by which a failure is recognized in another run.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Identity {
+    pub symptom: Symptom,
+    /// See [`RunFailure::symptom_in_driver`].
+    pub(crate) in_driver: Option<Symptom>,
+    /// True if an earlier release gave it that symptom.
+    pub(crate) is_former: bool,
+    /// Its keys, if some of their words are data.
+    pub varying: Option<KeyPattern>,
+    /// Where its node has failed. `None` if an earlier release has found it.
+    pub(crate) site: Option<Site>,
+    /// The command or file whose other errors count too. See [`RunFailure::subject`].
+    #[serde(default)]
+    pub any_failure_of: Option<String>,
+}
+
+impl Identity {
+    /// Returns true if this is the same failure.
+    pub fn matches(&self, failure: &RunFailure) -> bool {
+        if self.any_failure_of.is_some()
+            && self.any_failure_of.as_deref() == failure.subject()
+            && self.symptom.class == failure.symptom.class
+            && self.symptom.service == failure.symptom.service
+        {
+            return true;
+        }
+        if self.is_at_other_line(failure) {
+            return false;
+        }
+
+        let own = &self.symptom;
+        let other = &failure.symptom;
+
+        // A key that has only gained a place may stand for several bugs. One that has lost a line of source does not.
+        let is_reworded = own.class == Class::Command && !other.key.starts_with(&own.key);
+        if (self.is_former || is_reworded) && failure.former_symptom() == Some(own) {
+            return true;
+        }
+        if self.in_driver.as_ref() == Some(other)
+            || failure.symptom_in_driver().as_ref() == Some(own)
+        {
+            return true;
+        }
+
+        let probed = failure.probed_symptoms().filter(|_| self.site.is_none());
+        probed.chain([other]).any(|other| {
+            let fits = |pattern: &KeyPattern| pattern.matches(&other.key);
+            own.class == other.class
+                && own.service == other.service
+                && (wording::is_same_key(&own.key, &other.key)
+                    || self.varying.as_ref().is_some_and(fits))
+        })
+    }
+
+    /// Returns true if the first occurrence of a failure has another source line in the same build.
+    pub(crate) fn is_at_other_line(&self, failure: &RunFailure) -> bool {
+        let own = self.site.as_ref().and_then(|site| site.source.as_ref());
+        let other = failure.sites().next().and_then(|site| site.source.as_ref());
+
+        own.zip(other)
+            .is_some_and(|(own, other)| own.differs_from(other))
+    }
+}

@@ -1,0 +1,174 @@
+//! The file of known failures. They are shown and counted, but do not fail a job.
+
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use toml::Spanned;
+
+use crate::failures::{Entry, RunFailure};
+use util::exit::{self, Error};
+
+/// Version of the file's format.
+const FORMAT: u32 = 1;
+/// Largest file in bytes.
+const MAX_BYTES: u64 = 1 << 20;
+
+/// Known failures, or none.
+#[derive(Clone, Debug, Default)]
+pub struct Known {
+    /// File that has them, or that would be read if it existed. `None` if only `--known` can name one.
+    pub path: Option<PathBuf>,
+    /// Content of that file.
+    pub text: String,
+    /// Its entries, in their order.
+    pub entries: Vec<Entry>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Content {
+    format: Option<Spanned<u32>>,
+    #[serde(default)]
+    known: Vec<Spanned<Entry>>,
+}
+
+impl Known {
+    /// Reads a file of known failures.
+    ///
+    /// # Errors
+    /// Exit code 66 if the file cannot be read, and 65 if it is wrong. The text names file and line.
+    pub fn read(path: &Path) -> Result<Known, Error> {
+        let name = path.display();
+        let wrong = |problem: &str| Error::new(exit::DAMAGED, format!("{name}{problem}"));
+        if path.metadata().is_ok_and(|file| file.len() > MAX_BYTES) {
+            return Err(wrong(" is too large: known failures have at most 1 MiB"));
+        }
+
+        let text = checker::history::read_text(path).map_err(|error| {
+            let text = format!("cannot read the known failures {name}: {error}");
+            Error::new(exit::MISSING, text)
+        })?;
+
+        let entries = parse(&text);
+        Ok(Known {
+            entries: entries.map_err(|(line, problem)| wrong(&format!(":{line}: {problem}")))?,
+            path: Some(path.into()),
+            text,
+        })
+    }
+
+    /// Does the same for a file that need not exist.
+    ///
+    /// # Errors
+    /// As for [`Known::read`].
+    pub fn read_if_there(path: &Path) -> Result<Known, Error> {
+        if path.exists() {
+            return Known::read(path);
+        }
+
+        Ok(Known {
+            path: Some(path.into()),
+            ..Known::default()
+        })
+    }
+
+    /// Returns the entry that makes a failure known.
+    ///
+    /// Narrow entries may share a failure, as when two nodes crash over different pages. This is then the first of them.
+    pub fn entry(&self, failure: &RunFailure) -> Option<&Entry> {
+        let mut first = None;
+        for report in failure.direct_reports() {
+            let entry = self
+                .entries
+                .iter()
+                .find(|entry| entry.matches_report(failure, report))?;
+            first.get_or_insert(entry);
+        }
+        first.filter(|_| self.explains_each_write(failure))
+    }
+
+    /// Returns true if entries describe a loss, but their files were not damaged between one of the writes and its loss.
+    pub(crate) fn lacks_files_of(&self, failure: &RunFailure) -> bool {
+        let is_described = self.entries.iter().any(|entry| entry.matches(failure));
+        is_described && !self.explains_each_write(failure)
+    }
+
+    /// A power loss takes no write that comes after it. So a known loss must not excuse a later one of the same run.
+    fn explains_each_write(&self, failure: &RunFailure) -> bool {
+        failure
+            .circumstances
+            .damaged_since_writes
+            .iter()
+            .all(|damaged| {
+                let explains = |entry: &Entry| {
+                    failure
+                        .direct_reports()
+                        .any(|report| entry.matches_with_files(failure, report, damaged))
+                };
+                self.entries.iter().any(explains)
+            })
+    }
+
+    /// Returns true if an entry might match what a check has seen in a run that still goes on. `what` is the name of the
+    /// anomaly, if that is known yet.
+    pub fn may_cover(&self, check: &str, what: Option<&str>) -> bool {
+        self.entries
+            .iter()
+            .any(|entry| entry.may_match(check, what))
+    }
+
+    /// Returns the entries that describe no part of these failures.
+    pub fn unused<'a>(
+        &self,
+        failures: impl Iterator<Item = &'a RunFailure> + Clone,
+    ) -> Vec<&Entry> {
+        let is_unused = |entry: &&Entry| {
+            !failures
+                .clone()
+                .any(|failure| entry.matches_part_of(failure))
+        };
+        self.entries.iter().filter(is_unused).collect()
+    }
+
+    /// Returns true if a run has failures, and all of them are known.
+    pub fn excuses(&self, failures: &[RunFailure]) -> bool {
+        !failures.is_empty() && failures.iter().all(|failure| self.entry(failure).is_some())
+    }
+
+    /// Parses a text that another process has read already. A wrong one has no entries.
+    pub fn from_text(text: String) -> Known {
+        Known {
+            path: None,
+            entries: parse(&text).unwrap_or_default(),
+            text,
+        }
+    }
+}
+
+/// Returns the entries, or the line of the first mistake and its description.
+pub(super) fn parse(text: &str) -> Result<Vec<Entry>, (usize, String)> {
+    let line_ends: Vec<usize> = text.match_indices('\n').map(|(at, _)| at).collect();
+    let line_at = |offset: usize| 1 + line_ends.partition_point(|end| *end < offset);
+
+    let content: Content = toml::from_str(text).map_err(|error| {
+        let offset = error.span().map_or(0, |span| span.start);
+        (line_at(offset), error.message().to_owned())
+    })?;
+    if let Some(format) = content.format.filter(|format| *format.get_ref() != FORMAT) {
+        let problem = format!("this harness reads known failures of format = {FORMAT}");
+        return Err((line_at(format.span().start), problem));
+    }
+
+    let mut entries = Vec::new();
+    for spanned in content.known {
+        let line = line_at(spanned.span().start);
+        let mut entry = spanned.into_inner();
+        if let Some(problem) = entry.why_no_excuse() {
+            return Err((line, problem.into()));
+        }
+
+        entry.begins_at = line;
+        entries.push(entry);
+    }
+    Ok(entries)
+}

@@ -1,0 +1,163 @@
+//! Writes the entry that a user can paste to accept a failure.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use checker::terminal;
+
+use crate::failures::{Class, Entry, KeyPattern, Needs, RunFailure};
+use records::culprits;
+
+/// An entry that makes a failure known.
+pub struct Offer<'a> {
+    /// The failure.
+    pub failure: &'a RunFailure,
+    /// The needs that experiments have shown.
+    ///
+    /// Many bugs share a symptom that quotes no cause, such as a lost write. If no fault is named here, such an entry demands
+    /// one of the faults of its run: whatever the bug needs is among them.
+    pub needs: Needs,
+    /// Faults that only other bugs with this symptom need.
+    pub unless: BTreeSet<String>,
+    /// Its keys, if some of their words are data.
+    pub varying: Option<&'a KeyPattern>,
+    /// The broader entry that it replaces, and whose line and reason it keeps.
+    pub replaces: Option<&'a Entry>,
+}
+
+/// Returns the entry of a failure with these needs.
+#[cfg(test)]
+pub fn entry_for(failure: &RunFailure, needs: &Needs) -> String {
+    let offer = Offer {
+        failure,
+        needs: needs.clone(),
+        unless: BTreeSet::new(),
+        varying: None,
+        replaces: None,
+    };
+    offer.to_string()
+}
+
+/// Prints the entry as TOML.
+impl fmt::Display for Offer<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Offer { failure, needs, .. } = self;
+        let RunFailure {
+            symptom,
+            circumstances,
+            ..
+        } = failure;
+
+        let says_little = !quotes_cause(failure) || has_only_status(failure);
+        let faults = if needs.faults.is_empty() && says_little {
+            &circumstances.faults
+        } else {
+            &needs.faults
+        };
+        let clues = list(&circumstances.clues).filter(|_| !quotes_cause(failure));
+
+        let mut files = BTreeSet::from_iter(needs.files.iter().map(|file| culprits::glob(file)));
+        files.remove("*");
+
+        let line = self.replaces.and_then(Entry::line);
+        let is_broad = says_little && files.is_empty() && clues.is_none() && line.is_none();
+
+        let sources: Vec<_> = failure
+            .sites()
+            .filter_map(|site| site.source.as_ref())
+            .collect();
+        let build = sources.first().map(|source| quoted(&source.build));
+        let sources = sources.iter().map(|source| source.line.clone()).collect();
+
+        // A version that changes with each build would make the failure new each night, so the user decides.
+        let versions = circumstances
+            .versions
+            .last()
+            .map(|newest| format!("<={newest}"));
+
+        let what = match self.varying {
+            Some(pattern) => ("what_pattern", Some(quoted(&pattern.expression()))),
+            None => ("what", Some(quoted(&symptom.key))),
+        };
+        let fields = [
+            ("system", Some(quoted(&circumstances.system))),
+            ("variant", circumstances.variant.as_deref().map(quoted)),
+            ("# versions", versions.as_deref().map(quoted)),
+            ("class", Some(quoted(&symptom.class.to_string()))),
+            ("service", symptom.service.as_deref().map(quoted)),
+            what,
+            ("exit", common_status(failure).map(quoted)),
+            ("source", list(&sources)),
+            ("build", build),
+            ("nodes", needs.nodes.map(|nodes| nodes.to_string())),
+            ("needs", list(faults)),
+            ("unless", list(&self.unless)),
+            ("files", list(&files)),
+            ("clues", clues),
+            ("line", line.map(quoted)),
+            (
+                "reason",
+                Some(quoted(self.replaces.map_or("", |entry| &entry.reason))),
+            ),
+        ];
+
+        f.write_str("[[known]]")?;
+        if is_broad {
+            f.write_str("\n# This entry is broad: it names no cause, so it also excuses other bugs with this symptom.")?;
+        } else if failure.sites().any(|site| site.is_uncertain) {
+            f.write_str("\n# This entry is broad: the function that failed may be inlined or have no name, so it can excuse other bugs nearby.")?;
+        }
+        for (name, value) in fields {
+            if let Some(value) = value {
+                write!(f, "\n{name} = {value}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn quotes_cause(failure: &RunFailure) -> bool {
+    let class = failure.symptom.class;
+    if class == Class::Backup {
+        return failure.symptom.key.contains(": ");
+    }
+    !class.is_deadline() && !matches!(class, Class::LostWrite | Class::Anomaly | Class::Damage)
+}
+
+/// Returns true if the key says only how a node or a command has ended.
+fn has_only_status(failure: &RunFailure) -> bool {
+    let key = &failure.symptom.key;
+
+    failure
+        .direct_reports()
+        .all(|report| match failure.symptom.class {
+            Class::Command => report.what == *key || report.check == *key,
+            _ => report.status.as_ref() == Some(key),
+        })
+}
+
+/// Returns the exit status that all crashes of a failure had, unless the key has it already.
+fn common_status(failure: &RunFailure) -> Option<&str> {
+    let mut statuses = failure
+        .direct_reports()
+        .map(|report| report.status.as_deref());
+    let first = statuses.next()??;
+
+    (statuses.all(|status| status == Some(first)) && !failure.symptom.key.starts_with(first))
+        .then_some(first)
+}
+
+/// Returns an array of TOML, unless it would be empty.
+fn list(names: &BTreeSet<String>) -> Option<String> {
+    let names: Vec<String> = names.iter().map(|name| quoted(name)).collect();
+    (!names.is_empty()).then(|| format!("[{}]", names.join(", ")))
+}
+
+/// Returns a string of TOML that neither the terminal's escapes nor those of XML change.
+fn quoted(text: &str) -> String {
+    // A string of JSON is one of TOML too.
+    terminal::json(&text.into())
+        .replace("`ordeal ", "\\u0060ordeal ")
+        .replace('\u{fffe}', "\\ufffe")
+        .replace('\u{ffff}', "\\uffff")
+}

@@ -1,0 +1,280 @@
+//! The part of a run that can have caused a failure: what came before it, and for a crash or a hang what reached its node.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use crate::failures::detection::Source;
+use crate::failures::{Class, Detection, Records, Symptom};
+use records::cause::{Kind, LogLine};
+use records::injection::Injection;
+use records::logs::Log;
+use records::observation::{Harm, NodeStatus, Observation};
+use records::run_end::Clue;
+
+/// The harness notes the time of a line at most this much later, unless the machine is overloaded.
+const STAMPED_WITHIN_NS: u64 = 250_000_000;
+/// A node that answers or starts is asked again within this time.
+const ASKED_WITHIN_NS: u64 = 1_000_000_000;
+/// The return of a node keeps the others busy for this long after its first answer.
+const REJOINS_WITHIN_NS: u64 = 2_000_000_000;
+
+/// Nodes and time in which the causes of a failure lie.
+pub(super) struct Scope {
+    /// `None` stands for all.
+    nodes: Option<BTreeSet<String>>,
+    /// Only the damage of files has a beginning.
+    from_ns: u64,
+    until_ns: u64,
+    /// A node that hangs may say why only later.
+    clues_until_ns: u64,
+}
+
+/// How a harm has reached the nodes of a scope.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// It has not.
+    None,
+    /// It took away a node that they work with.
+    ThroughCluster,
+    /// It was done to one of them.
+    Direct,
+}
+
+impl Scope {
+    pub(super) const WHOLE_RUN: Scope = Scope::until(u64::MAX);
+
+    /// Returns all that happened in the cluster up to a moment.
+    pub(super) const fn until(until_ns: u64) -> Scope {
+        Scope {
+            nodes: None,
+            from_ns: 0,
+            until_ns,
+            clues_until_ns: until_ns,
+        }
+    }
+
+    /// Returns the time from a write to its loss.
+    pub(super) fn during(time_ns: &RangeInclusive<u64>) -> Scope {
+        Scope {
+            from_ns: *time_ns.start(),
+            ..Scope::until(time_ns.end().saturating_add(STAMPED_WITHIN_NS))
+        }
+    }
+
+    /// Returns the scope of a crash or a hang. `None` for a failure of the cluster as a whole.
+    pub(super) fn of_nodes(
+        symptom: &Symptom,
+        detections: &[&Detection],
+        run: Records<'_>,
+    ) -> Option<Scope> {
+        let own = detections
+            .iter()
+            .filter(|detection| !detection.report.follows);
+
+        if matches!(symptom.class, Class::Crash | Class::Logged) {
+            // The first crash shows what the bug needs. Later ones may only follow from it.
+            let crashes = own
+                .filter_map(|crash| Some((*crash.time_ns.as_ref()?.start(), crash.node.clone()?)));
+            let (time_ns, node) = crashes.min()?;
+
+            return Some(Scope {
+                nodes: Some([node].into()),
+                ..Scope::until(time_ns)
+            });
+        }
+
+        let mut nodes = BTreeSet::new();
+        let mut until_ns = 0;
+        for detection in own {
+            let node = detection
+                .node
+                .as_ref()
+                .filter(|_| detection.source == Source::Recovery)?;
+            until_ns = until_ns.max(hung_ns(node, symptom.class, run)?);
+            nodes.insert(node.clone());
+        }
+
+        (!nodes.is_empty()).then_some(Scope {
+            nodes: Some(nodes),
+            from_ns: 0,
+            until_ns,
+            clues_until_ns: u64::MAX,
+        })
+    }
+
+    /// Returns the same time in the whole cluster.
+    pub(super) fn of_all_nodes(&self) -> Scope {
+        Scope::until(self.until_ns)
+    }
+
+    fn has_node(&self, node: &str) -> bool {
+        self.nodes.as_ref().is_none_or(|nodes| nodes.contains(node))
+    }
+
+    /// Returns true if it includes what happened on a node at a moment.
+    pub(super) fn has(&self, node: &str, time_ns: u64) -> bool {
+        self.has_node(node) && self.has_time(time_ns)
+    }
+
+    pub(super) fn has_time(&self, time_ns: u64) -> bool {
+        (self.from_ns..=self.until_ns).contains(&time_ns)
+    }
+
+    pub(super) fn has_clue(&self, clue: &Clue) -> bool {
+        let until_ns = self.clues_until_ns.saturating_add(STAMPED_WITHIN_NS);
+        self.has_node(&clue.node) && clue.time_ns.is_none_or(|time_ns| time_ns <= until_ns)
+    }
+
+    /// Returns true if a fault began in time, and acted on one of the nodes or on all. Its harms may reach further.
+    pub(super) fn has_fault(&self, injection: &Injection, run: Records<'_>) -> bool {
+        let has_begun = injection
+            .injected_ns
+            .is_some_and(|[from_ns, _]| from_ns <= self.until_ns);
+        let is_aimed = injection.targets.iter().any(|target| self.has_node(target));
+
+        // The harms of a fault say whom it has reached, such as the ends of the links that it has cut.
+        let names_its_nodes = || {
+            run.observations.iter().any(|observation| {
+                matches!(observation, Observation::Harm { fault, node: Some(_), .. } if *fault == injection.id)
+            })
+        };
+        let acts_on_all =
+            || (!injection.is_local || injection.targets.is_empty()) && !names_its_nodes();
+
+        has_begun && (self.nodes.is_none() || is_aimed || acts_on_all())
+    }
+
+    /// Returns how a harm to a node has reached this scope.
+    pub(super) fn reach_of(
+        &self,
+        harm: Harm,
+        node: Option<&str>,
+        time_ns: u64,
+        injection: &Injection,
+        run: Records<'_>,
+    ) -> Reach {
+        // The harness records a harm after it has done it, and another node may have crashed by then.
+        let began_ns = injection
+            .injected_ns
+            .map_or(time_ns, |[from_ns, _]| from_ns);
+        if began_ns.max(time_ns.saturating_sub(STAMPED_WITHIN_NS)) > self.until_ns {
+            return Reach::None;
+        }
+
+        let Some(peer) = node.filter(|node| !self.has_node(node)) else {
+            return Reach::Direct;
+        };
+
+        let takes_away = matches!(
+            harm,
+            Harm::Kill | Harm::Term | Harm::Pause | Harm::Partition
+        );
+        if takes_away
+            && (self.depends_on(peer, time_ns, run) || self.is_away(peer, time_ns, injection, run))
+        {
+            Reach::ThroughCluster
+        } else {
+            Reach::None
+        }
+    }
+
+    /// Returns true if a peer was of another service, or if either side led. Followers hardly talk to each other.
+    fn depends_on(&self, peer: &str, time_ns: u64, run: Records<'_>) -> bool {
+        let layout = run.plan.layout();
+        let group = |name: &str| {
+            let mut all = layout.all();
+            all.find_map(|(node, service)| (node.to_string() == name).then_some(&service.group))
+        };
+        let leads = |node: &str| {
+            let before = answers(node, run).take_while(|(at_ns, _)| *at_ns <= time_ns);
+            before.last().is_some_and(|(_, status)| status.role.leads())
+        };
+
+        let mut own = self.nodes.iter().flatten();
+        own.any(|node| group(node) != group(peer) || leads(node)) || leads(peer)
+    }
+
+    /// Returns true if a peer had not come back from a fault, or had only just, when the failure happened.
+    fn is_away(&self, peer: &str, time_ns: u64, injection: &Injection, run: Records<'_>) -> bool {
+        let healed_ns = injection.healed_ns.map_or(u64::MAX, |[from_ns, _]| from_ns);
+        let back = answers(peer, run).find(|(at_ns, _)| *at_ns > time_ns.max(healed_ns));
+
+        back.is_none_or(|(back_ns, _)| self.until_ns <= back_ns + REJOINS_WITHIN_NS)
+    }
+}
+
+/// Returns the answers of a node, each with its time.
+pub(super) fn answers<'a>(
+    name: &str,
+    run: Records<'a>,
+) -> impl Iterator<Item = (u64, &'a NodeStatus)> {
+    run.observations
+        .iter()
+        .filter_map(move |observation| match observation {
+            Observation::Status {
+                time_ns,
+                node,
+                status,
+            } if node == name => Some((*time_ns, status.as_ref()?)),
+            _ => None,
+        })
+}
+
+/// Returns when a line was logged. `None` if the run did not record that.
+pub(super) fn logged_ns(line: &LogLine, run: Records<'_>) -> Option<u64> {
+    let logs = Log::all(run.directory);
+    logs.iter()
+        .find(|log| log.name() == line.log)?
+        .time_ns(line.offset)
+}
+
+/// Returns the moment from which a node hung for certain. `None` if it neither is silent nor has logged a fatal error.
+fn hung_ns(node: &str, class: Class, run: Records<'_>) -> Option<u64> {
+    let ending = run.ending?;
+    let is_silent = ending.silent.iter().any(|silent| silent == node);
+    if !is_silent && class != Class::Stuck {
+        return None;
+    }
+
+    let mut causes = ending.causes.iter();
+    let cause = causes.find(|cause| cause.kind == Kind::FailedRecovery && cause.node == node);
+    let logged_ns = cause
+        .and_then(|cause| cause.line.as_ref())
+        .and_then(|line| logged_ns(line, run));
+
+    let hung_ns = match logged_ns {
+        Some(logged_ns) if class == Class::Stuck => Some(logged_ns),
+        _ if is_silent => silent_ns(node, run).max(logged_ns),
+        _ => None,
+    };
+    Some(hung_ns.unwrap_or(u64::MAX))
+}
+
+/// Returns the moment at which a node that never answered again should have done so.
+fn silent_ns(node: &str, run: Records<'_>) -> Option<u64> {
+    let changes = run
+        .observations
+        .iter()
+        .filter_map(Observation::start_or_end);
+    let starts_ns = Vec::from_iter(
+        changes
+            .filter_map(|(time_ns, changed, is_up)| (is_up && changed == node).then_some(time_ns)),
+    );
+
+    // A start takes as long as the first one did.
+    let (first_answer_ns, _) = answers(node, run).next()?;
+    let (last_answer_ns, _) = answers(node, run).last()?;
+    let start_ns = first_answer_ns.saturating_sub(starts_ns.first().copied().unwrap_or(0));
+    let started_ns = starts_ns.last().map_or(0, |time_ns| time_ns + start_ns);
+    let due_ns = last_answer_ns.max(started_ns) + ASKED_WITHIN_NS;
+
+    // A fault that was active then, such as a pause, may have kept it silent up to its heal.
+    let active = run.injections.iter().filter(|injection| {
+        injection
+            .injected_ns
+            .is_some_and(|[from_ns, _]| from_ns <= due_ns)
+            && (!injection.is_local || injection.targets.iter().any(|target| target == node))
+    });
+    let heals_ns = active.map(|injection| injection.healed_ns.map_or(u64::MAX, |[_, to_ns]| to_ns));
+    heals_ns.chain([due_ns]).max()
+}

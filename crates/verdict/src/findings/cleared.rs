@@ -1,0 +1,67 @@
+//! Takes the suspects that experiments have cleared out of a finding's account.
+
+use base::disk::{LostChange, pattern};
+
+use crate::findings::control::Control;
+use crate::findings::finding::Finding;
+use crate::findings::inquiry::Inquiry;
+use records::account::{Account, Blame};
+use records::culprits;
+
+impl Finding {
+    /// Returns true if it has failed under this control.
+    fn fails_under(&self, control: Control) -> bool {
+        let mut claims = self.examination.claims().iter();
+        claims.any(|claim| claim.control == control && claim.rate.failed > 0)
+    }
+
+    /// Returns the account of its example, without the suspects that it does not need.
+    pub fn account(&self) -> Option<Account> {
+        let mut account = self.example().account.as_deref()?.clone();
+
+        if self.fails_under(Control::NoFaults) && !account.faults.is_empty() {
+            account.incident.blame = Blame::Cleared;
+            account.requests.clear();
+        }
+
+        let without_loss = [Control::KilledProcess, Control::NoCrash, Control::NoFaults];
+        let needs_no_loss = without_loss
+            .into_iter()
+            .any(|control| self.fails_under(control));
+        let cleared = self.cleared_files();
+        let is_suspect = |change: &LostChange| !cleared.contains(&pattern(change.path.as_ref()));
+
+        for loss in &mut account.losses {
+            loss.is_suspect &= !needs_no_loss && loss.changes.iter().any(is_suspect);
+            if loss.is_suspect {
+                let named = loss.changes.iter().take(loss.named_in_log);
+                loss.named_in_log = named.filter(|change| is_suspect(change)).count();
+                loss.unlisted += loss
+                    .changes
+                    .extract_if(.., |change| !is_suspect(change))
+                    .count() as u64;
+            }
+        }
+        Some(account)
+    }
+
+    /// Returns the patterns of the files that its example has lost, and that another failed run has kept.
+    fn cleared_files(&self) -> Vec<String> {
+        let suspects = self
+            .examination
+            .inquiry()
+            .map(Inquiry::suspects)
+            .unwrap_or_default();
+        if suspects.is_empty() {
+            return Vec::new();
+        }
+
+        let mut files = self.example().circumstances.suspected_files();
+        files.retain(|file| {
+            !suspects
+                .iter()
+                .any(|suspect| culprits::covers(suspect, file))
+        });
+        files
+    }
+}

@@ -1,0 +1,139 @@
+//! Decides whether a run could have shown a finding. Only then does its silence count.
+//!
+//! If the finding did not show on an idle machine, a replay needs as many runs beside it as a failing run had.
+
+use crate::checks::catalogue;
+use crate::failures::Witness;
+use crate::findings::control::Control;
+use crate::findings::experiment::{Answer, Question};
+use crate::findings::finding::Finding;
+use records::exercise::{Doubt, Exercise};
+use records::plan::Contract;
+use records::record::{Purpose, Record};
+
+/// A machine is busy from this mean number of runs on, however idle a failing run was.
+const LEAST_CROWD: f64 = 1.5;
+
+impl Finding {
+    /// Returns what a run says about this finding.
+    pub fn answer<'a>(&self, record: &'a Record) -> Answer<'a> {
+        let mut failures = record.failures.iter();
+        if let Some(failure) = failures.find(|failure| self.shows(failure)) {
+            return Answer::Failed(failure, record);
+        }
+
+        self.doubt(record)
+            .map_or(Answer::Passed, Answer::Inconclusive)
+    }
+
+    /// Says why no repeat can show the finding under this contract. `None` if one can.
+    pub fn ruled_out_by(&self, contract: &Contract) -> Option<String> {
+        let required = self.required(&Purpose::Repeat(self.id.clone()));
+        let mut commands = required.commands.union(&required.called);
+        if let Some(name) = commands.find(|name| contract.skipped_commands.contains(name)) {
+            return Some(format!("it needs {name}, which is skipped"));
+        }
+
+        let had = &self.examination.repeated()?.plan.contract.checks;
+        let mut checks = required.checks.iter();
+        let name = checks.find(|name| had.contains(name) && !contract.checks.contains(name))?;
+        Some(format!("the system has no check {name}"))
+    }
+
+    fn doubt(&self, record: &Record) -> Option<Doubt> {
+        let mut failures = record.failures.iter();
+        if let Some(other) = failures.find(|failure| !self.has_companion(failure)) {
+            return Some(Doubt::OtherFailure(other.symptom.title()));
+        }
+        if !record.has_evidence() {
+            let unmet = record.unmet.first().filter(|_| !record.failures.is_empty());
+            let reason = unmet.map_or(record.sentence.clone(), ToString::to_string);
+            return Some(Doubt::NoVerdict(reason.trim_end_matches('.').into()));
+        }
+
+        // Records of earlier releases do not say what their runs did.
+        record
+            .exercise
+            .as_ref()?
+            .lack_of(&self.required(&record.purpose))
+    }
+
+    /// Returns what a run with this purpose must do.
+    fn required(&self, purpose: &Purpose) -> Exercise {
+        let experiment = match purpose {
+            Purpose::Experiment { number, .. } => self.examination.experiment(*number),
+            _ => None,
+        };
+        let case = match experiment {
+            Some(_) => self.examination.smallest(),
+            None => self.examination.repeated(),
+        };
+        let common = case.and_then(|case| case.exercise.as_ref());
+
+        let mut required = Exercise::default();
+        if let Some(common) = common {
+            required.faults.clone_from(&common.faults);
+            required.called.clone_from(&common.called);
+            required.commands.clone_from(&common.commands);
+
+            // Any of the user's checks may be the one that reports an assertion.
+            let own_checks = case.iter().flat_map(|case| &case.plan.contract.checks);
+            required.checks.extend(
+                own_checks
+                    .filter(|name| common.checks.contains(*name))
+                    .cloned(),
+            );
+        } else if let Some(case) = case {
+            // An earlier release has measured it, and has kept only which faults acted in the last failing run.
+            let acted = case
+                .failure
+                .iter()
+                .flat_map(|failure| &failure.circumstances.effective);
+            let planned = acted.filter(|name| case.plan.stimulus.nemesis.contains(name));
+            required.faults = planned.map(|name| (name.clone(), 1)).collect();
+        }
+
+        match case
+            .and_then(|case| case.failure.as_ref())
+            .unwrap_or(&self.failure)
+            .witness()
+        {
+            Some(Witness::Check(name)) => required.checks.extend([name.into()]),
+            Some(Witness::Command(name)) => required.commands.extend([name.into()]),
+            // The failing runs lack an `unreachable`, which no run can be asked to reach.
+            Some(Witness::Assertion(message))
+                if common.is_none_or(|common| common.assertions.contains(message)) =>
+            {
+                required.assertions.insert(message.into());
+            }
+            Some(Witness::Assertion(_)) | None => {}
+        }
+
+        let Some(experiment) = experiment else {
+            if self.examination.needs(Control::Alone) {
+                required.crowd = common.map_or(0.0, |common| common.crowd).max(LEAST_CROWD);
+            }
+            return required;
+        };
+
+        // An experiment leaves things out on purpose.
+        let stimulus = &experiment.case.plan.stimulus;
+        let planned = |name: &str| {
+            stimulus
+                .schedule
+                .iter()
+                .filter(|fault| fault.spec.fault == name)
+                .count()
+        };
+        for (name, count) in &mut required.faults {
+            *count = (*count).min(planned(name) as u32);
+        }
+        if stimulus.load.preload.is_none() {
+            required.checks.remove(catalogue::OLD_DATA.name);
+        }
+        if experiment.question == Question::Control(Control::NoCrash) {
+            required.faults.clear();
+        }
+        required
+    }
+}

@@ -1,0 +1,820 @@
+//! The examination of a finding: guess a small run or shrink a large one, then find what it needs and its cause.
+//!
+//! This is a state machine without I/O. It names the experiments that it wants, and moves on with their results. So it
+//! can stop after any run, and resume in another night.
+//!
+//! Each of up to eight guesses runs twice. While a run shrinks, its faults hit the same roles, such as the leader, or
+//! else the same nodes. A smaller run counts if it shows the symptom twice. The rarer the failure is, the more often
+//! each one runs.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use base::disk::DiskModel;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::failures::RunFailure;
+use crate::findings::control::{Claim, Control};
+use crate::findings::experiment::{
+    self, Answer, CONVINCING, Case, Experiment, MOST_TRIES, Question, ROUND,
+};
+use crate::findings::guesses;
+use crate::findings::inquiry::Inquiry;
+use crate::findings::originals;
+use crate::findings::rate::Rate;
+use crate::findings::reduction::{self, Reduction};
+use records::plan::{Plan, Stimulus};
+use records::record::{ExperimentOrder, Freedom, Reproducer};
+use util::clock::whole_seconds;
+
+/// Most original plans that take turns until one fails again. A failed run gives up to three.
+const MOST_ORIGINALS: usize = 12;
+/// Most experiments that keep their counts after their answer.
+const MOST_CLOSED: usize = 32;
+/// Seconds of unusual overhead until the controls no longer wait for the shrinking. A smaller
+/// plan makes the controls cheaper, but not a start or the wait for a failed recovery.
+const CONTROLS_AFTER_S: f64 = 50.0;
+/// Number of reductions that a slow database gets before its controls, unless one succeeds.
+const FIRST_REDUCTIONS: usize = 3;
+/// Seconds beyond its plan that any run may take.
+const USUAL_OVERHEAD_S: f64 = 10.0;
+/// Time that a control, too, waits for its cluster after the main phase.
+const USUAL_RECOVERY: Duration = Duration::from_millis(50);
+/// Most tries of a control that shall show a need. A rarer failure keeps the weaker claim.
+const MOST_TRIES_FOR_NEED: u32 = 60;
+/// A plan that fails this often is convenient to debug with, even if its measurement was lucky.
+const CONVENIENT: f64 = 0.8;
+/// From this rate on, a few more tries of each control cost less than runs of three times the length.
+const ENOUGH_FOR_CONTROLS: f64 = 0.5;
+
+/// The plan of a run that showed the finding, or a guess at a smaller one.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Original {
+    case: Case,
+    freedom: Freedom,
+    #[serde(default)]
+    is_guess: bool,
+    /// True if that guess has failed before its tries began, such as a run that was small already.
+    #[serde(default)]
+    has_failed_before: bool,
+}
+
+impl Original {
+    /// Returns true if it is worth further tries. A guess must have failed for that.
+    fn is_candidate(&self) -> bool {
+        !self.is_guess || self.has_failed_before || self.case.rate.failed > 0
+    }
+}
+
+/// The state of an examination.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct Examination {
+    /// Plans that may reproduce the finding. Only the best one stays once it is confirmed.
+    originals: Vec<Original>,
+    /// The confirmed plan, and then ever smaller ones. Empty until it is confirmed.
+    cases: Vec<Case>,
+    /// The latest rate that was measured, and not just found sufficient.
+    measured: Rate,
+    /// True if that is the rate of the smallest plan.
+    is_measured: bool,
+    /// True if the single fault of a small plan was tripled, whatever came of it.
+    has_tripled: bool,
+    /// Reductions that gave the plans in `cases` since the last measurement.
+    accepted: Vec<Reduction>,
+    rejected: Vec<Reduction>,
+    /// Results of the controls. `None` until they begin.
+    claims: Option<Vec<Claim>>,
+    /// True if the controls have got their further tries.
+    #[serde(default)]
+    has_extended: bool,
+    /// The search for the cause. It begins after the control with a killed process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) inquiry: Option<Inquiry>,
+    /// Experiments that need more runs.
+    open: Vec<Experiment>,
+    /// Experiments that have their answer. Another question about the same plan goes on with their counts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    closed: Vec<Experiment>,
+    /// Digest of the failure with which it began. `None` in an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    origin: Option<u32>,
+    /// Number of its runs so far.
+    #[serde(default)]
+    tries: u32,
+    experiments: u32,
+    overhead_s: f64,
+}
+
+impl Serialize for Examination {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Examination::serialize(self, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Examination {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Examination, D::Error> {
+        let mut examination = Examination::deserialize(deserializer)?;
+        examination.migrate();
+        Ok(examination)
+    }
+}
+
+impl Examination {
+    /// Sorts the plans of an earlier release by who chose what.
+    fn migrate(&mut self) {
+        let mut all_drawn = None;
+        for original in &mut self.originals {
+            if let Some(drawn) = original.freedom.released_drawn.take() {
+                original.case.plan.migrate(&drawn);
+                all_drawn.get_or_insert_with(Vec::new).extend(drawn);
+            }
+        }
+        let Some(drawn) = all_drawn else {
+            return;
+        };
+
+        for case in &mut self.cases {
+            case.plan.migrate(&drawn);
+        }
+        for Experiment { question, case, .. } in &mut self.open {
+            case.plan.migrate(&drawn);
+            if *question == Question::Control(Control::Ext4) {
+                case.plan.stimulus.milder.disk_model = Some(DiskModel::Ext4);
+            }
+        }
+    }
+
+    /// Takes a failed run as one more original, unless the finding is confirmed.
+    pub fn offer(&mut self, reproducer: &Reproducer, failure: &RunFailure) {
+        // An earlier release may have left only a command. Recorded faults are better.
+        let lacks_faults = |plan: &Plan| !plan.stimulus.specs.is_empty();
+        let is_given_up = self.open.is_empty() && self.cases.is_empty() && self.experiments > 0;
+        if is_given_up || self.smallest().is_some_and(|case| lacks_faults(&case.plan)) {
+            self.restart();
+        }
+        let guessed = self
+            .originals
+            .iter()
+            .filter(|original| original.is_guess)
+            .count();
+        if !self.cases.is_empty() || self.originals.len() - guessed >= MOST_ORIGINALS {
+            return;
+        }
+
+        if lacks_faults(&reproducer.plan) {
+            return self.add_original(reproducer.plan.clone(), &reproducer.freedom, false);
+        }
+        let plans = originals::first_plans(reproducer, failure);
+
+        if reproducer.freedom.order == ExperimentOrder::GuessFirst {
+            self.origin
+                .get_or_insert_with(|| digest(reproducer, failure));
+
+            let guesses = guesses::all(&plans[0].stimulus, reproducer, failure);
+            for guess in guesses.into_iter().filter(|_| guessed < guesses::MOST) {
+                self.add_original(reproducer.plan.with(guess), &reproducer.freedom, true);
+            }
+        }
+        for plan in originals::last_faults(reproducer, failure)
+            .into_iter()
+            .chain(plans)
+        {
+            self.add_original(plan, &reproducer.freedom, false);
+        }
+        self.advance();
+    }
+
+    fn add_original(&mut self, plan: Plan, freedom: &Freedom, is_guess: bool) {
+        let mut all = self.originals.iter_mut();
+        if let Some(guess) = all.find(|other| other.is_guess && other.case.plan == plan) {
+            guess.has_failed_before |= !is_guess;
+            return;
+        }
+
+        self.originals.push(Original {
+            case: plan.into(),
+            freedom: freedom.clone(),
+            is_guess,
+            has_failed_before: false,
+        });
+    }
+
+    /// Forgets all plans and results.
+    pub fn restart(&mut self) {
+        *self = Examination {
+            experiments: self.experiments,
+            ..Examination::default()
+        };
+    }
+
+    /// Forgets all results, and begins again with the best plans so far. Counts of one build say nothing about another.
+    pub fn forget_results(&mut self) {
+        let mut originals = std::mem::take(&mut self.originals);
+        for original in &mut originals {
+            original.case = self
+                .cases
+                .first()
+                .unwrap_or(&original.case)
+                .plan
+                .clone()
+                .into();
+            original.freedom.order = ExperimentOrder::GuessFirst;
+            original.has_failed_before |= self.is_confirmed();
+        }
+
+        *self = Examination {
+            originals,
+            origin: self.origin,
+            tries: self.tries,
+            experiments: self.experiments,
+            ..Examination::default()
+        };
+        self.advance();
+    }
+
+    /// Returns true if it began with the same failure as another one, and has come further.
+    pub fn is_ahead_of(&self, other: &Examination) -> bool {
+        self.origin.is_some() && self.origin == other.origin && self.tries > other.tries
+    }
+
+    /// Returns the number of its runs so far. An earlier release did not count them.
+    pub fn tries(&self) -> u32 {
+        self.tries
+    }
+
+    /// Returns the order of its experiments.
+    pub fn order(&self) -> ExperimentOrder {
+        self.freedom()
+            .map(|freedom| freedom.order)
+            .unwrap_or_default()
+    }
+
+    /// Returns the experiments that need more runs. There are none at the end.
+    pub fn experiments(&self) -> &[Experiment] {
+        &self.open
+    }
+
+    /// Returns the open experiment with this number.
+    pub fn experiment(&self, number: u32) -> Option<&Experiment> {
+        self.open.iter().find(|open| open.number == number)
+    }
+
+    /// Returns true if this control has shown that the failure is much rarer under it.
+    pub fn needs(&self, control: Control) -> bool {
+        let mut claims = self.claims().iter();
+        claims.any(|claim| claim.control == control && claim.shows_need())
+    }
+
+    /// Returns the results of the controls.
+    pub fn claims(&self) -> &[Claim] {
+        self.claims.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the search for the cause, once it has begun.
+    pub fn inquiry(&self) -> Option<&Inquiry> {
+        self.inquiry.as_ref()
+    }
+
+    /// Returns true if a plan has failed so often that it can be shrunk.
+    pub fn is_confirmed(&self) -> bool {
+        !self.cases.is_empty()
+    }
+
+    /// Returns true if its measured plan has no fault.
+    pub(super) fn fails_without_faults(&self) -> bool {
+        let measured = self.cases.first().map(|case| &case.plan.stimulus);
+        measured.is_some_and(|stimulus| stimulus.schedule.is_empty() && stimulus.specs.is_empty())
+    }
+
+    /// Keeps the first culprit if the inquiry has just proven several, and returns an examination for each other one.
+    ///
+    /// Each goes on with a plan that spares the others' files, so that a fix of one can be seen.
+    pub(super) fn part_by_culprit(&mut self) -> Vec<Examination> {
+        let parts = self.inquiry.iter().flat_map(Inquiry::parts);
+        let mut parts = Vec::from_iter(parts.map(|(inquiry, case)| self.narrowed(inquiry, case)));
+
+        if !parts.is_empty() {
+            *self = parts.remove(0);
+        }
+        parts
+    }
+
+    fn narrowed(&self, inquiry: Inquiry, case: Case) -> Examination {
+        let mut narrow = self.clone();
+
+        narrow
+            .open
+            .retain(|experiment| matches!(experiment.question, Question::Control(_)));
+        for control in &mut narrow.open {
+            let spared = &mut control.case.plan.stimulus.milder.spared;
+            spared.clone_from(&case.plan.stimulus.milder.spared);
+        }
+
+        narrow.ask(Question::Measure, case.plan.clone().into(), self.measured);
+        narrow.open.rotate_right(1);
+        narrow.inquire(inquiry);
+
+        narrow.cases = vec![case];
+        narrow.accepted.clear();
+        narrow.is_measured = false;
+        narrow.close_answered();
+        narrow
+    }
+
+    /// Returns true if the controls have ended, so that only details are left.
+    pub fn has_controls(&self) -> bool {
+        let is_control =
+            |experiment: &Experiment| matches!(experiment.question, Question::Control(_));
+        self.claims.is_some() && !self.open.iter().any(is_control)
+    }
+
+    /// Returns true if no control has a result yet, or the search for the cause goes on.
+    pub(super) fn lacks_answer(&self) -> bool {
+        let is_about_cause = |experiment: &Experiment| {
+            matches!(
+                experiment.question,
+                Question::Cause(_) | Question::Control(Control::KilledProcess)
+            )
+        };
+        self.claims().is_empty() || self.open.iter().any(is_about_cause)
+    }
+
+    /// Returns the original that failed most often. Until one has, that is the exact replay of the latest run.
+    pub fn original(&self) -> Option<&Case> {
+        Some(&self.originals[self.best_original()?].case)
+    }
+
+    /// Returns the smallest plan that is known to fail, or else the original.
+    pub fn smallest(&self) -> Option<&Case> {
+        self.cases.last().or(self.original())
+    }
+
+    /// Returns the plan that tests whether the failure is gone: the smallest one whose rate was measured. A reduction
+    /// may have been accepted by luck.
+    pub fn repeated(&self) -> Option<&Case> {
+        self.cases.first().or(self.original())
+    }
+
+    /// Returns what experiments may change in the smallest plan.
+    pub fn freedom(&self) -> Option<&Freedom> {
+        Some(&self.originals[self.best_original()?].freedom)
+    }
+
+    /// Returns the rate of the smallest plan. If nothing has failed again, it has the tries of all originals.
+    pub fn reproduced(&self) -> Rate {
+        match self.smallest() {
+            Some(case) if case.rate.failed > 0 => case.rate,
+            _ => Rate {
+                failed: 0,
+                tries: self.tries_of_originals(),
+            },
+        }
+    }
+
+    /// Returns the directories of the runs that are, or may become, the example of the smallest plan.
+    pub fn runs(&self) -> impl Iterator<Item = &str> {
+        let originals = self.originals.iter().map(|original| &original.case);
+        let experiments = self.open.iter().chain(&self.closed);
+
+        originals
+            .chain(experiments.map(|experiment| &experiment.case))
+            .chain(&self.cases)
+            .filter_map(|case| case.run.as_deref())
+            .chain(self.inquiry().into_iter().flat_map(Inquiry::runs))
+    }
+
+    /// Counts a repeat that failed after `passes` valid ones.
+    pub fn count_repeats(&mut self, passes: u32, failure: &Answer<'_>) {
+        let original = self
+            .best_original()
+            .map(|best| &mut self.originals[best].case);
+
+        if let Some(case) = self.cases.first_mut().or(original) {
+            case.rate.tries += passes;
+            case.count(failure);
+        }
+    }
+
+    /// Counts a run of the experiment with this number.
+    pub fn count(&mut self, number: u32, answer: &Answer<'_>, took_s: f64) {
+        self.tries += 1;
+
+        let Some(position) = self.open.iter().position(|open| open.number == number) else {
+            // Failing runs end sooner, so a count without the late ones would be too high.
+            if let Some(closed) = self
+                .closed
+                .iter_mut()
+                .find(|closed| closed.number == number)
+            {
+                closed.count(answer);
+            }
+            return;
+        };
+
+        let experiment = &mut self.open[position];
+        self.overhead_s +=
+            (took_s - experiment.case.plan.stimulus.time.as_secs_f64() - USUAL_OVERHEAD_S).max(0.0);
+        experiment.count(answer);
+        if let Question::Confirm(original) = experiment.question
+            && let Some(original) = self.originals.get_mut(original)
+        {
+            original.case.count(answer);
+        }
+
+        self.close_answered();
+    }
+
+    /// Moves on until each open experiment needs a run. Earlier runs may answer a new one at once.
+    fn close_answered(&mut self) {
+        while let Some(position) = self.open.iter().position(|open| self.is_answered(open)) {
+            let experiment = self.open.remove(position);
+            if self.order() == ExperimentOrder::GuessFirst {
+                self.closed.push(experiment.clone());
+                self.closed
+                    .drain(..self.closed.len().saturating_sub(MOST_CLOSED));
+            }
+
+            self.conclude(experiment);
+            self.advance();
+        }
+
+        // After the end, only the controls that have passed get further tries.
+        if self.open.is_empty() {
+            self.closed.retain(|closed| {
+                matches!(closed.question, Question::Control(_)) && closed.case.rate.failed == 0
+            });
+        }
+    }
+
+    fn is_answered(&self, experiment: &Experiment) -> bool {
+        // The runs of a tripled plan are long, and nobody needs its exact rate unless it is the better one.
+        let rate = experiment.case.rate;
+        let is_no_better = experiment.question == Question::Triple
+            && rate.tries == ROUND
+            && rate.share() <= experiment.baseline.share();
+
+        experiment.wanted() == 0 || is_no_better && self.order() == ExperimentOrder::GuessFirst
+    }
+
+    fn best_original(&self) -> Option<usize> {
+        let share = |position: &usize| self.originals[*position].case.rate.share();
+        (0..self.originals.len())
+            .filter(|position| self.originals[*position].is_candidate())
+            .max_by(|left, right| share(left).total_cmp(&share(right)))
+    }
+
+    /// Returns the position of the next guess, unless a plan fails reliably already.
+    fn next_guess(&self) -> Option<usize> {
+        let is_reliable = |original: &Original| original.case.rate.share() >= CONVENIENT;
+        let is_untried = |original: &Original| original.is_guess && original.case.rate.tries == 0;
+
+        let untried = self.originals.iter().position(is_untried);
+        untried.filter(|_| !self.originals.iter().any(is_reliable))
+    }
+
+    /// Wrong guesses do not count, so that a rare failure keeps all its tries.
+    fn tries_of_originals(&self) -> u32 {
+        self.originals
+            .iter()
+            .filter(|original| original.is_candidate())
+            .map(|original| original.case.rate.tries)
+            .sum()
+    }
+
+    /// Takes the answer of an experiment.
+    fn conclude(&mut self, experiment: Experiment) {
+        let Experiment {
+            question,
+            case,
+            baseline,
+            ..
+        } = experiment;
+
+        match question {
+            Question::Confirm(_) => self.confirm(),
+            Question::Reduce(reduction) if case.rate.failed >= CONVINCING => {
+                if reduction.selects_faults() {
+                    self.rejected.retain(|rejected| {
+                        !matches!(rejected, Reduction::DropFaults(_) | Reduction::IdleTime)
+                    });
+                }
+                // The controls about faults are obsolete if the failure needs none.
+                if case.plan.stimulus.schedule.is_empty()
+                    && let Some(claims) = &mut self.claims
+                {
+                    self.inquiry = None;
+                    claims
+                        .retain(|claim| claim.rate.failed > 0 || !claim.control.is_about_faults());
+                }
+                self.accepted.push(reduction);
+                self.cases.push(case);
+                self.is_measured = false;
+            }
+            Question::Reduce(reduction) => self.rejected.push(reduction),
+            Question::Measure => self.verify(case),
+            Question::Triple if case.rate.share() > baseline.share() => self.settle_on(case),
+            Question::Triple => {}
+            Question::Control(control) => {
+                let claim = Claim {
+                    control,
+                    rate: case.rate,
+                    baseline,
+                };
+                if control == Control::NoFaults && claim.shows_need() {
+                    self.rejected.push(Reduction::NoFaults);
+                }
+
+                // A longer control that had to give up says less than the first one.
+                if claim.rate.failed == 0 && !claim.is_conclusive() && self.needs(control) {
+                    return;
+                }
+                if self.inquiry.is_none()
+                    && let Some(inquiry) = self
+                        .smallest()
+                        .and_then(|case| Inquiry::after(&claim, case, self.order()))
+                {
+                    self.inquire(inquiry);
+                }
+
+                let claims = self.claims.get_or_insert_default();
+                claims.retain(|earlier| earlier.control != control);
+                claims.push(claim);
+                claims.sort_by_key(|claim| claim.control);
+            }
+            Question::Cause(_) => {
+                if let Some(mut inquiry) = self.inquiry.take() {
+                    inquiry.conclude(&case);
+                    self.inquire(inquiry);
+                }
+            }
+        }
+    }
+
+    /// Opens the next trial of the inquiry. The cause says more than the remaining controls, so it comes first.
+    fn inquire(&mut self, inquiry: Inquiry) {
+        if let Some((trial, plan, baseline)) = inquiry.trial() {
+            self.ask(Question::Cause(trial), plan.into(), baseline);
+            self.open.rotate_right(1);
+        }
+        self.inquiry = Some(inquiry);
+    }
+
+    /// Chooses the original to shrink, if one has failed often enough.
+    fn confirm(&mut self) {
+        let is_last_chance = self.tries_of_originals() >= MOST_TRIES;
+        if !is_last_chance && self.next_guess().is_some() {
+            return;
+        }
+
+        let Some(best) = self
+            .best_original()
+            .map(|best| self.originals[best].clone())
+        else {
+            return;
+        };
+
+        let Rate { failed, tries } = best.case.rate;
+        if failed >= CONVINCING && tries >= ROUND || failed > 0 && is_last_chance {
+            self.settle_on(best.case.clone());
+            self.is_measured = experiment::is_measured(best.case.rate);
+            self.originals = vec![best];
+        }
+    }
+
+    /// Keeps a measured plan, or takes back the last reduction if that has made the failure too rare.
+    fn verify(&mut self, mut case: Case) {
+        let before = self.measured.share();
+        let least = if self.can_triple(&case.plan) {
+            before / 4.0
+        } else {
+            before * 2.0 / 3.0
+        };
+
+        if self.accepted.is_empty() || case.rate.share() >= least {
+            // The confirmation ran the same plan, and its failures stay true.
+            if let Some(confirmed) = self.cases.pop().filter(|_| case.rate.failed == 0) {
+                let tries = confirmed.rate.tries + case.rate.tries;
+                case = Case {
+                    rate: Rate {
+                        tries,
+                        ..confirmed.rate
+                    },
+                    ..confirmed
+                };
+            }
+            return self.settle_on(case);
+        }
+
+        self.cases.pop();
+        self.rejected.extend(self.accepted.pop());
+        self.is_measured = self.accepted.is_empty() && experiment::is_measured(self.measured);
+    }
+
+    /// Makes a measured plan the one from which further reductions start.
+    fn settle_on(&mut self, case: Case) {
+        self.measured = case.rate;
+        self.is_measured = true;
+        self.cases = vec![case];
+        self.accepted.clear();
+    }
+
+    /// Returns true if the controls wait for no further reduction, because a guess was right or the runs are slow.
+    fn is_due_for_controls(&self) -> bool {
+        if self.originals.iter().any(|original| original.is_guess) {
+            return true;
+        }
+
+        let original = self.original().map(|case| &case.plan);
+        let has_shrunk = self.cases.last().map(|case| &case.plan) != original;
+
+        self.overhead_s >= CONTROLS_AFTER_S
+            && (has_shrunk || self.rejected.len() >= FIRST_REDUCTIONS)
+    }
+
+    /// Returns the rate below which a single fault is tripled.
+    fn wanted_share(&self) -> f64 {
+        let has_guessed = self.originals.iter().any(|original| original.is_guess);
+
+        if has_guessed && self.claims.is_none() {
+            ENOUGH_FOR_CONTROLS
+        } else {
+            CONVENIENT
+        }
+    }
+
+    fn can_triple(&self, plan: &Plan) -> bool {
+        !self.has_tripled && plan.stimulus.schedule.len() == 1
+    }
+
+    /// Opens the next experiments, unless some still need runs.
+    fn advance(&mut self) {
+        if !self.open.is_empty() {
+            return;
+        }
+        let Some((smallest, freedom)) = self.cases.last().cloned().zip(self.freedom().cloned())
+        else {
+            return self.ask_to_confirm();
+        };
+
+        // The controls say more than the last reductions, so a short budget goes to them first.
+        let reduction = self
+            .next_reduction(&smallest.plan.stimulus, &freedom)
+            .filter(|(reduction, _)| {
+                self.claims.is_some() || !reduction.is_detail() && !self.is_due_for_controls()
+            });
+        let is_rare = self.is_measured && self.measured.share() < self.wanted_share();
+        let tripled =
+            reduction::tripled(&smallest.plan.stimulus).filter(|_| is_rare && !self.has_tripled);
+        let case_of = |stimulus| Case::from(smallest.plan.with(stimulus));
+
+        if let Some(stimulus) = tripled {
+            self.has_tripled = true;
+            self.ask(Question::Triple, case_of(stimulus), self.measured);
+        } else if let Some((reduction, stimulus)) = reduction {
+            self.ask(
+                Question::Reduce(reduction),
+                case_of(stimulus),
+                self.measured,
+            );
+        } else if !self.is_measured {
+            self.ask(
+                Question::Measure,
+                smallest.plan.clone().into(),
+                self.measured,
+            );
+        } else if self.claims.is_none() && smallest.failure.is_some() {
+            self.claims = Some(Vec::new());
+            for control in Control::ALL {
+                self.ask_control(control, 0);
+            }
+        }
+    }
+
+    /// Gives the controls that have passed enough tries to show a need, once the rest is done.
+    pub fn extend_controls(&mut self) {
+        let tries = self.measured.passes_for_need();
+        if !self.open.is_empty() || self.has_extended || tries > MOST_TRIES_FOR_NEED {
+            return;
+        }
+
+        // To empty the machine so often would cost the night too much.
+        for claim in self.claims().to_vec() {
+            if claim.shows_need() && !claim.is_conclusive() && claim.control != Control::Alone {
+                self.has_extended = true;
+                self.ask_control(claim.control, tries);
+            }
+        }
+        self.close_answered();
+    }
+
+    /// Opens a control of the smallest plan, if it applies.
+    fn ask_control(&mut self, control: Control, least_tries: u32) -> Option<()> {
+        let smallest = self.cases.last()?;
+        let circumstances = &smallest.failure.as_ref()?.circumstances;
+        let mut stimulus = control.stimulus(&smallest.plan, circumstances, self.freedom()?)?;
+
+        // A slow restart may have been all that a fault did for the failure, so the control lasts as long.
+        if control != Control::Alone {
+            let overtime = smallest.exercise.as_ref().map(|failed| failed.overtime);
+            stimulus.time +=
+                whole_seconds(overtime.unwrap_or_default().saturating_sub(USUAL_RECOVERY));
+        }
+
+        let case = Case::from(smallest.plan.with(stimulus));
+        self.ask(Question::Control(control), case, self.measured);
+        self.open.last_mut()?.least_tries = least_tries;
+        Some(())
+    }
+
+    /// Gives the next round to the most promising original.
+    fn ask_to_confirm(&mut self) {
+        if self.tries_of_originals() >= MOST_TRIES {
+            return;
+        }
+
+        if let Some(position) = self.next_guess() {
+            let case = self.originals[position].case.clone();
+            return self.ask(Question::Confirm(position), case, Rate::default());
+        }
+
+        let all = self.originals.iter().enumerate();
+        let candidates = all.filter(|(_, original)| original.is_candidate());
+        let cases = candidates.map(|(position, original)| (position, &original.case));
+        let next = cases.min_by_key(|(_, case)| {
+            // This is the rule of succession. Among equals, no faults leave least to shrink, only roles allow all controls,
+            // a short plan answers soon, and many crashes give many chances.
+            let tries_per_failure = 1000 * (case.rate.tries + 2) / (case.rate.failed + 1);
+            let crashes = case
+                .plan
+                .stimulus
+                .schedule
+                .iter()
+                .filter(|fault| fault.spec.facts().ends_nodes)
+                .count();
+            (
+                tries_per_failure,
+                case.rate.failed == 0,
+                !case.plan.stimulus.schedule.is_empty(),
+                !reduction::is_by_roles(&case.plan.stimulus),
+                case.plan.stimulus.time >= originals::LONG,
+                Reverse(crashes),
+            )
+        });
+        if let Some((position, case)) = next {
+            let rate = case.rate;
+            self.ask(Question::Confirm(position), case.clone(), rate);
+        }
+    }
+
+    fn next_reduction(
+        &self,
+        stimulus: &Stimulus,
+        freedom: &Freedom,
+    ) -> Option<(Reduction, Stimulus)> {
+        Reduction::all(stimulus, freedom)
+            .into_iter()
+            .filter(|reduction| !self.rejected.contains(reduction))
+            .filter(|reduction| !(self.has_tripled && reduction.selects_faults()))
+            .find_map(|reduction| {
+                let smaller = reduction.apply(stimulus, freedom)?;
+                Some((reduction, smaller))
+            })
+    }
+
+    fn ask(&mut self, question: Question, case: Case, baseline: Rate) {
+        // It keeps its number, so the runs that still go on count for it too.
+        let mut closed = self.closed.iter();
+        if let Some(position) = closed.rposition(|closed| closed.counts_for(&question, &case.plan))
+        {
+            let earlier = self.closed.remove(position);
+            return self.open.push(Experiment {
+                question,
+                baseline,
+                ..earlier
+            });
+        }
+
+        self.experiments += 1;
+        self.open.push(Experiment {
+            number: self.experiments,
+            question,
+            case,
+            baseline,
+            inconclusive: 0,
+            least_tries: 0,
+        });
+    }
+}
+
+/// Returns a number that tells this failure from those of other runs.
+fn digest(reproducer: &Reproducer, failure: &RunFailure) -> u32 {
+    let facts = serde_json::json!([
+        reproducer.plan.stimulus.seed,
+        reproducer.faults_began_ns,
+        failure.symptom,
+        failure.began_ns,
+        failure.certain_ns,
+    ]);
+    crc32c::crc32c(facts.to_string().as_bytes())
+}

@@ -1,0 +1,478 @@
+//! Tests that one bug is one finding, and that two bugs are two.
+
+use super::*;
+use crate::failures::RunFailure;
+use records::cause::{Site, SourceLine};
+use records::plan::Stimulus;
+
+/// Does all follow-ups of a night, one after another.
+pub(super) fn follow_up(
+    night: &mut Night,
+    known: &Known,
+    mut run: impl FnMut(&Stimulus) -> Record,
+) {
+    for _ in 0..2000 {
+        let agenda = Agenda {
+            night,
+            running: &[],
+        };
+        let all = [
+            agenda.first(),
+            agenda.repeats(),
+            agenda.audits_of_known(known),
+            agenda.experiments(known, 3),
+            agenda.audits_of_examined(known),
+        ];
+        let Some(next) = all.into_iter().flatten().next() else {
+            return;
+        };
+
+        night.add(Record {
+            purpose: next.purpose,
+            ..run(&next.stimulus)
+        });
+    }
+    panic!("the follow-ups never end");
+}
+
+pub(super) fn stimulus() -> Stimulus {
+    let sighting = Database::broken(1.0, 1).sighting();
+    sighting.reproducer.unwrap().plan.stimulus
+}
+
+pub(super) fn next_night(last: &Night) -> Night {
+    let memory = serde_json::from_value(serde_json::json!(last.memory())).unwrap();
+    Night::after(memory, &[])
+}
+
+fn pasted(entries: impl IntoIterator<Item = String>) -> Known {
+    let text = Vec::from_iter(entries).join("\n");
+    let known = Known::from_text(text.replace("reason = \"\"", "reason = 'accepted'"));
+
+    assert!(!known.entries.is_empty(), "{text}");
+    known
+}
+
+fn offered(night: &Night, position: usize) -> String {
+    let known = Known::default();
+    Summary::of(night, &known)
+        .offered_entry(&night.findings[position])
+        .unwrap()
+}
+
+fn crash(stimulus: &Stimulus, key: &str) -> Record {
+    Record {
+        reproducer: scripted::loss(stimulus).reproducer,
+        ..failed(Class::Crash, key)
+    }
+}
+
+#[test]
+fn two_lines_are_two_findings_only_within_one_build() {
+    let released = || failed(Class::Crash, "killed");
+    let at = |line: &str, build: &str| {
+        let mut record = failed(Class::Crash, "killed, in main");
+        let report = &mut record.failures[0].reports[0];
+        report.probed_symptom = Some(released().failures[0].symptom.clone());
+        report.site = Some(Site {
+            source: Some(SourceLine {
+                line: line.into(),
+                build: build.into(),
+            }),
+            ..Site::default()
+        });
+        record
+    };
+
+    for (last, count) in [
+        (at("db.c:1", "a"), 1),
+        (at("db.c:2", "b"), 1),
+        (at("db.c:2", "a"), 2),
+    ] {
+        let night = Night::default().with([released(), at("db.c:1", "a"), last]);
+        assert_eq!(night.findings.len(), count);
+    }
+}
+
+/// Returns a run of a store that loses a write if a power loss hits one of the `unsynced` files.
+pub(super) fn with_unsynced(unsynced: &[&str], stimulus: &Stimulus) -> Record {
+    let mut faults = stimulus.schedule.iter();
+    let loses_power =
+        faults.any(|fault| fault.spec.facts().ends_nodes) && !stimulus.milder.keeps_unsynced;
+
+    let mut lost = Vec::from_iter(unsynced.iter().map(|file| file.to_string()));
+    lost.retain(|file| !stimulus.milder.spared.has(file));
+    if !loses_power || lost.is_empty() {
+        return valid();
+    }
+
+    let mut record = scripted::loss(stimulus);
+    record.failures[0].circumstances.damaged_files = lost;
+    record
+}
+
+pub(super) fn culprits(night: &Night) -> Vec<Vec<String>> {
+    let files = night
+        .findings
+        .iter()
+        .map(|finding| Vec::from_iter(finding.needs().files));
+    let mut files = Vec::from_iter(files);
+    files.sort();
+    files
+}
+
+/// Returns a run with these failures, a second apart.
+fn in_order(failures: &[(Class, &str)]) -> Record {
+    let at_second = |(second, (class, key)): (u64, &(Class, &str))| {
+        let mut failure = RunFailure::example(*class, key);
+        failure.began_ns = Some(second * 1_000_000_000);
+        failure.certain_ns = failure.began_ns;
+        failure
+    };
+    let mut failures = Vec::from_iter((1..).zip(failures).map(at_second));
+    failures.sort_by_key(|failure| failure.symptom.class);
+
+    Record {
+        reported: failures[0].symptom.class.verdict(),
+        reproducer: scripted::loss(&stimulus()).reproducer,
+        failures,
+        ..valid()
+    }
+}
+
+#[test]
+fn words_that_differ_between_repeats_are_data() {
+    for message in [
+        "key WORD is missing",
+        "key WORD has the value WORD, and no other",
+    ] {
+        let rng = &mut StdRng::seed_from_u64(1);
+        let mut run = |stimulus: &Stimulus| {
+            let mut key = message.to_owned();
+            while key.contains("WORD") {
+                let word = String::from_iter((0..8).map(|_| rng.random_range('g'..='z')));
+                key = key.replacen("WORD", &word, 1);
+            }
+            Record {
+                seed: rng.random(),
+                ..crash(stimulus, &key)
+            }
+        };
+
+        let mut night =
+            Night::default().with((0..10).map(|_| run(&stimulus())).collect::<Vec<_>>());
+        let first_id = night.findings[0].id.clone();
+        assert_eq!(night.findings.len(), 10);
+
+        follow_up(&mut night, &Known::default(), &mut run);
+        assert_eq!(
+            Vec::from_iter(night.findings.iter().map(|finding| &finding.id)),
+            [&first_id]
+        );
+        assert!(night.findings[0].tonight.seen >= 10);
+
+        let known = pasted([offered(&night, 0)]);
+        assert!(known.excuses(&run(&stimulus()).failures));
+        assert!(!known.excuses(&failed(Class::Crash, "key apple is stale").failures));
+    }
+}
+
+#[test]
+fn words_that_come_back_are_no_data() {
+    let parts = ["journal", "manifest", "index", "cache", "heap"];
+
+    for bugs in 2..=parts.len() {
+        let mut night = Night::default();
+        for (number, part) in parts[..bugs].iter().cycle().take(20).enumerate() {
+            night.add(crash(&stimulus(), &format!("the {part} is corrupt")));
+            assert!(
+                number < bugs || night.findings.len() == bugs,
+                "{bugs}, {number}"
+            );
+        }
+
+        let known = pasted((0..bugs).map(|position| offered(&night, position)));
+        assert!(night.records.iter().all(|run| known.excuses(&run.failures)));
+        assert!(!known.excuses(&failed(Class::Crash, "the snapshot is corrupt").failures));
+    }
+}
+
+#[test]
+fn a_key_that_always_repeats_has_no_data() {
+    let mut night = Night::default().with([crash(&stimulus(), "the index is torn")]);
+    follow_up(&mut night, &Known::default(), |stimulus| {
+        crash(stimulus, "the index is torn")
+    });
+
+    let mut night = next_night(&night);
+    follow_up(&mut night, &Known::default(), |stimulus| {
+        crash(stimulus, "the cache is torn")
+    });
+    assert_eq!(states(&night), [State::Open, State::New]);
+}
+
+#[test]
+fn a_symptom_is_listed_on_a_graver_card_until_it_appears_alone() {
+    let loss = (Class::LostWrite, "acknowledged write lost");
+    let stale = (Class::Anomaly, "stale read");
+    let torn = (Class::Crash, "torn page");
+    let nothing = Known::default();
+    let titles = |night: &Night, known: &Known| {
+        let findings = Summary::of(night, known).findings;
+        Vec::from_iter(findings.iter().map(|finding| finding.symptom().key.clone()))
+    };
+
+    let mut night = Night::default().with([in_order(&[loss, stale, torn])]);
+    assert_eq!(titles(&night, &nothing), [loss.1]);
+    assert_eq!(
+        Summary::of(&night, &nothing)
+            .later_symptoms(&night.findings[0])
+            .len(),
+        2
+    );
+
+    let agenda = Agenda {
+        night: &night,
+        running: &[],
+    };
+    assert_eq!(agenda.experiments(&nothing, 3).len(), 1);
+
+    // Order in time excuses nothing.
+    let known = pasted([offered(&night, 0)]);
+    assert_eq!(titles(&night, &known), [stale.1, torn.1, loss.1]);
+    assert_eq!(
+        Summary::of(&night, &known).verdict(Tolerance::Half),
+        RunVerdict::Invalid
+    );
+    assert!(!known.excuses(&in_order(&[loss, stale]).failures));
+
+    night.add(in_order(&[stale, loss]));
+    night.add(in_order(&[loss, stale]));
+    assert_eq!(titles(&night, &nothing), [loss.1, stale.1]);
+}
+
+#[test]
+fn each_culprit_file_is_a_finding_that_can_be_gone_on_its_own() {
+    let both = |stimulus: &Stimulus| with_unsynced(&["index", "wal"], stimulus);
+    let mut night = Night::default().with([both(&stimulus())]);
+    follow_up(&mut night, &Known::default(), both);
+    assert_eq!(culprits(&night), [["index"], ["wal"]]);
+
+    let mut merged = Night::default();
+    merged.join(night.clone());
+    merged.join(night.clone());
+    assert_eq!(culprits(&merged), culprits(&night));
+
+    for position in 0..2 {
+        let known = pasted([offered(&night, position)]);
+        let mut next = next_night(&night);
+        follow_up(&mut next, &known, both);
+
+        let is_excused = |id: &str| !next.finding(id).unwrap().fails(&known);
+        let excused = night.findings.iter().map(|finding| is_excused(&finding.id));
+        assert_eq!(Vec::from_iter(excused), [position == 0, position == 1]);
+    }
+
+    let mut next = next_night(&night);
+    follow_up(&mut next, &Known::default(), |stimulus| {
+        with_unsynced(&["wal"], stimulus)
+    });
+    for finding in &next.findings {
+        assert_eq!(
+            finding.state() == State::Gone,
+            finding.needs().files.contains("index")
+        );
+    }
+}
+
+#[test]
+fn the_same_file_of_two_servers_is_one_finding() {
+    let run =
+        |stimulus: &Stimulus| with_unsynced(&["first/nodes.conf", "second/nodes.conf"], stimulus);
+    let mut night = Night::default().with([run(&stimulus())]);
+    follow_up(&mut night, &Known::default(), run);
+
+    assert_eq!(
+        culprits(&night),
+        [["first/nodes.conf", "second/nodes.conf"]]
+    );
+}
+
+#[test]
+fn losses_with_and_without_a_fault_are_two_findings_unless_the_fault_is_needless() {
+    let calm = Stimulus {
+        keys: 7,
+        ..with_faults(&stimulus(), Vec::new())
+    };
+    let sightings = || [scripted::loss(&stimulus()), scripted::loss(&calm)];
+
+    let mut night = Night::default().with(sightings());
+    assert_eq!(night.findings.len(), 2);
+    follow_up(&mut night, &Known::default(), scripted::loss);
+    assert_eq!(
+        Vec::from_iter(night.findings.iter().map(|finding| finding.tonight.seen)),
+        [2]
+    );
+
+    let two_bugs = |stimulus: &Stimulus| {
+        if stimulus.keys == 7 {
+            scripted::loss(stimulus)
+        } else {
+            with_unsynced(&["wal"], stimulus)
+        }
+    };
+    let mut night = Night::default().with(sightings());
+    follow_up(&mut night, &Known::default(), two_bugs);
+    assert_eq!(night.findings.len(), 2);
+
+    for position in 0..2 {
+        let known = pasted([offered(&night, position)]);
+        let excused = sightings().map(|run| known.excuses(&run.failures));
+        assert_eq!(excused, [position == 0, position == 1]);
+    }
+}
+
+#[test]
+fn an_audit_finds_the_bug_behind_a_known_entry() {
+    let entry = |need: &str| {
+        pasted([format!(
+            "[[known]]\nclass = 'lost-write'\n{need}\nreason = 'x'"
+        )])
+    };
+    let in_wal = |stimulus: &Stimulus| with_unsynced(&["wal"], stimulus);
+    let in_both = |stimulus: &Stimulus| with_unsynced(&["wal", "index"], stimulus);
+
+    type Store<'a> = &'a dyn Fn(&Stimulus) -> Record;
+    let cases: [(&str, Store<'_>, bool); 5] = [
+        ("needs = ['kill', 'power-loss']", &in_wal, false),
+        ("needs = ['kill', 'power-loss']", &scripted::loss, true),
+        ("nodes = 1", &in_wal, true),
+        ("files = ['wal']", &in_wal, false),
+        ("files = ['wal']", &in_both, true),
+    ];
+    for (need, store, has_other_bug) in cases {
+        let known = entry(need);
+        let mut night = Night::default().with([store(&stimulus())]);
+        follow_up(&mut night, &known, store);
+
+        let summary = Summary::of(&night, &known);
+        let labels = Vec::from_iter(
+            summary
+                .findings
+                .iter()
+                .map(|finding| summary.label(finding)),
+        );
+        assert_eq!(
+            labels,
+            ["new", "known"][usize::from(!has_other_bug)..],
+            "{need}"
+        );
+        assert_eq!(
+            summary.verdict(Tolerance::Half) == RunVerdict::Invalid,
+            has_other_bug
+        );
+        assert!(night.findings[0].audit().is_some());
+    }
+}
+
+#[test]
+fn an_entry_that_excuses_several_findings_gets_narrower_ones() {
+    let keys = ["torn page, in scan", "torn page, in merge"];
+    let night = Night::default().with(keys.map(|key| failed(Class::Crash, key)));
+    let known =
+        pasted(["[[known]]\nclass = 'crash'\nline = 'torn page'\nreason = 'old'".to_owned()]);
+
+    let broad = Summary::of(&night, &known).broad_entries();
+    assert_eq!(broad[0].narrower.len(), 2);
+    for entry in &broad[0].narrower {
+        let narrow = pasted([entry.clone()]);
+        assert_eq!(
+            night
+                .records
+                .iter()
+                .filter(|run| narrow.excuses(&run.failures))
+                .count(),
+            1
+        );
+    }
+}
+
+#[test]
+fn only_shrink_accepts_another_error_of_the_same_command_after_a_fault() {
+    let run = |command: &str, error: &str| {
+        let mut record = failed(Class::Command, &format!("{command} exited with 1"));
+        record.failures[0].symptom.key += &format!(": {error}");
+        record.failures[0]
+            .circumstances
+            .faults
+            .insert("power-loss".into());
+        record
+    };
+    let other = run("finally_scan", "some rows are missing");
+    let mut without_fault = other.clone();
+    without_fault.failures[0].circumstances.faults.clear();
+
+    let night =
+        Night::default().with([run("finally_scan", "the file is malformed"), other.clone()]);
+    assert_eq!(night.findings.len(), 2);
+
+    let mut finding = night.findings[0].clone();
+    finding.accept_other_errors(&Known::default());
+    assert!(finding.shows(&other.failures[0]));
+    for unlike in [
+        without_fault,
+        run("finally_count", "some rows are missing"),
+        run("finally_scan", "connection refused"),
+    ] {
+        assert!(!finding.shows(&unlike.failures[0]), "{unlike:?}");
+    }
+
+    finding.accept_other_errors(&pasted([offered(&night, 1)]));
+    assert!(!finding.shows(&other.failures[0]));
+}
+
+#[test]
+fn only_shrink_accepts_another_crash_over_the_same_damaged_file() {
+    let run = |error: &str, damaged: &[&str]| {
+        let mut record = failed(Class::Crash, error);
+        record.failures[0].circumstances.damaged_files =
+            damaged.iter().map(|file| file.to_string()).collect();
+        record
+    };
+    let all = ["*", "tables/*.sst", "wal-*"];
+    let other = run("no header is in 'tables/N.sst'.", &all);
+
+    let night = Night::default().with([run("N.sst: wrong checksum", &all), other.clone()]);
+    assert_eq!(night.findings.len(), 2);
+
+    let mut finding = night.findings[0].clone();
+    finding.accept_other_errors(&Known::default());
+    assert!(finding.shows(&other.failures[0]));
+    for unlike in [
+        run("no header is in N.sst", &["wal-*"]),
+        run("no header is in wal-N", &all),
+        run("no header is in N.sst.tmp", &all),
+        run("wal-N is older than N.sst", &all),
+    ] {
+        assert!(!finding.shows(&unlike.failures[0]), "{unlike:?}");
+    }
+
+    finding.accept_other_errors(&pasted([offered(&night, 1)]));
+    assert!(!finding.shows(&other.failures[0]));
+}
+
+#[test]
+fn a_driver_and_a_last_check_with_one_error_are_one_finding() {
+    let error = "a row is there twice";
+    let in_driver = failed(Class::Command, error);
+    let mut in_check = failed(Class::Command, "finally_scan exited with 1");
+    in_check.failures[0].symptom.key += &format!(": {error}");
+
+    for runs in [[&in_driver, &in_check], [&in_check, &in_driver]] {
+        let night = Night::default().with(runs.map(Record::clone));
+        assert_eq!(night.findings.len(), 1);
+
+        let known = pasted([offered(&night, 0)]);
+        assert!(runs.iter().all(|run| known.excuses(&run.failures)));
+    }
+}

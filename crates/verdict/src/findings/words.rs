@@ -1,0 +1,327 @@
+//! Findings in words. The page, the terminal, JUnit and GitHub's summary share these sentences.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use crate::failures::Needs;
+use crate::failures::with_exception_names;
+use crate::findings::control::Claim;
+use crate::findings::experiment::{Experiment, Question};
+use crate::findings::finding::{Finding, Sighting, State};
+use crate::findings::summary::Summary;
+use records::plan::{Plan, ScheduledFault, Spared, Stimulus};
+use util::counts::counted;
+use util::program::{self, quoted_path};
+
+/// Name of the directory that has a directory for each finding.
+pub const DIRECTORY: &str = "findings";
+/// Most faults of a plan that a sentence lists.
+const MOST_LISTED: usize = 3;
+
+/// Returns the directory of the finding with this ID, relative to the campaign's.
+pub fn directory(id: &str) -> PathBuf {
+    // The ID may come from a file, and must not lead elsewhere.
+    let name = id.replace(['/', '.'], "-");
+    Path::new(DIRECTORY).join(if name.is_empty() { "-" } else { &name })
+}
+
+/// Describes the size of a plan: `1 fault, 3 nodes, 4 s`.
+pub fn size(plan: &Plan) -> String {
+    let faults = counted(
+        plan.stimulus.schedule.len().max(plan.stimulus.specs.len()),
+        "fault",
+    );
+    format!(
+        "{faults}, {}, {:.0} s",
+        counted(plan.stimulus.nodes, "node"),
+        plan.stimulus.time.as_secs_f64().ceil()
+    )
+}
+
+/// Describes what sets an experiment apart: `with wal kept intact`.
+pub(super) fn condition(experiment: &Experiment) -> String {
+    let plan = &experiment.case.plan;
+
+    match (&experiment.question, &plan.stimulus.schedule[..]) {
+        (Question::Control(control), _) => control.condition().into(),
+        (Question::Cause(_), _) => trial(&plan.stimulus),
+        (_, [only]) => format!("with {} ({})", size(plan), only.spec.fault),
+        _ => format!("with {}", size(plan)),
+    }
+}
+
+fn trial(stimulus: &Stimulus) -> String {
+    if let Spared::Only(files) = &stimulus.milder.spared_names {
+        return format!("with the directory of {} synced", files_in_words(files));
+    }
+
+    match &stimulus.milder.spared {
+        _ if stimulus.traced_files.is_some() => "with the calls on its files traced".into(),
+        _ if stimulus.milder.never_tears => "without torn writes".into(),
+        Spared::Only(files) => format!("with {} kept intact", files_in_words(files)),
+        Spared::AllBut(files) => format!("with losses only in {}", files_in_words(files)),
+        Spared::Nothing => "with losses in any file".into(),
+    }
+}
+
+fn files_in_words(files: &[String]) -> String {
+    match files.len() {
+        0..=MOST_LISTED => files.join(", "),
+        count => format!("{count} kinds of files"),
+    }
+}
+
+/// Describes runs that lack these needs: `without kill or term`.
+pub(super) fn without(needs: &Needs) -> String {
+    let describe = |need: Needs| {
+        if !need.files.is_empty() {
+            format!(
+                "with {} kept intact",
+                files_in_words(&Vec::from_iter(need.files))
+            )
+        } else if !need.faults.is_empty() {
+            format!("without {}", Vec::from_iter(need.faults).join(", "))
+        } else {
+            "with three nodes".into()
+        }
+    };
+    Vec::from_iter(needs.parts().into_iter().map(describe)).join(", or ")
+}
+
+/// Describes a fault of a schedule.
+pub fn fault(fault: &ScheduledFault) -> String {
+    match &fault.drawn {
+        Some(drawn) => drawn.description.clone(),
+        None => fault.spec.to_string(),
+    }
+}
+
+/// Prints `2026-03-01, version 3.4.16, commit=1a2b`.
+impl fmt::Display for Sighting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let day = self.utc.as_deref().and_then(|utc| utc.split('T').next());
+        f.write_str(day.unwrap_or("an earlier night"))?;
+
+        if !self.versions.is_empty() {
+            write!(f, ", version {}", self.versions.join(" to "))?;
+        }
+        self.labels
+            .iter()
+            .try_for_each(|(name, value)| write!(f, ", {name}={value}"))
+    }
+}
+
+impl Finding {
+    /// Describes it in a line, which stays the same over nights.
+    pub fn title(&self) -> String {
+        let mut symptom = self.symptom().clone();
+        if let Some(pattern) = &self.varying {
+            symptom.key = pattern.to_string();
+        }
+        with_exception_names(&symptom.title(), self.failure.evidence())
+    }
+
+    /// Returns its directory, relative to the campaign's.
+    pub fn directory(&self) -> PathBuf {
+        directory(&self.id)
+    }
+
+    /// Returns the command that repeats it. `out` is the campaign's directory.
+    pub fn command(&self, out: &Path) -> String {
+        format!(
+            "{} --replay {}",
+            program::name(),
+            quoted_path(&out.join(self.directory()))
+        )
+    }
+
+    /// Says what the repeats have shown. `None` if it was seen tonight.
+    pub fn absence(&self) -> Option<String> {
+        if self.is_seen() {
+            return None;
+        }
+
+        let passes = counted(self.passes, "valid replay");
+        let mut sentence = match (&self.misfit, self.passes_missing()) {
+            (Some(misfit), _) => {
+                format!("Not replayed, because its plan no longer fits: {misfit}.")
+            }
+            _ if self.state() == State::Gone => {
+                format!("Gone after {passes}; chance explains that in under 5 %.")
+            }
+            (None, Some(_)) if self.is_unchanged => format!(
+                "Not seen in {passes}, but it cannot be gone: the programs, the system file, the commands and the flags are those with which it last failed."
+            ),
+            (None, Some(missing)) => {
+                format!("Not seen in {passes}; it is gone after {missing} more.")
+            }
+            (None, None) => format!(
+                "It never reproduced, and was not seen for {}.",
+                counted(self.runs_since, "run")
+            ),
+        };
+        if self.tonight.inconclusive > 0 {
+            let repeats = counted(self.tonight.inconclusive, "replay");
+            let reason = self.doubt.as_ref().map(|doubt| format!(": {doubt}"));
+            sentence += &format!(" {repeats} proved nothing{}.", reason.unwrap_or_default());
+        }
+        Some(sentence)
+    }
+
+    /// Describes the smallest run and its rate. `None` if nothing was repeated.
+    pub fn reproduction(&self) -> Option<String> {
+        let plan = &self.examination.smallest()?.plan;
+        let rate = Some(self.examination.reproduced()).filter(|rate| rate.tries > 0)?;
+        if rate.failed == 0 {
+            return Some(format!(
+                "It did not come again in {}. It still counts: the run that failed is its evidence.",
+                counted(rate.tries, "replay")
+            ));
+        }
+
+        let mut sentence = format!("Smallest run: {}; fails in {rate}.", size(plan));
+        if let Spared::Only(files) = &plan.stimulus.milder.spared {
+            let files = files_in_words(files);
+            sentence +=
+                &format!(" It syncs {files} before each power loss, to keep another bug out.");
+        }
+        if (1..=MOST_LISTED).contains(&plan.stimulus.schedule.len()) {
+            // A schedule has roles, such as the leader, even where the database has none.
+            let mut faults: Vec<String> = match &self.example().account {
+                Some(account) => account
+                    .faults
+                    .iter()
+                    .map(|fault| fault.words.clone())
+                    .collect(),
+                None => plan.stimulus.schedule.iter().map(fault).collect(),
+            };
+            faults.dedup();
+            if !faults.is_empty() {
+                sentence += &format!(" Faults: {}", faults.join("; "));
+            }
+        }
+        Some(sentence)
+    }
+
+    /// Says that experiments are still to come. `None` if its examination has ended, or has not begun.
+    pub fn unfinished(&self) -> Option<String> {
+        let has_begun = self.examination.reproduced().tries > 0;
+        let is_open = has_begun && !self.examination.experiments().is_empty();
+
+        is_open.then(|| "Its examination is not finished. `ordeal shrink` goes on with it. So does the next night, unless you accept it as a known failure.".into())
+    }
+
+    /// Gives the counts of each experiment that has begun, and has no answer yet.
+    pub fn counts_so_far(&self) -> Vec<String> {
+        let open = self.examination.experiments().iter();
+
+        open.filter(|experiment| experiment.case.rate.tries > 0)
+            .map(|experiment| {
+                let rate = experiment.case.rate;
+                format!(
+                    "Not finished: so far, {rate} have failed {}.",
+                    condition(experiment)
+                )
+            })
+            .collect()
+    }
+
+    /// Says which words of its key are data. `None` unless repeats have shown that.
+    pub fn variation(&self) -> Option<String> {
+        let sentence = "The words at … differ from run to run, so they make no other finding.";
+        self.varying.as_ref().map(|_| sentence.into())
+    }
+
+    /// Says what tonight's audits have shown. `None` if none had a verdict.
+    pub fn audit(&self) -> Option<String> {
+        let rate = Some(self.audits.rate).filter(|rate| rate.tries > 0)?;
+        let condition = without(&self.audits.lacked);
+
+        Some(if rate.failed == 0 {
+            format!(
+                "It did not show in {} {condition}, so no second bug seems to share its symptom.",
+                counted(rate.tries, "experiment")
+            )
+        } else {
+            format!(
+                "One of its runs was replayed {condition}, and still failed. That is another bug, with a finding of its own."
+            )
+        })
+    }
+
+    /// Says when it was first and last seen. `None` if it is new.
+    pub fn sightings(&self) -> Option<String> {
+        self.before
+            .map(|_| format!("First seen: {}. Last seen: {}.", self.first, self.last))
+    }
+}
+
+impl Summary<'_> {
+    /// Returns `new, in 5 runs: an acknowledged write is lost`.
+    pub fn heading(&self, finding: &Finding) -> String {
+        let runs = match finding.tonight.seen {
+            0 => "not seen".into(),
+            seen => format!("in {}", counted(seen, "run")),
+        };
+        let has_other_systems = self.runs.iter().any(|run| run.system != finding.system);
+        let system = if has_other_systems {
+            format!(" of {}", self.name_of(&finding.system))
+        } else {
+            String::new()
+        };
+
+        format!(
+            "{}, {runs}{system}: {}",
+            self.label(finding),
+            finding.title()
+        )
+    }
+
+    /// Returns the few lines below a finding's heading.
+    pub fn details(&self, finding: &Finding) -> Vec<String> {
+        let mut lines = Vec::from_iter(finding.absence());
+
+        if let Some(entry) = finding.entry(self.known) {
+            lines.push(format!("Reason: {}", entry.reason));
+        } else if finding.is_seen() {
+            lines.extend(finding.examination.claims().iter().map(Claim::sentence));
+            lines.extend(finding.reproduction());
+            lines.extend(finding.unfinished());
+        }
+
+        if finding
+            .failures()
+            .any(|failure| self.known.lacks_files_of(failure))
+        {
+            lines.push("An entry names this loss, but no power loss damaged its files between one of the writes and its loss.".into());
+        }
+        lines.extend(finding.variation());
+        lines.extend(finding.audit());
+        let later = self.later_symptoms(finding).into_iter();
+        lines.extend(later.map(|symptom| format!("Only seen after it: {symptom}")));
+
+        lines.extend(self.night.avoidance_of(finding, self.known));
+        lines.extend(finding.sightings());
+        lines
+    }
+
+    /// Describes each symptom that tonight's runs have had only after this finding.
+    pub fn later_symptoms(&self, finding: &Finding) -> Vec<String> {
+        let seen = self
+            .listed_on(finding)
+            .into_iter()
+            .filter(|later| later.is_seen());
+
+        let describe = |later: &Finding| {
+            let runs = counted(later.tonight.seen, "run");
+            let remark = if later.fails(self.known) {
+                "; it may be another bug"
+            } else {
+                ""
+            };
+
+            format!("{} (in {runs}{remark})", later.title())
+        };
+        seen.map(describe).collect()
+    }
+}
