@@ -49,3 +49,9 @@ release!(of_d3b2de4b, "d3b2de4b");
 fn the_findings_and_command_lines_of_d3fa4393_work() {
     check("d3fa4393");
 }
+
+#[test]
+#[ignore = "needs jq and the sandbox"]
+fn the_backups_old_data_and_coverage_of_9701eb7f_work() {
+    check("9701eb7f");
+}
