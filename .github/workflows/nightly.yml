@@ -113,6 +113,7 @@ jobs:
       matrix:
         include:
           - { system: etcd }
+          - { system: etcd, name: etcd-3.5, install: etcd=3.5, binary: /opt/ordeal/etcd-3.5/bin/etcd }
           - { system: galera, variant: ":safe" }
           - { system: garage }
           - { system: minio }
@@ -148,9 +149,12 @@ jobs:
         run: >-
           curl -fsSL https://github.com/nats-io/nats-server/releases/download/v2.15.1/nats-server-v2.15.1-linux-amd64.tar.gz
           | tar -xz -C /opt --strip-components 1
+      - if: matrix.install
+        run: scripts/install-databases ${{ matrix.install }}
       - uses: ./
         with:
           system: ${{ matrix.system }}${{ matrix.variant }}
+          name: ${{ matrix.name }}
           budget: 20m
           binary: ${{ matrix.binary }}
           known: ${{ hashFiles(format('known/{0}.toml', matrix.system)) && format('known/{0}.toml', matrix.system) }}
