@@ -19,9 +19,9 @@ const LONGEST_PATTERN: usize = 1000;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct CodePatterns {
-    /// The database's own code.
+    /// Only this code counts: up to 64 regular expressions for functions, packages, source files, programs or libraries.
     own: NamePatterns,
-    /// Code that does not count.
+    /// Code that never counts, in the same form.
     ignore: NamePatterns,
 }
 

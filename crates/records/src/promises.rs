@@ -23,21 +23,24 @@ const USUAL_MARGIN: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Promises {
-    /// Service or group that they are about. By default, all.
+    /// Service or group whose failovers excuse anomalies, and for which `may_end_under` and `serves_with` hold. By default,
+    /// all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
     /// Promises of single services or groups, by name. They replace the fields of the same names.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub services: BTreeMap<String, OfService>,
-    /// When an acknowledged write or message may be lost.
+    /// When an acknowledged write or message may be lost. The default is `never`, as for all anomalies.
     #[serde(deserialize_with = "not_always")]
     pub lost_writes: When,
-    /// When a read may return what was true earlier.
+    /// When a read may return an earlier state.
     pub stale_reads: When,
-    /// Guarantee for the reads of a key.
+    /// Guarantee for the reads of a key. With `read-after-write`, a write may come and go until it is acknowledged. The
+    /// default is `linearizable`.
     #[serde(skip_serializing_if = "Reads::is_linearizable")]
     pub reads: Reads,
-    /// True if a write that was never acknowledged may stay on some replicas only.
+    /// `true` if a write that was never acknowledged may stay on some replicas only. It needs `read-after-write`, or stale
+    /// reads at all times.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub partial_writes: bool,
     /// When a compare-and-set may get a mismatch although its condition is true.
@@ -49,24 +52,28 @@ pub struct Promises {
     pub double_acks: When,
     /// When a queue may deliver messages out of order.
     pub reordering: When,
-    /// Time without faults before and after a change of the leader that belongs to the failover.
+    /// Time without faults before and after a change of the leader that belongs to the failover. The default is 3 s.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover_margin: Option<Time<1>>,
     /// Largest difference between the wall clocks of two nodes that the database tolerates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clock_skew: Option<Time<1>>,
-    /// Names of the faults under which a node may end.
+    /// Faults and actions under which a node may exit, until `failover_margin` after their heal. Ordeal restarts it.
     pub may_end_under: Vec<String>,
-    /// Names of the faults under which the database promises nothing. The swarm does not draw them.
+    /// Faults and actions under which the database promises nothing, so the swarm skips them. With `power-loss`, a kill
+    /// keeps the page cache by default.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub void_under: Vec<String>,
-    /// Patterns of the files whose damage the database detects, unless it hits their newest records.
+    /// Patterns of the files in which the database detects damage, under the keys `flip`, `zero` and `cut`. A plain list
+    /// means `flip`. Checksums of records rarely justify the other two, which can look like the end of a log.
     #[serde(skip_serializing_if = "DamagePatterns::is_empty")]
     pub detects_damage_in: DamagePatterns,
-    /// Nodes that must be up and connected for the database to serve clients.
+    /// Nodes that must be up and connected for the database to serve clients. The default is `majority`.
     pub serves_with: Quorum,
-    /// Half-working faults outside a healthy core through which that core serves and stays calm. Without this field, the
-    /// database promises only service, and only under kills, pauses and clean cuts.
+    /// Faults of the other nodes through which a healthy core serves and stays calm. Unlike other promises, it demands
+    /// more.
+    ///
+    /// Without this field, the database promises only service, and only under kills, pauses and clean cuts.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "kinds")]
     pub serves_through: Option<Kinds>,
     /// Invariants of Raft that the nodes' statuses keep.
@@ -78,9 +85,9 @@ pub struct Promises {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct OfService {
-    /// As in [`Promises`].
+    /// Faults and actions under which a node of this service may exit.
     pub may_end_under: Vec<String>,
-    /// As in [`Promises`].
+    /// Nodes of this service that must be up and connected.
     pub serves_with: Quorum,
 }
 

@@ -2,6 +2,7 @@
 //!
 //! `scripts/rewrite-golden` writes these files anew. Review reads their changes.
 
+mod system_file;
 mod tables;
 
 use std::fmt::Write as _;

@@ -12,13 +12,16 @@ use nemesis::{needs, support};
 use util::exit::{self, RunVerdict};
 use verdict::checks::catalogue;
 
-fn page(name: &str, title: &str, text: &str) {
+pub(super) fn page(name: &str, title: &str, text: &str) {
     let note = "<!-- Generated from the program by scripts/rewrite-golden. Do not edit. -->";
     let path = format!("docs/reference/tables/{name}.md");
     super::golden(&path, &format!("# {title}\n\n{note}\n\n{text}"));
 }
 
-fn table<const N: usize>(head: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
+pub(super) fn table<const N: usize>(
+    head: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> String {
     let line = |cells: [String; N]| {
         let cells = cells.map(|cell| cell.trim().replace('|', "\\|"));
         format!("| {} |\n", cells.join(" | "))

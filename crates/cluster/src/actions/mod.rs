@@ -56,42 +56,43 @@ pub fn faults(actions: &Actions) -> impl Iterator<Item = &str> {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Action {
-    /// One sentence for lists.
+    /// One sentence for `ordeal list`.
     pub about: Option<String>,
     /// Service or group that it runs on. By default, the one with the leader.
     pub service: Option<String>,
-    /// Nodes that it runs on.
+    /// Nodes that it runs on. The default is `any`, and `all` means one after the other.
     pub on: Option<On>,
-    /// As in [`Call`].
+    /// Program and arguments. It runs with the nodes' user and environment, and no network fault reaches it.
     pub command: Option<Vec<String>>,
-    /// As in [`Call`].
+    /// Method and path of an HTTP request, in place of a command: `POST /compact`. Status 200 to 299 is success.
     pub request: Option<String>,
-    /// As in [`Call`].
+    /// JSON body of the request.
     pub body: Option<String>,
-    /// As in [`Call`].
+    /// Headers of the request.
     #[serde(default)]
     pub headers: Headers,
-    /// As in [`Call`].
+    /// One of `ports`, which gets the request in place of the port for clients.
     pub port: Option<String>,
-    /// Time limit of each call, and of the wait for the effect.
+    /// Time limit of each call, and of the wait for the effect. The default is 10 s.
     #[serde(default = "seconds::<10>", deserialize_with = "time")]
     pub timeout: Duration,
-    /// Change that shows that the action has worked.
+    /// Evidence that it has worked: another node leads, or the members change. Without this field or `probe`, a successful
+    /// call counts.
     pub effect: Option<Effect>,
     /// Call whose output changes if the action has worked.
     pub probe: Option<Call>,
     /// Call that runs first. Its output is `{input}`.
     pub input: Option<Call>,
-    /// Call that runs at the heal.
+    /// Call that reverts the action at the heal. Ordeal retries it if it fails.
     pub undo: Option<Call>,
-    /// Restart of the node that follows.
+    /// Restarts the node after the action. For `add-member`, it restarts the target.
     pub restart: Option<Restart>,
-    /// True if a removed member may end by itself.
+    /// For `remove-member`: `true` if the removed member may exit.
     #[serde(default)]
     pub ends_target: bool,
-    /// Trouble that the action repairs. It then runs by itself.
+    /// Makes the action a repair, which runs by itself in this condition.
     pub when: Option<Trouble>,
-    /// Time for which that trouble must have lasted.
+    /// Time for which that condition must have held. The default is 3 s.
     #[serde(default = "seconds::<3>", deserialize_with = "time")]
     pub after: Duration,
 }
@@ -176,9 +177,9 @@ pub enum Trouble {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Restart {
-    /// True if the node begins anew, without its data.
+    /// `true` wipes the node's data, writes `files` again and repeats `setup`.
     pub empty: bool,
-    /// Flags that its command gets until it has answered.
+    /// Flags that each start gets until the node has answered.
     pub flags: Vec<String>,
 }
 
@@ -188,7 +189,7 @@ pub struct Restart {
 pub struct Call {
     /// Program and arguments.
     pub command: Option<Vec<String>>,
-    /// Method and path, such as `POST /compact`.
+    /// Method and path of an HTTP request, in place of a command.
     pub request: Option<String>,
     /// Body of the request.
     pub body: Option<String>,
@@ -197,7 +198,7 @@ pub struct Call {
     pub headers: Headers,
     /// Named port that gets the request. By default it is that for clients.
     pub port: Option<String>,
-    /// Part of the output that counts: the first group, or the whole match.
+    /// Regular expression for the part of the output that counts: its first group, or the whole match.
     #[serde(default, deserialize_with = "pattern")]
     pub pattern: Option<Regex>,
 }

@@ -14,17 +14,17 @@ use util::pattern::{Pattern, compile};
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Patterns {
-    /// Lines that name a cause.
+    /// Lines that name the cause of a crash, at any level.
     pub causes: Vec<Pattern>,
-    /// Lines that never do.
+    /// Lines that are never quoted as a cause. A sanitizer's report that begins with one does not fail the run.
     pub harmless: Vec<Pattern>,
-    /// Lines after which the database documents that the node needs a restart.
+    /// Lines after which the node needs a restart. The heal of a disk fault or of `fd-exhaustion` then restarts it.
     pub needs_restart: Vec<Pattern>,
     /// Named patterns. A known entry can require that a node has logged them.
     pub clues: BTreeMap<String, Pattern>,
-    /// Lines that fail a run.
+    /// Lines that fail the run, also if an action prints them. The group `key` marks the part that identifies the failure.
     pub never: Vec<Pattern>,
-    /// False if the nodes must not be traced for the stacks of crashes.
+    /// `false` does not trace the nodes, as a debugger or a set-user-ID program needs. That also turns coverage off.
     pub crash_stacks: Option<bool>,
 }
 

@@ -19,17 +19,26 @@ const USUAL_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct BackupTable {
-    /// Command that writes a backup into `{backup}`.
+    /// Command that writes a whole backup into the empty directory `{backup}`. It becomes the action `backup`.
     take: Vec<String>,
+    /// Command that reads `{backup}`. Both commands get the placeholders of their node, and run as its user or in its
+    /// container.
     pub(super) restore: Vec<String>,
+    /// With `files`, the default, `restore` runs on each node between its `setup` and its first start, and `cluster.setup`
+    /// is left out. With `cluster`, it runs once, on the leader of an empty cluster.
     #[serde(default)]
     pub(super) restore_into: Destination,
+    /// Where `take` runs: `leader`, `follower` or `any`, the default.
     on: Option<On>,
+    /// Service that has the data. The default is the one with the leader. All others start anew.
     pub(super) service: Option<String>,
+    /// Time limit of each command. The default is a minute.
     timeout: Option<Time<100, 600>>,
+    /// When a backup may lack earlier writes. The default is `never`.
     #[serde(default)]
     pub(super) may_lag: When,
-    /// Programs that must have the version of the one under test, and so must lie beside it.
+    /// Programs that need the server's version, and so must lie beside it, in `{tools}`. If one is missing, a swarm takes
+    /// no backups and says so.
     #[serde(default)]
     tools: Vec<String>,
 }

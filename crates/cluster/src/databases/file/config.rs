@@ -37,20 +37,22 @@ use util::time::Time;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
-    /// Version of the format.
+    /// Version of the format: `1`.
     pub format: u32,
-    /// One sentence about the database.
+    /// One sentence about the database, for `ordeal list`.
     #[serde(default)]
     pub about: String,
-    /// Name under which `scripts/install-databases` installs the programs.
+    /// The database's name for `scripts/install-databases`. Only with it does Ordeal find the programs that the script
+    /// keeps outside `PATH`.
     pub install: Option<Install>,
-    /// Names of the ports that each node has beside those for clients and peers.
+    /// Names of up to eight ports that each node has beside those for clients and peers, for `{port.NAME}`. A table gives
+    /// them fixed numbers.
     #[serde(default)]
     pub ports: Ports,
-    /// Values of the placeholders `{setting.NAME}`.
+    /// Values of the placeholders `{setting.NAME}`, which `--setting` changes.
     #[serde(default)]
     pub settings: Settings,
-    /// Flags and settings that the swarm draws.
+    /// Values from which the swarm draws: for flags, whose names begin with a dash, and for settings.
     #[serde(default)]
     pub vary: Vary,
     /// Name and description of each variant. The reader takes them out of the file before it reads the rest.
@@ -62,10 +64,14 @@ pub struct Config {
     /// Remarks on the Compose file. The reader turns that file into tables before it reads the rest.
     #[serde(skip)]
     pub compose: super::compose::Remarks,
-    /// The table `[node]`. The reader moves it to `services`.
+    /// How a node starts.
+    ///
+    /// The reader moves it to `services`.
     #[serde(rename = "node")]
     pub node_table: Option<Node>,
-    /// The tables `[services.NAME]`. The reader moves them to `services`.
+    /// Servers of several kinds, in place of `node`.
+    ///
+    /// The reader moves them to `services`.
     #[serde(default, rename = "services")]
     pub service_tables: BTreeMap<String, Node>,
     /// All services, in the order of their nodes. Clients talk to the first.
@@ -74,31 +80,31 @@ pub struct Config {
     /// What the cluster needs as a whole.
     #[serde(default)]
     pub cluster: Cluster,
-    /// How clients reach the database.
+    /// How clients reach the database. A list is the short form of `client.program`.
     #[serde(default, deserialize_with = "client")]
     pub client: Client,
-    /// How to find the leader. Without it, faults choose nodes at random.
+    /// How to find the leader. Without it or the client's verb `status`, faults on the leader hit a random node.
     pub leader: Option<Leader>,
     /// A quick way to load old data.
     pub preload: Option<super::preload::PreloadTable>,
-    /// What an operator can do.
+    /// What an operator can do. Each of at most 32 actions becomes a fault.
     #[serde(default)]
     pub actions: Actions,
     /// How to take a backup, and how to restore it.
     pub(super) backup: Option<BackupTable>,
-    /// The user's own load.
+    /// Programs that are the load, and that check the data.
     #[serde(default)]
     pub commands: CommandsTable,
-    /// The user's own checks, by name.
+    /// Further checks, by name.
     #[serde(default)]
     pub checks: BTreeMap<String, CheckTable>,
-    /// Lines of the nodes' logs that name a cause, or never do.
+    /// Lines of the nodes' logs that matter. Each string is a regular expression.
     #[serde(default)]
     pub log: Patterns,
-    /// The database's own code.
+    /// The database's own code, for coverage and failpoints.
     #[serde(default)]
     pub coverage: CodePatterns,
-    /// Limits of the database's guarantees.
+    /// What the database documents about its guarantees.
     #[serde(default)]
     pub promises: Promises,
 }
@@ -126,79 +132,86 @@ pub struct Node {
     /// Name of its table, for messages.
     #[serde(skip)]
     pub table: String,
-    /// Number of its nodes.
+    /// Number of the service's nodes. With several services, the default is 1.
     pub nodes: Option<Size>,
-    /// Name of the cluster that it forms with other services.
+    /// Name of the cluster that it forms with other services, with one majority and one leader. It works wherever a
+    /// service's name does.
     pub group: Option<String>,
-    /// False exempts it from faults.
+    /// `false` exempts the service from faults.
     #[serde(default = "yes")]
     pub faults: bool,
-    /// Its nodes do a job and end. The load begins after that.
+    /// `true` for a job, such as a migration. It must exit with 0 before the load begins, and gets no faults.
     #[serde(default)]
     pub once: bool,
-    /// A node that exits with 0 has not crashed.
-    /// Without the field, this is guessed for the services of a Compose file.
+    /// `true` if exit code 0 is no crash, unless a fault has ended the node before or clients talk to it. For a Compose
+    /// file, Ordeal guesses it.
     pub may_complete: Option<bool>,
-    /// Its own command puts load on the others, and reports assertions.
+    /// `true` if its own command is the load, and reports assertions.
     pub load: Option<bool>,
-    /// Only faults that name it end its nodes. By default, this holds if it runs the test.
+    /// `true` if only faults that name the service may end it. That is the default for a container that runs the test.
     pub spared: Option<bool>,
-    /// Faults that it does not get.
+    /// Kinds of faults that the service does not get.
     #[serde(default)]
     pub exempt_from: BTreeSet<FaultClass>,
-    /// Ends after which a node starts again.
+    /// When a node that has ended starts again. The default is `no`. Once the cluster is ready, a failure still counts as a
+    /// crash, and the node gets five restarts.
     #[serde(default)]
     pub restart: Restart,
-    /// Services for which the first start waits.
+    /// Services that must be ready before this one first starts. A table chooses another stage.
     #[serde(default)]
     pub after: Names<Stage>,
-    /// Host name of a node. Without it, a node of `[node]` has that of the machine.
+    /// Host name of a node. It may have `{id}` and `{name}`. The default is `{name}`, and in `[node]` that of the machine.
     pub hostname: Option<String>,
-    /// Further names that resolve to a node.
+    /// Further names that resolve to a node. They may have `{id}` and `{name}`.
     #[serde(default)]
     pub aliases: Vec<String>,
     /// Each name of a node also resolves as `NAME.DOMAIN`.
     #[serde(default)]
     pub domains: Vec<String>,
-    /// Fixed address of each node.
+    /// A fixed IPv4 address for each node, outside `10.77.0.0/24`.
     #[serde(default)]
     pub addresses: Vec<Ipv4Addr>,
     /// Fixed port for clients.
     pub client_port: Option<NonZeroU16>,
     /// Fixed port for peers.
     pub peer_port: Option<NonZeroU16>,
-    /// Further ports. The reader adds those that all services have.
+    /// Further ports of this service. A table gives them fixed numbers.
+    ///
+    /// The reader adds those that all services have.
     #[serde(default)]
     pub ports: Ports,
-    /// Ports that speak HTTP. Without the field, known S3 images have one.
+    /// Ports that speak HTTP, so that single requests can fail: `true` for that of clients, or up to eight names and
+    /// numbers. Known S3 images have one by default.
     pub http: Option<Marks>,
     /// How to find the leader of this service.
     pub leader: Option<Leader>,
-    /// With these settings the client program sets the service up, and asks its nodes for their roles.
+    /// Lets the client send the verbs `setup` and `status` to this service too, with these changes to `client.settings`.
     pub client_settings: Option<toml::Table>,
-    /// Program under test, if `command` starts another one first, such as a shell. `{binary}` stands
-    /// for its path.
+    /// The program under test, if `command` begins with a wrapper such as a shell. `{binary}` is its path, and `--binary`
+    /// replaces it.
     pub binary: Option<String>,
-    /// Program and arguments. A relative program path starts at the folder of the system file.
+    /// Program and arguments. A relative path starts at the system file. With an image, the default is its command, unless
+    /// `entrypoint` is set.
     #[serde(default)]
     pub command: Vec<String>,
-    /// Several programs by name, in place of `command`.
+    /// Up to eight programs by name, in place of `command`. Not with an image.
     #[serde(default)]
     pub programs: BTreeMap<String, Program>,
-    /// Name of the one among them that gets `--binary` and `--node-flag`.
+    /// The one of `programs` that gets `--binary`, `--node-flag` and `peer_arguments`.
     pub tested: Option<String>,
-    /// A flag such as `--name=value` reaches the program as two words.
+    /// `true` turns `--node-flag=--name=value` into the two arguments `--name` and `value`.
     #[serde(default)]
     pub split_flags: bool,
-    /// Faults that cannot work with the programs.
+    /// Faults that cannot work here. Go and Java reserve memory in advance, so `memory` does not reach them.
     #[serde(default)]
     pub without_faults: Vec<LimitFault>,
-    /// User that the node and its setup commands run as, if root runs the harness.
+    /// User that runs the node and its setup, if root runs Ordeal. With an image: `USER` or `USER:GROUP`, in place of the
+    /// image's.
     pub user: Option<String>,
-    /// Environment variables.
+    /// Environment variables. With an image, they add to the image's.
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
-    /// Files to write before the first start, by path.
+    /// Files to write before the first start: the content for each path below `{data}`.
     #[serde(default)]
     pub files: BTreeMap<String, String>,
     /// Commands to run before the first start, such as `initdb`.
@@ -207,88 +220,93 @@ pub struct Node {
     /// Commands to run after each start, such as one that unseals the store. Each is repeated until it succeeds.
     #[serde(default, deserialize_with = "commands")]
     pub after_start: Vec<Vec<String>>,
-    /// How `{peers}` names one node.
+    /// How `{peers}` writes each node. The default is `{peer}`.
     #[serde(default = "each")]
     pub peer: String,
-    /// Separator of the nodes in `{peers}`.
+    /// Separator of the nodes in `{peers}`. The default is a comma.
     #[serde(default = "separator")]
     pub peer_separator: String,
     /// Arguments that the command gets for each node in `{peers}`, such as `["--peer", "{id}={peer}"]`.
     #[serde(default)]
     pub peer_arguments: Vec<String>,
-    /// Leaves the node itself out of `{peers}`.
+    /// `true` leaves the node itself out of `{peers}`.
     #[serde(default)]
     pub only_other_peers: bool,
-    /// Further lists of nodes, by name.
+    /// Further lists of nodes, for `{peers.NAME}`.
     #[serde(default)]
     pub peers: BTreeMap<String, Peers>,
-    /// Command that succeeds when the node is ready. By default, a node is ready when it answers a read
-    /// and a write.
+    /// Command that succeeds once the node is ready. By default, a node is ready when it answers a read and a write. With
+    /// an image, it replaces `HEALTHCHECK`, and `[]` means none.
     pub ready: Option<Vec<String>>,
-    /// Time limit of that command.
+    /// Time limit of `ready`. The default is `cluster.starts_within`.
     pub ready_timeout: Option<Time<1>>,
-    /// Time between two tries of that command.
+    /// Pause between two tries of `ready`.
     pub ready_interval: Option<Time<0>>,
-    /// Flag with which the program prints its version, for the report.
+    /// Flag with which the program prints its version, for reports and known failures.
     pub version_flag: Option<String>,
-    /// Command that prints the version, for a program without such a flag.
+    /// Command that prints the version, for a program without such a flag. Its only placeholder is `{binary}`.
     #[serde(default)]
     pub version_command: Vec<String>,
-    /// Flags that `--node-flag` must not set, such as those for addresses.
+    /// Flags that `--node-flag` must not set. With this field, each `--node-flag` must look like `--name` or
+    /// `--name=value`.
     #[serde(default)]
     pub fixed_flags: Vec<String>,
-    /// The run uses a copy of the program, so that a build or an upgrade meanwhile does not change it.
+    /// `true` runs a copy of the program, so that a rebuild cannot change it during a run. The program must need no files
+    /// beside it.
     #[serde(default)]
     pub copy_binary: bool,
-    /// SIGINT, not SIGTERM, stops the node cleanly.
+    /// `true` if a clean shutdown takes SIGINT in place of SIGTERM.
     #[serde(default)]
     pub stops_by_interrupt: bool,
-    /// Image that each node runs, in place of programs of the host. The fields below need one.
+    /// Image that each node runs, in place of programs of the host.
     pub image: Option<String>,
     /// That image, once a run has begun.
     #[serde(skip)]
     pub unpacked: Option<std::sync::Arc<images::Image>>,
-    /// Words before the command, in place of the image's.
+    /// With an image: words before the command, in place of the image's.
     pub entrypoint: Option<Vec<String>>,
-    /// Working directory, in place of the image's.
+    /// With an image: the working directory, which is created if it is missing.
     pub working_directory: Option<String>,
-    /// Process 1 only reaps orphans and passes signals on.
+    /// With an image: `true` lets process 1 only reap orphans and pass signals on.
     #[serde(default)]
     pub init: bool,
-    /// Only mounts can be written.
+    /// With an image: `true` if only mounts can be written.
     #[serde(default)]
     pub read_only: bool,
-    /// Signal that ends the container, in place of the image's.
+    /// With an image: the signal for process 1, in place of the image's or SIGTERM.
     pub stop_signal: Option<String>,
-    /// Time after that signal at which the container is killed. Without an image, it adds to the time for a clean stop.
+    /// Further time for a clean shutdown. With an image: the time from the signal to SIGKILL, by default 10 s.
     pub stop_within: Option<Time<0>>,
-    /// Directories in memory, as `PATH[:OPTIONS]`.
+    /// With an image: directories in memory, such as `/scratch:size=64m`.
     #[serde(default)]
     pub tmpfs: Vec<String>,
-    /// Volumes and bind mounts, as `[SOURCE:]TARGET[:OPTIONS]`.
+    /// With an image: volumes and bind mounts, as `[SOURCE:]TARGET[:OPTIONS]`.
     #[serde(default)]
     pub volumes: Vec<String>,
-    /// Whether a power loss reaches the files outside them. By default it does unless the container has data in one.
+    /// With an image: whether a power loss reaches files outside volumes. By default it does, unless the container has data
+    /// in one.
     pub root_at_risk: Option<bool>,
-    /// Further groups of the container's user.
+    /// With an image: further groups of the user, by name or number.
     #[serde(default)]
     pub group_add: Vec<Text>,
-    /// Commands that run in the container after each start.
+    /// With an image: commands that run in the container after each start. It is not ready before they end.
     #[serde(default)]
     pub post_start: Vec<Hook>,
-    /// Limits of its resources, by Docker's names.
+    /// With an image: limits such as `{ memlock = -1, nofile = { soft = 1024, hard = 4096 } }`. One above the machine's
+    /// hard limit is lowered, with a warning.
     #[serde(default)]
     pub ulimits: BTreeMap<String, Limit>,
-    /// Kernel settings of its namespaces.
+    /// With an image: kernel settings of the network or of IPC. One that the machine cannot set is left out, with a
+    /// warning.
     #[serde(default)]
     pub sysctls: BTreeMap<String, Text>,
-    /// Its standard input never ends.
+    /// With an image: `true` if standard input never ends, so that a shell waits.
     #[serde(default)]
     pub stdin_open: bool,
-    /// Further entries of its `/etc/hosts`, as `NAME=ADDRESS`.
+    /// With an image: further entries of `/etc/hosts`, as `NAME=ADDRESS`.
     #[serde(default)]
     pub extra_hosts: Vec<String>,
-    /// False leaves port 53 to the container. That is the default if its image exposes the port.
+    /// With an image: `false` leaves port 53 to the container. That is the default if the image exposes this port.
     pub name_server: Option<bool>,
 }
 
@@ -334,27 +352,30 @@ pub enum LimitFault {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Cluster {
-    /// Services under test. By default, that of the clients.
+    /// Services that get `--nodes`, `--binary`, `--upgrade-to` and `--node-flag`. They must run the same program. The
+    /// default is that of the clients, or else the largest.
     pub tested: Vec<String>,
-    /// Number of nodes in runs without `--nodes`.
+    /// Number of nodes in runs without `--nodes`. The default is 5.
     pub nodes: Option<Size>,
-    /// Smallest number of nodes that the file works for.
+    /// Smallest number of nodes that the file works for, also in a swarm.
     pub min_nodes: Option<Size>,
-    /// Largest number of nodes that the file works for.
+    /// Largest number of nodes that the file works for, also in a swarm.
     pub max_nodes: Option<Size>,
     /// Commands to run once, after all nodes have started. Each is repeated until it succeeds.
     pub setup: Vec<Vec<String>>,
-    /// Node whose placeholders these commands get.
+    /// Node whose placeholders `setup` gets: `n1` (the default) or another name, `leader`, or `any` to try each in turn.
     pub setup_on: SetupOn,
-    /// Time that the cluster may take until it is ready.
+    /// Time within which all nodes must be ready. The default is 60 s.
     pub starts_within: Option<Time<1000>>,
-    /// Time that the cluster needs to replace its leader.
+    /// Time that the cluster needs to replace its leader. Every second cut, kill or pause lasts this much longer.
     pub fails_over_within: Option<Time<0>>,
-    /// Time that the cluster may take to recover after the last heal.
+    /// Time to recover after the last heal, in addition to `fails_over_within`. The default is 60 s.
     pub recovers_within: Time<0, { 30 * 86_400 }>,
-    /// Links of a run without `--links`.
+    /// Links of a run without `--links`. The default, `packets`, works even if nodes advertise their own addresses, but
+    /// needs the sandbox.
     pub links: Links,
-    /// What is at fault if the cluster does not start.
+    /// What is at fault if the cluster does not start: the `file` (the default, exit code 69) or the `database` (exit code
+    /// 4).
     pub blame_for_failed_start: Blame,
 }
 
@@ -454,37 +475,40 @@ pub(super) fn separator() -> String {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Client {
-    /// Service or group that clients talk to.
+    /// Service or group that clients talk to. It is needed if there are several.
     pub service: Option<String>,
-    /// Fixed port at which it listens for them.
+    /// Fixed port at which that service listens for clients.
     pub port: Option<NonZeroU16>,
-    /// Client that comes with Ordeal, one of [`DRIVERS`].
+    /// Name of a client that comes with Ordeal, such as `postgres`.
+    ///
+    /// It is one of [`DRIVERS`].
     pub driver: Option<String>,
     /// Program that speaks the client protocol on its standard input and output.
     pub program: Option<Vec<String>>,
-    /// True if the node's own program speaks that protocol.
+    /// `true` if the node's own program speaks the client protocol, as for a library.
     #[serde(default)]
     pub in_node: bool,
-    /// Settings for the driver or the program. It gets them in its first line.
+    /// Settings that the driver or the program gets in its first line. Values may have placeholders.
     #[serde(default)]
     pub settings: toml::Table,
-    /// Nodes that serve clients.
+    /// Nodes that serve clients. The default is `any`.
     #[serde(default)]
     pub served_by: ServedBy,
-    /// Time limit of an operation.
+    /// Time limit of an operation. The default is 1 s.
     pub timeout: Option<Time<10>>,
-    /// Isolation levels that the clients can set.
+    /// Levels for `--isolation`: `read-uncommitted`, `read-committed`, `repeatable-read` or `serializable`. Not with HTTP
+    /// requests.
     #[serde(default)]
     pub isolation: Levels,
-    /// Request that reads a key.
+    /// HTTP request that reads a key.
     pub read: Option<Request>,
-    /// Request that writes a key.
+    /// HTTP request that writes a key.
     pub write: Option<Request>,
-    /// Request that sets a key if it holds an expected value.
+    /// HTTP request that sets a key if it holds an expected value.
     pub cas: Option<Request>,
-    /// Request that deletes a key.
+    /// HTTP request that deletes a key.
     pub delete: Option<Request>,
-    /// Size of the largest value that the database takes, in bytes. 0 turns padding off.
+    /// Size of the largest value that the database takes, up to 1,000,000 bytes. 0 turns padding off.
     pub max_value_size: Option<usize>,
 }
 
@@ -551,31 +575,31 @@ fn client<'de, D: Deserializer<'de>>(input: D) -> Result<Client, D::Error> {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Request {
-    /// Method, such as `PUT`.
+    /// The method. The default is `GET`.
     #[serde(default = "get")]
     pub method: String,
-    /// Path, with placeholders.
+    /// The path. It may have `{key}`; in a write `{value}`, and in a `cas` `{old}` and `{new}`.
     pub path: String,
-    /// Body, with placeholders.
+    /// The body, which is sent as JSON. It has the same placeholders.
     pub body: Option<String>,
-    /// Headers, with placeholders.
+    /// Up to 32 headers. Values may have those placeholders, and `{setting.NAME}`.
     #[serde(default)]
     pub headers: Headers,
-    /// Status codes of success.
+    /// Status codes of success. The default is `[200]`. A code that no field lists leaves the outcome unknown.
     #[serde(default = "ok")]
     pub ok: Vec<u16>,
     /// Status codes that mean that the key of a read or a delete is absent.
     #[serde(default)]
     pub absent: Vec<u16>,
-    /// Status codes that mean that the key held another value.
+    /// Status codes of a `cas` that found another value.
     #[serde(default)]
     pub mismatch: Vec<u16>,
     /// Status codes that mean that the operation did not happen and never will.
     #[serde(default)]
     pub not_done: Vec<u16>,
-    /// JSON pointer (RFC 6901) to the value in the reply of a read.
+    /// JSON pointer to the value in the reply of a read. A missing or `null` value means that the key is absent.
     pub value: Option<String>,
-    /// JSON pointer to a field that must be true. Otherwise the key held another value.
+    /// JSON pointer to a field in the reply of a `cas` that is `true` on success, and `false` on a mismatch.
     pub swapped: Option<String>,
 }
 
@@ -600,9 +624,9 @@ pub struct Leader {
     /// Headers of that request, with placeholders.
     #[serde(default)]
     pub headers: Headers,
-    /// JSON pointer to the field that names the role.
+    /// JSON pointer to the node's role.
     pub role: Option<String>,
-    /// Value of that field at the leader.
+    /// The role of the leader.
     #[serde(default)]
     pub is: serde_json::Value,
     /// JSON pointer to the term, if the database has one.
@@ -628,7 +652,7 @@ pub struct Leader {
     pub outgoing: Option<String>,
     /// JSON pointer to the list of learners.
     pub learners: Option<String>,
-    /// JSON pointer to the index of the log entry that has set these lists.
+    /// JSON pointer to the index of the log entry that has set the members.
     pub members_index: Option<String>,
     /// JSON pointer to a value that changes whenever the server starts.
     pub incarnation: Option<String>,

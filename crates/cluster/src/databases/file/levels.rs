@@ -20,7 +20,7 @@ pub struct Level {
     /// `client.settings`.
     #[serde(default)]
     pub settings: toml::Table,
-    /// True if runs without `--isolation` use this level.
+    /// `true` if runs without `--isolation` use this level.
     #[serde(default)]
     pub default: bool,
 }

@@ -19,12 +19,12 @@ pub type Ports = Names<Option<NonZeroU16>>;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Peers {
-    /// How the list names one node.
+    /// How the list writes each node, such as `{address}:{port.etcd}`.
     pub each: String,
-    /// Separator of the nodes.
+    /// Separator of the nodes. The default is a comma.
     #[serde(default = "separator")]
     pub separator: String,
-    /// Leaves the node itself out.
+    /// `true` leaves the node itself out.
     #[serde(default)]
     pub only_others: bool,
 }

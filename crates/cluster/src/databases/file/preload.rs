@@ -27,8 +27,9 @@ const LINES: usize = 3;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PreloadTable {
-    /// It reads lines of a key, a tab and a value.
+    /// Command that stores old data. Each line of its standard input has a key, a tab and a value.
     command: Vec<String>,
+    /// Its time limit. The default is 300 s.
     timeout: Option<Time<1>>,
 }
 

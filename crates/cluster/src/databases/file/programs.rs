@@ -20,15 +20,15 @@ const MOST: usize = 8;
 pub struct Program {
     /// Program and arguments.
     pub command: Vec<String>,
-    /// User that it runs as, in place of the node's.
+    /// User that it runs as, in place of the node's. This user owns `{data}/NAME`.
     pub user: Option<String>,
     /// Environment variables, beside the node's.
     pub environment: BTreeMap<String, String>,
     /// One of `ports`. The program starts when the node accepts connections there.
     pub after_port: Option<String>,
-    /// Program that starts this one. The harness only finds its processes, by their name.
+    /// Another program that starts and restarts this one. Ordeal finds its processes by their name in `ps`.
     pub started_by: Option<String>,
-    /// SIGINT, not SIGTERM, stops it cleanly. By default as for the node.
+    /// `true` if a clean shutdown takes SIGINT. By default as for the node.
     pub stops_by_interrupt: Option<bool>,
 }
 

@@ -38,8 +38,9 @@ pub type Vary = BTreeMap<String, Choices>;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(remote = "Self", deny_unknown_fields)]
 pub struct Choices {
+    /// The values. One that is listed twice is drawn twice as often.
     pub(super) values: Vec<Text>,
-    /// True if a restart of a node may draw again.
+    /// `true` if a restart of a node may draw again.
     #[serde(default)]
     pub(super) restart: bool,
 }

@@ -31,13 +31,19 @@ const PLACEHOLDERS: [&str; 4] = ["here", "work", "run", "history"];
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct CommandsTable {
-    /// Directory with the commands, or with a directory for each template.
+    /// Directory with the commands, or with a directory for each template. Without it, only the templates in images run.
     pub directory: Option<PathBuf>,
-    /// Service on whose nodes they run. Without it, they run where clients do.
+    /// Service on whose nodes they run; `node` names that of `[node]`. Without it, they run where clients do.
     pub service: Option<String>,
+    /// Environment variables of each call.
     environment: BTreeMap<String, String>,
+    /// Time limit of `first_`, `eventually_` and `finally_`, and of the calls that still run after the faults. The default
+    /// is 4 minutes.
     timeout: Option<Time<100, 86_400>>,
+    /// `true` begins only after a program has written the setup record. That is the default if an image has templates.
     wait_for_setup: Option<bool>,
+    /// Command that prints the version of a library that the commands test, within 5 s. Reports and known failures then go
+    /// by this version.
     version_command: Vec<String>,
 }
 
@@ -45,12 +51,16 @@ pub struct CommandsTable {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CheckTable {
+    /// Program and arguments. Exit code 0 means valid, 1 invalid, and any other unknown.
     command: Vec<String>,
-    /// Nodes that it asks while they serve. Without it, the check runs after their end.
+    /// Nodes that it asks while they serve. Without it, the check runs after all nodes have stopped.
     on: Option<On>,
+    /// Service of those nodes.
     pub(super) service: Option<String>,
+    /// Environment variables.
     #[serde(default)]
     environment: BTreeMap<String, String>,
+    /// Its time limit. The default is 4 minutes.
     timeout: Option<Time<100, 86_400>>,
 }
 
