@@ -6,13 +6,24 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-/// Block of commands on a page.
+/// The commands of this page build on each other, so it has a test of its own.
+const TUTORIAL: &str = "docs/tutorial.md";
+
+/// Block of code on a page.
 struct Block {
     /// Page and line number.
     place: String,
-    commands: String,
-    /// Reason why the block is not run. `None` if it is run.
-    reason: Option<String>,
+    language: String,
+    text: String,
+    /// Text of the comment directly above the block, or nothing.
+    comment: String,
+}
+
+impl Block {
+    /// Returns true for commands that state no reason why they are not run.
+    fn is_run(&self) -> bool {
+        self.language == "sh" && !self.comment.starts_with("not run: ")
+    }
 }
 
 fn workspace() -> PathBuf {
@@ -43,34 +54,34 @@ fn pages() -> Vec<PathBuf> {
     pages
 }
 
-/// Returns the blocks of commands on a page. A comment directly above a block can state why it is
-/// not run.
+/// Returns the blocks of code on a page.
 fn blocks(page: &Path) -> Vec<Block> {
     let text = fs::read_to_string(page).expect("a page is readable");
     let name = page.strip_prefix(workspace()).expect("it is in there");
-    let (mut blocks, mut lines, mut reason) = (Vec::new(), text.lines().enumerate(), None);
+
+    let mut blocks = Vec::new();
+    let mut comment = "";
+    let mut lines = text.lines().enumerate();
     while let Some((number, line)) = lines.next() {
         let place = format!("{}:{}", name.display(), number + 1);
         let line = line.trim_start();
         if let Some(language) = line.strip_prefix("```") {
             assert!(!language.is_empty(), "{place}: the block names no language");
             let inside = lines.by_ref().map(|(_, line)| line);
-            let commands: Vec<&str> = inside
+            let inside: Vec<&str> = inside
                 .take_while(|line| line.trim_start() != "```")
                 .collect();
-            let reason = reason.take();
-            if language == "sh" {
-                blocks.push(Block {
-                    place,
-                    commands: commands.join("\n"),
-                    reason,
-                });
-            }
-        } else if let Some(comment) = line.strip_prefix("<!-- not run: ") {
-            reason = comment.strip_suffix(" -->").map(String::from);
-            assert!(reason.is_some(), "{place}: the comment ends on its line");
+            blocks.push(Block {
+                place,
+                language: language.into(),
+                text: inside.join("\n"),
+                comment: std::mem::take(&mut comment).into(),
+            });
+        } else if let Some(rest) = line.strip_prefix("<!-- ") {
+            comment = (rest.strip_suffix(" -->"))
+                .unwrap_or_else(|| panic!("{place}: the comment ends on its line"));
         } else if !line.is_empty() {
-            reason = None;
+            comment = "";
         }
     }
     blocks
@@ -139,21 +150,21 @@ impl Shell {
 #[ignore = "needs jq, curl and all programs of the workspace"]
 fn every_command_in_the_pages_runs_or_says_why_not() {
     let mut pages = pages();
-    // The test of the tour runs the commands of that page, which build on each other.
-    pages.retain(|page| !page.ends_with("docs/guides/first-run.md"));
-    let blocks: Vec<Block> = pages.iter().flat_map(|page| blocks(page)).collect();
+    pages.retain(|page| !page.ends_with(TUTORIAL));
+    let mut blocks: Vec<Block> = pages.iter().flat_map(|page| blocks(page)).collect();
+    blocks.retain(|block| block.language == "sh");
     let shell = Shell::new();
     let (mut run, mut failed) = (0, Vec::new());
     for block in &blocks {
-        if block.reason.is_some() {
+        if !block.is_run() {
             continue;
         }
-        let output = shell.run(&block.commands);
+        let output = shell.run(&block.text);
         if !output.status.success() {
             let said = String::from_utf8_lossy(&output.stderr);
             failed.push(format!(
                 "{}: {}\n{}\n{said}",
-                block.place, output.status, block.commands
+                block.place, output.status, block.text
             ));
         }
         run += 1;
@@ -164,6 +175,50 @@ fn every_command_in_the_pages_runs_or_says_why_not() {
     );
     assert!(failed.is_empty(), "{}", failed.join("\n"));
     assert!(run > 0, "no block is run");
+}
+
+/// Does what a reader does: saves each block below `file: NAME` in an empty directory, and runs the commands there.
+///
+/// A comment may list the codes that a command ends with, after `exit code:`. Those that say `slow` need `FULL_SIZE`.
+#[test]
+#[ignore = "needs etcd, python3 and FUSE"]
+fn the_tutorial_works_as_it_is_written() {
+    let programs = tempfile::tempdir().expect("a directory");
+    let ordeal = programs.path().join("ordeal");
+    symlink(env!("CARGO_BIN_EXE_harness"), ordeal).expect("a link");
+    let others = std::env::var("PATH").expect("a PATH");
+    let path = format!("{}:{others}", programs.path().display());
+
+    let directory = tempfile::tempdir().expect("a directory");
+    let is_full_size = std::env::var_os("FULL_SIZE").is_some();
+    let mut commands_run = 0;
+    for block in blocks(&workspace().join(TUTORIAL)) {
+        if let Some(name) = block.comment.strip_prefix("file: ") {
+            fs::write(directory.path().join(name), &block.text).expect("a file");
+        }
+        if !block.is_run() || block.comment.starts_with("slow") && !is_full_size {
+            continue;
+        }
+
+        let output = Command::new("sh")
+            .args(["-eu", "-c", &block.text])
+            .current_dir(directory.path())
+            .env("PATH", &path)
+            .output()
+            .expect("a shell");
+        let code = output.status.code().expect("no signal").to_string();
+        let (_, expected) = block.comment.split_once("exit code: ").unwrap_or(("", "0"));
+        assert!(
+            expected.split(' ').any(|allowed| allowed == code),
+            "{}: exit code {code}\n{}{}",
+            block.place,
+            String::from_utf8_lossy(&output.stderr),
+            String::from_utf8_lossy(&output.stdout)
+        );
+        commands_run += 1;
+    }
+
+    assert!(commands_run >= 2, "the tutorial has lost its commands");
 }
 
 /// Returns the anchors that GitHub gives the headings of a page.

@@ -1,4 +1,4 @@
-//! Test of `ordeal tour`, which runs every command of `docs/guides/first-run.md`.
+//! Test of `ordeal tour`, which runs every command of its text.
 
 use std::path::Path;
 use std::process::{Command, Stdio};

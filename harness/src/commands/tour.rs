@@ -1,4 +1,4 @@
-//! `ordeal tour`: leads through `docs/guides/first-run.md`. It prints the page, runs each of its commands, and
+//! `ordeal tour`: leads through `tour.md`. It prints the page, runs each of its commands, and
 //! waits for the user in between.
 
 use std::io::{BufRead as _, IsTerminal as _};
@@ -9,7 +9,7 @@ use std::time::Instant;
 use util::exit::{self, Error, RunVerdict};
 use util::stdout::print_line;
 
-const PAGE: &str = include_str!("../../../docs/guides/first-run.md");
+const PAGE: &str = include_str!("tour.md");
 /// File that the first command needs. The page works only where it is.
 const SCHEDULE: &str = "examples/crashed-leader.toml";
 /// Beginning of most commands. The tour starts this program again instead of asking cargo for it.
@@ -121,10 +121,10 @@ fn for_shell(command: &str) -> String {
         .replace(BY_CARGO, "\"$HARNESS\"")
 }
 
-/// Divides the page, from its second heading on.
+/// Divides the page into text and commands.
 fn parts(page: &str) -> Vec<Part<'_>> {
     let (mut parts, mut code) = (Vec::new(), 0);
-    let mut lines = page.lines().skip_while(|line| !line.starts_with("## "));
+    let mut lines = page.lines();
     while let Some(line) = lines.next() {
         if line.starts_with("```sh") {
             let commands = lines.by_ref().take_while(|line| *line != "```");
@@ -136,30 +136,11 @@ fn parts(page: &str) -> Vec<Part<'_>> {
         } else if let Some(heading) = line.strip_prefix("## ") {
             parts.push(Part::Line(heading.into()));
             parts.push(Part::Line("=".repeat(heading.len())));
-        } else if !line.starts_with("![") {
-            parts.push(Part::Line(with_plain_links(line)));
+        } else {
+            parts.push(Part::Line(line.into()));
         }
     }
     parts
-}
-
-/// Writes each `[text](page.md)` as `text (docs/guides/page.md)`.
-fn with_plain_links(line: &str) -> String {
-    let mut plain = String::new();
-    let mut rest = line;
-    while let Some((before, link)) = rest.split_once('[')
-        && let Some((text, link)) = link.split_once("](")
-        && let Some((address, behind)) = link.split_once(')')
-    {
-        let page = address.split('#').next().unwrap_or(address);
-        let path = match page.strip_prefix("../") {
-            Some(above) => format!("docs/{above}"),
-            None => format!("docs/guides/{page}"),
-        };
-        plain += &format!("{before}{text} ({path})");
-        rest = behind;
-    }
-    plain + rest
 }
 
 #[cfg(test)]
@@ -177,21 +158,13 @@ mod tests {
 
     #[test]
     fn markdown_is_left_out() {
-        let page = "# Tour\n\n## One\nSee [a](b.md#x), [c](../d.md).\n![x](y)\n<!-- exit code: 1 -->\n```sh\nls\n```\n";
+        let page = "## One\nText.\n<!-- exit code: 1 -->\n```sh\nls\n```\n";
         let line = |text: &str| Part::Line(text.into());
         let step = Part::Step {
             command: "ls",
             code: 1,
         };
-        assert_eq!(
-            parts(page),
-            [
-                line("One"),
-                line("==="),
-                line("See a (docs/guides/b.md), c (docs/d.md)."),
-                step
-            ]
-        );
+        assert_eq!(parts(page), [line("One"), line("==="), line("Text."), step]);
     }
 
     #[test]

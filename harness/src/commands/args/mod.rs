@@ -81,7 +81,7 @@ pub enum UserCommand {
         #[arg(long, default_value = "results", value_name = "DIRECTORY")]
         out: PathBuf,
     },
-    /// Try ten commands that show what can go wrong in a database, with explanations (docs/guides/first-run.md).
+    /// Try ten commands that show what can go wrong in a database, with explanations.
     Tour {
         /// Directory for the runs.
         #[arg(long, default_value = "results", value_name = "DIRECTORY")]
@@ -114,7 +114,7 @@ pub enum UserCommand {
         #[arg(value_name = "DIRECTORY")]
         folder: PathBuf,
     },
-    /// Test a file that describes your database, step by step (docs/guides/your-database.md).
+    /// Test a file that describes your database, step by step (docs/tutorial.md).
     CheckSystem(CheckSystemArgs),
     /// Test what works on this machine, and name what is missing.
     Doctor,
