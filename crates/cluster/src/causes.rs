@@ -77,7 +77,7 @@ impl Diagnosis<'_> {
 
     /// Returns true if a program of the node has asked for a restart in its log, since its last start.
     pub fn needs_restart(self, node: NodeId) -> bool {
-        self.has_logged(node, &self.0.deployment.log_patterns().needs_restart)
+        self.has_logged(node, &self.0.profile().log_patterns.needs_restart)
     }
 
     /// Returns true if a program of the node has logged a line with one of these patterns, since its last start.
@@ -91,7 +91,7 @@ impl Diagnosis<'_> {
 
     /// Returns the first line of each clue in each log of a node, also before its last start.
     pub fn clues(self) -> Vec<Clue> {
-        let patterns = self.0.deployment.log_patterns().clues;
+        let patterns = &self.0.profile().log_patterns.clues;
         let logs = logs::Log::all(self.0.addresses.folder());
 
         let mut clues = Vec::new();
@@ -100,7 +100,7 @@ impl Diagnosis<'_> {
                 continue;
             };
 
-            for (name, pattern) in &patterns {
+            for (name, pattern) in patterns {
                 let offset = self.own_parts(&log.path).into_iter().find_map(|part| {
                     let span = Span {
                         begin: part.start,
@@ -131,7 +131,7 @@ impl Diagnosis<'_> {
         let log = Log {
             folder: self.0.addresses.folder(),
             path,
-            patterns: &self.0.deployment.log_patterns(),
+            patterns: &self.0.profile().log_patterns,
             has_client,
         };
         log_search::search(log, span, question, reach)
@@ -140,7 +140,7 @@ impl Diagnosis<'_> {
     /// Returns the line of a span that explains an end.
     pub(super) fn why_ended(self, node: NodeId, end: &End, span: Span, reach: Reach) -> Answer {
         let log = self.log_of(node, end.program.name.as_deref());
-        let has_client = self.0.deployment.witness(node) == Witness::Client;
+        let has_client = self.0.witness(node) == Witness::Client;
         self.why_ended_in(&log, end, span, reach, has_client)
     }
 
@@ -168,7 +168,7 @@ impl Diagnosis<'_> {
 
     /// Returns the gravest line of all programs of a node that runs but does not work.
     fn why_not_working(self, node: NodeId, question: Question) -> Answer {
-        let has_client = self.0.deployment.witness(node) == Witness::Client;
+        let has_client = self.0.witness(node) == Witness::Client;
 
         // The last of equal lines wins.
         let mut programs = Vec::from_iter(&self.0.programs[&node]);
@@ -213,7 +213,11 @@ impl Diagnosis<'_> {
             if !self.0.processes().has_completed(node)
                 && !answered.iter().any(|(known, _)| *known == node)
             {
-                waits.push((node, self.0.deployment.waits_for(node).await));
+                let step = match self.0.protocols().probes {
+                    Some(probes) => probes.waits_for(node),
+                    None => "an answer to a status request".into(),
+                };
+                waits.push((node, step));
             }
         }
         waits

@@ -108,7 +108,7 @@ impl Cluster {
         folder: Option<&Path>,
         programs: impl IntoIterator<Item = &'a Path>,
     ) -> Cluster {
-        let own_code = self.deployment.code_patterns().into_own_code();
+        let own_code = self.profile().code_patterns.clone().into_own_code();
         let catalog = Arc::new(Catalog::new(own_code, folder.map(Path::to_path_buf)));
         self.tracing.catalog = catalog.clone();
         if folder.is_none() {
@@ -116,7 +116,7 @@ impl Cluster {
             return self;
         }
 
-        let problem = if self.deployment.declines_tracing() {
+        let problem = if self.profile().declines_tracing {
             Some(Reason::Declined)
         } else {
             Failpoints::problem().map(|_| Reason::NoPtrace)

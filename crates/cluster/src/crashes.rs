@@ -104,7 +104,8 @@ impl Diagnosis<'_> {
 
     /// Returns true if the node starts again after its latest crash.
     fn may_restart(self, node: NodeId) -> bool {
-        let is_wanted = self.0.restarts || self.0.deployment.lifecycle(node).restart != Restart::No;
+        let is_wanted = self.0.restarts
+            || self.0.deployment.node_profile(node).lifecycle.restart != Restart::No;
         let crashes = lock(&self.0.crashes);
 
         is_wanted && crashes.iter().filter(|crash| crash.node == node).count() <= MOST

@@ -88,8 +88,9 @@ impl Disks {
         addresses: &RunAddresses,
         deployment: &dyn Deployment,
     ) -> Result<Disks, Error> {
+        let hosts = deployment.protocols().hosts;
         for (node, disk) in &self.of {
-            if let Some(storage) = deployment.storage(*node) {
+            if let Some(storage) = hosts.and_then(|hosts| hosts.storage(*node)) {
                 disk.watch_volumes();
                 self.storage.insert(*node, storage);
             }
@@ -376,7 +377,7 @@ impl<'a> DiskControl<'a> {
     /// Lets no sync of a node return for `owner`, or lets them return again. The disk of the harness does that if the
     /// run has one, and else the preloaded library, if the database loads it.
     pub fn hang(self, owner: u64, node: NodeId, hangs: bool) {
-        if hangs && (self.are_mounted() || self.0.deployment.preloads()) {
+        if hangs && (self.are_mounted() || self.0.profile().preloads) {
             self.0.record_harm(owner, node, Harm::DiskStall);
         }
         (self.0.cores).set_impaired(owner, node, HalfWorking::StalledDisk, hangs);
@@ -386,7 +387,7 @@ impl<'a> DiskControl<'a> {
                 files: None,
             });
             disk.want(owner, rule);
-        } else if self.0.deployment.preloads() {
+        } else if self.0.profile().preloads {
             self.shim(node).set_disk_hangs(hangs);
         }
     }
@@ -398,7 +399,7 @@ impl<'a> DiskControl<'a> {
             self.0.record_harm(owner, node, Harm::DiskFull);
         }
         (self.0.cores).set_impaired(owner, node, HalfWorking::FullDisk, full);
-        if self.0.deployment.preloads() {
+        if self.0.profile().preloads {
             return self.shim(node).set_disk_full(full);
         }
         let rule = full.then_some(Rule {
@@ -410,7 +411,7 @@ impl<'a> DiskControl<'a> {
 
     /// Returns how many calls of a node [`Self::fill`] has refused so far.
     pub fn refused_for_space(self, owner: u64, node: NodeId) -> u64 {
-        if self.0.deployment.preloads() {
+        if self.0.profile().preloads {
             let effect = self.shim(node).effect();
             return effect.writes_refused + effect.syncs_refused;
         }

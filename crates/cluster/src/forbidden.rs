@@ -14,7 +14,7 @@ const RACED: i32 = 66;
 impl Diagnosis<'_> {
     /// Returns the reports of sanitizers and the lines of `[log] never`, also those before a node's last start.
     pub fn forbidden_lines(self) -> Vec<Cause> {
-        let patterns = self.0.deployment.log_patterns();
+        let patterns = &self.0.profile().log_patterns;
         let folder = self.0.addresses.folder();
 
         let mut causes: Vec<Cause> = Vec::new();
@@ -27,7 +27,7 @@ impl Diagnosis<'_> {
             let log = Log {
                 folder,
                 path: &file.path,
-                patterns: &patterns,
+                patterns,
                 has_client: false,
             };
             let cause = |(line, place): (LogLine, Place)| Cause {
@@ -49,7 +49,7 @@ impl Diagnosis<'_> {
             );
         }
 
-        let operator = self.0.deployment.operator();
+        let operator = self.0.protocols().operator;
         for output in operator
             .iter()
             .flat_map(|operator| operator.forbidden_output())
@@ -102,7 +102,7 @@ impl Diagnosis<'_> {
         let log = Log {
             folder: self.0.addresses.folder(),
             path: &self.log_of(node, program),
-            patterns: &self.0.deployment.log_patterns(),
+            patterns: &self.0.profile().log_patterns,
             has_client: false,
         };
         let lines = log_search::forbidden_lines(log, std::slice::from_ref(&(span.begin..span.end)));

@@ -62,7 +62,7 @@ use tokio::net::TcpStream;
 use tracing::debug;
 
 use crate::behaviour::Behaviour;
-use crate::deployment::Deployment;
+use crate::deployment::{Deployment, Profile};
 use crate::disks::Disks;
 use crate::leaders::Role;
 use crate::log_marks::LogMarks;
@@ -94,6 +94,7 @@ pub struct Cluster {
     began: Instant,
     addresses: Arc<RunAddresses>,
     deployment: Arc<dyn Deployment>,
+    profile: Profile,
     programs: BTreeMap<NodeId, Vec<Program>>,
     /// Programs at which faults aim, by id of the injected fault. All others act on whole nodes.
     aims: Mutex<BTreeMap<u64, Program>>,
@@ -248,12 +249,14 @@ impl Cluster {
     ) -> Result<Cluster, Error> {
         let disks = disks.with_containers(&addresses, deployment.as_ref())?;
         let links = links::start(&addresses, deployment.as_ref())?;
-        deployment.prepare_networks(&links).map_err(|error| {
-            Error::new(
-                exit::UNAVAILABLE,
-                format!("cannot set up the networks of the containers: {error}"),
-            )
-        })?;
+        if let Some(hosts) = deployment.protocols().hosts {
+            hosts.prepare_networks(&links).map_err(|error| {
+                Error::new(
+                    exit::UNAVAILABLE,
+                    format!("cannot set up the networks of the containers: {error}"),
+                )
+            })?;
+        }
         Cluster::on_links(
             Arc::new(links),
             addresses,
@@ -291,7 +294,9 @@ impl Cluster {
         disks: Disks,
         observations: Arc<Lines>,
     ) -> Result<Cluster, Error> {
-        deployment.put_clients_into(links.namespace(CLIENTS.0));
+        if let Some(hosts) = deployment.protocols().hosts {
+            hosts.put_clients_into(links.namespace(CLIENTS.0));
+        }
         let library =
             Library::at(shim).map_err(|error| Error::new(exit::MISSING, error.to_string()))?;
         let (mut members, mut shims) = (BTreeMap::new(), BTreeMap::new());
@@ -306,10 +311,11 @@ impl Cluster {
         Ok(Cluster {
             began: Instant::now(),
             programs: (addresses.nodes())
-                .map(|node| (node, deployment.programs(node)))
+                .map(|node| (node, deployment.node_profile(node).programs))
                 .collect(),
             addresses,
             aims: Mutex::default(),
+            profile: deployment.profile(),
             deployment,
             library,
             links,
@@ -422,7 +428,10 @@ impl Cluster {
     pub fn host(&self, node: NodeId) -> Surroundings {
         Surroundings {
             network: self.links.namespace(node.0),
-            host_name: self.deployment.host_name(node),
+            host_name: self
+                .protocols()
+                .hosts
+                .and_then(|hosts| hosts.host_name(node)),
             ..Surroundings::default()
         }
     }

@@ -103,7 +103,8 @@ pub(super) fn start(addresses: &RunAddresses, deployment: &dyn Deployment) -> Re
             },
             listen: addresses.link(from, to),
             target: deployment
-                .peer(to)
+                .node_profile(to)
+                .peer
                 .unwrap_or_else(|| addresses.dialled_by(from, addresses.peer(to))),
         })
         .collect();

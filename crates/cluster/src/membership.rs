@@ -18,7 +18,7 @@ const BETWEEN_ACTIONS: Duration = Duration::from_millis(200);
 
 /// Returns the pause between two attempts: `usual`, unless the database needs more.
 pub fn pause(cluster: &Cluster, usual: Duration) -> Duration {
-    match cluster.deployment().operator() {
+    match cluster.protocols().operator {
         Some(_) => usual.max(BETWEEN_ACTIONS),
         None => usual,
     }

@@ -67,8 +67,10 @@ impl ProcessControl<'_> {
         let mut redrawn = Vec::new();
         if !was_running {
             // A replay may need other restarts for its preparation.
-            if self.0.serving.has_begun() {
-                redrawn = self.0.deployment.redraw(node);
+            if self.0.serving.has_begun()
+                && let Some(reconfiguration) = self.0.protocols().reconfiguration
+            {
+                redrawn = reconfiguration.redraw(node);
             }
             member.process = Some(Processes::new(self.0.programs[&node].clone()));
         }
@@ -145,7 +147,7 @@ impl ProcessControl<'_> {
             member.status = None;
             member.role = None;
             let (lifecycle, is_clean) = (
-                self.0.deployment.lifecycle(node),
+                self.0.deployment.node_profile(node).lifecycle,
                 exit.exit.status.success(),
             );
             // Servers that rely on a restart policy often fail until the services that they need are up.
@@ -306,7 +308,8 @@ impl ProcessControl<'_> {
     pub(super) fn grace_period(self, node: NodeId) -> Duration {
         self.0
             .deployment
-            .lifecycle(node)
+            .node_profile(node)
+            .lifecycle
             .grace_period
             .unwrap_or_default()
     }

@@ -85,14 +85,14 @@ impl ProcessControl<'_> {
         } else {
             &[]
         };
-        let mut command = self.0.deployment.command_of(node, name, flags);
-        if self.0.deployment.preloads() {
+        let mut command = self.0.deployment.command(node, name, flags);
+        if self.0.profile().preloads {
             self.0
                 .disks()
                 .shim(node)
                 .preload(&mut command, &self.0.library);
         }
-        if let Some((sdk, suite)) = self.0.sdk().zip(self.0.deployment.suite()) {
+        if let Some((sdk, suite)) = self.0.sdk().zip(self.0.protocols().suite) {
             let writer = Writer {
                 node: Some(node),
                 has_image: suite.has_image(node),
@@ -106,7 +106,11 @@ impl ProcessControl<'_> {
         };
         member.expected.take_if(is_direct);
         let log = self.0.diagnosis().log_of(node, name);
-        let pipes = self.0.deployment.pipes(node, name, &log);
+        let pipes = self
+            .0
+            .protocols()
+            .library
+            .map_or(Ok(None), |library| library.pipes(node, name, &log));
         let surroundings = Surroundings {
             pipes: pipes.map_err(|error| format!("cannot start {node}: {error}"))?,
             lookout: member.expected.clone(),

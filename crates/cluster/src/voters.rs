@@ -49,7 +49,7 @@ impl MemberControl<'_> {
             .into_iter()
             .find(|node| led.contains(node));
         let listed = match self.leader().or(healthy) {
-            Some(node) => cluster.deployment.members(node).await,
+            Some(node) => cluster.ask_members(node).await,
             None => None,
         };
         let statuses = self.statuses_among(&led, cluster.began);

@@ -175,7 +175,7 @@ impl Lane {
         }
 
         if self.nemesis.is_aimed
-            && let Some(moment) = Moment::draw(cluster.deployment().white_box(), &mut self.rng)
+            && let Some(moment) = Moment::draw(cluster.protocols().white_box, &mut self.rng)
         {
             return moment.wait(cluster, pause, until, stop).await;
         }
@@ -202,7 +202,7 @@ impl Lane {
 
         // A scenario waits by itself, and the built-in store recovers within milliseconds.
         let is_exempt = !spec.fault.scenarios.is_empty()
-            || cluster.deployment().white_box().is_some()
+            || cluster.protocols().white_box.is_some()
             || self.needs_each_fault && !has_acted;
         if is_exempt {
             return true;

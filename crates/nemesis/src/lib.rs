@@ -363,13 +363,13 @@ impl Nemesis {
             leader_aware: self.leader_aware,
             follower_aware: self.is_aimed,
             kill_is_power_loss: self.kill_is_power_loss,
-            actions: (self.cluster.deployment().operator())
+            actions: (self.cluster.protocols().operator)
                 .map_or_else(Actions::new, |operator| operator.actions().clone()),
             lacks_learners: !self.cluster.members().can_demote(),
             limits: self.limits,
             needs_all_nodes: !self.serves_with_majority,
             has_disks: self.cluster.disks().are_mounted(),
-            preloads: self.cluster.deployment().preloads(),
+            preloads: self.cluster.profile().preloads,
             can_hand_over: self.cluster.actions().can_hand_over(),
             promises: self.promises.clone(),
             ..Layout::new(&services, layout.total()).into()

@@ -64,12 +64,7 @@ impl Pacing {
         stop: &mut watch::Receiver<bool>,
     ) -> bool {
         // An open port says little: many servers listen while they recover.
-        let is_unsure = |node| {
-            matches!(
-                cluster.deployment().witness(node),
-                Witness::Port | Witness::Nobody
-            )
-        };
+        let is_unsure = |node| matches!(cluster.witness(node), Witness::Port | Witness::Nobody);
         let servers = cluster
             .addresses()
             .layout()
@@ -87,7 +82,7 @@ impl Pacing {
         }
 
         let began = Instant::now();
-        while !self.serves(cluster) && began.elapsed() < cluster.deployment().recovers_within() {
+        while !self.serves(cluster) && began.elapsed() < cluster.profile().recovers_within {
             if !sleep(LOOK, until, stop).await {
                 return false;
             }

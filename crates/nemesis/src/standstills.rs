@@ -10,6 +10,7 @@ use crate::faults::KILL;
 use crate::{Nemesis, support};
 use cluster::Cluster;
 use cluster::cores::Standstill;
+use cluster::deployment::Pinning;
 use cluster::os::beat::tick;
 use records::cores::Terms;
 use records::node::NodeId;
@@ -174,7 +175,9 @@ impl Watch<'_> {
             };
 
             let node = still.core[turn % still.core.len()];
-            let mut client = cluster.deployment().client(node, self.limit());
+            let mut client = cluster
+                .deployment()
+                .client(Pinning::Pinned(node), self.limit());
             client.prepare().await;
 
             let began = Instant::now();

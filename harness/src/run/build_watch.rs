@@ -118,7 +118,7 @@ fn files_of_tests(
     deployment: &dyn Deployment,
     results: &Path,
 ) -> BTreeSet<PathBuf> {
-    let Some(suite) = deployment.suite() else {
+    let Some(suite) = deployment.protocols().suite else {
         return BTreeSet::new();
     };
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::run::online_check::OnlineFindings;
+use crate::run::phases::ending::PhaseRecords;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use cluster::os::beat::tick;
 use cluster::{Cluster, Crash};
 use records::plan::Plan;
-use records::run_end::RunEnd;
 use verdict::checks::catalogue;
 
 /// Time between two looks for a failure.
@@ -47,13 +47,13 @@ pub(super) async fn at_new_failure(
     }
 }
 
-/// Does the same for the symptom that an experiment looks for. `ending` describes an end at this moment.
+/// Does the same for the symptom that an experiment looks for. `so_far` describes an end at this moment.
 pub(super) async fn at_sought_symptom(
     plan: &Plan,
     cluster: &Cluster,
     online: Option<Arc<OnlineFindings>>,
     (progress, stop): (&Progress, &Stop),
-    ending: impl Fn() -> RunEnd,
+    so_far: impl Fn() -> PhaseRecords,
 ) {
     let Some(sought) = &stop.sought else {
         return pending().await;
@@ -62,7 +62,7 @@ pub(super) async fn at_sought_symptom(
     loop {
         let began = Instant::now();
         if sought.may_have_come(cluster, online.as_deref())
-            && sought.is_certain(plan, cluster, ending()).await
+            && sought.is_certain(plan, cluster, so_far()).await
             && !stop.by_user()
         {
             progress.line(&format!(

@@ -31,7 +31,10 @@ pub async fn record(
     let mut message = error.message;
     let mut details = json!({});
     let mut detections = Vec::new();
-    if !interrupted && !cluster.deployment().is_obstacle_the_cause() {
+
+    let supervision = cluster.protocols().supervision;
+    let has_failed_hook = supervision.is_some_and(|supervision| supervision.has_failed_hook());
+    if !interrupted && !has_failed_hook {
         let mut causes = cluster
             .diagnosis()
             .why_not_ready(Kind::FailedStart, cluster.began())

@@ -77,7 +77,7 @@ pub(super) fn wait_for_late_writes(
     has_recovered: bool,
     stop: &Stop,
 ) -> Duration {
-    let reports = cluster.deployment().reports();
+    let reports = cluster.reports();
     // The wait for recovery has let all nodes catch up, so no write can be late.
     if reports == Reports::Log {
         return Duration::ZERO;
@@ -100,7 +100,7 @@ pub(super) fn wait_for_late_writes(
     } else {
         Duration::MAX
     };
-    cluster.deployment().recovers_within().min(longest)
+    cluster.profile().recovers_within.min(longest)
 }
 
 /// Returns true if a run allows stale reads, so that only a comparison of the nodes shows copies that stay apart.
@@ -119,7 +119,7 @@ fn reads_replicas(plan: &Plan) -> bool {
 
 /// Lets the final reads compare the nodes.
 pub(super) fn comparing(reads: FinalReads, cluster: &Cluster, plan: &Plan) -> FinalReads {
-    let reads = reads.until_nodes_agree(cluster.deployment().recovers_within());
+    let reads = reads.until_nodes_agree(cluster.profile().recovers_within);
     match reads_replicas(plan) {
         true => reads.at_every_node(),
         false => reads,
@@ -150,10 +150,11 @@ pub(super) fn problem(Unreadable { keys, error }: Unreadable) -> Problem {
 
 /// Returns how long an empty queue gets to deliver missing messages.
 fn drain(cluster: &Cluster) -> Drain {
-    let held_messages = cluster.deployment().held_messages();
+    let remarks = cluster.protocols().remarks;
+    let held_messages = remarks.and_then(|remarks| remarks.held_messages());
     let wait = match held_messages {
         Some(0) => REDELIVERED_WITHIN,
-        _ => REDELIVERED_WITHIN.max(cluster.deployment().recovers_within()),
+        _ => REDELIVERED_WITHIN.max(cluster.profile().recovers_within),
     };
 
     Drain {

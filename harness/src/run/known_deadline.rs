@@ -4,6 +4,7 @@ use std::future::pending;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use crate::run::phases::shutdown::Crashes;
 use cluster::recovery::FailedRecovery;
 use cluster::{Cluster, recovery};
 use records::plan::Plan;
@@ -38,17 +39,18 @@ impl KnownDeadline<'_> {
 
         let failed = FailedRecovery::of(problem, cluster, began).await;
 
+        // A failed recovery may be the consequence of a crash.
+        let crashes = Crashes::so_far(cluster);
         let mut ending = RunEnd {
+            not_recovered: Some(failed.problem.words.clone()),
+            obstacles: failed.problem.obstacles.clone(),
+            silent: failed.silent.clone(),
+            causes: [failed.causes.clone(), crashes.causes].concat(),
+            node_failures: crashes.clauses,
             environment: self.environment.clone(),
             ..RunEnd::default()
         };
         ending.set_clues(cluster.diagnosis().clues());
-        failed.clone().write_into(&mut ending);
-
-        // A failed recovery may be the consequence of a crash.
-        let (causes, clauses) = cluster.diagnosis().causes_of_crashes();
-        ending.causes.extend(causes);
-        ending.node_failures = clauses;
 
         let failures = checks::failures_of_nodes(Records {
             directory: self.directory,

@@ -41,7 +41,7 @@ use std::time::{Duration, Instant};
 
 use sandbox::isolation;
 use sandbox::links::LinkBackend;
-use sandbox::process::{Exit, Process, ProcessTree, Surroundings};
+use sandbox::process::Process;
 use sandbox::seccomp;
 use tokio::runtime::Runtime;
 
@@ -62,7 +62,8 @@ use cluster::os::temporary::TemporaryDirectories;
 use cluster::sdk::Sdk;
 use known_deadline::KnownDeadline;
 use nemesis::support;
-use phases::Phases;
+use old_data::OldKeys;
+use phases::{Phases, Testbed};
 use records::faults::Capability;
 use records::node::NodeId;
 use records::plan::Plan;
@@ -71,7 +72,6 @@ use records::{Lines, inspection, keep, seen};
 use stop::Stop;
 use util::clock::nanos;
 use util::exit::{self, Error, RunVerdict};
-use util::sparse_files;
 use verdict::failures::Class;
 
 /// Time limit for the program under test to print its version.
@@ -273,7 +273,7 @@ fn run_in_sandbox(
         };
         let upgrade = (plan.target.upgrade_to.as_ref()).map(|new| upgrade::of(&binaries.system, new, version));
         // An upgrade tests the server, whatever library the commands use.
-        let library = deployment.suite().filter(|_| upgrade.is_none()).and_then(|suite| suite.version_command());
+        let library = deployment.protocols().suite.filter(|_| upgrade.is_none()).and_then(|suite| suite.version_command());
         let library_version = library.map(|command| printed_version(command, &folder.join("version")));
         if library_version == Some(None) {
             progress.line("commands.version_command has failed, or printed nothing in time, so the reports name no version");
@@ -317,35 +317,34 @@ fn run_in_sandbox(
         }
         let results_disk = free_space::Watch::start(folder);
         let stamper = log_stamps::Stamper::start(folder, cluster.began(), plan)?;
-        let phases = Phases::new(plan, folder, &cluster, progress, &stop, upgrade, known_deadline)?;
-        let phases = phases.with_load_limit(earlier.loads_within);
+        let mut old_keys = OldKeys::of(plan, &cluster);
+        if let Some(old_keys) = &mut old_keys {
+            old_keys.loads_within = earlier.loads_within;
+        }
+        let testbed = Testbed { plan, cluster: &cluster, directory: folder, progress, stop: &stop };
+        let phases = Phases { testbed, upgrade, known_deadline, old_keys };
         let build = BuildWatch::start(options, &binaries.system, &**cluster.deployment(), folder);
-        let ending = panics::forbid(phases.run(for_clients.handle())).await;
+        let ended = panics::forbid(phases.run(for_clients.handle())).await;
         cluster.processes().end_for_good();
         drop(stamper);
-        let recorded = build.finish(folder);
-        let (mut ending, error) = ending?;
-        recorded?;
+        let build_result = build.finish(folder);
+        let (mut recorded, error) = ended?;
+        build_result?;
         observations.check()?;
         if options.earlier.is_some() || plan.stimulus.load.measures_peak || support::sets_traps(plan) || support::needs(plan, Capability::Tracing) {
             let path = folder.join(seen::FILE);
             records::write_json(&path, &cluster.seen()).map_err(|error| records::cannot_write(&path, &error))?;
         }
-        ending.environment = host_info::facts(tested_version());
-        ending.environment.extend(digests);
-        ending.setups = setups(&cluster, folder);
-        ending.command_setup = calls::setup::record(&cluster, plan, &ending);
+
+        let mut environment = host_info::facts(tested_version());
+        environment.extend(digests);
+        recorded.description = phases::description::of(testbed, &recorded.commands, environment);
         // The new program of an upgrade reads the files of both.
         let newest = plan.target.upgrade_to.as_ref().unwrap_or(&binaries.system);
-        verify(&cluster, newest, &mut ending);
-        for node in cluster.nodes() {
-            // Not through the mount: a process that is killed while it waits for its own file system never ends.
-            cluster.disks().edit_files(node, sparse_files::free_reserved);
-            let bytes = cluster.disks().edit_files(node, sparse_files::disk_use);
-            ending.data_bytes = ending.data_bytes.max(Some(bytes));
-        }
-        ending.machine.failed_kill = cluster.processes().failed_kill();
+        recorded.integrity = phases::integrity::run(&cluster, newest);
 
+        let mut ending = recorded.flatten();
+        ending.machine.failed_kill = cluster.processes().failed_kill();
         let write = |ending: &mut RunEnd| {
             ending.files = run_end::sizes(folder, plan.stimulus.nodes);
             ending.machine.disk_full_ns = results_disk.full_at().map(|at| nanos(at - cluster.began()));
@@ -397,47 +396,6 @@ fn run_in_sandbox(
     verdict
 }
 
-/// Runs the database's own check on the files that each node left, if the
-/// database has such a check.
-fn verify(cluster: &Cluster, binary: &Path, ending: &mut RunEnd) {
-    let Some(white_box) = cluster.deployment().white_box() else {
-        return;
-    };
-    for node in cluster.nodes() {
-        let mut command = cluster.addresses().command(binary);
-        white_box.verify(&mut command, &cluster.addresses().node_folder(node));
-        let problem = match run_tool(cluster, command) {
-            Ok(exit) if exit.status.success() => None,
-            Ok(exit) => Some(exit.last_line.unwrap_or_else(|| "no reason given".into())),
-            Err(error) => Some(error.to_string()),
-        };
-        ending.verified += 1;
-        ending
-            .damaged
-            .extend(problem.map(|problem| format!("{node}: {problem}")));
-    }
-}
-
-/// Runs a command to its end. Its functions count for coverage.
-fn run_tool(cluster: &Cluster, command: Command) -> std::io::Result<Exit> {
-    let log = cluster.addresses().folder().join("tool.out");
-    let surroundings = Surroundings {
-        gate: cluster.addresses().gate_for_tool(&command),
-        ..Surroundings::default()
-    };
-
-    let exit = ProcessTree::spawn(surroundings, command, &log).and_then(|tree| {
-        loop {
-            match tree.exit()? {
-                Some(exit) => break Ok(exit),
-                None => std::thread::sleep(Duration::from_millis(1)),
-            }
-        }
-    });
-    let _ = std::fs::remove_file(log);
-    exit
-}
-
 /// Returns the version that a command prints into `file`, which is then deleted. `None` if the
 /// command fails, prints nothing or takes too long.
 ///
@@ -453,18 +411,4 @@ fn printed_version(command: Command, file: &Path) -> Option<String> {
     let line = databases::VersionCommand::line_in(&text)?;
     let succeeded = exit.ok()??.status.success();
     (succeeded && !line.is_empty()).then(|| line.chars().take(100).collect())
-}
-
-/// Describes how the first node of each service starts, that under test first.
-fn setups(cluster: &Cluster, directory: &Path) -> Vec<records::account::NodeSetup> {
-    const MOST_SERVICES: usize = 3;
-
-    let mut nodes = Vec::from_iter(cluster.addresses().layout().all());
-    nodes.dedup_by_key(|(_, service)| &service.name);
-    nodes.sort_by_key(|(_, service)| !service.is_tested);
-
-    let firsts = nodes.into_iter().take(MOST_SERVICES);
-    firsts
-        .map(|(node, _)| cluster.deployment().node_setup(node).shareable(directory))
-        .collect()
 }

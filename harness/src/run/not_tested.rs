@@ -15,8 +15,8 @@ pub(super) fn of(
     injections: &[Injection],
     commands: &[String],
 ) -> Vec<NotTested> {
-    let deployment = cluster.deployment();
-    let mut untested = deployment.not_tested();
+    let remarks = cluster.protocols().remarks;
+    let mut untested = remarks.map_or(Vec::new(), |remarks| remarks.not_tested());
 
     // The user who asks for no faults misses none. A swarm's episode may have none because all nodes are spared.
     if plan.stimulus.nemesis.is_empty() && !plan.is_aimed() {
@@ -55,7 +55,7 @@ pub(super) fn of(
         } else if described.spared && !injections.iter().any(has_ended_it) {
             untested.push(NotTested::Spared { service });
         } else if !described.is_load && !injections.is_empty() {
-            match deployment.witness(node) {
+            match cluster.witness(node) {
                 Witness::Nobody => untested.push(NotTested::Recovery { service }),
                 Witness::Port if !demands_answers => untested.push(NotTested::Answers { service }),
                 _ => {}

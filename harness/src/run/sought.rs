@@ -3,9 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use crate::run::online_check::OnlineFindings;
+use crate::run::phases::ending::PhaseRecords;
+use crate::run::phases::shutdown::Crashes;
 use cluster::Cluster;
 use records::plan::Plan;
-use records::run_end::RunEnd;
 use verdict::checks;
 use verdict::failures::{Class, Identity};
 
@@ -48,12 +49,11 @@ impl Sought {
         &self,
         plan: &Plan,
         cluster: &Cluster,
-        mut ending: RunEnd,
+        mut recorded: PhaseRecords,
     ) -> bool {
-        let (causes, clauses) = cluster.diagnosis().causes_of_crashes();
-        ending.causes.extend(causes);
-        ending.node_failures = clauses;
-        ending.stopped_by_violation = true;
+        recorded.logs.crashes = Crashes::so_far(cluster);
+        recorded.main.is_decided = true;
+        let ending = recorded.flatten();
 
         let directory = cluster.addresses().folder().to_owned();
         let plan = plan.clone();

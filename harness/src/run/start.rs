@@ -28,15 +28,15 @@ pub(super) async fn start(
     progress: &Progress,
     within: Duration,
 ) -> Result<(), Error> {
-    let is_due = |node: &_| !cluster.deployment().lifecycle(*node).waits;
+    let is_due = |node: &_| !cluster.deployment().node_profile(*node).lifecycle.waits;
     for node in cluster.nodes().into_iter().filter(is_due) {
         cluster
             .processes()
             .start(node)
             .map_err(|problem| Error::new(RunVerdict::NodeFailed, problem))?;
     }
-    if let Some(supervise) = cluster.deployment().supervise(cluster.clone()) {
-        supervisor.spawn(supervise);
+    if let Some(supervision) = cluster.protocols().supervision {
+        supervisor.spawn(supervision.supervise(cluster.clone()));
     }
     tokio::select! {
         ready = until_ready(cluster, within) => ready,
@@ -52,10 +52,15 @@ pub(super) fn interrupted() -> Error {
     )
 }
 
+/// Explains why the cluster can never become ready. `None` if it still may.
+pub(super) fn obstacle(cluster: &Cluster) -> Option<String> {
+    cluster.protocols().supervision?.obstacle()
+}
+
 async fn until_ready(cluster: &Cluster, within: Duration) -> Result<(), Error> {
-    let (began, deployment) = (Instant::now(), cluster.deployment());
-    let failed = |text: String| Err(Error::new(deployment.verdict_of_failed_start(), text));
-    let is_ready = |group: &Group| match deployment.reports_of(group.nodes[0]) {
+    let began = Instant::now();
+    let failed = |text: String| Err(Error::new(cluster.profile().verdict_of_failed_start, text));
+    let is_ready = |group: &Group| match cluster.reports_of(group.nodes[0]) {
         // A primary leads long before its standbys have their first copy of the data.
         reports @ (Reports::Nothing | Reports::Leader | Reports::Position) => {
             let statuses = cluster.members().statuses_among(&group.nodes, began);
@@ -78,7 +83,7 @@ async fn until_ready(cluster: &Cluster, within: Duration) -> Result<(), Error> {
         if cluster.diagnosis().first_crash().is_some() {
             return failed("the cluster did not start".into());
         }
-        if let Some(obstacle) = deployment.obstacle() {
+        if let Some(obstacle) = obstacle(cluster) {
             return failed(obstacle);
         }
         if began.elapsed() > within + cluster.reading_time() {
@@ -104,7 +109,7 @@ async fn until_ready(cluster: &Cluster, within: Duration) -> Result<(), Error> {
 
 /// Describes the wait for the setup record. `None` if it has come, or is not needed.
 fn for_setup(cluster: &Cluster) -> Option<String> {
-    (cluster.deployment().suite()?.awaits_setup() && !cluster.sdk()?.is_set_up())
+    (cluster.protocols().suite?.awaits_setup() && !cluster.sdk()?.is_set_up())
 .then(|| "the setup record, which no program has written (commands.wait_for_setup = false does without it)".into())
 }
 
@@ -117,7 +122,7 @@ fn for_leader_of(cluster: &Cluster, Group { nodes, .. }: &Group) -> Option<Strin
     let statuses = cluster.members().statuses_among(nodes, cluster.began());
     let roles = (statuses.iter()).map(|(node, status)| format!("{node} says {}", status.role));
     let roles = roles.collect::<Vec<_>>().join(", ");
-    let lacks_one = cluster.deployment().reports_of(nodes[0]) != Reports::Nothing
+    let lacks_one = cluster.reports_of(nodes[0]) != Reports::Nothing
         && cluster.members().leader_among(nodes).is_none();
     (lacks_one && !statuses.is_empty())
         .then(|| format!("a leader, but {roles} (a system file says in [leader] how to find it)"))

@@ -13,7 +13,7 @@ use workloads::{ConditionalTxn, Op, ReadWriteTxn};
 use crate::run::outcome::{Completion, ending};
 use crate::run::readers::{Purpose, Readers};
 use cluster::Cluster;
-use cluster::deployment::{Client, Deployment, Error};
+use cluster::deployment::{Client, Error, Pinning};
 use records::metrics::operations::KEEP_ALIVE;
 use records::node::NodeId;
 
@@ -47,27 +47,6 @@ pub struct Done {
     pub next_reader: NodeId,
 }
 
-/// Choice of the node that a worker asks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pinning {
-    /// Always this node.
-    Pinned(NodeId),
-    /// The leader, as far as the nodes' hints show it. The worker begins with this node.
-    FollowsLeader(NodeId),
-    /// Any node, in a session: a write of unknown outcome is safely repeated at other nodes. The
-    /// worker begins with this node.
-    InSession(NodeId),
-}
-
-impl Pinning {
-    /// Returns the node that the worker asks first.
-    pub fn first(self) -> NodeId {
-        match self {
-            Pinning::Pinned(node) | Pinning::FollowsLeader(node) | Pinning::InSession(node) => node,
-        }
-    }
-}
-
 /// Returns how a worker chooses its node. Of every four workers, two always ask the same
 /// node. One follows the leader, as a user's driver would, and one works in a session. Each
 /// kind is spread over the nodes.
@@ -77,15 +56,6 @@ pub fn pinning(worker: usize, nodes: u16) -> Pinning {
         1 => Pinning::InSession(node(worker / 4)),
         3 => Pinning::FollowsLeader(node(worker / 4)),
         _ => Pinning::Pinned(node(worker / 2)),
-    }
-}
-
-/// Creates the client of a worker.
-pub fn client(pinning: Pinning, deployment: &dyn Deployment, timeout: Duration) -> Box<dyn Client> {
-    match pinning {
-        Pinning::Pinned(node) => deployment.client(node, timeout),
-        Pinning::FollowsLeader(first) => deployment.leader_client(first, timeout),
-        Pinning::InSession(first) => deployment.session_client(first, timeout),
     }
 }
 
@@ -117,7 +87,7 @@ pub async fn run(
         });
         if let (Some(node), None) = (other, &borrowed) {
             borrowed
-                .insert(cluster.deployment().client(node, timeout))
+                .insert(cluster.deployment().client(Pinning::Pinned(node), timeout))
                 .prepare()
                 .await;
         }

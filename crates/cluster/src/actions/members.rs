@@ -72,7 +72,7 @@ impl MemberControl<'_> {
     pub async fn listed_by(self, node: NodeId) -> Option<Members> {
         let is_idle = || self.0.pending.changes.available_permits() == AT_ONCE;
         let was_idle = is_idle();
-        let mut members = self.0.deployment.members(node).await?;
+        let mut members = self.0.ask_members(node).await?;
         let mut nodes = lock(&self.0.pending.nodes);
         for node in members.voters.union(&members.learners) {
             let standing = nodes.entry(*node).or_default();
@@ -85,7 +85,7 @@ impl MemberControl<'_> {
 
     /// Returns true if the database can make a voter a learner.
     pub fn can_demote(self) -> bool {
-        self.0.deployment.operator().is_none() || self.0.actions().find(DEMOTE_MEMBER).is_ok()
+        self.0.protocols().operator.is_none() || self.0.actions().find(DEMOTE_MEMBER).is_ok()
     }
 
     /// Asks a node, which should be the leader, to change the members. The change is complete when this returns
@@ -102,8 +102,11 @@ impl MemberControl<'_> {
         self.may_change_voters(change);
 
         let late = |_| format!("{at} has not answered yet");
-        if self.0.deployment.operator().is_none() {
-            let asked = self.0.deployment.change_members(at, change);
+        if self.0.protocols().operator.is_none() {
+            let Some(administration) = self.0.protocols().administration else {
+                return Err("this system's voters stay as they are".into());
+            };
+            let asked = administration.change_members(at, change);
             return timeout(patience, asked).await.map_err(late)?;
         }
         let Some(mut members) = self.listed_by(at).await else {
@@ -277,7 +280,7 @@ impl MemberControl<'_> {
 
 /// Starts nodes that were added, and repeats failed undos, until the run ends.
 pub async fn tend(cluster: Arc<Cluster>) {
-    let Some(operator) = cluster.deployment.operator() else {
+    let Some(operator) = cluster.protocols().operator else {
         return;
     };
     let needs_list = |nodes: &BTreeMap<NodeId, Standing>| {

@@ -46,7 +46,7 @@ impl<'a> ActionControl<'a> {
     /// # Errors
     /// The database has none.
     pub fn find(self, name: &str) -> Result<(&'a dyn Operator, &'a Action), String> {
-        let operator = self.0.deployment.operator();
+        let operator = self.0.protocols().operator;
         let found = operator.and_then(|operator| Some((operator, operator.actions().get(name)?)));
         found.ok_or_else(|| format!("the system has no action {name}"))
     }
@@ -61,7 +61,7 @@ impl<'a> ActionControl<'a> {
             node,
             target,
             leader,
-            members: self.0.deployment.members(leader.unwrap_or(node)).await,
+            members: self.0.ask_members(leader.unwrap_or(node)).await,
             input: String::new(),
             backup: None,
         }
@@ -85,9 +85,12 @@ impl<'a> ActionControl<'a> {
         self.0.behaviour.cue(Cue::Action, scope.node);
         Box::pin(async move {
             let action = action?;
-            let operator = deployment.operator().ok_or("the system has no actions")?;
+            let operator = deployment
+                .protocols()
+                .operator
+                .ok_or("the system has no actions")?;
 
-            let backups = deployment.backups().filter(|_| name == BACKUP);
+            let backups = deployment.protocols().backups.filter(|_| name == BACKUP);
             let attempt = backups
                 .map(|backups| backups.archive().begin(scope.node, run_began))
                 .transpose()
@@ -288,7 +291,7 @@ impl<'a> ActionControl<'a> {
 
     /// Returns true if the harness can choose the leader.
     pub fn can_hand_over(self) -> bool {
-        self.find(TRANSFER_LEADER).is_ok() || self.0.deployment.white_box().is_some()
+        self.find(TRANSFER_LEADER).is_ok() || self.0.protocols().administration.is_some()
     }
 
     /// Asks the leader to hand over to another node, which then leads soon.
@@ -306,11 +309,14 @@ impl<'a> ActionControl<'a> {
     }
 
     async fn hand_over_built_in(self, leader: NodeId, to: NodeId) -> Result<(), String> {
+        let Some(administration) = self.0.protocols().administration else {
+            return Err("the harness cannot choose this system's leader".into());
+        };
         let members = self.0.members();
         let before = members.leader_and_term();
 
         let began = Instant::now();
-        self.0.deployment.hand_over(leader, to).await?;
+        administration.hand_over(leader, to).await?;
         let has_elected = members
             .elects(&members.led(), before, HANDS_OVER_WITHIN)
             .await;
@@ -329,7 +335,7 @@ impl<'a> ActionControl<'a> {
     /// Describes a failed action without which the cluster cannot recover: a repair, an undo, or the return of a
     /// member. `None` if the operator has done all that it owes.
     pub async fn operator_owes(self) -> Option<String> {
-        let actions = self.0.deployment.operator()?.actions();
+        let actions = self.0.protocols().operator?.actions();
         let is_out = self.0.members().lacks_voters().await;
         let is_owed = |name: &String| match actions.get(name) {
             Some(action) => action.when.is_some() || is_out && super::members::brings_back(name),

@@ -110,7 +110,7 @@ impl Cluster {
     pub fn set_duty(&self, plan: &Plan) {
         // The faults are not over yet, so any of them may turn out to have cut links.
         let cuts_ns = std::iter::once(0..u64::MAX);
-        let duty = Duty::of(plan, self.deployment.recovers_within(), cuts_ns);
+        let duty = Duty::of(plan, self.profile().recovers_within, cuts_ns);
         self.cores.duty.get_or_init(|| (duty, plan.limits()));
     }
 
@@ -134,7 +134,7 @@ impl Cluster {
     /// Returns true if the check `calm` is sure about a node that has not caught up since then.
     pub fn is_catch_up_overdue(&self, since: Instant) -> bool {
         let of_duty = self.cores.duty.get().map(|(duty, _)| duty.recovery);
-        let recovery = of_duty.unwrap_or(self.deployment.recovers_within());
+        let recovery = of_duty.unwrap_or(self.profile().recovers_within);
 
         let limit = recovery + self.time_for_verdict();
         if since.elapsed() <= limit {

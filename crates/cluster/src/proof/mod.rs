@@ -58,8 +58,9 @@ impl Snapshot {
     /// Lets the coming power loss of a node keep the data that it takes.
     pub(super) fn prepare(cluster: &Cluster, node: NodeId) -> Result<Snapshot, NoProof> {
         let data_path = cluster
-            .deployment
-            .data_path(node)
+            .protocols()
+            .saved_files
+            .and_then(|files| files.data_path(node))
             .ok_or(NoProof::NoCommand)?;
         let disk = cluster.disks().of(node);
 
@@ -178,7 +179,7 @@ impl Starts<'_> {
 
     fn command(&self) -> Command {
         let deployment = &self.cluster.deployment;
-        deployment.command_of(self.crash.node, self.crash.program(), &[])
+        deployment.command(self.crash.node, self.crash.program(), &[])
     }
 
     /// Fills a directory with the node's files, which have only the `kept` damage.
@@ -192,9 +193,11 @@ impl Starts<'_> {
         let disk = self.cluster.disks().of(self.crash.node);
         disk.start_over(|root| self.lay_out(root, kept))?;
 
-        let deployment = &self.cluster.deployment;
+        let library = self.cluster.protocols().library;
         self.ends_as_in_the_run(self.command(), |log| {
-            deployment.pipes(self.crash.node, self.crash.program(), log)
+            library.map_or(Ok(None), |library| {
+                library.pipes(self.crash.node, self.crash.program(), log)
+            })
         })
     }
 
@@ -275,8 +278,9 @@ impl Starts<'_> {
             command: &command,
             input: self
                 .cluster
-                .deployment
-                .first_input(self.crash.node, self.crash.program()),
+                .protocols()
+                .library
+                .and_then(|library| library.first_input(self.crash.node, self.crash.program())),
             common_variables: common.get_envs().map(|(name, _)| name).collect(),
             data: data_path,
             address,

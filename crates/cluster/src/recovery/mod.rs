@@ -12,7 +12,6 @@ use records::cause::{Cause, Kind, Obstacle, Unrecovered};
 use records::layout::Group;
 use records::node::NodeId;
 use records::observation::NodeStatus;
-use records::run_end::RunEnd;
 
 /// Time limit for the recovery. It is generous, because an election takes well under a second.
 pub const BOUND: Duration = Duration::from_secs(15);
@@ -56,7 +55,8 @@ pub struct FailedRecovery {
     pub problem: Problem,
     /// Causes from the nodes' logs and probes.
     pub causes: Vec<Cause>,
-    silent: Vec<String>,
+    /// Nodes that did not answer.
+    pub silent: Vec<String>,
 }
 
 impl FailedRecovery {
@@ -73,14 +73,6 @@ impl FailedRecovery {
                 .await,
         }
     }
-
-    /// Records it as the end of a run.
-    pub fn write_into(self, ending: &mut RunEnd) {
-        ending.not_recovered = Some(self.problem.words);
-        ending.obstacles = self.problem.obstacles;
-        ending.silent = self.silent;
-        ending.causes = self.causes;
-    }
 }
 
 /// Waits until all nodes follow the same leader and have applied all its entries. Returns how long
@@ -93,7 +85,7 @@ pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Proble
     loop {
         let of_group = |group: Group| {
             let fresh = cluster.members().statuses_among(&group.nodes, began);
-            let reports = cluster.deployment().reports_of(group.nodes[0]);
+            let reports = cluster.reports_of(group.nodes[0]);
             let goal = goals.entry(group.name.clone()).or_default();
             let behind = || goal.behind(&fresh).filter(|_| reports == Reports::Position);
             let mut problem = missing(&group.nodes, &fresh, reports).or_else(behind)?;
@@ -129,8 +121,7 @@ pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Proble
 /// Names the nodes whose status shows more than a running process. `None` if that of all nodes does.
 pub fn asked(cluster: &Cluster) -> Option<Vec<String>> {
     let nodes = cluster.groups().into_iter().flat_map(|group| group.nodes);
-    let (asked, others): (Vec<_>, Vec<_>) =
-        nodes.partition(|node| cluster.deployment().witness(*node).asks());
+    let (asked, others): (Vec<_>, Vec<_>) = nodes.partition(|node| cluster.witness(*node).asks());
     (!others.is_empty()).then(|| asked.iter().map(ToString::to_string).collect())
 }
 

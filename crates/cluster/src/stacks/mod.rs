@@ -79,7 +79,7 @@ impl Cluster {
     /// Traces all nodes, if `wanted`, so that a fatal signal leaves a stack. A system file may decline.
     pub fn with_crash_stacks(mut self, wanted: bool) -> Cluster {
         self.tracing.watches_crashes =
-            wanted && self.deployment.log_patterns().crash_stacks != Some(false);
+            wanted && self.profile().log_patterns.crash_stacks != Some(false);
         self
     }
 

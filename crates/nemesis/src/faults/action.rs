@@ -200,7 +200,7 @@ impl Act {
             false => aimed,
         };
         Some(match action.on_or_usual(name) {
-            Some(On::Leader) if cluster.deployment().reports_of(aimed) != Reports::Nothing => {
+            Some(On::Leader) if cluster.reports_of(aimed) != Reports::Nothing => {
                 let leader = Some(aimed).filter(|node| leaders.len() > 1 && leaders.contains(node));
                 (leader.or(cluster.members().leader_among(&nodes))?, follower)
             }

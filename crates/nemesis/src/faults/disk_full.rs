@@ -62,5 +62,5 @@ impl Injector for DiskFull {
 
 /// Returns whether nodes may end on a full disk. Only the bundled database must go on.
 fn may_end(cluster: &Cluster) -> bool {
-    !cluster.deployment().preloads()
+    !cluster.profile().preloads
 }

@@ -207,7 +207,7 @@ pub(super) async fn remove(
 
 /// Returns false if a node has refused all that an operator's actions asked of it. They may not work at all.
 pub(super) async fn has_taken_change(cluster: &Cluster, asked: NodeId) -> bool {
-    if cluster.deployment().operator().is_none() {
+    if cluster.protocols().operator.is_none() {
         return true;
     }
 

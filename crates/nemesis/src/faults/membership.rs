@@ -132,7 +132,7 @@ impl Injector for Membership {
 
     async fn inject(&self, cluster: &Cluster, fault: &Active) -> Result<u32, String> {
         // Otherwise the changes of a slow database add up, until only a minority of the nodes is left.
-        if cluster.deployment().operator().is_some()
+        if cluster.protocols().operator.is_some()
             && cluster.members().lacks_voters().await
             && let Err(problem) = membership::restore(cluster, BACK).await
         {

@@ -297,7 +297,7 @@ impl Injector for RequestPoint {
             delay: self.delay_ms.unwrap_or_default().time(),
         };
         // The client would record a certain failure, and the database would be blamed for the proxy's lie.
-        if self.means == Means::ErrorAfter && cluster.deployment().trusts_status(500) {
+        if self.means == Means::ErrorAfter && cluster.profile().trusted_statuses.contains(&500) {
             action.means = Means::LoseReply;
         }
 

@@ -303,7 +303,7 @@ pub(super) async fn rely_on(
 
 /// Returns the files of a node that have content, the newest last. Its configuration is no data.
 fn data_files(cluster: &Cluster, node: NodeId, folder: &Path) -> Vec<PathBuf> {
-    let configuration = cluster.deployment().node_setup(node).files;
+    let configuration = cluster.node_setup(node).files;
     let is_data = |file: &Path| {
         let is_this = |path: &String| file.ends_with(path.trim_start_matches('/'));
         !configuration.keys().any(is_this) && !cluster.disks().is_housekeeping(node, file)

@@ -159,7 +159,7 @@ impl<S: Spoil> Injector for Spoiled<S> {
         for victim in &victims {
             if S::STAYS && !cluster.serving().is_stopped() {
                 // A refusal right after the heal would count as a crash.
-                let limit = cluster.deployment().recovers_within();
+                let limit = cluster.profile().recovers_within;
                 let _ = tokio::time::timeout(limit, victim.starts(cluster)).await;
                 super::disk_faults::until_it_ends(cluster, fault, victim.node).await?;
             }
@@ -173,7 +173,7 @@ impl<S: Spoil> Injector for Spoiled<S> {
 /// Chooses a byte that the database must check, if it names such bytes. It may lose others without being wrong: its
 /// last write looks like one that a crash interrupted.
 fn checked_byte(cluster: &Cluster, data: &Path, draw: u64) -> Option<Place> {
-    let white_box = cluster.deployment().white_box()?;
+    let white_box = cluster.protocols().white_box?;
     let (file, offset) = white_box.corruptible_byte(data, draw)?;
     Some((file.strip_prefix(data).ok()?.to_owned(), offset))
 }

@@ -73,7 +73,7 @@ impl Sight {
 
 fn is_led(cluster: &Cluster, node: NodeId, since: Instant) -> bool {
     let group = cluster.addresses().layout().peers_of(node);
-    let has_roles = cluster.deployment().reports_of(node) != Reports::Nothing;
+    let has_roles = cluster.reports_of(node) != Reports::Nothing;
     let (answers, leaders) = (
         cluster.members().statuses_among(&group, since),
         cluster.members().primaries_among(&group),
@@ -86,8 +86,8 @@ impl Work {
     pub(super) async fn repair(&self) {
         let (nemesis, cluster) = (&self.nemesis, &*self.nemesis.cluster);
         let actions = cluster
-            .deployment()
-            .operator()
+            .protocols()
+            .operator
             .map(|operator| operator.actions());
         let repairs: Vec<_> = (actions.into_iter().flatten())
             .filter_map(|(name, action)| Some((name.as_str(), action, action.when?)))

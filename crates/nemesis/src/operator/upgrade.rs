@@ -87,7 +87,10 @@ impl Work {
         };
         // The last heal of the run starts all nodes, also this one.
         cluster.processes().kill(id, node)?;
-        let replace = |data: &Path| cluster.deployment().use_binary(node, &upgrade.binary, data);
+        let replace = |data: &Path| match cluster.protocols().reconfiguration {
+            Some(reconfiguration) => reconfiguration.use_binary(node, &upgrade.binary, data),
+            None => Err(std::io::ErrorKind::Unsupported.into()),
+        };
         let replaced = tokio::task::block_in_place(|| cluster.disks().edit_files(node, replace));
         let (ended, processes) = (Instant::now(), cluster.processes());
         if let Some(old) = &upgrade.old {

@@ -56,7 +56,7 @@ impl Restores<'_> {
     /// # Errors
     /// The result cannot be written: exit code 73.
     pub(super) async fn run(&self, ending: &mut RunEnd) -> Result<(), Error> {
-        let Some(backups) = self.original.deployment().backups() else {
+        let Some(backups) = self.original.protocols().backups else {
             return Ok(());
         };
         let plan = &self.options.plan;
@@ -228,17 +228,18 @@ impl Restores<'_> {
         supervisor: &mut JoinSet<()>,
         backup: &Backup,
     ) -> Result<(), Outcome> {
-        let deployment = cluster.deployment();
-        let (Some(backups), Ok((_, action))) =
-            (deployment.backups(), cluster.actions().find(BACKUP))
+        let protocols = cluster.protocols();
+        let (Some(backups), Ok((_, action))) = (protocols.backups, cluster.actions().find(BACKUP))
         else {
             return Err(Outcome::Undecided(
                 "the system has no table [backup]".into(),
             ));
         };
 
-        if backups.is_in_files() {
-            deployment.skip_setup();
+        if backups.is_in_files()
+            && let Some(files) = protocols.saved_files
+        {
+            files.skip_setup();
         }
 
         // The caller handles interrupts.
@@ -248,7 +249,7 @@ impl Restores<'_> {
             return Err(match backups.failed_restore() {
                 Some(outcome) => outcome,
                 // A setup command, the client or an empty cluster has failed. None of them has seen the backup.
-                None if deployment.obstacle().is_some() || !backups.is_in_files() => {
+                None if start::obstacle(cluster).is_some() || !backups.is_in_files() => {
                     Outcome::Undecided(error.message)
                 }
                 None => no_start(cluster, error.message, backup).await,

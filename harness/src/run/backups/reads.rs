@@ -12,7 +12,7 @@ use workloads::{Op, ReadWriteTxn, Step, ledger};
 use crate::run::outcome;
 use crate::run::worker::FINAL_PATIENCE;
 use cluster::Cluster;
-use cluster::deployment::{Client, Error};
+use cluster::deployment::{Client, Error, Pinning};
 use records::backups::{Backup, Contents, Outcome};
 use records::node::NodeId;
 use records::old_data::OldData;
@@ -86,12 +86,14 @@ pub(super) async fn run(cluster: &Cluster, reads: Vec<(String, Op)>, timeout: Du
         .leader()
         .filter(serves)
         .unwrap_or(NodeId(1));
-    let mut client = cluster.deployment().leader_client(first, timeout);
+    let mut client = cluster
+        .deployment()
+        .client(Pinning::FollowsLeader(first), timeout);
     client.prepare().await;
 
     let mut contents = Contents::new();
     for (key, op) in reads {
-        let end = Instant::now() + cluster.deployment().recovers_within();
+        let end = Instant::now() + cluster.profile().recovers_within;
         let value = loop {
             match read(&mut *client, &op, timeout).await {
                 Ok(value) => break value,

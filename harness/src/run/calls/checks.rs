@@ -46,8 +46,8 @@ impl<'a> Checks<'a> {
         progress: &'a Progress,
     ) -> Option<Checks<'a>> {
         let suite = cluster
-            .deployment()
-            .suite()
+            .protocols()
+            .suite
             .filter(|_| !plan.contract.checks.is_empty())?;
         Some(Checks {
             cluster,
@@ -58,13 +58,11 @@ impl<'a> Checks<'a> {
         })
     }
 
-    /// Runs those that ask the nodes.
-    pub(crate) fn run_while_nodes_serve(&self, ending: &RunEnd) -> BTreeMap<String, CheckResult> {
-        let has_recovered = ending.recovered_after_ns.is_some() && !ending.stopped_by_violation;
-
+    /// Runs those that ask the nodes. They stay undecided unless the cluster `serves`.
+    pub(crate) fn run_while_nodes_serve(&self, serves: bool) -> BTreeMap<String, CheckResult> {
         let result = |name: &String| {
             let (on, nodes) = self.suite.nodes_of_check(name)?;
-            let mut result = if has_recovered {
+            let mut result = if serves {
                 self.progress.say(&format!("running the check {name}"));
                 self.run_on_each(name, &self.choose(on, nodes))?
             } else {

@@ -21,7 +21,6 @@ use cluster::Cluster;
 use records::not_tested::{NotTested, Omission};
 use records::obligations::{Obligation, Shortfall, Subject};
 use records::plan::Plan;
-use records::run_end::RunEnd;
 use runner::Runner;
 
 /// Time between two looks at the calls.
@@ -70,6 +69,24 @@ impl Account {
             unmet: vec![Subject::Drivers.unmet(Shortfall::Missing, reason)],
             ..Account::default()
         }
+    }
+}
+
+/// Record of the user's commands.
+#[derive(Clone, Default)]
+pub(super) struct Commands {
+    pub(super) template: Option<String>,
+    /// Names of those that the seed chose.
+    pub(super) chosen: Vec<String>,
+    pub(super) not_tested: Vec<NotTested>,
+    pub(super) unmet: Vec<Obligation>,
+}
+
+impl Commands {
+    /// Returns a clause for each one that the verdict needs, but that did not run or end.
+    pub(super) fn missing(&self) -> Vec<String> {
+        let unmet = self.unmet.iter().filter_map(Obligation::unmet);
+        unmet.map(|unmet| unmet.reason).collect()
     }
 }
 
@@ -143,31 +160,29 @@ impl Calls {
         *self.finished.borrow() == Finished::LastRound { had_calls: true }
     }
 
-    /// Runs the last commands if the cluster has recovered, waits for all calls, and records what is missing.
-    pub(super) async fn finish(mut self, ending: &mut RunEnd) {
-        self.reach(if ending.recovered_after_ns.is_some() {
+    /// Runs the last commands if the cluster has recovered, and waits for all calls.
+    pub(super) async fn finish(mut self, has_recovered: bool) -> Commands {
+        self.reach(if has_recovered {
             Stage::Checking
         } else {
             Stage::Over
         });
         let Some(thread) = self.thread.take() else {
-            return;
+            return Commands::default();
         };
         let account = thread
             .await
             .unwrap_or_else(|error| Account::of_error(error.to_string()));
 
-        let unmet = account.unmet.iter().filter_map(Obligation::unmet);
-        ending.commands_missing = unmet.map(|unmet| unmet.reason).collect();
-        ending.obligations.extend(account.unmet);
-
-        ending.template = account.template;
-        ending.commands = Vec::from_iter(account.chosen);
-        for name in account.not_chosen {
-            ending.not_tested.push(NotTested::Command {
-                name,
-                reason: Omission::NotChosen,
-            });
+        let not_chosen = |name| NotTested::Command {
+            name,
+            reason: Omission::NotChosen,
+        };
+        Commands {
+            template: account.template,
+            chosen: account.chosen.into_iter().collect(),
+            not_tested: account.not_chosen.into_iter().map(not_chosen).collect(),
+            unmet: account.unmet,
         }
     }
 }

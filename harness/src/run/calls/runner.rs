@@ -101,7 +101,7 @@ impl<'a> Runner<'a> {
         stage: watch::Receiver<Stage>,
     ) -> Option<Runner<'a>> {
         let load = &plan.commands()?;
-        let suite = cluster.deployment().suite()?;
+        let suite = cluster.protocols().suite?;
         let mut rng = StdRng::seed_from_u64(mixed(plan.stimulus.seed, "template"));
         let template = Template::choose(suite.templates(), load, &mut rng)?;
         let role = |command: TestCommand| Role {

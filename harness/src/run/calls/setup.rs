@@ -5,12 +5,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::Commands;
 use cluster::Cluster;
 use cluster::suite::TestCommand;
 use records::account::CommandSetup;
 use records::calls::SCRIPTS;
 use records::plan::Plan;
-use records::run_end::RunEnd;
 
 /// Most scripts that a run keeps.
 const MOST_SCRIPTS: usize = 50;
@@ -21,19 +21,20 @@ const ENDINGS: [&str; 8] = ["py", "rb", "js", "mjs", "php", "pl", "lua", "sh"];
 
 /// Describes the commands of a run, and copies their scripts into its directory, with that of a node that embeds a library.
 /// `None` if it has neither.
-pub(crate) fn record(cluster: &Cluster, plan: &Plan, ending: &RunEnd) -> Option<CommandSetup> {
-    let deployment = cluster.deployment();
-    let suite = deployment.suite()?;
+pub(in crate::run) fn record(
+    cluster: &Cluster,
+    plan: &Plan,
+    recorded: &Commands,
+) -> Option<CommandSetup> {
+    let suite = cluster.protocols().suite?;
     let commands: Vec<&TestCommand> = (suite.templates().iter())
-        .filter(|template| ending.template.as_ref() == Some(&template.name))
+        .filter(|template| recorded.template.as_ref() == Some(&template.name))
         .flat_map(|template| &template.commands)
-        .filter(|command| ending.commands.contains(&command.name))
+        .filter(|command| recorded.chosen.contains(&command.name))
         .collect();
 
     let addresses = cluster.addresses();
-    let embedder = addresses
-        .nodes()
-        .find(|node| deployment.embeds_library(*node));
+    let embedder = addresses.nodes().find(|node| cluster.embeds_library(*node));
     if commands.is_empty() && embedder.is_none() {
         return None;
     }
@@ -48,7 +49,7 @@ pub(crate) fn record(cluster: &Cluster, plan: &Plan, ending: &RunEnd) -> Option<
         .map(|command| command.hosts(addresses.layout())[0]);
     let setup = CommandSetup {
         about: suite.about().into(),
-        names: ending.commands.clone(),
+        names: recorded.chosen.clone(),
         at_once: plan
             .stimulus
             .commands

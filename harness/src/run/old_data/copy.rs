@@ -14,6 +14,7 @@ use regex::bytes::Regex;
 use tracing::debug;
 
 use cluster::databases::prepared::mentions;
+use cluster::deployment::SavedFiles;
 use cluster::{Cluster, SUPERVISOR, recovery};
 use nemesis::support;
 use records::faults::Capability;
@@ -35,6 +36,7 @@ const LONGEST_TEXT: u64 = 1 << 20;
 /// Place for the copy that fits a run.
 pub(super) struct SharedCopy<'a> {
     cluster: &'a Cluster,
+    files: &'a dyn SavedFiles,
     /// Directory of all copies.
     store: PathBuf,
     directory: PathBuf,
@@ -44,7 +46,8 @@ impl<'a> SharedCopy<'a> {
     /// Returns `None` if the run shares no files with others.
     pub(super) fn find(plan: &Plan, cluster: &'a Cluster, data: DataSet) -> Option<SharedCopy<'a>> {
         let store = cluster.addresses().prepared()?.join(COPIES);
-        if !cluster.deployment().has_portable_files()
+        let files = cluster.protocols().saved_files?;
+        if !files.are_portable()
             || plan.stimulus.commands.is_some()
             || store.join(FORBIDDEN).exists()
         {
@@ -62,6 +65,7 @@ impl<'a> SharedCopy<'a> {
 
         Some(SharedCopy {
             cluster,
+            files,
             directory: store.join(format!("{name:016x}")),
             store,
         })
@@ -86,7 +90,7 @@ impl<'a> SharedCopy<'a> {
     }
 
     fn data_path(&self, node: NodeId) -> io::Result<String> {
-        let path = self.cluster.deployment().data_path(node);
+        let path = self.files.data_path(node);
         path.ok_or(io::ErrorKind::Unsupported.into())
     }
 
@@ -107,7 +111,7 @@ impl<'a> SharedCopy<'a> {
                 replace_in_texts(data, DATA, &self.data_path(node)?)
             })?;
         }
-        self.cluster.deployment().skip_setup();
+        self.files.skip_setup();
         Ok(true)
     }
 
@@ -133,7 +137,7 @@ impl<'a> SharedCopy<'a> {
         for node in nodes {
             processes.revive(SUPERVISOR, node)?;
         }
-        self.cluster.deployment().forget_readiness();
+        self.cluster.forget_readiness();
         let recovered = recovery::wait(self.cluster, limit).await;
         recovered.map(drop).map_err(|problem| problem.words)
     }

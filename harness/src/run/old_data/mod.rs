@@ -145,7 +145,8 @@ impl<'a> OldKeys<'a> {
     async fn load(&self, progress: &Progress) -> Result<(), String> {
         let began = Instant::now();
         let node = self.first_node();
-        let command = self.cluster.deployment().load_by_command(node, self.data);
+        let bulk_load = self.cluster.protocols().bulk_load;
+        let command = bulk_load.map(|bulk_load| bulk_load.load(node, self.data));
         let has_command = command.is_some();
 
         if let Some(command) = command {
@@ -159,13 +160,13 @@ impl<'a> OldKeys<'a> {
         self.note(|effort| effort.write_s = Some(took.as_secs_f64()));
 
         // Replicas may apply writes more slowly than their leader.
-        let limit = self.cluster.deployment().recovers_within() + 2 * took;
+        let limit = self.cluster.profile().recovers_within + 2 * took;
         let caught_up = recovery::wait(self.cluster, limit).await;
         caught_up.map_err(|problem| problem.words)?;
 
         // An acknowledged write needs no proof: if it is missing, it is lost.
         if has_command {
-            let wait_s = self.cluster.deployment().recovers_within().as_secs();
+            let wait_s = self.cluster.profile().recovers_within.as_secs();
             progress.say(&format!(
                 "preload.command has ended; its keys get {wait_s} s to show up"
             ));
@@ -209,7 +210,7 @@ impl<'a> OldKeys<'a> {
     async fn spot_check(&self) -> Result<(), String> {
         let numbers = self.draw(SPOT_CHECK).into_iter();
         let mut keys: Vec<OldKey> = numbers.map(|number| self.data.untouched(number)).collect();
-        let wait = self.cluster.deployment().recovers_within();
+        let wait = self.cluster.profile().recovers_within;
         sample::read(self, &mut keys, wait).await;
 
         match keys.iter().find(|key| !key.is_right()) {

@@ -12,7 +12,7 @@ use workloads::{Op, Reply};
 use super::{OldKeys, invoke};
 use crate::run::final_reads::may_be_stale;
 use crate::run::worker::FINAL_PATIENCE;
-use cluster::deployment::{Client, Error};
+use cluster::deployment::{Client, Error, Pinning};
 use records::node::NodeId;
 use records::old_data::OldKey;
 
@@ -36,14 +36,16 @@ pub(super) async fn read(
     let deployment = old.cluster.deployment();
     let timeout = old.plan.limits().operation() * FINAL_PATIENCE;
     let nodes = (1..=old.plan.layout().serving()).flat_map(|node| [NodeId(node); READERS]);
-    let mut clients: Vec<_> = nodes.map(|node| deployment.client(node, timeout)).collect();
+    let mut clients: Vec<_> = nodes
+        .map(|node| deployment.client(Pinning::Pinned(node), timeout))
+        .collect();
 
     let may_differ = old.plan.promised().partial_writes;
     let is_settled = |key: &OldKey| key.is_right() && (may_differ || !key.is_disputed());
     let patience = |key: &OldKey| {
         // Right answers differ if an unacknowledged change is just arriving.
         if key.found.is_empty() || key.is_disputed() && (key.is_right() || may_be_stale(old.plan)) {
-            deployment.recovers_within()
+            old.cluster.profile().recovers_within
         } else {
             wait
         }

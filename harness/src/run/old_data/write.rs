@@ -142,8 +142,7 @@ impl Loading<'_> {
                 value: self.old.data.value(number),
             };
 
-            let end =
-                Instant::now() + self.timeout + self.old.cluster.deployment().recovers_within();
+            let end = Instant::now() + self.timeout + self.old.cluster.profile().recovers_within;
             while let Err(why) = self.attempt(client, &op, number..number + 1).await {
                 if Instant::now() > end {
                     return Err(format!("the write of {key} kept failing: {why}"));

@@ -28,10 +28,12 @@ use crate::databases::node::client::InProcess;
 use crate::databases::{
     Asked, Capabilities, Database, Executable, Features, VersionCommand, known_verbs,
 };
-use crate::deployment::{BoxFuture, Change, Client, Deployment, Members};
+use crate::deployment::{
+    Administration, AppliedLogs, BoxFuture, Change, Client, Deployment, Members, Membership,
+    Pinning, Profile, Protocols, Reconfiguration,
+};
 use crate::log_search::Patterns;
 use crate::network::addresses::RunAddresses;
-use crate::white_box::WhiteBox;
 use records::damage::DamagePatterns;
 use records::evidence;
 use records::faults::Capability;
@@ -226,15 +228,7 @@ impl Cluster {
 }
 
 impl Deployment for Cluster {
-    fn log_patterns(&self) -> Patterns {
-        // Each of its panics prints a trace.
-        Patterns {
-            crash_stacks: Some(false),
-            ..Patterns::default()
-        }
-    }
-
-    fn command(&self, node: NodeId) -> Command {
+    fn command(&self, node: NodeId, _program: Option<&str>, flags: &[String]) -> Command {
         let addresses = &self.addresses;
         let upgraded = lock(&self.upgraded).get(&node).cloned();
         let mut command = addresses.command(upgraded.as_ref().unwrap_or(&self.binary));
@@ -266,64 +260,47 @@ impl Deployment for Cluster {
             let file = evidence::file(addresses.folder(), node.0);
             command.arg("--events").arg(file);
         }
+        command.args(flags);
         command
     }
 
-    fn white_box(&self) -> Option<&'static dyn WhiteBox> {
-        Some(&Insides)
+    fn status(&self, node: NodeId) -> BoxFuture<'_, Option<NodeStatus>> {
+        Box::pin(async move { self.get::<StatusBody>(node, "status").await.map(Into::into) })
     }
 
-    fn preloads(&self) -> bool {
-        true
-    }
-
-    fn client(&self, node: NodeId, timeout: Duration) -> Box<dyn Client> {
-        self.connect(
-            clients::Node::default(),
-            node,
-            timeout,
-            false,
-            self.value_size,
-        )
-    }
-
-    fn leader_client(&self, first: NodeId, timeout: Duration) -> Box<dyn Client> {
-        self.connect(
-            clients::Node::of_leader(),
-            first,
-            timeout,
-            true,
-            self.value_size,
-        )
+    fn client(&self, pinning: Pinning, timeout: Duration) -> Box<dyn Client> {
+        self.connect(pinning, timeout, self.value_size)
     }
 
     fn loader(&self, first: NodeId, timeout: Duration, value_size: usize) -> Box<dyn Client> {
-        self.connect(clients::Node::of_leader(), first, timeout, true, value_size)
+        self.connect(Pinning::FollowsLeader(first), timeout, value_size)
     }
 
-    fn session_client(&self, first: NodeId, timeout: Duration) -> Box<dyn Client> {
-        self.connect(
-            clients::Node::roaming(),
-            first,
-            timeout,
-            false,
-            self.value_size,
-        )
+    fn profile(&self) -> Profile {
+        Profile {
+            preloads: true,
+            // Each of its panics prints a trace.
+            log_patterns: Patterns {
+                crash_stacks: Some(false),
+                ..Patterns::default()
+            },
+            ..Profile::default()
+        }
     }
 
-    fn use_binary(&self, node: NodeId, binary: &Path, _data: &Path) -> std::io::Result<()> {
-        lock(&self.upgraded).insert(node, binary.into());
-        Ok(())
+    fn protocols(&self) -> Protocols<'_> {
+        Protocols {
+            administration: Some(self),
+            applied_logs: Some(self),
+            membership: Some(self),
+            reconfiguration: Some(self),
+            white_box: Some(&Insides),
+            ..Protocols::default()
+        }
     }
+}
 
-    fn members(&self, node: NodeId) -> BoxFuture<'_, Option<Members>> {
-        Box::pin(async move {
-            let mut body: Value = self.get(node, "admin/membership").await?;
-            body["settled"] = json!(body["committed"].as_bool()? && body["joint"] == false);
-            messages::members(&body)
-        })
-    }
-
+impl Administration for Cluster {
     fn change_members<'a>(
         &'a self,
         node: NodeId,
@@ -348,11 +325,9 @@ impl Deployment for Cluster {
         let body = json!({ "to": to.to_string() });
         Box::pin(async move { self.post(leader, "transfer", &body).await })
     }
+}
 
-    fn status(&self, node: NodeId) -> BoxFuture<'_, Option<NodeStatus>> {
-        Box::pin(async move { self.get::<StatusBody>(node, "status").await.map(Into::into) })
-    }
-
+impl AppliedLogs for Cluster {
     fn applied_log(&self, node: NodeId) -> BoxFuture<'_, Option<AppliedLog>> {
         Box::pin(async move {
             let LogBody { applied, terms } = self.get(node, "log").await?;
@@ -365,22 +340,38 @@ impl Deployment for Cluster {
     }
 }
 
+impl Membership for Cluster {
+    fn members(&self, node: NodeId) -> BoxFuture<'_, Option<Members>> {
+        Box::pin(async move {
+            let mut body: Value = self.get(node, "admin/membership").await?;
+            body["settled"] = json!(body["committed"].as_bool()? && body["joint"] == false);
+            messages::members(&body)
+        })
+    }
+}
+
+impl Reconfiguration for Cluster {
+    fn use_binary(&self, node: NodeId, binary: &Path, _data: &Path) -> std::io::Result<()> {
+        lock(&self.upgraded).insert(node, binary.into());
+        Ok(())
+    }
+}
+
 impl Cluster {
-    fn connect(
-        &self,
-        store: clients::Node,
-        node: NodeId,
-        timeout: Duration,
-        follows_leader: bool,
-        value_size: usize,
-    ) -> Box<dyn Client> {
+    fn connect(&self, pinning: Pinning, timeout: Duration, value_size: usize) -> Box<dyn Client> {
+        let store = match pinning {
+            Pinning::Pinned(_) => clients::Node::default(),
+            Pinning::FollowsLeader(_) => clients::Node::of_leader(),
+            Pinning::InSession(_) => clients::Node::roaming(),
+        };
+
         let addresses = &self.addresses;
         let named = |node: NodeId| (node.to_string(), addresses.client_address(node).to_string());
         let greeting = protocol::Greeting {
-            node: node.to_string(),
+            node: pinning.first().to_string(),
             nodes: addresses.nodes().map(named).collect(),
             timeout_ms: timeout.as_millis() as u64,
-            follows_leader,
+            follows_leader: matches!(pinning, Pinning::FollowsLeader(_)),
             value_size,
             ..Default::default()
         };

@@ -17,7 +17,6 @@ mod supervisor;
 mod tasks;
 mod wire;
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
@@ -28,7 +27,6 @@ use protocol::padding::{self, pad};
 use sandbox::isolation::Wanted;
 use workloads::{Op, ReadWriteTxn, Reply, Step};
 
-use crate::actions::Operator;
 use crate::databases::isolation::{Isolation, Terms};
 use crate::databases::postgres::install::Install;
 use crate::databases::postgres::outcome::after;
@@ -38,7 +36,10 @@ use crate::databases::postgres::wire::{Answer, Session};
 use crate::databases::{
     Asked, Capabilities, Database, Executable, Features, Varied, VersionCommand, known_verbs,
 };
-use crate::deployment::{BoxFuture, Client, Deployment, Error};
+use crate::deployment::{
+    AppliedLogs, BoxFuture, Client, Deployment, Error, Journal, NodeProfile, Pinning, Protocols,
+    Supervision,
+};
 use crate::network::addresses::RunAddresses;
 use crate::programs::Program;
 use records::faults::Capability;
@@ -261,30 +262,10 @@ impl Cluster {
 }
 
 impl Deployment for Cluster {
-    fn command(&self, node: NodeId) -> Command {
-        self.install.server(node)
-    }
-
-    fn peer(&self, node: NodeId) -> Option<SocketAddr> {
-        // A server has only one port, for clients and standbys.
-        Some(self.shared.addresses.client(node))
-    }
-
-    fn programs(&self, _node: NodeId) -> Vec<Program> {
-        // SIGTERM would wait for all clients to leave.
-        vec![Program::only(true)]
-    }
-
-    fn client(&self, node: NodeId, _timeout: Duration) -> Box<dyn Client> {
-        self.connection(node, self.value_size)
-    }
-
-    fn leader_client(&self, first: NodeId, _timeout: Duration) -> Box<dyn Client> {
-        self.connection(first, self.value_size)
-    }
-
-    fn loader(&self, first: NodeId, _timeout: Duration, value_size: usize) -> Box<dyn Client> {
-        self.connection(first, value_size)
+    fn command(&self, node: NodeId, _program: Option<&str>, flags: &[String]) -> Command {
+        let mut command = self.install.server(node);
+        command.args(flags);
+        command
     }
 
     fn status(&self, node: NodeId) -> BoxFuture<'_, Option<NodeStatus>> {
@@ -297,19 +278,36 @@ impl Deployment for Cluster {
         })
     }
 
-    fn supervise(&self, cluster: Arc<crate::Cluster>) -> Option<BoxFuture<'static, ()>> {
-        let supervisor = Supervisor::new(cluster, self.install.clone(), self.shared.clone());
-        Some(Box::pin(supervisor.run()))
+    fn client(&self, pinning: Pinning, _timeout: Duration) -> Box<dyn Client> {
+        self.connection(pinning.first(), self.value_size)
     }
 
-    fn operator(&self) -> Option<&dyn Operator> {
-        Some(self)
+    fn loader(&self, first: NodeId, _timeout: Duration, value_size: usize) -> Box<dyn Client> {
+        self.connection(first, value_size)
     }
 
-    fn on_writes_finished(&self) {
-        self.shared.quiet.store(true, Ordering::Relaxed);
+    fn node_profile(&self, node: NodeId) -> NodeProfile {
+        NodeProfile {
+            // SIGTERM would wait for all clients to leave.
+            programs: vec![Program::only(true)],
+            // A server has only one port, for clients and standbys.
+            peer: Some(self.shared.addresses.client(node)),
+            ..NodeProfile::default()
+        }
     }
 
+    fn protocols(&self) -> Protocols<'_> {
+        Protocols {
+            applied_logs: Some(self),
+            journal: Some(self),
+            operator: Some(self),
+            supervision: Some(self),
+            ..Protocols::default()
+        }
+    }
+}
+
+impl AppliedLogs for Cluster {
     fn applied_log(&self, node: NodeId) -> BoxFuture<'_, Option<AppliedLog>> {
         Box::pin(async move {
             let status = self.status(node).await?;
@@ -324,13 +322,25 @@ impl Deployment for Cluster {
             })
         })
     }
+}
 
-    fn journal(&self) -> BoxFuture<'_, Option<Result<Vec<i64>, String>>> {
+impl Journal for Cluster {
+    fn read(&self) -> BoxFuture<'_, Result<Vec<i64>, String>> {
         Box::pin(async move {
             let read = tokio::time::timeout(JOURNAL_WITHIN, read_journal(&self.shared));
-            let slow = || Err("its journal was not read in time".into());
-            Some(read.await.unwrap_or_else(|_| slow()))
+            read.await.map_err(|_| "its journal was not read in time")?
         })
+    }
+}
+
+impl Supervision for Cluster {
+    fn supervise(&self, cluster: Arc<crate::Cluster>) -> BoxFuture<'static, ()> {
+        let supervisor = Supervisor::new(cluster, self.install.clone(), self.shared.clone());
+        Box::pin(supervisor.run())
+    }
+
+    fn on_writes_finished(&self) {
+        self.shared.quiet.store(true, Ordering::Relaxed);
     }
 }
 

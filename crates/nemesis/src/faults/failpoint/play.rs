@@ -345,14 +345,11 @@ async fn serves(cluster: &Cluster, nodes: &[NodeId]) {
 
 /// Returns true if one of these nodes may have the database as a library, in its program or in commands that run on it.
 fn may_embed_database(cluster: &Cluster, nodes: &[NodeId]) -> bool {
-    if nodes
-        .iter()
-        .any(|node| cluster.deployment().embeds_library(*node))
-    {
+    if nodes.iter().any(|node| cluster.embeds_library(*node)) {
         return true;
     }
 
-    let Some(suite) = cluster.deployment().suite() else {
+    let Some(suite) = cluster.protocols().suite else {
         return false;
     };
     let commands = suite

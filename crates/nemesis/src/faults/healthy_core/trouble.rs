@@ -177,7 +177,7 @@ impl Outside {
     pub(super) fn begin(&self, stage: &mut Stage<'_>) -> Result<(), String> {
         let cluster = stage.cluster;
         let id = stage.fault.id;
-        let preloads = cluster.deployment().preloads();
+        let preloads = cluster.profile().preloads;
         if self.trouble.needs_disk(preloads) && !cluster.disks().are_mounted() {
             return Err(format!(
                 "{} needs the harness's disks: see `ordeal doctor`",
@@ -355,7 +355,7 @@ fn disk_calls(stage: &Stage<'_>, nodes: &[NodeId]) -> u64 {
             .are_mounted()
             .then(|| cluster.disks().of(*node).affected(id));
         let by_library =
-            (cluster.deployment().preloads()).then(|| cluster.disks().refused_for_space(id, *node));
+            (cluster.profile().preloads).then(|| cluster.disks().refused_for_space(id, *node));
         by_disk.unwrap_or(0) + by_library.unwrap_or(0)
     };
     nodes.iter().map(of_node).sum()
@@ -367,7 +367,7 @@ pub(super) async fn mend_disks(cluster: &Cluster, fault: &Active) -> Result<(), 
     let was_full = fault.shape() == Ok(Trouble::FullDisk);
 
     for &node in &fault.targets {
-        if was_full && (has_disks || cluster.deployment().preloads()) {
+        if was_full && (has_disks || cluster.profile().preloads) {
             cluster.disks().fill(fault.id, node, false);
         }
         if has_disks {

@@ -170,8 +170,8 @@ pub(super) async fn rollback(stage: &mut Stage<'_>) -> Result<(), String> {
 pub(in crate::faults) async fn run_an_action(stage: &mut Stage<'_>, nodes: &[NodeId]) {
     let cluster = stage.cluster;
     let Some(all) = cluster
-        .deployment()
-        .operator()
+        .protocols()
+        .operator
         .map(|operator| operator.actions())
     else {
         return;

@@ -1,6 +1,7 @@
 //! Cluster that a system file describes: its clients, and what the harness learns about its nodes.
 
 mod after_start;
+mod deployment;
 mod hooks;
 mod journal;
 mod order;
@@ -14,31 +15,22 @@ mod to_leader;
 
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
-use std::path::Path;
-use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use futures_util::future::{join_all, try_join_all};
-use sandbox::links::{LinkBackend, Links};
-use sandbox::process::Pipes;
 use serde_json::Value;
-use tracing::debug;
 use workloads::native_lock::LockAct;
 use workloads::native_queue::QueueAct;
 use workloads::{Op, Reply};
 
 use super::remarks::Remarks;
-use crate::actions::Operator;
-use crate::backups::{Archive, Backups};
-use crate::coverage::CodePatterns;
+use crate::backups::Archive;
 use crate::databases::file::child::Start;
 use crate::databases::file::cluster::status::Roles;
 use crate::databases::file::cluster::step::Step;
-use crate::databases::file::cluster::to_leader::ToLeader;
 use crate::databases::file::commands::Commands;
-use crate::databases::file::config::{Blame, ServedBy, SetupOn};
+use crate::databases::file::config::{ServedBy, SetupOn};
 use crate::databases::file::http::Http;
 use crate::databases::file::in_node::{Caller, Endpoint};
 use crate::databases::file::linked::LinkedDriver;
@@ -46,31 +38,19 @@ use crate::databases::file::program::Program;
 use crate::databases::file::suite::OwnSuite;
 use crate::databases::file::{ClientProgram, template};
 use crate::databases::http::http_from;
-use crate::databases::messages;
-use crate::deployment::{
-    BoxFuture, Client, Deployment, Error, Lifecycle, Members, Reports, Witness,
-};
-use crate::log_search::Patterns;
-use crate::storage::Storage;
-use crate::suite::Suite;
-use records::account::NodeSetup;
+use crate::deployment::{BoxFuture, Client, Error, Library as _, Probes as _, Reports};
 use records::backups::{self, Outcome};
 use records::client_load::ClientLoad;
 use records::node::NodeId;
-use records::not_tested::NotTested;
 use records::observation::NodeStatus;
-use records::old_data::DataSet;
 use records::plan::TimeLimits;
-use util::exit::{self, RunVerdict};
+use util::exit;
 use util::sync::lock;
 
 /// Key with which the harness checks whether a node answers. No workload uses it.
 const PROBE: &str = "ordeal-probe";
 /// Such a check gets the time limit of an operation, divided by this.
 const PROBE_SHARE: u32 = 2;
-/// Time after which a client program that fails again and again has no more chance. A program may end
-/// when the database is not ready yet.
-const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Running cluster. Its clones share all state.
 #[derive(Clone)]
@@ -223,12 +203,16 @@ impl Cluster {
             )
         };
         let config = &cluster.commands.config;
+        let led = cluster.commands.addresses.layout().led();
+        let knows_leader = led
+            .first()
+            .is_some_and(|node| cluster.reports_of(*node) != Reports::Nothing);
         let (field, problem) = match config.cluster.setup_on {
             SetupOn::Node(node) if !cluster.probes.contains_key(&node) => ("cluster.setup_on",
                 format!("cluster.setup_on names {node}: choose another node, or give more --nodes")),
-            SetupOn::Leader if cluster.reports() == Reports::Nothing => needs_roles("cluster.setup_on"),
+            SetupOn::Leader if !knows_leader => needs_roles("cluster.setup_on"),
             _ if cluster.is_served_by_leader() && !cluster.knows_roles(NodeId(1)) => needs_roles("client.served_by"),
-            _ if config.leader.is_some() && cluster.reports() == Reports::Nothing => ("leader.service",
+            _ if config.leader.is_some() && !knows_leader => ("leader.service",
                 "leader.service names a service whose roles are unknown: add path, role and is, or give the service client_settings".into()),
             _ => return Ok(cluster),
         };
@@ -283,7 +267,7 @@ impl Cluster {
         let Commands {
             addresses, config, ..
         } = &*self.commands;
-        if self.embeds_library(node) {
+        if self.is_embedded_in(node) {
             let caller = Caller::new(
                 self.probes[&node].endpoint.clone(),
                 self.value_size(of_harness),
@@ -523,343 +507,5 @@ impl Cluster {
             let _ = probe.served.set(());
         }
         self.status_of(client).await
-    }
-}
-
-impl Deployment for Cluster {
-    fn command(&self, node: NodeId) -> Command {
-        self.command_of(node, self.commands.described(node).tested(), &[])
-    }
-
-    fn programs(&self, node: NodeId) -> Vec<crate::programs::Program> {
-        self.commands
-            .described(node)
-            .programs(&self.commands.addresses)
-    }
-
-    fn lifecycle(&self, node: NodeId) -> Lifecycle {
-        let service = self.commands.described(node);
-        Lifecycle {
-            waits: !service.after.0.is_empty() || self.commands.is_restore(),
-            may_complete: service.once
-                || service.may_complete == Some(true) && !self.is_asked(node),
-            restart: service.restart,
-            grace_period: self.commands.grace_period(node),
-        }
-    }
-
-    fn storage(&self, node: NodeId) -> Option<Storage> {
-        self.commands.storage(node)
-    }
-
-    fn data_path(&self, node: NodeId) -> Option<String> {
-        let path = self.commands.value("data", node, node);
-        path.filter(|_| self.commands.image(node).is_none())
-    }
-
-    fn not_tested(&self) -> Vec<NotTested> {
-        let of_disks = self.hosts().map(|hosts| hosts.disks().not_tested());
-        [
-            of_disks.unwrap_or_default(),
-            lock(&self.remarks).not_tested(),
-        ]
-        .concat()
-    }
-
-    fn held_messages(&self) -> Option<u64> {
-        lock(&self.remarks).held_messages
-    }
-
-    fn host_name(&self, node: NodeId) -> Option<String> {
-        self.commands.host_name(node)
-    }
-
-    fn command_of(&self, node: NodeId, program: Option<&str>, flags: &[String]) -> Command {
-        if !self.is_asked(node) {
-            // Only `ready` can show that such a node is back.
-            self.probes[&node].is_ready.store(false, Relaxed);
-        }
-        self.probes[&node].starts.count.fetch_add(1, Relaxed);
-        self.commands.program(node, program, flags)
-    }
-
-    fn embeds_library(&self, node: NodeId) -> bool {
-        self.commands.config.client.in_node && self.has_clients(node)
-    }
-
-    fn first_input(&self, node: NodeId, program: Option<&str>) -> Option<String> {
-        if !self.embeds_library(node) || program != self.commands.described(node).tested() {
-            return None;
-        }
-
-        // The probes' greeting has the placeholders as the node sees them.
-        let greeting = protocol::Greeting {
-            value_size: self.load.value_size,
-            ..self.greeting(node, self.limits.operation(), false, true)
-        };
-        Some(greeting.to_json().to_string())
-    }
-
-    fn pipes(
-        &self,
-        node: NodeId,
-        program: Option<&str>,
-        log: &Path,
-    ) -> std::io::Result<Option<Arc<Pipes>>> {
-        let Some(greeting) = self.first_input(node, program) else {
-            return Ok(None);
-        };
-        let pipes = self.probes[&node].endpoint.connect(&greeting, log)?;
-        Ok(Some(Arc::new(pipes)))
-    }
-
-    fn redraw(&self, node: NodeId) -> Vec<String> {
-        let commands = &self.commands;
-        commands.redraw.restart(node);
-
-        let reaches_node = |value: &String| commands.is_tested(node) || !value.starts_with('-');
-        commands.redraw.values(node).filter(reaches_node).collect()
-    }
-
-    fn node_setup(&self, node: NodeId) -> NodeSetup {
-        self.commands.node_setup(node)
-    }
-
-    fn reads_everywhere(&self) -> bool {
-        self.reports_of(NodeId(1)) == Reports::Log && !self.is_served_by_leader()
-    }
-
-    fn put_clients_into(&self, network: Option<Arc<OwnedFd>>) {
-        let _ = self.network.set(network);
-    }
-
-    fn prepare_networks(&self, links: &Links) -> std::io::Result<()> {
-        self.commands.prepare_networks(links)
-    }
-
-    fn supervise(&self, hosts: Arc<crate::Cluster>) -> Option<BoxFuture<'static, ()>> {
-        let cluster = self.clone();
-        let _ = self.hosts.set(Arc::downgrade(&hosts));
-        Some(Box::pin(async move {
-            let (mut nodes, groups) = (hosts.nodes(), hosts.addresses().layout().groups());
-            nodes.retain(|node| cluster.lifecycle(*node).waits);
-            let starts = Vec::from_iter(
-                nodes
-                    .iter()
-                    .map(|node| cluster.start_in_turn(&hosts, *node)),
-            );
-            let setups = Vec::from_iter(
-                groups
-                    .iter()
-                    .map(|group| cluster.set_up(&hosts, &group.nodes)),
-            );
-            let hooks = Vec::from_iter(
-                hosts
-                    .nodes()
-                    .into_iter()
-                    .map(|node| cluster.run_hooks(&hosts, node)),
-            );
-            let after_starts = Vec::from_iter(
-                hosts
-                    .nodes()
-                    .into_iter()
-                    .map(|node| cluster.run_after_starts(&hosts, node)),
-            );
-            if let Err(problem) = tokio::try_join!(
-                async { Ok(join_all(after_starts).await) },
-                try_join_all(starts),
-                try_join_all(setups),
-                try_join_all(hooks)
-            ) {
-                let _ = cluster.failed_start.set(problem);
-            }
-        }))
-    }
-
-    fn obstacle(&self) -> Option<String> {
-        if let Some(problem) = self.failed_start.get() {
-            return Some(problem.clone());
-        }
-        let mistake = lock(&self.mistake);
-        let (_, text) = mistake
-            .as_ref()
-            .filter(|(since, _)| since.elapsed() > PATIENCE)?;
-        Some(text.clone())
-    }
-
-    fn is_obstacle_the_cause(&self) -> bool {
-        self.probes
-            .values()
-            .any(|probe| probe.starts.has_failed_hook.load(Relaxed))
-    }
-
-    fn verdict_of_failed_start(&self) -> RunVerdict {
-        match self.commands.config.cluster.blame_for_failed_start {
-            Blame::File => RunVerdict::Aborted(exit::UNAVAILABLE),
-            Blame::Database => RunVerdict::NodeFailed,
-        }
-    }
-
-    fn recovers_within(&self) -> Duration {
-        // The last fault may have left the cluster in the middle of a failover.
-        self.commands.config.cluster.recovers_within.0 + self.limits.failover()
-    }
-
-    fn reports(&self) -> Reports {
-        let led = self.commands.addresses.layout().led();
-        led.first()
-            .map_or(Reports::Nothing, |node| self.reports_of(*node))
-    }
-
-    fn reports_of(&self, node: NodeId) -> Reports {
-        match self.knows_roles(node) {
-            true => self
-                .with_roles(node, |roles| roles.reports)
-                .unwrap_or(Reports::Leader),
-            false => Reports::Nothing,
-        }
-    }
-
-    fn journal(&self) -> BoxFuture<'_, Option<Result<Vec<i64>, String>>> {
-        Box::pin(async move {
-            let settings = &self.commands.config.client.settings;
-            let name = settings.get("journal")?.as_str()?;
-            Some(self.read_journal(name).await)
-        })
-    }
-
-    fn client(&self, node: NodeId, timeout: Duration) -> Box<dyn Client> {
-        match self.is_served_by_leader() {
-            true => Box::new(ToLeader::new(self, Some(node), timeout)),
-            false => Box::new(self.connection(node, timeout, false, false)),
-        }
-    }
-
-    fn leader_client(&self, first: NodeId, timeout: Duration) -> Box<dyn Client> {
-        match self.is_served_by_leader() {
-            true => Box::new(ToLeader::new(self, None, timeout)),
-            false => Box::new(self.connection(first, timeout, true, false)),
-        }
-    }
-
-    fn loader(&self, first: NodeId, timeout: Duration, value_size: usize) -> Box<dyn Client> {
-        let mut cluster = self.clone();
-        cluster.load = Arc::new(ClientLoad {
-            value_size,
-            ..ClientLoad::default()
-        });
-        cluster.leader_client(first, timeout)
-    }
-
-    fn load_by_command(
-        &self,
-        node: NodeId,
-        data: DataSet,
-    ) -> Option<BoxFuture<'_, Result<(), String>>> {
-        let table = self.commands.config.preload.as_ref()?;
-        Some(Box::pin(table.run(&self.commands, node, data)))
-    }
-
-    fn has_portable_files(&self) -> bool {
-        let Commands {
-            addresses, config, ..
-        } = &*self.commands;
-
-        // Only packets give each run the same addresses. A cluster with repairs may need one after a stop of all nodes.
-        addresses.way() == LinkBackend::Packets
-            && config.actions.values().all(|action| action.when.is_none())
-            && matches!(&config.services[..], [only] if only.image.is_none())
-            && self.commands.shared().is_none()
-    }
-
-    fn skip_setup(&self) {
-        self.skips_setup.store(true, Relaxed);
-    }
-
-    fn trusts_status(&self, status: u16) -> bool {
-        let client = &self.commands.config.client;
-        client
-            .requests()
-            .flat_map(|(_, request)| {
-                [
-                    &request.ok,
-                    &request.absent,
-                    &request.mismatch,
-                    &request.not_done,
-                ]
-            })
-            .any(|codes| codes.contains(&status))
-    }
-
-    fn witness(&self, node: NodeId) -> Witness {
-        self.best_witness(node)
-    }
-
-    fn forget_readiness(&self) {
-        for probe in self.probes.values() {
-            probe.is_ready.store(false, Relaxed);
-        }
-    }
-
-    fn status(&self, node: NodeId) -> BoxFuture<'_, Option<NodeStatus>> {
-        Box::pin(async move {
-            let probe = self.probes.get(&node)?;
-            // One check at a time: a program that hangs must not pile up.
-            let mut slot = probe.client.try_lock().ok()?;
-            let checked = self.check(node, probe, &mut slot).await;
-            if let Err(step) = &checked {
-                debug!("{node} probe: waits for {step}");
-            }
-            *lock(&probe.step) = checked.as_ref().err().cloned();
-            checked.ok()
-        })
-    }
-
-    fn members(&self, node: NodeId) -> BoxFuture<'_, Option<Members>> {
-        Box::pin(async move {
-            let probe = self.probes.get(&node).filter(|_| self.speaks("members"))?;
-            let mut slot = probe.for_members.lock().await;
-            let Connection::Program(program) = slot.get_or_insert_with(|| self.prober(node)) else {
-                return None;
-            };
-            messages::members(&program.ask(&protocol::Request::Members).await.ok()?)
-        })
-    }
-
-    fn waits_for(&self, node: NodeId) -> BoxFuture<'_, String> {
-        Box::pin(async move {
-            let step = (self.probes.get(&node)).and_then(|probe| lock(&probe.step).clone());
-            step.map_or("the first answer to a probe".into(), |step| {
-                step.to_string()
-            })
-        })
-    }
-
-    fn suite(&self) -> Option<&dyn Suite> {
-        Some(&*self.suite)
-    }
-
-    fn backups(&self) -> Option<&dyn Backups> {
-        self.commands.config.backup.is_some().then_some(self)
-    }
-
-    fn operator(&self) -> Option<&dyn Operator> {
-        (!self.commands.config.actions.is_empty()).then_some(&self.commands)
-    }
-
-    fn use_binary(&self, node: NodeId, binary: &Path, data: &Path) -> std::io::Result<()> {
-        self.commands.use_binary(node, binary, data)
-    }
-
-    fn log_patterns(&self) -> Patterns {
-        self.commands.config.log.clone()
-    }
-
-    fn code_patterns(&self) -> CodePatterns {
-        self.commands.config.coverage.clone()
-    }
-
-    fn declines_tracing(&self) -> bool {
-        self.commands.config.log.crash_stacks == Some(false)
     }
 }

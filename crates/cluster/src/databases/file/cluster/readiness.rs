@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 
 use super::step::Step;
 use super::{Cluster, PROBE_SHARE, Probe};
-use crate::deployment::{Deployment as _, Witness};
+use crate::deployment::{Library as _, Witness};
 use crate::suite::Suite as _;
 use records::node::NodeId;
 use util::sync::lock;
@@ -51,7 +51,7 @@ impl Cluster {
 
     /// Checks that the node accepts connections, if it has a port for clients.
     pub(super) async fn listens(&self, node: NodeId) -> Result<(), Step> {
-        if self.embeds_library(node) || self.status_shows_port(node) {
+        if self.is_embedded_in(node) || self.status_shows_port(node) {
             return Ok(());
         }
         let has_health_check = self.commands.described(node).ready.is_some();

@@ -1,0 +1,89 @@
+//! Facts about a deployment and its nodes, as plain data.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use crate::coverage::CodePatterns;
+use crate::log_search::Patterns;
+use crate::programs::Program;
+use crate::recovery;
+use util::exit::RunVerdict;
+
+/// Facts about a database that hold for a whole run.
+pub struct Profile {
+    /// Time that the cluster may take to recover after the last heal.
+    pub recovers_within: Duration,
+    /// Verdict of a run whose cluster did not become ready.
+    pub verdict_of_failed_start: RunVerdict,
+    /// True if the nodes can load the library that makes their files fail.
+    pub preloads: bool,
+    /// True if only a fault may trace the nodes.
+    pub declines_tracing: bool,
+    /// Patterns that the database adds to the search of its logs.
+    pub log_patterns: Patterns,
+    /// Which code is the database's own.
+    pub code_patterns: CodePatterns,
+    /// HTTP statuses from which the clients conclude the outcome of an operation.
+    pub trusted_statuses: BTreeSet<u16>,
+}
+
+impl Default for Profile {
+    fn default() -> Profile {
+        Profile {
+            recovers_within: recovery::BOUND,
+            verdict_of_failed_start: RunVerdict::NodeFailed,
+            preloads: false,
+            declines_tracing: false,
+            log_patterns: Patterns::default(),
+            code_patterns: CodePatterns::default(),
+            trusted_statuses: BTreeSet::new(),
+        }
+    }
+}
+
+/// Facts about one node.
+pub struct NodeProfile {
+    /// Its programs.
+    pub programs: Vec<Program>,
+    /// When it starts, and what its end means.
+    pub lifecycle: Lifecycle,
+    /// Address at which a link reaches it, if that differs from its peer address.
+    pub peer: Option<SocketAddr>,
+}
+
+impl Default for NodeProfile {
+    fn default() -> NodeProfile {
+        NodeProfile {
+            programs: vec![Program::only(false)],
+            lifecycle: Lifecycle::default(),
+            peer: None,
+        }
+    }
+}
+
+/// Start and end of a node. By default it starts at once, and each end is a crash.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Lifecycle {
+    /// True if the [`Supervision`](super::Supervision) does its first start.
+    pub waits: bool,
+    /// True if exit code 0 means that it has done its job.
+    pub may_complete: bool,
+    /// Ends after which it starts again.
+    pub restart: Restart,
+    /// Time that a container gets for a clean stop. Its runtime then kills it.
+    pub grace_period: Option<Duration>,
+}
+
+/// Ends after which a node starts again, by the names that Docker and systemd use.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Restart {
+    /// None.
+    #[default]
+    No,
+    /// All but exit code 0.
+    OnFailure,
+    /// All.
+    Always,
+}

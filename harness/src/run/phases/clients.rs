@@ -1,0 +1,213 @@
+//! The clients of one cluster, and the interpreter that records their operations.
+
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Instant;
+
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinHandle;
+use workloads::Generator;
+use workloads::ledger::Ledger;
+
+use super::Testbed;
+use crate::run::final_reads::Recording;
+use crate::run::interpreter::{CallEvent, Interpreter, Phase, Totals};
+use crate::run::pacing::Shared;
+use crate::run::readers::Readers;
+use crate::run::stop::Stoppable;
+use crate::run::worker::{self, Done, Job};
+use nemesis::Note;
+use records::calls::CommandLoad;
+use records::history::Recorder;
+use records::node::NodeId;
+use util::exit::{self, Error};
+
+/// When the operations of a load begin.
+#[derive(Clone, Copy)]
+pub(in crate::run) enum Pace {
+    /// As soon as a client is free.
+    Unlimited,
+    /// At most `rate` in a second. Operations that are too late are skipped.
+    ClosedLoop { rate: f64 },
+    /// At the times that `rate` sets. Operations that are too late wait for a client.
+    OpenLoop { rate: f64 },
+}
+
+/// Clients at work.
+pub(in crate::run) struct Clients {
+    /// The interpreter ends when this is dropped.
+    phases: mpsc::UnboundedSender<Phase>,
+    notes: mpsc::UnboundedSender<Note>,
+    call_events: mpsc::UnboundedSender<CallEvent>,
+    interpreter: JoinHandle<Recorder>,
+    totals: Arc<Totals>,
+    ledger: Arc<Mutex<Ledger>>,
+    /// It keeps its state from one phase to the next.
+    load: OnceLock<Arc<Mutex<Stoppable>>>,
+    stopped: watch::Receiver<bool>,
+}
+
+impl Clients {
+    /// Starts the clients on `runtime`, and creates the history. `ledger` has the writes that the cluster owes already.
+    ///
+    /// # Errors
+    /// The history cannot be created: exit code 73.
+    pub(in crate::run) async fn start(
+        testbed: Testbed<'_>,
+        ledger: Ledger,
+        runtime: &Handle,
+    ) -> Result<Clients, Error> {
+        let Testbed { plan, cluster, .. } = testbed;
+        let (done, done_in) = mpsc::unbounded_channel();
+        let workers = start_workers(testbed, runtime, done).await;
+
+        let recorder = Recorder::create(testbed.directory)?;
+        let commands = plan.stimulus.commands.as_ref();
+        let slots = commands.map_or(0, CommandLoad::slots);
+        let totals = Arc::new(Totals::default());
+        let has_bursts = plan.is_aimed() && cluster.protocols().white_box.is_none();
+        let interpreter =
+            Interpreter::new(cluster.began(), recorder, workers, slots, totals.clone())
+                .with_bursts(has_bursts);
+
+        let (phases, phases_in) = mpsc::unbounded_channel();
+        let (notes, notes_in) = mpsc::unbounded_channel();
+        let (call_events, calls_in) = mpsc::unbounded_channel();
+        Ok(Clients {
+            phases,
+            notes,
+            call_events,
+            interpreter: runtime.spawn(interpreter.run(done_in, notes_in, calls_in, phases_in)),
+            totals,
+            ledger: Arc::new(Mutex::new(ledger)),
+            load: OnceLock::new(),
+            stopped: testbed.stop.sender.subscribe(),
+        })
+    }
+
+    /// Returns the channel on which the nemesis enters its faults into the history.
+    pub(in crate::run) fn notes(&self) -> mpsc::UnboundedSender<Note> {
+        self.notes.clone()
+    }
+
+    /// Returns the same for the calls of the user's commands.
+    pub(in crate::run) fn call_events(&self) -> mpsc::UnboundedSender<CallEvent> {
+        self.call_events.clone()
+    }
+
+    pub(in crate::run) fn totals(&self) -> &Arc<Totals> {
+        &self.totals
+    }
+
+    /// Returns the writes that the final reads must find.
+    pub(in crate::run) fn ledger(&self) -> &Mutex<Ledger> {
+        &self.ledger
+    }
+
+    /// Sets the source of the load, once. Its writes enter the ledger.
+    pub(in crate::run) fn set_load(&self, generator: Box<dyn Generator>) {
+        let load = Stoppable {
+            inner: Box::new(Recording {
+                inner: generator,
+                ledger: self.ledger.clone(),
+            }),
+            stopped: self.stopped.clone(),
+        };
+        self.load.get_or_init(|| Arc::new(Mutex::new(load)));
+    }
+
+    /// Returns true if a load is set, and nothing has stopped it.
+    pub(in crate::run) fn has_load(&self) -> bool {
+        self.load.get().is_some() && !*self.stopped.borrow()
+    }
+
+    /// Lets the load go on until a time. Returns when no operation is open.
+    pub(in crate::run) async fn run_load(&self, until: Instant, pace: Pace) {
+        let Some(load) = self.load.get() else {
+            return;
+        };
+        let rate = match pace {
+            Pace::Unlimited => 0.0,
+            Pace::ClosedLoop { rate } | Pace::OpenLoop { rate } => rate,
+        };
+
+        let (finished, is_finished) = oneshot::channel();
+        let _ = self.phases.send(Phase {
+            generator: Box::new(Shared(load.clone())),
+            until: Some(until),
+            rate,
+            is_open: matches!(pace, Pace::OpenLoop { .. }),
+            is_final: false,
+            finished,
+        });
+        let _ = is_finished.await;
+    }
+
+    /// Executes all operations of a generator as final reads, without a rate limit.
+    pub(in crate::run) async fn run_final_reads(&self, generator: Box<dyn Generator>) {
+        let (finished, is_finished) = oneshot::channel();
+        let _ = self.phases.send(Phase {
+            generator,
+            until: None,
+            rate: 0.0,
+            is_open: false,
+            is_final: true,
+            finished,
+        });
+        let _ = is_finished.await;
+    }
+
+    /// Ends the interpreter, and returns its recorder.
+    ///
+    /// # Errors
+    /// The interpreter has panicked: exit code 70.
+    pub(in crate::run) async fn finish(self) -> Result<Recorder, Error> {
+        drop(self.phases);
+        self.interpreter
+            .await
+            .map_err(|error| Error::new(exit::INTERNAL, format!("the interpreter failed: {error}")))
+    }
+}
+
+/// Returns the job channel of each worker, and the node that it asks first.
+async fn start_workers(
+    testbed: Testbed<'_>,
+    runtime: &Handle,
+    done: mpsc::UnboundedSender<Done>,
+) -> Vec<(mpsc::UnboundedSender<Job>, NodeId)> {
+    let Testbed { plan, cluster, .. } = testbed;
+    if !plan.has_clients() {
+        return Vec::new();
+    }
+    let timeout = plan.limits().operation();
+    let nodes = plan.for_workload().nodes;
+
+    let mut clients = Vec::new();
+    for number in 0..plan.stimulus.concurrency {
+        let _within = runtime.enter();
+        let pinning = worker::pinning(number, nodes);
+        clients.push((pinning, cluster.deployment().client(pinning, timeout)));
+    }
+
+    // All clients prepare themselves already. This only waits for the last one.
+    for (_, client) in &mut clients {
+        client.prepare().await;
+    }
+
+    let readers = Arc::new(Readers::default());
+    let mut workers = Vec::new();
+    for (number, (pinning, client)) in clients.into_iter().enumerate() {
+        let (jobs, jobs_in) = mpsc::unbounded_channel();
+        workers.push((jobs, pinning.first()));
+        runtime.spawn(worker::run(
+            number,
+            pinning,
+            (client, readers.clone()),
+            cluster.clone(),
+            timeout,
+            jobs_in,
+            done.clone(),
+        ));
+    }
+    workers
+}

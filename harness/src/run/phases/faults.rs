@@ -1,0 +1,279 @@
+//! The main phase: clients work while the nemesis injects faults.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use sandbox::links::LinkBackend;
+use workloads::{Generator, Workload, lasting};
+
+use super::clients::{Clients, Pace};
+use super::ending::PhaseRecords;
+use super::{Phases, TAIL, Testbed};
+use crate::run::after_heals::ReadsAfterHeals;
+use crate::run::calls::{Calls, Stage};
+use crate::run::online_check::{self, OnlineFindings};
+use crate::run::pacing::UnlessQuiet;
+use crate::run::sought::Sought;
+use crate::run::stop::when_unwritable;
+use crate::run::{early_stop, known_deadline, ticker};
+use cluster::os::host_info;
+use cluster::{Cluster, membership};
+use nemesis::operator::AtWork;
+use nemesis::{Nemesis, backoff};
+use records::Lines;
+use records::cores::Period;
+use util::clock::nanos;
+use util::exit::Error;
+
+/// Longest time that clients continue after the last heal, if aimed faults have left too few operations for a verdict.
+const LONGEST_TAIL: Duration = Duration::from_secs(10);
+
+/// Time that faults and clients get to end after a violation, when all nodes are dead.
+const LAST_WORDS: Duration = Duration::from_millis(200);
+
+/// Record of the main phase: when it ended, and what the cluster owes from then on.
+#[derive(Clone, Copy)]
+pub(in crate::run) struct MainPhase {
+    /// The machine's monotonic clock when the cluster began.
+    pub(in crate::run) began_monotonic_ns: u64,
+    pub(in crate::run) ended_ns: u64,
+    /// True if a violation or a crash has ended the run early, because nothing later could change the verdict.
+    pub(in crate::run) is_decided: bool,
+    pub(in crate::run) recovers_within: Duration,
+    pub(in crate::run) planned_reads: u64,
+}
+
+impl MainPhase {
+    /// Describes a main phase that ends now.
+    pub(in crate::run) fn ending_now(testbed: Testbed<'_>) -> MainPhase {
+        let cluster = testbed.cluster;
+        let age_ns = nanos(cluster.began().elapsed());
+        let load = testbed.plan.for_workload();
+        let workload = testbed.workload();
+
+        MainPhase {
+            began_monotonic_ns: host_info::monotonic_ns().saturating_sub(age_ns),
+            ended_ns: cluster.now_ns(),
+            is_decided: false,
+            recovers_within: cluster.profile().recovers_within,
+            planned_reads: workload.map_or(0, |workload| workload.final_reads_expected_of(&load)),
+        }
+    }
+}
+
+/// Result of the main phase.
+pub(super) struct Injected {
+    pub(super) main: MainPhase,
+    pub(super) nemesis: Arc<Nemesis>,
+    /// It goes on during the recovery.
+    pub(super) operator: AtWork,
+}
+
+/// The participants of the main phase.
+pub(super) struct Faults<'a> {
+    pub(super) phases: &'a Phases<'a>,
+    pub(super) clients: &'a Clients,
+    pub(super) calls: &'a Calls,
+}
+
+impl Faults<'_> {
+    /// Executes the phase. Afterwards all faults are healed, or the verdict is decided and all nodes are dead.
+    ///
+    /// # Errors
+    /// The file of the faults cannot be created: exit code 73.
+    pub(super) async fn run(&self) -> Result<Injected, Error> {
+        let testbed = self.phases.testbed;
+        let Testbed {
+            plan,
+            cluster,
+            progress,
+            stop,
+            ..
+        } = testbed;
+
+        let online = check_online(testbed);
+        let totals = self.clients.totals();
+        tokio::spawn(when_unwritable(stop.sender.clone(), totals.clone()));
+
+        let injections = Lines::create(testbed.directory.join(records::INJECTIONS))?;
+        let nemesis = Nemesis::new(plan, cluster.clone(), injections, self.clients.notes());
+        let nemesis = Arc::new(nemesis);
+        let until = Instant::now() + plan.stimulus.time;
+        let ticker = tokio::spawn(ticker::show(
+            progress.clone(),
+            cluster.clone(),
+            totals.clone(),
+            nemesis.clone(),
+            online.clone(),
+            until,
+        ));
+        let upgrade = self.phases.upgrade.clone();
+        let operator = AtWork::start(nemesis.clone(), upgrade, until, stop.sender.subscribe());
+
+        let work = self.work(&nemesis, until);
+        tokio::pin!(work);
+        let so_far = || PhaseRecords::after(MainPhase::ending_now(testbed));
+        let is_decided = tokio::select! {
+            () = &mut work => false,
+            () = early_stop::at_new_failure(plan, cluster, online.clone(), (progress, stop)) => true,
+            () = early_stop::at_sought_symptom(plan, cluster, online, (progress, stop), so_far) => true,
+        };
+        ticker.abort();
+
+        if is_decided {
+            self.calls.reach(Stage::Over);
+            cluster.processes().end_for_good();
+            let _ = tokio::time::timeout(LAST_WORDS, work).await;
+        } else {
+            self.calls.reach(Stage::Healing);
+            heal(testbed).await;
+        }
+
+        Ok(Injected {
+            main: MainPhase {
+                is_decided,
+                ..MainPhase::ending_now(testbed)
+            },
+            nemesis: nemesis.clone(),
+            operator,
+        })
+    }
+
+    /// Runs load and faults to their end, and beside them the tasks that never end by themselves.
+    async fn work(&self, nemesis: &Arc<Nemesis>, until: Instant) {
+        let testbed = self.phases.testbed;
+        let Testbed { plan, cluster, .. } = testbed;
+
+        let load = self.run_load(nemesis, until);
+        let stopped = testbed.stop.sender.subscribe();
+        let inject = nemesis.clone().run(plan, until, stopped);
+        let change_old_keys = async {
+            if let Some(old_keys) = &self.phases.old_keys {
+                old_keys.change_some().await;
+            }
+            pending().await
+        };
+        let deadline = self.phases.known_deadline.as_ref();
+
+        // The watch outlasts the faults, because clients may go on without any.
+        tokio::select! {
+            _ = async { tokio::join!(load, inject) } => {}
+            () = change_old_keys => {}
+            () = nemesis.watch_liveness(plan) => {}
+            () = known_deadline::release_scenarios(deadline, cluster) => {}
+        }
+        cluster.members().begin_period(Period::default());
+    }
+
+    async fn run_load(&self, nemesis: &Arc<Nemesis>, until: Instant) {
+        let testbed = self.phases.testbed;
+        let Testbed { plan, cluster, .. } = testbed;
+        let Some(workload) = testbed.workload() else {
+            let mut stopped = testbed.stop.sender.subscribe();
+            let stop = stopped.wait_for(|is_stopped| *is_stopped);
+            let _ = tokio::time::timeout_at(until.into(), stop).await;
+            return;
+        };
+        self.clients.set_load(generator(testbed, workload, nemesis));
+
+        let rate = plan.stimulus.rate;
+        let pace = if plan.stimulus.load.open_loop {
+            Pace::OpenLoop { rate }
+        } else {
+            Pace::ClosedLoop { rate }
+        };
+        self.clients.run_load(until + TAIL, pace).await;
+
+        // Some more seconds cost less than an episode without a verdict. A fifth of the work must be done by now.
+        let latest = until + (2 * plan.stimulus.time).min(LONGEST_TAIL);
+        let nearly_enough = workload.least() / 5..workload.least();
+        let needs_a_little_more = || {
+            plan.is_aimed()
+                && Instant::now() < latest
+                && nearly_enough.contains(&cluster.serving().succeeded())
+        };
+        while self.clients.has_load() && (cluster.serving().is_awaited() || needs_a_little_more()) {
+            let end = Instant::now() + TAIL;
+            self.clients.run_load(end, Pace::ClosedLoop { rate }).await;
+        }
+    }
+}
+
+/// Starts to check the growing history, if anybody waits for the result.
+fn check_online(testbed: Testbed<'_>) -> Option<Arc<OnlineFindings>> {
+    let Testbed {
+        plan,
+        directory,
+        progress,
+        stop,
+        ..
+    } = testbed;
+
+    // A mode that may lose writes, or a database with such promises, shows violations that count only sometimes.
+    let is_conclusive =
+        plan.promise().keeps() && plan.has_clients() && !plan.promised().allow_anomalies();
+    let is_awaited = stop.at_any_failure(plan)
+        || progress.is_watched()
+        || stop.sought.as_ref().is_some_and(Sought::needs_online_check);
+
+    (is_conclusive && is_awaited)
+        .then(|| online_check::listen(directory, plan, stop, progress.clone()))
+}
+
+fn generator(
+    testbed: Testbed<'_>,
+    workload: &'static dyn Workload,
+    nemesis: &Arc<Nemesis>,
+) -> Box<dyn Generator> {
+    let plan = testbed.plan;
+    let load = plan.for_workload();
+
+    let mut inner = workload.generator_of(&load);
+    if plan.stimulus.load.lasting_writes {
+        inner = lasting::beside(inner, &load);
+    }
+    let generator = Box::new(UnlessQuiet {
+        inner,
+        cluster: testbed.cluster.clone(),
+    });
+
+    if plan.is_aimed() {
+        ReadsAfterHeals::around(generator, workload, load, nemesis.clone())
+    } else {
+        generator
+    }
+}
+
+async fn heal(testbed: Testbed<'_>) {
+    let cluster = testbed.cluster;
+    cluster.serving().set_undisturbed_from(None);
+    cluster.heal_all();
+
+    if testbed.plan.changes_members() {
+        // Make every node a voter again, because other faults may have prevented that. Ignore an error here: the wait for
+        // recovery reports it.
+        let _ = membership::restore(cluster, cluster.profile().recovers_within).await;
+    }
+}
+
+/// Returns how long TCP may still back off on links that were cut.
+pub(super) fn backoff_left(cluster: &Cluster, nemesis: &Nemesis) -> Duration {
+    // Proxies reset the connections that they have cut.
+    if cluster.addresses().way() != LinkBackend::Packets {
+        return Duration::ZERO;
+    }
+    backoff::left(&nemesis.injections(), cluster.now_ns())
+}
+
+/// Returns the time from which a successful write shows a recovery. The main phase ended at `ended_ns`.
+pub(super) fn writes_owed_since(nemesis: &Nemesis, ended_ns: u64) -> Duration {
+    let injections = nemesis.injections();
+    let heals_ns = injections
+        .iter()
+        .filter_map(|injection| Some(injection.healed_ns?[1]));
+
+    // Writes may also have stopped long after the last fault.
+    let near_end_ns = ended_ns.saturating_sub(nanos(2 * TAIL));
+    Duration::from_nanos(heals_ns.fold(near_end_ns, u64::max))
+}

@@ -1,0 +1,81 @@
+//! The last phase: inspects the files that the ended nodes have left.
+
+use std::io;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use sandbox::process::{Exit, ProcessTree, Surroundings};
+
+use cluster::Cluster;
+use cluster::white_box::WhiteBox;
+use records::node::NodeId;
+use util::sparse_files;
+
+/// Record of the data directories.
+#[derive(Clone, Default)]
+pub(in crate::run) struct Integrity {
+    /// Number of those that the database's own tool has checked.
+    pub(in crate::run) verified: u64,
+    /// Those that failed, each with the reason.
+    pub(in crate::run) damaged: Vec<String>,
+    /// Disk space of the largest.
+    pub(in crate::run) data_bytes: Option<u64>,
+}
+
+/// Measures the files of each node. If the database has a check for them, `binary` runs that.
+pub(in crate::run) fn run(cluster: &Cluster, binary: &Path) -> Integrity {
+    let mut integrity = Integrity::default();
+
+    for node in cluster.nodes() {
+        if let Some(white_box) = cluster.protocols().white_box {
+            integrity.verified += 1;
+            if let Err(problem) = verify(cluster, white_box, binary, node) {
+                integrity.damaged.push(format!("{node}: {problem}"));
+            }
+        }
+
+        // Not through the mount: a process that is killed while it waits for its own file system never ends.
+        let disks = cluster.disks();
+        disks.edit_files(node, sparse_files::free_reserved);
+        let bytes = disks.edit_files(node, sparse_files::disk_use);
+        integrity.data_bytes = integrity.data_bytes.max(Some(bytes));
+    }
+    integrity
+}
+
+fn verify(
+    cluster: &Cluster,
+    white_box: &dyn WhiteBox,
+    binary: &Path,
+    node: NodeId,
+) -> Result<(), String> {
+    let mut command = cluster.addresses().command(binary);
+    white_box.verify(&mut command, &cluster.addresses().node_folder(node));
+
+    let exit = run_tool(cluster, command).map_err(|error| error.to_string())?;
+    if exit.status.success() {
+        return Ok(());
+    }
+    Err(exit.last_line.unwrap_or_else(|| "no reason given".into()))
+}
+
+/// Runs a command to its end. Its functions count for coverage.
+fn run_tool(cluster: &Cluster, command: Command) -> io::Result<Exit> {
+    let log = cluster.addresses().folder().join("tool.out");
+    let surroundings = Surroundings {
+        gate: cluster.addresses().gate_for_tool(&command),
+        ..Surroundings::default()
+    };
+
+    let exit = ProcessTree::spawn(surroundings, command, &log).and_then(|tree| {
+        loop {
+            match tree.exit()? {
+                Some(exit) => break Ok(exit),
+                None => std::thread::sleep(Duration::from_millis(1)),
+            }
+        }
+    });
+    let _ = std::fs::remove_file(log);
+    exit
+}

@@ -1,0 +1,66 @@
+//! The end of the nodes, and the search of their logs.
+
+use cluster::Cluster;
+use cluster::recovery::FailedRecovery;
+use records::cause::{Cause, Unrecovered};
+use records::node::NodeId;
+use records::run_end::Clue;
+use records::stacks::Occasion;
+
+/// Record of the search of the logs.
+#[derive(Clone, Default)]
+pub(in crate::run) struct Logs {
+    pub(in crate::run) crashes: Crashes,
+    pub(in crate::run) forbidden_lines: Vec<Cause>,
+    pub(in crate::run) clues: Vec<Clue>,
+    /// Nodes that started with a damaged file and did not notice, each with the file.
+    pub(in crate::run) unnoticed_damage: Vec<String>,
+}
+
+/// Nodes that ended by themselves.
+#[derive(Clone, Default)]
+pub(in crate::run) struct Crashes {
+    pub(in crate::run) causes: Vec<Cause>,
+    /// The same for people.
+    pub(in crate::run) clauses: Vec<String>,
+}
+
+impl Crashes {
+    pub(in crate::run) fn so_far(cluster: &Cluster) -> Crashes {
+        let (causes, clauses) = cluster.diagnosis().causes_of_crashes();
+        Crashes { causes, clauses }
+    }
+}
+
+/// Ends all nodes for good, and searches their logs. Takes the stacks of those that are stuck in a failed recovery.
+pub(in crate::run) async fn run(cluster: &Cluster, failed: Option<&FailedRecovery>) -> Logs {
+    if let Some(stuck) = failed.and_then(stuck_nodes) {
+        let diagnosis = cluster.diagnosis();
+        diagnosis
+            .end_with_stacks(Occasion::FailedRecovery, &stuck)
+            .await;
+    }
+    cluster.processes().end_for_good();
+
+    Logs {
+        crashes: Crashes::so_far(cluster),
+        forbidden_lines: cluster.diagnosis().forbidden_lines(),
+        clues: cluster.diagnosis().clues(),
+        unnoticed_damage: cluster.disks().unnoticed(),
+    }
+}
+
+/// Returns the nodes that a failed recovery names. `None` if a node that has ended explains it.
+fn stuck_nodes(failed: &FailedRecovery) -> Option<Vec<NodeId>> {
+    if failed.causes.iter().any(|cause| cause.exit.is_some()) {
+        return None;
+    }
+
+    // Any node may keep the others from electing a leader.
+    let obstacles = failed.problem.obstacles.iter();
+    let names = obstacles
+        .filter(|obstacle| obstacle.state != Unrecovered::NoLeader)
+        .flat_map(|obstacle| &obstacle.node)
+        .chain(&failed.silent);
+    Some(names.filter_map(|name| NodeId::parse(name)).collect())
+}

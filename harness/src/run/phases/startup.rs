@@ -1,0 +1,96 @@
+//! The first phase: starts all nodes, on old data if the plan has any.
+
+use sandbox::process::own_cpu_time;
+use tokio::task::JoinSet;
+
+use super::Testbed;
+use crate::run::old_data::OldKeys;
+use crate::run::{failed_start, start};
+use cluster::deployment::Reports;
+use util::counts::counted;
+use util::exit::Error;
+
+/// Starts all nodes and waits for the first leader.
+///
+/// # Errors
+/// The cluster did not start. The run then has its `verdict.json` already.
+pub(super) async fn run(
+    testbed: Testbed<'_>,
+    supervisor: &mut JoinSet<()>,
+    old_keys: Option<&OldKeys<'_>>,
+) -> Result<(), Error> {
+    let Testbed {
+        plan,
+        cluster,
+        progress,
+        stop,
+        ..
+    } = testbed;
+    if plan.layout().has_several() {
+        progress.say(&format!("the services are {}", plan.layout()));
+    }
+
+    // A power loss must not take the files with which the nodes begin.
+    for node in cluster.nodes() {
+        cluster.disks().settle(node);
+    }
+
+    let start = start_measured(testbed, supervisor);
+    let started = match old_keys {
+        None => start.await,
+        Some(old_keys) => tokio::select! {
+            biased;
+            () = stop.interruption() => Err(start::interrupted()),
+            started = old_keys.start_with(start, progress) => started,
+        },
+    };
+    if let Err(error) = started {
+        return Err(failed_start::record(cluster, error, stop.by_user(), progress).await);
+    }
+
+    for node in cluster.nodes() {
+        cluster.disks().set_up_done(node);
+    }
+    announce(testbed);
+    Ok(())
+}
+
+/// Starts the nodes, and notes what that has cost.
+async fn start_measured(testbed: Testbed<'_>, supervisor: &mut JoinSet<()>) -> Result<(), Error> {
+    let cluster = testbed.cluster;
+    let stopped = testbed.stop.sender.subscribe();
+    let within = testbed.plan.limits().start();
+    start::start(cluster, supervisor, stopped, testbed.progress, within).await?;
+
+    let elapsed = cluster.began().elapsed();
+    let start_time = elapsed.saturating_sub(cluster.reading_time());
+    let cpu_time = own_cpu_time();
+    cluster.behaviour().note(|seen| {
+        seen.start_s += start_time.as_secs_f64();
+        seen.start_cpu_s = cpu_time.as_secs_f64();
+    });
+    Ok(())
+}
+
+fn announce(testbed: Testbed<'_>) {
+    let Testbed { plan, cluster, .. } = testbed;
+    let verb = if plan.stimulus.nodes == 1 {
+        "is"
+    } else {
+        "are"
+    };
+    let leadership = match cluster.members().leader() {
+        Some(leader) => format!("{leader} leads"),
+        None if cluster.reports() == Reports::Nothing => {
+            "no leader is known, so faults on the leader choose a random node".into()
+        }
+        None => "no leader yet".into(),
+    };
+
+    testbed.progress.say(&format!(
+        "{} of {} {verb} up, {leadership}; run directory {}",
+        counted(plan.stimulus.nodes, "node"),
+        plan.target.system,
+        testbed.directory.display()
+    ));
+}
