@@ -41,7 +41,6 @@ use std::time::{Duration, Instant};
 
 use sandbox::isolation;
 use sandbox::links::LinkBackend;
-use sandbox::process::Process;
 use sandbox::seccomp;
 use tokio::runtime::Runtime;
 
@@ -396,19 +395,7 @@ fn run_in_sandbox(
     verdict
 }
 
-/// Returns the version that a command prints into `file`, which is then deleted. `None` if the
-/// command fails, prints nothing or takes too long.
-///
-/// It is a file and not a pipe, because a process that the command leaves behind could hold a pipe
-/// open forever.
+/// Returns the version that a command prints. `file` takes its output, and is deleted.
 fn printed_version(command: Command, file: &Path) -> Option<String> {
-    let process = Process::spawn(command, file).ok()?;
-    let exit = process.wait(VERSION_WITHIN);
-    drop(process);
-    let text = std::fs::read(file).unwrap_or_default();
-    let _ = std::fs::remove_file(file);
-    let text = String::from_utf8_lossy(&text);
-    let line = databases::VersionCommand::line_in(&text)?;
-    let succeeded = exit.ok()??.status.success();
-    (succeeded && !line.is_empty()).then(|| line.chars().take(100).collect())
+    databases::VersionCommand::printed_by(command, file, VERSION_WITHIN)
 }
