@@ -6,7 +6,7 @@ use drivers::Failure;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Bytes;
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::header::{ETAG, HOST};
+use hyper::header::{CONTENT_LENGTH, ETAG, HOST};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
@@ -20,6 +20,8 @@ pub struct Reply {
     pub status: StatusCode,
     pub etag: Option<String>,
     pub body: Bytes,
+    /// Without a length, a crash of the server may have ended the body.
+    pub has_length: bool,
 }
 
 impl Reply {
@@ -99,6 +101,7 @@ impl Http {
             status: head.status,
             etag: etag.map(String::from),
             body: body.to_bytes(),
+            has_length: head.headers.contains_key(CONTENT_LENGTH),
         })
     }
 

@@ -129,7 +129,12 @@ impl S3 {
             return Ok(None);
         };
 
-        let value = content::value_in(key, &object.bytes).unwrap_or_else(|damage| {
+        let value = content::value_in(key, &object.bytes);
+        if value.is_err() && !object.is_whole {
+            return Err(Failure::NotDone("the reply broke off".into()));
+        }
+
+        let value = value.unwrap_or_else(|damage| {
             eprintln!("the object {key} is torn or mixed: {damage}");
             TORN
         });

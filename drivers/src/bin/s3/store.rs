@@ -59,6 +59,8 @@ pub enum Written {
 /// Object that a read found.
 pub struct Object {
     pub bytes: Bytes,
+    /// False if the reply may have broken off unnoticed.
+    pub is_whole: bool,
     pub etag: Option<String>,
 }
 
@@ -119,14 +121,17 @@ impl Store {
         let reply = reply.map_err(Failure::before_sending)?;
 
         // A node that does not know the bucket answers with 404 too, but says nothing about the key.
-        if reply.status == StatusCode::NOT_FOUND && matches!(reply.code(), None | Some("NoSuchKey"))
-        {
+        let is_of_key = reply
+            .code()
+            .map_or(reply.has_length, |code| code == "NoSuchKey");
+        if reply.status == StatusCode::NOT_FOUND && is_of_key {
             return Ok(None);
         }
 
         let reply = success(reply).map_err(Failure::before_sending)?;
         Ok(Some(Object {
             bytes: reply.body,
+            is_whole: reply.has_length,
             etag: reply.etag,
         }))
     }

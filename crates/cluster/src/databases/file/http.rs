@@ -1,10 +1,12 @@
 //! Client that sends the HTTP requests of a system file.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::padding::{MARK, pad};
-use reqwest::Method;
+use reqwest::header::CONTENT_LENGTH;
+use reqwest::{Method, StatusCode};
 use serde_json::Value;
 use tracing::debug;
 use workloads::{Op, Reply};
@@ -17,6 +19,47 @@ use crate::deployment::{BoxFuture, Client, Error};
 use crate::network::addresses::RunAddresses;
 use records::node::NodeId;
 
+/// A key that nobody writes. Its read shows how a server says "absent".
+const UNWRITTEN: &str = "ordeal-unwritten";
+/// Time in which a kill reaches all processes of a server.
+const DIES_WITHIN: Duration = Duration::from_millis(20);
+
+/// A reply as it has arrived.
+struct Received {
+    status: u16,
+    body: Body,
+}
+
+/// What the bytes of a reply say about their own end.
+///
+/// A reply without a length ends when its connection does, and a crash closes that too. A proxy passes such an end on as
+/// the last chunk. So only a length or a complete document proves that nothing is missing.
+#[derive(Debug, PartialEq)]
+enum Body {
+    /// It is whole. `null` if it is no JSON.
+    Whole(Value),
+    /// It is the beginning of a document.
+    Cut,
+    /// It is a bare number, which may have had more digits.
+    Digits(Value),
+    /// It has no JSON, and may have had some.
+    Blank,
+}
+
+impl Body {
+    fn of(bytes: &[u8], has_length: bool) -> Body {
+        let ends_with_digit = bytes.last().is_some_and(u8::is_ascii_digit);
+
+        match serde_json::from_slice::<Value>(bytes) {
+            Ok(number) if ends_with_digit && !has_length => Body::Digits(number),
+            Ok(document) => Body::Whole(document),
+            Err(error) if error.is_eof() && !bytes.trim_ascii().is_empty() => Body::Cut,
+            Err(_) if has_length => Body::Whole(Value::Null),
+            Err(_) => Body::Blank,
+        }
+    }
+}
+
 /// Connection of one worker.
 pub struct Http {
     addresses: Arc<RunAddresses>,
@@ -27,6 +70,8 @@ pub struct Http {
     follows_leader: bool,
     is_of_harness: bool,
     value_size: usize,
+    /// Verbs and statuses whose replies have had a document.
+    with_documents: BTreeSet<(&'static str, u16)>,
 }
 
 impl Http {
@@ -47,6 +92,7 @@ impl Http {
             follows_leader,
             is_of_harness: false,
             value_size: 0,
+            with_documents: BTreeSet::new(),
         }
     }
 
@@ -72,8 +118,9 @@ impl Http {
         }
     }
 
-    async fn ask(&self, op: &Op) -> Result<Reply, Error> {
-        let requests = &self.described.client;
+    async fn ask(&mut self, op: &Op) -> Result<Reply, Error> {
+        let described = self.described.clone();
+        let requests = &described.client;
         let request = match op {
             Op::Read { .. } => &requests.read,
             Op::Write { .. } => &requests.write,
@@ -85,6 +132,60 @@ impl Http {
             let text = format!("the system file has no request for {}", op.f());
             return Err(Error::Definite(text));
         };
+
+        let Received { status, body } = self.send(op, request).await?;
+        let document = if request.ok.contains(&status) && !request.absent.contains(&status) {
+            self.document(op, request, status, body).await?
+        } else {
+            Value::Null
+        };
+
+        let may_be_padded = requests.max_value_size > Some(0);
+        reply(op, request, status, &document, may_be_padded)
+    }
+
+    /// Returns the document of a successful reply, unless the reply may have broken off.
+    async fn document(
+        &mut self,
+        op: &Op,
+        request: &Request,
+        status: u16,
+        body: Body,
+    ) -> Result<Value, Error> {
+        let is_read = matches!(op, Op::Read { .. });
+        let unwritten = Op::Read {
+            key: UNWRITTEN.into(),
+        };
+
+        let document = match body {
+            Body::Whole(document) => Some(document),
+            Body::Cut => None,
+            // A server that still answers has ended the number by itself.
+            Body::Digits(number) if is_read => {
+                self.send(&unwritten, request).await?;
+                Some(number)
+            }
+            Body::Digits(number) => Some(number),
+            // It means "absent" only if a living server says the same about a key that is.
+            Body::Blank if is_read => {
+                tokio::time::sleep(DIES_WITHIN).await;
+                let control = self.send(&unwritten, request).await?;
+                (control.status == status && control.body == Body::Blank).then_some(Value::Null)
+            }
+            // A server may send its status before it does the write.
+            Body::Blank => {
+                let had_document = self.with_documents.contains(&(op.f(), status));
+                (!had_document).then_some(Value::Null)
+            }
+        };
+
+        if document.as_ref().is_some_and(|found| !found.is_null()) {
+            self.with_documents.insert((op.f(), status));
+        }
+        document.ok_or_else(|| Error::Indefinite("the reply broke off".into()))
+    }
+
+    async fn send(&self, op: &Op, request: &Request) -> Result<Received, Error> {
         let method = Method::from_bytes(request.method.as_bytes()).expect("it was checked");
         let known = |name: &str| {
             OF_REQUESTS
@@ -119,18 +220,17 @@ impl Http {
 
         let answer = asked.send().await.map_err(|error| lost(&error))?;
         let status = answer.status().as_u16();
+        let has_length = answer.headers().contains_key(CONTENT_LENGTH)
+            || answer.status() == StatusCode::NO_CONTENT;
         let body = answer.bytes().await.map_err(|error| lost(&error))?;
         debug!(
             "HTTP answer to {method} {url}: {status} {}",
             String::from_utf8_lossy(&body)
         );
-        reply(
-            op,
-            request,
+        Ok(Received {
             status,
-            &serde_json::from_slice(&body).unwrap_or_default(),
-            requests.max_value_size > Some(0),
-        )
+            body: Body::of(&body, has_length),
+        })
     }
 }
 
@@ -233,6 +333,28 @@ mod tests {
     fn request() -> Request {
         let text = r#"{"path": "/x", "value": "/v", "absent": [404], "mismatch": [409], "not_done": [429]}"#;
         serde_json::from_str(text).unwrap()
+    }
+
+    #[test]
+    fn no_beginning_of_a_document_passes_for_a_whole_one() {
+        for text in [
+            r#"{"v": 1600000123, "w": null}"#,
+            r#""1600""#,
+            "1600",
+            "null",
+            " [1]",
+        ] {
+            for end in 0..text.len() {
+                let body = Body::of(&text.as_bytes()[..end], false);
+                assert!(!matches!(body, Body::Whole(_)), "{}", &text[..end]);
+            }
+        }
+
+        assert_eq!(Body::of(br#"{"v": 1"#, true), Body::Cut);
+        assert_eq!(Body::of(b"16", true), Body::Whole(json!(16)));
+        assert_eq!(Body::of(b"16\n", false), Body::Whole(json!(16)));
+        assert_eq!(Body::of(b"", true), Body::Whole(Value::Null));
+        assert_eq!(Body::of(b"no such key", true), Body::Whole(Value::Null));
     }
 
     #[test]

@@ -117,6 +117,10 @@ impl Reader {
             let message: Value = serde_json::from_slice(&line).unwrap_or_default();
             if !self.deliver(message) {
                 self.refuse_answer_behind_text(&line);
+                // A kill may have cut the line off. The first one of the next start must not continue it.
+                if !line.ends_with(b"\n") {
+                    line.push(b'\n');
+                }
                 // Libraries print to standard output too. A full disk loses such a line, as it would the node's own.
                 let _ = self.log.write_all(&line);
             }

@@ -79,6 +79,22 @@ async fn answers_come_in_any_order_and_other_lines_go_to_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn half_a_line_before_the_end_is_no_answer() {
+    let endpoint: Arc<Endpoint> = Arc::default();
+    let mut node = Node::start(&endpoint);
+    let open = read(&endpoint, 1);
+
+    let id = node.next()["id"].clone();
+    let half = format!(r#"{{"id": {id}, "type": "ok", "value": 16"#);
+    write!(node.output, "{half}").unwrap();
+    drop(node.output);
+
+    assert!(matches!(open.await.unwrap(), Err(Error::Indefinite(_))));
+    let log = std::fs::read_to_string(node.log.path()).unwrap();
+    assert_eq!(log, format!("{half}\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_end_makes_open_requests_unknown_and_later_ones_fail_until_the_restart() {
     let endpoint: Arc<Endpoint> = Arc::default();
     let mut node = Node::start(&endpoint);
