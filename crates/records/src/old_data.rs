@@ -1,4 +1,4 @@
-//! Old data: the keys that a run loads before its clients begin, and the record of what became of a sample of them.
+//! Old data: the keys that a run loads before its clients begin, and the record of what became of them.
 //!
 //! Names and values follow from a key's number and the seed, so the history needs none of these writes.
 
@@ -16,6 +16,9 @@ const MOST_BYTES: u64 = 10_000_000_000;
 
 /// Name of the directory in which episodes share files with old data, beside the results of their setups.
 pub const COPIES: &str = "old-data";
+
+/// Time that a reading of all keys gets in a swarm, however quick their loading was.
+pub const LEAST_READING_IN_SWARM: Duration = Duration::from_secs(2);
 
 /// The values are above those of all workloads, and fit into 32 bits.
 const VALUES_ABOVE: i64 = 1_600_000_000;
@@ -126,9 +129,50 @@ pub enum OldData {
     Loaded {
         /// End of the loading, in nanoseconds since the run began.
         at_ns: u64,
-        /// The keys that were read at the end. Empty if the run did not come so far.
+        /// Some keys that were read at the end, with the wrong ones. Empty if the run did not come so far.
         sample: Vec<OldKey>,
+        /// Files of earlier releases lack it. Their runs read only the sample.
+        #[serde(default)]
+        reads: Box<Reads>,
     },
+}
+
+/// How often the old keys were read.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Reads {
+    /// Number of keys that were read before the first fault.
+    pub before_faults: u32,
+    /// Number of keys that the database must keep: all that it has acknowledged, or else those that it has shown.
+    pub owed: u32,
+    /// Number of those that had their turn to be changed.
+    pub turns: u32,
+    /// Number of answers while clients and faults were at work.
+    pub during_run: u64,
+    /// Number of keys that were read at the end: by any node, and by each.
+    pub at_end: u32,
+    pub at_end_by_node: BTreeMap<String, u32>,
+    /// Number of acknowledged changes among them.
+    pub overwrites: u32,
+    pub deletes: u32,
+    /// Nodes that served all keys before the first fault, and answered no read at the end.
+    pub silent: Vec<String>,
+    /// Unexpected answers before the end, the earliest first. Of very many, those that are furthest apart.
+    pub suspects: Vec<SuspectRead>,
+}
+
+/// A read that did not return the last acknowledged value of an old key. Times are nanoseconds since the run began.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SuspectRead {
+    pub key: String,
+    pub loaded: i64,
+    /// The only later write of the key. It may have begun after this read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub change: Option<Change>,
+    pub node: String,
+    pub value: Option<i64>,
+    pub began_ns: u64,
+    pub ended_ns: u64,
 }
 
 /// The whole life of one old key.
@@ -173,6 +217,14 @@ impl OldKey {
     /// Returns its change, unless that has failed.
     pub fn possible_change(&self) -> Option<Change> {
         self.change.filter(|change| !change.has_failed)
+    }
+
+    /// Returns the value of its last acknowledged write.
+    pub fn last_acknowledged(&self) -> Option<i64> {
+        match self.change {
+            Some(change) if change.acknowledged_ns.is_some() => change.value,
+            _ => Some(self.loaded),
+        }
     }
 
     /// Returns true if a database that loses nothing may give this answer.
@@ -220,6 +272,8 @@ impl OldKey {
 pub struct Effort {
     /// Seconds for writing the keys. `None` if they came from a copy, or if that failed.
     pub write_s: Option<f64>,
+    /// Seconds for reading them, before the faults and at the end.
+    pub read_s: f64,
     /// Seconds for all, with copies, waits and reads.
     pub total_s: f64,
     pub has_failed: bool,

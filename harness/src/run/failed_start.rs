@@ -9,6 +9,7 @@ use records::assertions::Assertions;
 use records::cause::{self, Kind};
 use records::node::NodeId;
 use records::node_names::NodeNames;
+use records::not_tested::NotTested;
 use records::stacks::Occasion;
 use records::verdict::{Evidence, FORMAT, VerdictFile};
 use util::exit::{Error, RunVerdict};
@@ -32,9 +33,11 @@ pub async fn record(
     let mut details = json!({});
     let mut detections = Vec::new();
 
+    let effort = cluster.seen().old_data;
+    let lacks_old_data = effort.is_some_and(|effort| effort.has_failed);
     let supervision = cluster.protocols().supervision;
     let has_failed_hook = supervision.is_some_and(|supervision| supervision.has_failed_hook());
-    if !interrupted && !has_failed_hook {
+    if !interrupted && !has_failed_hook && !lacks_old_data {
         let mut causes = cluster
             .diagnosis()
             .why_not_ready(Kind::FailedStart, cluster.began())
@@ -121,7 +124,10 @@ pub async fn record(
         verdicts,
         evidence: Evidence::default(),
         obligations: Vec::new(),
-        not_tested: Vec::new(),
+        not_tested: lacks_old_data
+            .then_some(NotTested::OldData)
+            .into_iter()
+            .collect(),
     };
     if let Ok(plan) = records::load::plan(folder) {
         let run = Records {

@@ -229,6 +229,12 @@ impl Draws {
                 let faults = record.figures.as_ref().map(|figures| &figures.faults[..]);
                 record.tried.faults = swarm.ended(theme, plan, faults.unwrap_or_default());
             }
+
+            // The old data did not fit. If the swarm has drawn it, later episodes get less, so the database is not dead.
+            if !record.has_worked() && effort.is_some_and(|effort| effort.has_failed) {
+                self.dead += u32::from(swarm.load_limit(plan).is_none());
+                return Some(record);
+            }
         }
 
         let was_stopped = outcome.interrupted || outcome.cut_short.is_some();

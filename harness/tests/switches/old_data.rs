@@ -28,7 +28,7 @@ fn a_lost_old_key_is_a_lost_write_also_in_a_later_check() {
 #[test]
 fn a_command_loads_old_data_and_its_mistake_is_no_lost_write() {
     for (name, expected, text) in [
-        ("key-0-", 0, "old keys is right at n1"),
+        ("key-0-", 0, "all 200 old keys are right in the end at n1"),
         ("other-", 2, "preload.command succeeded, but"),
     ] {
         let table = format!(

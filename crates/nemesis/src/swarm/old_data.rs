@@ -11,7 +11,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::{Swarm, has_core, sizes};
 use cluster::databases::Features;
 use cluster::recipe::Theme;
-use records::old_data::{BYTES_OF_KEY, Effort, Preload};
+use records::old_data::{BYTES_OF_KEY, Effort, LEAST_READING_IN_SWARM, Preload};
 use records::plan::{Plan, Stimulus};
 
 /// Largest share of the episodes' time.
@@ -85,7 +85,9 @@ pub struct OldDataBudget {
     /// Measurements by the size of the values.
     seconds_per_key: BTreeMap<usize, f64>,
     failures: BTreeMap<usize, u32>,
-    /// Seconds that an episode needs beside writing the keys.
+    /// Time of both readings of the keys, as a multiple of the time that one may take.
+    readings: f64,
+    /// Seconds that an episode needs beside writing and reading the keys.
     overhead_s: f64,
     /// The episode whose files later ones begin with, and how many more may.
     copied: Stimulus,
@@ -115,6 +117,10 @@ pub(super) fn has_many_keys(plan: &Plan) -> bool {
 /// A database keeps a value in its log, in its tables, and in a snapshot or an index.
 fn bytes_per_key(value_size: usize, plan: &Plan) -> u64 {
     3 * (value_size as u64 + BYTES_OF_KEY) * u64::from(plan.layout().serving())
+}
+
+fn longest_reading_s(write_s: f64) -> f64 {
+    write_s.max(LEAST_READING_IN_SWARM.as_secs_f64())
 }
 
 /// Returns the old data of a copied episode, if its files fit the plan.
@@ -161,15 +167,16 @@ impl OldDataBudget {
         } else {
             self.write_s(preload)
         };
+        let busy_s = write_s + self.readings * longest_reading_s(write_s);
 
         Cost {
-            seconds: write_s + self.overhead_s,
-            charged_s: write_s * (1.0 + self.displaced) + self.overhead_s,
+            seconds: busy_s + self.overhead_s,
+            charged_s: busy_s * (1.0 + self.displaced) + self.overhead_s,
             bytes: u64::from(preload.keys) * bytes_per_key(preload.value_size, plan),
         }
     }
 
-    /// Cuts a shape down to what the database loads within `longest_s`. `None` if too little is left.
+    /// Cuts a shape down to what the database loads and reads within `longest_s`. `None` if too little is left.
     fn fit(
         &self,
         shape: Shape,
@@ -181,7 +188,7 @@ impl OldDataBudget {
         let value_size = features.fitted_value_size(shape.value_size.min(largest));
         let failures = self.failures.get(&value_size).copied().unwrap_or(0);
 
-        let within_s = shape.within_s.min(longest_s);
+        let within_s = shape.within_s.min(longest_s / (1.0 + self.readings));
         let by_time = self
             .seconds_per_key(value_size)
             .map_or(TRIAL_KEYS, |seconds| (within_s / seconds) as u32);
@@ -268,9 +275,14 @@ impl OldDataBudget {
             return;
         }
         self.failures.remove(&preload.value_size);
-        self.overhead_s = self
-            .overhead_s
-            .midpoint(effort.total_s - effort.write_s.unwrap_or(0.0));
+
+        let write_s = effort.write_s.unwrap_or(0.0);
+        let overhead_s = effort.total_s - write_s - effort.read_s;
+        self.overhead_s = self.overhead_s.midpoint(overhead_s);
+        self.readings = self
+            .readings
+            .midpoint(effort.read_s / longest_reading_s(write_s));
+        self.spent_s += effort.read_s * self.displaced;
 
         if let Some(write_s) = effort.write_s {
             self.spent_s += write_s * self.displaced;
@@ -428,6 +440,30 @@ mod tests {
             (0.1..=0.2).contains(&(loading_s / night_s)),
             "{loading_s} of {night_s}"
         );
+    }
+
+    #[test]
+    fn the_readings_count_towards_the_fifth() {
+        let with_readings = |preload| {
+            let effort = at_rate(5000.0)(preload);
+            let read_s = 2.0 * effort.write_s.unwrap();
+            Effort {
+                read_s,
+                total_s: effort.total_s + read_s,
+                ..effort
+            }
+        };
+        let mut budget = OldDataBudget {
+            displaced: 3.0,
+            ..OldDataBudget::default()
+        };
+        let efforts = night(&mut budget, with_readings)
+            .into_iter()
+            .map(with_readings);
+
+        let busy_s: f64 = efforts.map(|effort| effort.total_s - 1.0).sum();
+        let share = busy_s / (budget.worked_s / 4.0);
+        assert!((0.05..=0.2).contains(&share), "{share}");
     }
 
     #[test]

@@ -65,7 +65,7 @@ checks! {
     OWN = "own-checks", Some(Class::Command), [ENDING], calls::checks;
     /// Checks that every acknowledged write was kept.
     KEPT = "kept", Some(Class::LostWrite), [HISTORY, ENDING], kept::check;
-    /// Checks that a sample of the keys of `--preload` is right at every node that answers.
+    /// Checks that the keys of `--preload` are right at every node that answers, during the run and at its end.
     OLD_DATA = "old-data", Some(Class::LostWrite), [HISTORY, INJECTIONS, OBSERVATIONS, ENDING], old_data::check;
     /// Checks that all nodes gave the same answers in the end, if reads may be stale.
     CONVERGENCE = "convergence", Some(Class::Anomaly), [HISTORY, ENDING], convergence::check;

@@ -1,21 +1,30 @@
-//! Judges the sample of old keys that the nodes returned at the end.
+//! Judges what the nodes returned for old keys: at the end, and during the run.
 //!
 //! A key has at most two writes: its loading, and one overwrite or delete. So each answer says which of them are missing.
+
+mod reads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use checker::isolation::Model;
 use checker::{AnomalyKind, Valid};
 use serde_json::json;
 use workloads::allowances::When;
 
 use crate::checks::{Input, Output, verdict};
 use crate::failures::Detection;
-use records::old_data::{OldData, OldKey, WrongAnswer};
+use reads::Leeway;
+use records::old_data::{Change, OldData, OldKey, Reads, SuspectRead, WrongAnswer};
 use util::counts::{count, counted};
 
 /// Most keys of each kind of anomaly that get a sentence.
 const EXPLAINED: usize = 10;
+
+const NOT_READ: &str = "the old data was not read again";
+/// Known entries have these words in their patterns.
+const VANISHED: &str =
+    " Nobody deleted it, but it had vanished by then, with an overwrite that broke off.";
 
 /// Decides whether the database may lose a write of this time.
 type MayLose<'a> = &'a dyn Fn(RangeInclusive<u64>) -> bool;
@@ -29,18 +38,118 @@ enum Fate {
     Wrong(AnomalyKind),
 }
 
+/// The keys with wrong answers.
+#[derive(Default)]
+struct WrongKeys<'a> {
+    names: BTreeSet<&'a str>,
+    by_kind: BTreeMap<&'static str, usize>,
+    sentences: Vec<String>,
+    detections: Vec<Detection>,
+}
+
+impl<'a> WrongKeys<'a> {
+    /// Counts a key once. Returns true if it is among the first of its kind, which get a sentence.
+    fn count(&mut self, key: &'a str, kind: AnomalyKind) -> bool {
+        if !self.names.insert(key) {
+            return false;
+        }
+
+        let of_kind = self.by_kind.entry(kind.name()).or_default();
+        *of_kind += 1;
+        *of_kind <= EXPLAINED
+    }
+
+    fn add_at_end(&mut self, key: &'a OldKey, kind: AnomalyKind, data: &Loaded<'_>) {
+        if !self.count(&key.key, kind) {
+            return;
+        }
+        let change = key.change.filter(|change| change.acknowledged_ns.is_some());
+        let written_ns = change.map_or(data.at_ns, |change| change.began_ns);
+
+        // An earlier read with the same answer clears the faults after it.
+        let first = data.reads.suspects.iter().find(|read| {
+            read.key == key.key
+                && reads::owed_change(read) == change
+                && !key.may_hold(read.value)
+                && key.found.values().any(|value| *value == read.value)
+        });
+
+        let mut sentence = explain(key, data.has_partial_writes);
+        sentence.extend(first.map(|read| format!(" {}", read_in_words(read, data.at_ns))));
+        let mut detection = Detection::old_key(kind, &key.key, written_ns, &sentence);
+        if let Some(read) = first {
+            detection = detection.first_read(&read.node, read.ended_ns);
+        }
+
+        self.detections.push(detection);
+        self.sentences.push(sentence);
+    }
+
+    fn add_read(&mut self, read: &'a SuspectRead, kind: AnomalyKind, data: &Loaded<'_>) {
+        if !self.count(&read.key, kind) {
+            return;
+        }
+        let written_ns = reads::owed_change(read).map_or(data.at_ns, |change| change.began_ns);
+        let is_read_again = |key: &OldKey| key.key == read.key && key.is_right();
+        let came_back = !reads::is_overwritten(read) && data.sample.iter().any(is_read_again);
+
+        let change = read
+            .change
+            .filter(|change| change.began_ns <= read.ended_ns);
+        let mut sentence = format!(
+            "{} {}",
+            writes_in_words(&read.key, read.loaded, change),
+            read_in_words(read, data.at_ns)
+        );
+        if came_back {
+            sentence += " The key is right in the end.";
+        }
+        if data.has_partial_writes && read.value.is_none() && change.is_some_and(broke_off) {
+            sentence += VANISHED;
+        }
+
+        let mut detection = Detection::old_key(kind, &read.key, written_ns, &sentence)
+            .first_read(&read.node, read.ended_ns);
+        if !came_back {
+            detection = detection.spanning(written_ns..=read.ended_ns);
+        }
+
+        self.detections.push(detection);
+        self.sentences.push(sentence);
+    }
+}
+
+/// The record of old data that was loaded.
+struct Loaded<'a> {
+    keys: u32,
+    at_ns: u64,
+    sample: &'a [OldKey],
+    reads: &'a Reads,
+    has_partial_writes: bool,
+}
+
 pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let preload = input.run.plan.stimulus.load.preload?;
     let ending = input.run.ending.as_ref()?;
     let unknown = |summary: String| Some(verdict(Valid::Unknown, summary).into());
 
-    let (loaded_ns, sample) = match &ending.old_data {
+    let data = match &ending.old_data {
         _ if ending.stopped_by_violation => return None,
         Some(OldData::NotLoaded(why)) => {
             return unknown(format!("the old data was not loaded: {why}"));
         }
-        Some(OldData::Loaded { at_ns, sample }) if !sample.is_empty() => (*at_ns, sample),
-        _ => return unknown("the old data was not read again".into()),
+        Some(OldData::Loaded {
+            at_ns,
+            sample,
+            reads,
+        }) => Loaded {
+            keys: preload.keys,
+            at_ns: *at_ns,
+            sample,
+            reads,
+            has_partial_writes: input.allowances.partial_writes,
+        },
+        None => return unknown(NOT_READ.into()),
     };
     if let Some(gap) = &input.gap {
         return unknown(format!("the old data cannot be checked: {gap}"));
@@ -54,64 +163,167 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         input.allowances.lost_writes != When::Never && is_in_failover
             || !input.losses.guarantee.keeps() && !input.losses.had_one_leader()
     };
-    // A run compares its replicas if their reads may be stale.
-    let has_fresh_reads = !ending.compares_replicas;
-    let fates: Vec<Fate> = sample
-        .iter()
-        .map(|key| fate(key, loaded_ns, &may_lose, has_fresh_reads))
-        .collect();
-    let number_of = |wanted: Fate| fates.iter().filter(|fate| **fate == wanted).count();
-
-    let mut wrong = BTreeMap::<&str, usize>::new();
-    let mut sentences = Vec::new();
-    let mut detections = Vec::new();
-    for (key, fate) in sample.iter().zip(&fates) {
-        let Fate::Wrong(kind) = *fate else { continue };
-        let of_kind = wrong.entry(kind.name()).or_default();
-        *of_kind += 1;
-
-        if *of_kind <= EXPLAINED {
-            let sentence = explain(key, input.allowances.partial_writes);
-            let change = key.change.filter(|change| change.acknowledged_ns.is_some());
-            let written_ns = change.map_or(loaded_ns, |change| change.began_ns);
-            detections.push(Detection::old_key(kind, &key.key, written_ns, &sentence));
-            sentences.push(sentence);
-        }
-    }
-
-    let all = format!(
-        "a sample of {} of the {}",
-        sample.len(),
-        counted(preload.keys, "old key")
-    );
-    let unread = number_of(Fate::Unread);
-    let excused = number_of(Fate::Excused);
-    let mut verdict = if let Some(first) = sentences.first() {
-        let keys = counted(wrong.values().sum::<usize>(), "wrong key");
-        verdict(Valid::No, format!("{all} has {keys}. {first}"))
-    } else if unread > 0 {
-        verdict(
-            Valid::Unknown,
-            format!("no node could read {unread} in {all}"),
-        )
-    } else if excused > 0 {
-        let rule = input.losses.allowed_by();
-        verdict(
-            Valid::Yes,
-            format!(
-                "{all} lacks {}, which {rule} allows",
-                counted(excused, "write")
-            ),
-        )
-    } else {
-        verdict(Valid::Yes, format!("{all} is right{}", coverage(sample)))
+    let terms = input.run.plan.terms();
+    let leeway = Leeway {
+        may_lose: &may_lose,
+        allowances: input.allowances,
+        reads_standbys: terms.may_be_old,
+        has_weak_isolation: terms
+            .promise
+            .is_some_and(|model| model != Model::STRICT_SERIALIZABLE),
     };
 
-    verdict.details = json!({"sample": sample.len(), "wrong": wrong, "excused": excused, "unread": unread, "examples": sentences});
+    // A run compares its replicas if their reads may be stale.
+    let has_fresh_reads = !ending.compares_replicas;
+    let judged = data.judge(&leeway, has_fresh_reads);
+    let (valid, summary) = data.summary(&judged, &input.losses.allowed_by());
+
+    let mut verdict = verdict(valid, summary);
+    verdict.details = json!({
+        "sample": data.keys_at_end(),
+        "by_node": data.answers_by_node(),
+        "before_faults": data.reads.before_faults,
+        "during_run": data.reads.during_run,
+        "wrong": judged.wrong.by_kind,
+        "excused": judged.excused,
+        "unread": judged.unread,
+        "examples": judged.wrong.sentences,
+    });
     Some(Output {
         verdict,
-        detections,
+        detections: judged.wrong.detections,
     })
+}
+
+#[derive(Default)]
+struct Judged<'a> {
+    wrong: WrongKeys<'a>,
+    /// Numbers of keys at the end.
+    unread: usize,
+    excused: usize,
+    /// True if the promises have allowed an answer during the run.
+    has_excused_reads: bool,
+}
+
+impl<'a> Loaded<'a> {
+    fn judge(&self, leeway: &Leeway<'_>, has_fresh_reads: bool) -> Judged<'a> {
+        let mut judged = Judged::default();
+        let mut has_lost_keys = false;
+
+        for key in self.sample {
+            match fate(key, self.at_ns, leeway.may_lose, has_fresh_reads) {
+                Fate::Kept => {}
+                Fate::Unread => judged.unread += 1,
+                Fate::Excused => judged.excused += 1,
+                Fate::Wrong(kind) => {
+                    has_lost_keys |= !key.is_right();
+                    judged.wrong.add_at_end(key, kind, self);
+                }
+            }
+        }
+
+        for read in &self.reads.suspects {
+            match reads::fate(read, self.at_ns, leeway) {
+                Fate::Kept | Fate::Unread => {}
+                Fate::Excused => judged.has_excused_reads = true,
+                // It was probably lost with the others, and is no second failure.
+                Fate::Wrong(AnomalyKind::StaleRead)
+                    if has_lost_keys && reads::is_overwritten(read) => {}
+                Fate::Wrong(kind) => judged.wrong.add_read(read, kind, self),
+            }
+        }
+        judged
+    }
+
+    /// `rule` names what allows a loss.
+    fn summary(&self, judged: &Judged<'_>, rule: &str) -> (Valid, String) {
+        let all = counted(self.keys, "old key");
+        let read = self.keys_at_end();
+        let asked = if read == self.keys as usize {
+            format!("all {all}")
+        } else {
+            format!("{} of the {all}", count(read as u64))
+        };
+
+        if let Some(first) = judged.wrong.sentences.first() {
+            let wrong = counted(judged.wrong.names.len(), "wrong key");
+            return (
+                Valid::No,
+                format!("reads found {wrong} among the {all}. {first}"),
+            );
+        }
+        if self.sample.is_empty() {
+            return (Valid::Unknown, NOT_READ.into());
+        }
+        if judged.unread > 0 {
+            let summary = format!("no node could read {} of the {all}", judged.unread);
+            return (Valid::Unknown, summary);
+        }
+        if !self.reads.silent.is_empty() {
+            let nodes = self.reads.silent.join(", ");
+            let summary =
+                format!("{nodes} served old keys before the faults, but no read in the end");
+            return (Valid::Unknown, summary);
+        }
+
+        let mut summary = if judged.excused > 0 {
+            let writes = counted(judged.excused, "write");
+            format!("{asked} were read in the end, and lack {writes}, which {rule} allows")
+        } else {
+            format!("{asked} are right in the end{}", self.coverage())
+        };
+        if self.reads.during_run > 0 {
+            let reads = counted(self.reads.during_run, "read");
+            summary += &format!("; {reads} during the run found nothing wrong");
+        }
+        if judged.has_excused_reads {
+            summary += " that the promises do not allow";
+        }
+        (Valid::Yes, summary)
+    }
+
+    /// Earlier releases read only the sample.
+    fn keys_at_end(&self) -> usize {
+        self.sample.len().max(self.reads.at_end as usize)
+    }
+
+    fn answers_by_node(&self) -> BTreeMap<String, u32> {
+        let mut answers = self.reads.at_end_by_node.clone();
+        if answers.is_empty() {
+            for node in self.sample.iter().flat_map(|key| key.found.keys()) {
+                *answers.entry(node.clone()).or_default() += 1;
+            }
+        }
+        answers
+    }
+
+    /// Says which nodes have answered, and how many changes their answers prove.
+    fn coverage(&self) -> String {
+        let describe = |(node, answers): (String, u32)| {
+            if answers as usize == self.keys_at_end() {
+                node
+            } else {
+                format!("{node} (only {})", count(answers.into()))
+            }
+        };
+        let nodes: Vec<String> = self.answers_by_node().into_iter().map(describe).collect();
+
+        let (overwrites, deletes): (Vec<_>, Vec<_>) = self
+            .sample
+            .iter()
+            .filter_map(|key| key.change)
+            .filter(|change| change.acknowledged_ns.is_some())
+            .partition(|change| change.value.is_some());
+        let overwrites = overwrites.len().max(self.reads.overwrites as usize);
+        let deletes = deletes.len().max(self.reads.deletes as usize);
+
+        format!(
+            " at {}, with {} and {}",
+            nodes.join(", "),
+            counted(overwrites, "overwrite"),
+            counted(deletes, "delete")
+        )
+    }
 }
 
 fn fate(key: &OldKey, loaded_ns: u64, may_lose: MayLose<'_>, has_fresh_reads: bool) -> Fate {
@@ -155,64 +367,58 @@ fn fate(key: &OldKey, loaded_ns: u64, may_lose: MayLose<'_>, has_fresh_reads: bo
     }
 }
 
-/// Says which nodes have answered, and how many changes their answers prove.
-fn coverage(sample: &[OldKey]) -> String {
-    let nodes: BTreeSet<&String> = sample.iter().flat_map(|key| key.found.keys()).collect();
-    let describe = |node: &String| {
-        let answers = sample
-            .iter()
-            .filter(|key| key.found.contains_key(node))
-            .count();
-        if answers == sample.len() {
-            node.clone()
-        } else {
-            format!("{node} (only {})", count(answers as u64))
-        }
+fn moment(ns: u64) -> String {
+    format!("{:.3} s", ns as f64 / 1e9)
+}
+
+fn value_in_words(value: Option<i64>) -> String {
+    match value {
+        None => "no value".into(),
+        Some(protocol::TORN) => "a torn or mixed value".into(),
+        Some(value) => value.to_string(),
+    }
+}
+
+fn read_in_words(read: &SuspectRead, loaded_ns: u64) -> String {
+    let when = if read.ended_ns <= loaded_ns {
+        "Before the first fault".into()
+    } else {
+        format!("At {}", moment(read.ended_ns))
     };
-    let nodes: Vec<String> = nodes.into_iter().map(describe).collect();
 
-    let (overwrites, deletes): (Vec<_>, Vec<_>) = sample
-        .iter()
-        .filter_map(|key| key.change)
-        .filter(|change| change.acknowledged_ns.is_some())
-        .partition(|change| change.value.is_some());
+    let found = value_in_words(read.value);
+    format!("{when}, a read at {} returned {found}.", read.node)
+}
 
-    format!(
-        " at {}, with {} and {}",
-        nodes.join(", "),
-        counted(overwrites.len(), "overwrite"),
-        counted(deletes.len(), "delete")
-    )
+fn writes_in_words(key: &str, loaded: i64, change: Option<Change>) -> String {
+    let loading = format!("The old key {key} was loaded with {loaded}.");
+    let Some(change) = change else {
+        return loading;
+    };
+
+    let what = change
+        .value
+        .map_or("delete".into(), |value| format!("overwrite with {value}"));
+    let outcome = match change.acknowledged_ns {
+        Some(at_ns) => format!("was acknowledged at {}", moment(at_ns)),
+        None if change.has_failed => format!("at {} failed", moment(change.began_ns)),
+        None => format!("at {} was not acknowledged", moment(change.began_ns)),
+    };
+    format!("{loading} Its {what} {outcome}.")
+}
+
+/// Returns true for an overwrite with an unknown outcome.
+fn broke_off(change: Change) -> bool {
+    !change.has_failed && change.acknowledged_ns.is_none() && change.value.is_some()
 }
 
 /// Uses the words of the check `kept` where it can, because the patterns of known entries have those.
 fn explain(key: &OldKey, has_partial_writes: bool) -> String {
-    let moment = |ns: u64| format!("{:.3} s", ns as f64 / 1e9);
-    let mut text = format!("The old key {} was loaded with {}.", key.key, key.loaded);
-
-    if let Some(change) = key.change {
-        let what = change
-            .value
-            .map_or("delete".into(), |value| format!("overwrite with {value}"));
-        text += &match change.acknowledged_ns {
-            Some(at_ns) => format!(" Its {what} was acknowledged at {}.", moment(at_ns)),
-            None if change.has_failed => {
-                format!(" Its {what} at {} failed.", moment(change.began_ns))
-            }
-            None => format!(
-                " Its {what} at {} was not acknowledged.",
-                moment(change.began_ns)
-            ),
-        };
-    }
+    let mut text = writes_in_words(&key.key, key.loaded, key.change);
 
     let is_past = |answer: &&WrongAnswer| key.found.get(&answer.node) != Some(&answer.value);
     if let Some(WrongAnswer { node, value }) = key.wrong_answer.as_ref().filter(is_past) {
-        let found = match value {
-            None => "no value".into(),
-            Some(protocol::TORN) => "a torn or mixed value".into(),
-            Some(value) => value.to_string(),
-        };
+        let found = value_in_words(*value);
         text += &format!(" A final read at {node} returned {found}.");
     }
 
@@ -229,12 +435,8 @@ fn explain(key: &OldKey, has_partial_writes: bool) -> String {
         text += &format!(" The key {state} at {} in the end.", nodes.join(", "));
     }
 
-    let broke_off = key
-        .possible_change()
-        .is_some_and(|change| change.acknowledged_ns.is_none() && change.value.is_some());
-    if has_partial_writes && broke_off && nodes.contains_key(&None) {
-        text +=
-            " Nobody deleted it, but it had vanished by then, with an overwrite that broke off.";
+    if has_partial_writes && key.change.is_some_and(broke_off) && nodes.contains_key(&None) {
+        text += VANISHED;
     }
     text
 }
@@ -246,7 +448,6 @@ mod tests {
     use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
-    use records::old_data::Change;
 
     const LOADED_NS: u64 = 10;
 
@@ -359,6 +560,63 @@ mod tests {
             fate_after(None, &torn, false),
             Fate::Wrong(AnomalyKind::UnwrittenValue)
         );
+    }
+
+    #[test]
+    fn a_key_that_was_absent_for_a_moment_is_a_failure_of_its_own_unless_it_was_lost() {
+        let key = |name: &str, change, value| OldKey {
+            key: name.into(),
+            loaded: 1,
+            change,
+            found: [("n1".into(), value)].into(),
+            wrong_answer: None,
+            stayed_apart: false,
+        };
+        let overwrite = Change {
+            value: Some(2),
+            began_ns: 50,
+            acknowledged_ns: Some(60),
+            has_failed: false,
+        };
+        let back = key("back", None, Some(1));
+        let lost = key("lost", None, None);
+        let overwritten = key("overwritten", Some(overwrite), Some(2));
+
+        let kinds = |sample: &[OldKey]| {
+            let absent = |key: &OldKey| SuspectRead {
+                key: key.key.clone(),
+                loaded: 1,
+                change: key.change,
+                node: "n1".into(),
+                value: None,
+                began_ns: 20,
+                ended_ns: 30,
+            };
+            let reads = Reads {
+                suspects: sample.iter().map(absent).collect(),
+                ..Reads::default()
+            };
+            let data = Loaded {
+                keys: 3,
+                at_ns: LOADED_NS,
+                sample,
+                reads: &reads,
+                has_partial_writes: false,
+            };
+            let leeway = Leeway {
+                may_lose: &|_| false,
+                allowances: &Default::default(),
+                reads_standbys: false,
+                has_weak_isolation: false,
+            };
+            data.judge(&leeway, true).wrong.by_kind
+        };
+
+        let stale = (AnomalyKind::StaleRead.name(), 1);
+        let gone = (AnomalyKind::AcknowledgedWriteLost.name(), 1);
+        assert_eq!(kinds(std::slice::from_ref(&overwritten)), [stale].into());
+        assert_eq!(kinds(&[lost.clone(), overwritten]), [gone].into());
+        assert_eq!(kinds(&[lost, back]), [gone, stale].into());
     }
 
     #[test]

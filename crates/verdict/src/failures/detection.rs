@@ -108,6 +108,22 @@ impl Detection {
         self
     }
 
+    /// Names the read that first showed a wrong old key. No later fault has taken it.
+    #[must_use]
+    pub(crate) fn first_read(mut self, node: &str, ended_ns: u64) -> Detection {
+        for time_ns in &mut self.lost_within_ns {
+            *time_ns = ended_ns.min(*time_ns.start())..=ended_ns;
+        }
+        self.seen(Some(node.into()), Some(ended_ns))
+    }
+
+    /// Says in which time a loss of data would explain it.
+    #[must_use]
+    pub(crate) fn spanning(mut self, time_ns: RangeInclusive<u64>) -> Detection {
+        self.time_ns = Some(time_ns);
+        self
+    }
+
     fn lasting(mut self, time_ns: RangeInclusive<u64>, words: &str) -> Detection {
         self.incident.at_ns = Some(*time_ns.start());
         self.incident.certain_ns = Some(*time_ns.end());
@@ -231,7 +247,7 @@ impl Detection {
         detections
     }
 
-    /// Describes an old key that is wrong at the end, and was last written at `written_ns`. The history lacks its operations.
+    /// Describes an old key with a wrong answer, which was last written at `written_ns`. The history lacks its operations.
     pub(crate) fn old_key(
         kind: AnomalyKind,
         key: &str,

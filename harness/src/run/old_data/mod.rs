@@ -1,45 +1,47 @@
-//! Old data in a run: loads it, changes some of it beside the workload, and reads a sample at the end.
+//! Old data in a run: loads and verifies it, changes and reads it beside the workload, and reads it again at the end.
 
+mod ask;
+mod batch;
 mod copy;
-mod sample;
+mod during;
+mod end;
+mod order;
+mod reader;
+mod settle;
+mod suspects;
+mod sweep;
+mod verify;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use checker::Kind;
-use rand::rngs::StdRng;
-use rand::seq::{SliceRandom as _, index};
-use rand::{RngExt as _, SeedableRng as _};
+use smol_str::SmolStr;
 use workloads::allowances::When;
-use workloads::final_reads::Unreadable;
 use workloads::{Op, Reply};
 
-use crate::run::outcome;
 use crate::run::progress::Progress;
 use cluster::deployment::{self, Client};
 use cluster::{Cluster, recovery};
 use copy::SharedCopy;
+use order::Order;
 use records::node::NodeId;
-use records::old_data::{Change, DataSet, Effort, OldData, OldKey};
+use records::old_data::{
+    Change, DataSet, Effort, LEAST_READING_IN_SWARM, OldData, OldKey, Reads, SuspectRead,
+};
 use records::plan::Plan;
+use records::seen;
+use suspects::{Suspect, Suspects};
 use util::counts::counted;
 use util::exit::{Error, RunVerdict};
 use util::sync::lock;
 
-/// Number of keys that are read at the end: of all keys, and again of the changed ones.
-const SAMPLE: usize = 250;
-/// Number of keys that show whether a command or a copy has brought the data.
-const SPOT_CHECK: usize = 30;
+#[allow(unused_imports, reason = "no second cluster calls it yet")]
+pub(super) use end::read_untouched;
 
-/// Most keys that a run changes.
-const MOST_CHANGES: u32 = 100_000;
-/// Shortest time between two changes, and fewest operations of the workload in that time.
-const PAUSE: Duration = Duration::from_millis(40);
-const GAP: f64 = 5.0;
-/// Share of the changes that delete.
-const DELETES: f64 = 1.0 / 3.0;
+/// Time that a reading of all keys gets outside a swarm, however quick their loading was.
+const LEAST_READING: Duration = Duration::from_secs(10);
 
 /// Time of a loading from which a copy is worth a restart of the cluster.
 const SLOW: Duration = Duration::from_secs(2);
@@ -49,18 +51,43 @@ pub(super) struct OldKeys<'a> {
     plan: &'a Plan,
     cluster: &'a Cluster,
     data: DataSet,
+    order: Order,
     copy: Option<SharedCopy<'a>>,
     pub(super) loads_within: Option<Duration>,
     state: Mutex<State>,
 }
 
+/// Keys are named by their positions in the [`Order`], unless a comment says otherwise.
 #[derive(Default)]
 struct State {
-    record: Option<OldData>,
+    /// End of the loading, or the reason why it failed.
+    loaded_ns: Option<Result<u64, String>>,
     write_time: Duration,
-    /// Keys with a first write that may still arrive, and undo a change.
+    /// Numbers of the keys with a first write that may still arrive, and undo a change.
     in_doubt: BTreeSet<u32>,
+    /// Keys that were wrong before the first fault, although their writes were acknowledged.
+    wrong_at_first: BTreeSet<u32>,
+    /// True if each node served each key before the first fault.
+    is_served_everywhere: bool,
     changes: BTreeMap<u32, Change>,
+    suspects: Suspects,
+    reads: Reads,
+    sample: Vec<OldKey>,
+}
+
+/// Keys beyond the old data, and beyond those of the first transaction.
+#[derive(Clone, Copy)]
+enum Spare {
+    /// Its write shows that the database has room left.
+    Room,
+    NeverWritten,
+}
+
+/// Why the nodes do not have the old data.
+enum LoadError {
+    /// The database takes no more keys, with this error.
+    Full(String),
+    Other(String),
 }
 
 impl<'a> OldKeys<'a> {
@@ -72,6 +99,7 @@ impl<'a> OldKeys<'a> {
             plan,
             cluster,
             data,
+            order: Order::new(data.preload.keys, plan.stimulus.seed),
             copy: SharedCopy::find(plan, cluster, data),
             loads_within: None,
             state: Mutex::default(),
@@ -83,7 +111,7 @@ impl<'a> OldKeys<'a> {
     /// If the keys cannot be loaded, the run goes on: a crash may be the reason, and the checks must see that.
     ///
     /// # Errors
-    /// The cluster does not start.
+    /// The cluster does not start, or is full.
     pub(super) async fn start_with(
         &self,
         start: impl Future<Output = Result<(), Error>>,
@@ -103,37 +131,53 @@ impl<'a> OldKeys<'a> {
         let keys = counted(self.data.preload.keys, "old key");
         let loaded = if is_from_copy {
             progress.say(&format!("the nodes have a copy of {keys}"));
-            self.check_copy().await?;
-            Ok(())
+            self.check_copy(self.reading_time()).await?;
+            Ok(false)
         } else {
             progress.say(&format!("loading {keys}"));
             self.load(progress).await
         };
 
-        let record = match loaded {
-            Ok(()) => {
+        let loaded_ns = match loaded {
+            Ok(is_fit_to_copy) => {
                 let at_ns = self.cluster.now_ns();
                 let start_took = began - self.cluster.began();
-                if !is_from_copy && began.elapsed() > start_took.max(SLOW) {
+                let write_time = lock(&self.state).write_time;
+                if is_fit_to_copy && write_time > start_took.max(SLOW) {
                     self.keep_copy().await?;
                 }
                 self.let_age().await;
-
-                OldData::Loaded {
-                    at_ns,
-                    sample: Vec::new(),
-                }
+                Ok(at_ns)
             }
-            Err(why) => {
+            Err(LoadError::Full(why)) => return Err(self.give_up_run(&why, began)),
+            Err(LoadError::Other(why)) => {
                 progress.line(&format!("the old data was not loaded: {why}"));
                 self.note(|effort| effort.has_failed = true);
-                OldData::NotLoaded(why)
+                Err(why)
             }
         };
 
-        lock(&self.state).record = Some(record);
+        lock(&self.state).loaded_ns = Some(loaded_ns);
         self.note(|effort| effort.total_s += began.elapsed().as_secs_f64());
         Ok(())
+    }
+
+    /// Ends the run, because a full database would be blamed for each write and each restart that fails.
+    fn give_up_run(&self, why: &str, began: Instant) -> Error {
+        self.note(|effort| {
+            effort.has_failed = true;
+            effort.total_s += began.elapsed().as_secs_f64();
+        });
+
+        // Ignore an error: a swarm then only draws as many keys again.
+        let path = self.cluster.addresses().folder().join(seen::FILE);
+        let _ = records::write_json(&path, &self.cluster.seen());
+
+        let text = format!(
+            "the old data does not fit: after the loading, the database answers reads but takes no new key ({why}). \
+             That says nothing against it: load fewer keys with --preload"
+        );
+        Error::new(RunVerdict::Unknown, text)
     }
 
     fn note(&self, change: impl FnOnce(&mut Effort)) {
@@ -142,19 +186,51 @@ impl<'a> OldKeys<'a> {
             .note(|seen| change(seen.old_data.get_or_insert_default()));
     }
 
-    async fn load(&self, progress: &Progress) -> Result<(), String> {
-        let began = Instant::now();
+    /// Loads and verifies the keys. Returns true if all that were read are right.
+    async fn load(&self, progress: &Progress) -> Result<bool, LoadError> {
         let node = self.first_node();
         let bulk_load = self.cluster.protocols().bulk_load;
         let command = bulk_load.map(|bulk_load| bulk_load.load(node, self.data));
         let has_command = command.is_some();
+        let written = self.write(command).await;
 
+        // Only the checks can say whether a crash was the reason.
+        let has_crashed = || self.cluster.diagnosis().first_crash().is_some();
+        if !has_crashed()
+            && let Some(why) = write::why_full(self).await
+            && !has_crashed()
+        {
+            return Err(LoadError::Full(written.err().unwrap_or(why)));
+        }
+        written.map_err(LoadError::Other)?;
+
+        progress.say("verifying the old keys");
+        if !has_command && !self.may_lose_writes() {
+            return self.verify_acknowledged().await.map_err(LoadError::Other);
+        }
+
+        match self.verify_unpromised(self.reading_time()).await {
+            Ok(()) => Ok(true),
+            Err(why) if has_command => Err(LoadError::Other(format!(
+                "preload.command succeeded, but {why}: store each line as a write would"
+            ))),
+            Err(why) => Err(LoadError::Other(why)),
+        }
+    }
+
+    /// Writes the keys with the command, or else with clients, and waits for the replicas.
+    async fn write(
+        &self,
+        command: Option<impl Future<Output = Result<(), String>>>,
+    ) -> Result<(), String> {
+        let began = Instant::now();
         if let Some(command) = command {
             command.await?;
         } else {
             let in_doubt = self.write_in_time().await?;
             lock(&self.state).in_doubt = in_doubt;
         }
+
         let took = began.elapsed();
         lock(&self.state).write_time = took;
         self.note(|effort| effort.write_s = Some(took.as_secs_f64()));
@@ -162,21 +238,7 @@ impl<'a> OldKeys<'a> {
         // Replicas may apply writes more slowly than their leader.
         let limit = self.cluster.profile().recovers_within + 2 * took;
         let caught_up = recovery::wait(self.cluster, limit).await;
-        caught_up.map_err(|problem| problem.words)?;
-
-        // An acknowledged write needs no proof: if it is missing, it is lost.
-        if has_command {
-            let wait_s = self.cluster.profile().recovers_within.as_secs();
-            progress.say(&format!(
-                "preload.command has ended; its keys get {wait_s} s to show up"
-            ));
-            self.spot_check().await.map_err(|why| {
-                format!("preload.command succeeded, but {why}: store each line as a write would")
-            })?;
-        } else if self.may_lose_writes() {
-            self.spot_check().await?;
-        }
-        Ok(())
+        caught_up.map(drop).map_err(|problem| problem.words)
     }
 
     async fn write_in_time(&self) -> Result<BTreeSet<u32>, String> {
@@ -207,29 +269,35 @@ impl<'a> OldKeys<'a> {
         }
     }
 
-    async fn spot_check(&self) -> Result<(), String> {
-        let numbers = self.draw(SPOT_CHECK).into_iter();
-        let mut keys: Vec<OldKey> = numbers.map(|number| self.data.untouched(number)).collect();
-        let wait = self.cluster.profile().recovers_within;
-        sample::read(self, &mut keys, wait).await;
+    fn serving_nodes(&self) -> Vec<NodeId> {
+        (1..=self.plan.layout().serving()).map(NodeId).collect()
+    }
 
-        match keys.iter().find(|key| !key.is_right()) {
-            Some(key) => Err(format!(
-                "a read of {} does not return {}",
-                key.key, key.loaded
-            )),
-            None => Ok(()),
+    /// Returns the time for one reading of all keys.
+    fn reading_time(&self) -> Duration {
+        let least = if self.plan.is_aimed() {
+            LEAST_READING_IN_SWARM
+        } else {
+            LEAST_READING
+        };
+        lock(&self.state).write_time.max(least)
+    }
+
+    /// Describes the key at a position, with its change so far.
+    fn key_at(&self, position: u32) -> OldKey {
+        let change = lock(&self.state).changes.get(&position).copied();
+        OldKey {
+            change,
+            ..self.data.untouched(self.order.number(position))
         }
     }
 
-    /// Returns the first key, the last one, and up to `count` others.
-    fn draw(&self, count: usize) -> BTreeSet<u32> {
-        let keys = self.data.preload.keys;
-        let rng = &mut StdRng::seed_from_u64(!self.plan.stimulus.seed);
-        let drawn = index::sample(rng, keys as usize, count.min(keys as usize));
+    fn spare_number(&self, spare: Spare) -> u32 {
+        self.data.preload.keys + batch::MOST_KEYS + spare as u32
+    }
 
-        let numbers = drawn.into_iter().map(|number| number as u32);
-        numbers.chain([0, keys.saturating_sub(1)]).collect()
+    fn spare_key(&self, spare: Spare) -> SmolStr {
+        self.data.key(self.spare_number(spare))
     }
 
     async fn keep_copy(&self) -> Result<(), Error> {
@@ -239,11 +307,11 @@ impl<'a> OldKeys<'a> {
 
         let kept = copy.keep(self.plan.limits().start()).await;
         kept.map_err(|why| self.give_up_copies(why))?;
-        self.check_copy().await
+        self.check_copy(Duration::ZERO).await
     }
 
-    async fn check_copy(&self) -> Result<(), Error> {
-        let checked = self.spot_check().await;
+    async fn check_copy(&self, within: Duration) -> Result<(), Error> {
+        let checked = self.verify_unpromised(within).await;
         checked.map_err(|why| self.give_up_copies(why))?;
 
         self.note(|effort| effort.has_copy = self.copy.as_ref().is_some_and(SharedCopy::exists));
@@ -264,7 +332,7 @@ impl<'a> OldKeys<'a> {
     }
 
     fn is_loaded(&self) -> bool {
-        matches!(lock(&self.state).record, Some(OldData::Loaded { .. }))
+        matches!(lock(&self.state).loaded_ns, Some(Ok(_)))
     }
 
     async fn writer(&self, timeout: Duration) -> Box<dyn Client> {
@@ -275,81 +343,35 @@ impl<'a> OldKeys<'a> {
         client
     }
 
-    /// Overwrites and deletes up to half of the keys, each once. The caller may drop this at any moment.
-    pub(super) async fn change_some(&self) {
-        if !self.is_loaded() {
-            return;
-        }
-        let stimulus = &self.plan.stimulus;
-        let rng = &mut StdRng::seed_from_u64(stimulus.seed);
-        let deletes = self.plan.for_workload().speaks("delete");
-
-        let count = (self.data.preload.keys / 2).min(MOST_CHANGES);
-        let by_rate = Duration::try_from_secs_f64(GAP / stimulus.rate).unwrap_or_default();
-        let pause = (stimulus.time / count.max(1)).max(by_rate).max(PAUSE);
-
-        let timeout = self.plan.limits().operation();
-        let mut client = self.writer(timeout).await;
-        for number in index::sample(rng, self.data.preload.keys as usize, count as usize) {
-            let number = number as u32;
-            let is_delete = rng.random_bool(DELETES) && deletes;
-
-            tokio::time::sleep(pause).await;
-            if self.cluster.serving().is_quiet() || lock(&self.state).in_doubt.contains(&number) {
-                continue;
-            }
-
-            let mut change = Change {
-                value: (!is_delete).then(|| self.data.new_value(number)),
-                began_ns: self.cluster.now_ns(),
-                acknowledged_ns: None,
-                has_failed: false,
-            };
-            lock(&self.state).changes.insert(number, change);
-
-            let key = self.data.key(number);
-            let op = match change.value {
-                Some(value) => Op::Write { key, value },
-                None => Op::Delete { key },
-            };
-            let end = outcome::ending(&op, invoke(&mut *client, &op, timeout).await);
-
-            change.acknowledged_ns = (end.kind == Kind::Ok).then(|| self.cluster.now_ns());
-            change.has_failed = end.kind == Kind::Fail;
-            lock(&self.state).changes.insert(number, change);
-        }
-    }
-
-    /// Reads the sample at every node. A missing write gets `wait` to turn up. Returns the keys that no node could read.
-    pub(super) async fn read_sample(&self, wait: Duration) -> Option<Unreadable> {
-        if !self.is_loaded() {
-            return None;
-        }
-        let began = Instant::now();
-        let changes = std::mem::take(&mut lock(&self.state).changes);
-
-        let mut changed: Vec<u32> = changes.keys().copied().collect();
-        changed.shuffle(&mut StdRng::seed_from_u64(self.plan.stimulus.seed));
-        let mut numbers = self.draw(SAMPLE);
-        numbers.extend(changed.into_iter().take(SAMPLE));
-
-        let describe = |number| OldKey {
-            change: changes.get(&number).copied(),
-            ..self.data.untouched(number)
-        };
-        let mut keys: Vec<OldKey> = numbers.into_iter().map(describe).collect();
-        let unreadable = sample::read(self, &mut keys, wait).await;
-
-        if let Some(OldData::Loaded { sample, .. }) = &mut lock(&self.state).record {
-            *sample = keys;
-        }
-        self.note(|effort| effort.total_s += began.elapsed().as_secs_f64());
-        unreadable
-    }
-
     /// Returns what the check needs.
     pub(super) fn record(&self) -> Option<OldData> {
-        lock(&self.state).record.take()
+        let suspects: Vec<Suspect> = lock(&self.state).suspects.iter().copied().collect();
+        let describe = |suspect: Suspect| {
+            let key = self.key_at(suspect.position);
+            SuspectRead {
+                key: key.key,
+                loaded: key.loaded,
+                change: key.change,
+                node: suspect.node.to_string(),
+                value: suspect.value,
+                began_ns: suspect.began_ns,
+                ended_ns: suspect.ended_ns,
+            }
+        };
+        let suspects = suspects.into_iter().map(describe).collect();
+
+        let state = std::mem::take(&mut *lock(&self.state));
+        Some(match state.loaded_ns? {
+            Err(why) => OldData::NotLoaded(why),
+            Ok(at_ns) => OldData::Loaded {
+                at_ns,
+                sample: state.sample,
+                reads: Box::new(Reads {
+                    suspects,
+                    ..state.reads
+                }),
+            },
+        })
     }
 }
 

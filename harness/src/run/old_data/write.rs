@@ -6,19 +6,12 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
-use workloads::{
-    Act, ConditionalReply, ConditionalTxn, Op, ReadWriteReply, ReadWriteTxn, Reply, Step,
-    Transaction,
-};
+use workloads::{ConditionalReply, Op, ReadWriteReply, Reply};
 
-use super::{OldKeys, invoke};
+use super::batch::Batch;
+use super::{OldKeys, Spare, invoke};
 use cluster::deployment::{Client, Error};
-use records::old_data::DataSet;
 use util::sync::lock;
-
-/// Most keys and bytes of a transaction. etcd takes 128 operations, and ZooKeeper 1 MB.
-const BATCH_KEYS: usize = 100;
-const BATCH_BYTES: usize = 256_000;
 
 /// Number of clients with transactions, and without. Single writes must share their syncs to be quick.
 const FEW_CLIENTS: usize = 3;
@@ -31,29 +24,6 @@ const BATCH_TRIES: usize = 3;
 /// Time between two tries.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// A way to write many keys in one request.
-#[derive(Clone, Copy)]
-enum Batch {
-    Conditional,
-    Steps,
-}
-
-impl Batch {
-    fn op(self, data: DataSet, numbers: Range<u32>) -> Op {
-        let pairs = numbers.map(|number| (data.key(number), data.value(number)));
-
-        match self {
-            Batch::Conditional => ConditionalTxn(Transaction {
-                then: pairs.map(|(key, value)| Act::Put(key, value)).collect(),
-                ..Transaction::default()
-            }),
-            Batch::Steps => {
-                ReadWriteTxn(pairs.map(|(key, value)| Step::Write(key, value)).collect())
-            }
-        }
-    }
-}
-
 struct Loading<'a> {
     old: &'a OldKeys<'a>,
     timeout: Duration,
@@ -65,13 +35,9 @@ struct Loading<'a> {
 /// # Errors
 /// A write has failed for as long as a recovery may take.
 pub(super) async fn all(old: &OldKeys<'_>) -> Result<BTreeSet<u32>, String> {
-    let loading = Loading {
-        old,
-        timeout: old.plan.limits().operation() * PATIENCE,
-        in_doubt: Mutex::default(),
-    };
+    let loading = Loading::new(old);
     let keys = old.data.preload.keys;
-    let size = (BATCH_BYTES / old.data.preload.value_size.max(1)).clamp(1, BATCH_KEYS) as u32;
+    let size = Batch::size(old.data.preload.value_size);
     let batch = loading.working_batch(keys..keys + size).await;
 
     let starts = Mutex::new((0..keys).step_by(size as usize));
@@ -99,16 +65,51 @@ pub(super) async fn all(old: &OldKeys<'_>) -> Result<BTreeSet<u32>, String> {
     Ok(std::mem::take(&mut *lock(&loading.in_doubt)))
 }
 
-impl Loading<'_> {
+/// Returns the error of a database that answers reads, but takes no new key for as long as a recovery may take.
+pub(super) async fn why_full(old: &OldKeys<'_>) -> Option<String> {
+    let loading = Loading::new(old);
+    let number = old.spare_number(Spare::Room);
+    let key = old.data.key(number);
+    let write = Op::Write {
+        key: key.clone(),
+        value: old.data.value(number),
+    };
+
+    let mut client = old.writer(loading.timeout).await;
+    let end = Instant::now() + old.cluster.profile().recovers_within;
+    let why = loop {
+        let attempt = loading.attempt(&mut *client, &write, number..number + 1);
+        let why = attempt.await.err()?;
+        if Instant::now() > end {
+            break why;
+        }
+    };
+
+    // One that answers nothing is stuck, which is its own fault. A failed request moves the client on to the next node.
+    let mut client = old.writer(loading.timeout).await;
+    let read = Op::Read { key };
+    for _ in old.serving_nodes() {
+        if invoke(&mut *client, &read, loading.timeout).await.is_ok() {
+            return Some(why);
+        }
+    }
+    None
+}
+
+impl<'a> Loading<'a> {
+    fn new(old: &'a OldKeys<'a>) -> Loading<'a> {
+        Loading {
+            old,
+            timeout: old.plan.limits().operation() * PATIENCE,
+            in_doubt: Mutex::default(),
+        }
+    }
+
     /// Tries a transaction on `spare` keys. A database may refuse one that spans shards, and a client may keep the keys of
     /// transactions apart from those of `read`.
     async fn working_batch(&self, spare: Range<u32>) -> Option<Batch> {
         let data = self.old.data;
-        let load = self.old.plan.for_workload();
-        let is_spoken = |batch: &Batch| load.speaks(batch.op(data, spare.clone()).verb());
-        let batch = [Batch::Conditional, Batch::Steps]
-            .into_iter()
-            .find(is_spoken)?;
+        let batch = Batch::spoken(self.old.plan)?;
 
         let mut client = self.old.writer(self.timeout).await;
         self.write_batch(&mut *client, batch, spare.clone()).await?;
@@ -158,7 +159,7 @@ impl Loading<'_> {
         batch: Batch,
         numbers: Range<u32>,
     ) -> Option<()> {
-        let op = batch.op(self.old.data, numbers.clone());
+        let op = batch.write(self.old.data, numbers.clone());
 
         for _ in 0..BATCH_TRIES {
             if self.attempt(client, &op, numbers.clone()).await.is_ok() {

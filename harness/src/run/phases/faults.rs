@@ -148,9 +148,9 @@ impl Faults<'_> {
         let load = self.run_load(nemesis, until);
         let stopped = testbed.stop.sender.subscribe();
         let inject = nemesis.clone().run(plan, until, stopped);
-        let change_old_keys = async {
+        let use_old_keys = async {
             if let Some(old_keys) = &self.phases.old_keys {
-                old_keys.change_some().await;
+                old_keys.work(nemesis).await;
             }
             pending().await
         };
@@ -159,7 +159,7 @@ impl Faults<'_> {
         // The watch outlasts the faults, because clients may go on without any.
         tokio::select! {
             _ = async { tokio::join!(load, inject) } => {}
-            () = change_old_keys => {}
+            () = use_old_keys => {}
             () = nemesis.watch_liveness(plan) => {}
             () = known_deadline::release_scenarios(deadline, cluster) => {}
         }

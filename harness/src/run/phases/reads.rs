@@ -100,7 +100,7 @@ pub(in crate::run) async fn run(
         && problem.is_none()
     {
         tokio::select! {
-            unreadable = old_keys.read_sample(wait) => problem = unreadable.map(final_reads::problem),
+            found = old_keys.read_at_end(wait) => problem = found,
             () = testbed.long_after_interrupt() => {}
         }
     }

@@ -73,7 +73,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         };
 
     let mut writes = Writes::of(&input.run.history);
-    if let Some(OldData::Loaded { at_ns, sample }) = &ending.old_data {
+    if let Some(OldData::Loaded { at_ns, sample, .. }) = &ending.old_data {
         sample.iter().for_each(|old| writes.add_old(old, *at_ns));
     }
 
