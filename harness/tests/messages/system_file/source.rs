@@ -184,10 +184,9 @@ impl<'a> Reader<'a> {
             }
         }
 
+        // A module may export a type of one of its submodules.
         let is_meant = |path: &Path| match module {
-            Some(module) => {
-                path.ends_with(format!("{module}.rs")) || path.ends_with(format!("{module}/mod.rs"))
-            }
+            Some(module) => path.with_extension("").iter().any(|part| part == module),
             None => path == file,
         };
         let meant = found.iter().position(|(_, path)| is_meant(path));
