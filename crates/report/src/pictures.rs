@@ -59,7 +59,7 @@ fn name(title: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture;
+    use verdict::fixture;
     use super::*;
 
     #[test]

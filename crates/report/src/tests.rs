@@ -5,7 +5,8 @@ use std::collections::HashMap;
 use checker::{Event, History};
 use serde_json::json;
 
-use crate::{Run, fixture, render, units};
+use crate::{Run, render, units};
+use verdict::fixture;
 use records::evidence;
 use records::observation::Observation;
 use verdict::checks::whitebox;

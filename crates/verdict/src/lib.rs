@@ -13,3 +13,4 @@ pub mod failures;
 pub mod findings;
 #[doc(hidden)]
 pub mod fixture;
+pub mod record;

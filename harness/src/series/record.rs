@@ -1,18 +1,12 @@
 //! Reads an ended run into its [`Record`].
 
-use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
+pub use verdict::record::{read, verdict};
 use crate::scheduler::Outcome;
 use crate::series::{Job, reproducer};
-use records::assertions::Assertions;
-use records::liveness::Liveness;
-use records::node_names::NodeNames;
 use records::obligations::{Shortfall, Subject, Unmet};
-use records::plan::Plan;
 use records::record::{Purpose, Record};
-use records::verdict::VerdictFile;
-use records::{inspection, repeats};
 use util::exit::RunVerdict;
 use util::secrets;
 use verdict::checks::{self, catalogue};
@@ -26,79 +20,6 @@ const FED: f64 = 0.75;
 const LEAST_STARVED_S: u32 = 8;
 /// Largest history of a killed run that the loop checks itself. It takes a few seconds.
 const SMALL_HISTORY_BYTES: u64 = 20 << 20;
-
-/// Reads the run in `directory`, which had this plan and reported this verdict. Missing files leave gaps in the record.
-pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
-    let record = Record {
-        system: plan.target.system.clone(),
-        workload: plan.stimulus.workload.clone(),
-        drawn_workload: plan.stimulus.workload.clone(),
-        faults: if plan.stimulus.nemesis.is_empty() {
-            "none".into()
-        } else {
-            plan.stimulus.nemesis.join(",")
-        },
-        seed: plan.stimulus.seed,
-        reported,
-        sentence: "the run was not checked".into(),
-        run: repeats::name(directory).filter(|_| records::has_begun(directory)),
-        command: plan.origin.command.clone(),
-        labels: plan.origin.labels.clone(),
-        ended_utc: Some(humantime::format_rfc3339_seconds(SystemTime::now()).to_string()),
-        ..Record::default()
-    };
-    let Some(mut verdict) = verdict(directory) else {
-        return record;
-    };
-    let failures = verdict::failures::all_of(directory, plan, &mut verdict);
-
-    let worst = verdict.verdicts.first();
-    let names = NodeNames::new(&plan.layout());
-    Record {
-        sentence: worst
-            .map(|worst| checks::plain(&names.in_summary(worst)).into())
-            .unwrap_or_default(),
-        took_s: verdict
-            .figures
-            .as_ref()
-            .map_or(0.0, |figures| figures.seconds),
-        failures,
-        assertions: verdict
-            .verdicts
-            .iter()
-            .find_map(Assertions::of)
-            .unwrap_or_default()
-            .assertions,
-        liveness: liveness(&verdict, &names),
-        unmet: verdict.unmet(),
-        template: template(directory, plan),
-        commands_run: verdict.commands_run(),
-        decided: Some(verdict.decided()),
-        start_crashes: verdict.start_crashes,
-        not_tested: verdict.not_tested,
-        figures: verdict.figures,
-        inspection: records::read_json(&directory.join(inspection::FILE)).ok(),
-        ..record
-    }
-}
-
-fn liveness(verdict: &VerdictFile, names: &NodeNames) -> Liveness {
-    let mut liveness = Liveness::of(&verdict.verdicts);
-    for breach in &mut liveness.breaches {
-        breach.words = names.in_sentence(&breach.words);
-    }
-    liveness
-}
-
-fn template(directory: &Path, plan: &Plan) -> Option<String> {
-    let planned = plan.stimulus.commands.as_ref()?.template.clone();
-    planned.or_else(|| records::load::ending(directory).ok()??.template)
-}
-
-/// Reads the verdict of a run. `None` if it has none.
-pub fn verdict(directory: &Path) -> Option<VerdictFile> {
-    records::read_json(&directory.join(records::VERDICT)).ok()
-}
 
 /// Returns true if the user's signal reached the run, and perhaps not the series.
 pub(super) fn had_own_signal(outcome: &Outcome) -> bool {

@@ -10,7 +10,6 @@ use rand::RngExt as _;
 use sandbox::failpoint::{Role, Watch};
 use sandbox::links::{LinkBackend, packets};
 use sandbox::process::Gate;
-use serde::{Deserialize, Serialize};
 
 use crate::network::http_ports::HttpRoute;
 use crate::os::environment::{self, Variables};

@@ -112,7 +112,7 @@ mod prelude {
     pub(super) use super::process_faults::{self, How, Tallies};
     pub(super) use super::targets::victims;
     pub(super) use super::values::{Millis, Named};
-    pub(super) use super::{Fault, Parse as _, Theme, Trace, Weights};
+    pub(super) use super::{Fault, Theme, Trace, Weights};
     pub(super) use super::{Kind, Setting, Settings, TARGETS, View, list, was, weighted};
     pub(super) use cluster::Cluster;
     pub(super) use records::fault_spec::{Role, Shape, Value};

@@ -55,6 +55,7 @@ mod tests {
     use rand::rngs::StdRng;
 
     use super::*;
+    use crate::faults::Parse as _;
     use records::plan::FaultSpec;
 
     const SKEW: Duration = Duration::from_millis(400);

@@ -1,22 +1,15 @@
 //! Tests of the facts that an account has, on made-up runs.
 
-use std::time::Duration;
-
-use checker::linearizable::Linearizable;
-use checker::{
-    AnomalyKind, Checker as _, Event, History, Involved, Kind as EventKind, Process, Valid,
-    Verdict, Violation,
-};
+use checker::{AnomalyKind, Involved, Verdict, Violation};
 use serde_json::{Value, json};
 
 use crate::account::words;
-use crate::{Run, fixture, render};
-use records::account::{Account, Blame, Held, Kind, NodeSetup, Outcome, Role};
-use records::host_facts;
-use records::injection::Injection;
+use crate::render;
+use verdict::fixture;
+use records::account::{Account, Blame, Held, Kind, Outcome, Role};
 use records::observation::Observation;
 use verdict::accounts;
-use verdict::fixture::register::{SECOND, Step, account_of, run_of, vanished_key};
+use verdict::fixture::register::{SECOND, account_of, run_of, vanished_key};
 
 #[test]
 fn a_vanished_key_is_told_from_its_last_value_with_the_unknown_outcomes() {

@@ -1,9 +1,10 @@
 //! Tests of what a bug report says, and of what it never says.
 
 use super::*;
-use crate::account::tests::{account_of, vanished_key};
+use records::plan::{Spared, Stimulus};
+use verdict::fixture::register::{account_of, vanished_key};
 use verdict::findings::Night;
-use verdict::findings::scripted::{Database, failed};
+use verdict::findings::scripted::{self, Database, examined, failed, next_night, traced, valid, with_unsynced};
 use verdict::fixture;
 
 #[track_caller]
@@ -82,4 +83,66 @@ fn a_log_line_stays_text() {
         report.contains("````text\n") && !report.contains('\u{1b}'),
         "{report}"
     );
+}
+
+#[test]
+fn a_stopped_examination_keeps_and_reports_its_counts() {
+    let mut database = Database::broken(1.0, 1);
+    let mut night = Night::default().with([database.sighting()]);
+    let at_first = night.findings[0].examination.clone();
+    database.follow_up(&mut night, 3);
+
+    let mut finding = next_night(&night).findings.remove(0);
+    assert!(finding.examination.is_ahead_of(&at_first));
+    assert!(bug_report(&finding).contains("so far, 3 of 3 tries have failed"));
+
+    finding.examination.forget_results();
+    assert!(!bug_report(&finding).contains("so far"));
+}
+
+#[test]
+fn a_cause_tells_data_a_directory_and_a_torn_write_apart() {
+    type Cure = fn(&Stimulus) -> bool;
+    let nothing: Cure = |_| false;
+    let directory: Cure = |stimulus| stimulus.milder.spared_names != Spared::Nothing;
+    let untorn: Cure = |stimulus| stimulus.milder.never_tears;
+
+    let missing_sync = "Had `wal` been synced";
+    for (cure, calls, expected) in [
+        (nothing, "create wal, sync wal, write wal", missing_sync),
+        (
+            directory,
+            "delete wal, create wal, write wal",
+            "Had the directory of `wal` been synced",
+        ),
+        (
+            untorn,
+            "write wal, sync wal?",
+            "cannot cope with a torn write",
+        ),
+        (
+            nothing,
+            "sync wal, write wal, sync wal, write wal",
+            "relies on that write too early",
+        ),
+    ] {
+        let (night, _) = examined(|stimulus| {
+            if cure(stimulus) {
+                return valid();
+            }
+            traced(
+                with_unsynced(&["wal"], stimulus),
+                stimulus,
+                &scripted::crash(calls),
+            )
+        });
+
+        let report = bug_report(&night.findings[0]);
+        assert!(report.contains(expected), "{report}");
+        assert_eq!(
+            report.contains(missing_sync),
+            expected == missing_sync,
+            "{report}"
+        );
+    }
 }

@@ -90,7 +90,7 @@ mod tests {
     use checker::{Valid, Verdict};
     use serde_json::json;
 
-    use super::super::super::fixture;
+    use verdict::fixture;
     use super::*;
 
     #[test]

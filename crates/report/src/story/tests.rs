@@ -9,8 +9,9 @@ use regex::Regex;
 use serde_json::json;
 
 use super::*;
-use crate::account::tests::{account_of, vanished_key};
-use crate::{bug_report, fixture, render};
+use verdict::fixture::register::{account_of, vanished_key};
+use crate::{bug_report, render};
+use verdict::fixture;
 use records::account::{Cut, Kind, Role};
 use records::observation::Observation;
 use verdict::failures::{Class, Symptom};

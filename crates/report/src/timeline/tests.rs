@@ -9,7 +9,8 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 
 use crate::tests::{contains, page};
-use crate::{Run, fixture, render, terminal, units};
+use crate::{Run, render, terminal, units};
+use verdict::fixture;
 use records::logs::Log;
 
 const MS: u64 = 1_000_000;

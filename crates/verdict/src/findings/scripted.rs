@@ -11,7 +11,7 @@ use crate::failures::{Class, Known, RunFailure};
 use crate::findings::{Agenda, Memory, Night, with_faults};
 use crate::fixture;
 use records::build::Build;
-use records::inspection::CrashCalls;
+use records::inspection::{CrashCalls, Inspection};
 use records::plan::{FaultSpec, Plan, ScheduledFault, Stimulus};
 use records::record::{ExperimentOrder, Freedom, Purpose, Record, Reproducer};
 use util::exit::RunVerdict;
@@ -254,4 +254,90 @@ pub fn crash(calls: &str) -> CrashCalls {
         calls: calls.collect(),
         ..CrashCalls::default()
     }
+}
+
+/// Does all follow-ups of a night, one after another.
+pub fn follow_up(
+    night: &mut Night,
+    known: &Known,
+    mut run: impl FnMut(&Stimulus) -> Record,
+) {
+    for _ in 0..2000 {
+        let agenda = Agenda {
+            night,
+            running: &[],
+        };
+        let all = [
+            agenda.first(),
+            agenda.repeats(),
+            agenda.audits_of_known(known),
+            agenda.experiments(known, 3),
+            agenda.audits_of_examined(known),
+        ];
+        let Some(next) = all.into_iter().flatten().next() else {
+            return;
+        };
+
+        night.add(Record {
+            purpose: next.purpose,
+            ..run(&next.stimulus)
+        });
+    }
+    panic!("the follow-ups never end");
+}
+
+pub fn stimulus() -> Stimulus {
+    let sighting = Database::broken(1.0, 1).sighting();
+    sighting.reproducer.unwrap().plan.stimulus
+}
+
+pub fn next_night(last: &Night) -> Night {
+    let memory = serde_json::from_value(serde_json::json!(last.memory())).unwrap();
+    Night::after(memory, &[])
+}
+
+/// Returns a run of a store that loses a write if a power loss hits one of the `unsynced` files.
+pub fn with_unsynced(unsynced: &[&str], stimulus: &Stimulus) -> Record {
+    let mut faults = stimulus.schedule.iter();
+    let loses_power =
+        faults.any(|fault| fault.spec.facts().ends_nodes) && !stimulus.milder.keeps_unsynced;
+
+    let mut lost = Vec::from_iter(unsynced.iter().map(|file| file.to_string()));
+    lost.retain(|file| !stimulus.milder.spared.has(file));
+    if !loses_power || lost.is_empty() {
+        return valid();
+    }
+
+    let mut record = loss(stimulus);
+    record.failures[0].circumstances.damaged_files = lost;
+    record
+}
+
+/// Examines a failure of five nodes under eight faults. Returns its night, and the plans of its experiments.
+pub fn examined(store: impl Fn(&Stimulus) -> Record) -> (Night, Vec<Stimulus>) {
+    let large = Stimulus {
+        nodes: 5,
+        ..stimulus()
+    };
+    let mut night = Night::default().with([store(&large)]);
+    let mut plans = Vec::new();
+
+    follow_up(&mut night, &Known::default(), |stimulus| {
+        plans.push(stimulus.clone());
+        store(stimulus)
+    });
+    (night, plans)
+}
+
+pub fn traced(mut record: Record, stimulus: &Stimulus, crash: &CrashCalls) -> Record {
+    record.inspection = stimulus.traced_files.clone().map(|files| {
+        Box::new(Inspection {
+            crash: Some(CrashCalls {
+                files,
+                ..crash.clone()
+            }),
+            ..Inspection::default()
+        })
+    });
+    record
 }

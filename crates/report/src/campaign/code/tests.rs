@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use verdict::findings::coverage::tests::{after, program, run, run_of, with_gap};
+use verdict::findings::coverage::scripted::{after, program, run, run_of, with_gap};
 use verdict::findings::scripted::valid;
 
 fn second_build() -> Night {

@@ -6,7 +6,6 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::checks;
-use harness::series;
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -56,11 +55,11 @@ fn judged(writes: &[(u64, u64)], losses: &[(u64, &str)]) -> (TempDir, checks::Ju
 
     let directory = tempfile::tempdir().unwrap();
     for (name, lines) in [
-        (store::PLAN, vec![json!(plan)]),
-        (store::ENDING, vec![json!(ending)]),
-        (store::HISTORY, history),
-        (store::INJECTIONS, injections),
-        (store::OBSERVATIONS, observations),
+        (records::PLAN, vec![json!(plan)]),
+        (records::ENDING, vec![json!(ending)]),
+        (records::HISTORY, history),
+        (records::INJECTIONS, injections),
+        (records::OBSERVATIONS, observations),
     ] {
         let lines: Vec<String> = lines.iter().map(Value::to_string).collect();
         std::fs::write(directory.path().join(name), lines.join("\n") + "\n").unwrap();
@@ -77,7 +76,7 @@ fn fails(directory: &TempDir, fields: &[&str]) -> bool {
     let known = Known::from_text(fields.iter().map(entry).collect());
     assert_eq!(known.entries.len(), fields.len());
 
-    let record = series::record::read(directory.path(), &PLAN, RunVerdict::Invalid);
+    let record = crate::record::read(directory.path(), &PLAN, RunVerdict::Invalid);
     known.standing(&record).verdict() == RunVerdict::Invalid
 }
 
@@ -86,21 +85,22 @@ fn deleting_the_accounts_changes_no_exit_code() {
     for (loss_at, is_new) in [(3, false), (9, true)] {
         let (directory, run) = judged(&[(2, 4)], &[(loss_at, "log")]);
         let path = directory.path();
-        report::draw(&report::Run::new(run, path), path).unwrap();
+        let accounts = crate::accounts::of_failures(&crate::accounts::Run::new(run, path));
+        records::account::write(path, &accounts).unwrap();
         let is_failed = || fails(&directory, &["needs = ['power-loss']"]);
         assert_eq!(is_failed(), is_new);
 
-        std::fs::remove_file(path.join(store::ACCOUNTS)).unwrap();
+        std::fs::remove_file(path.join(records::ACCOUNTS)).unwrap();
         assert_eq!(is_failed(), is_new);
 
         // An earlier release stored no incidents, and the faults of the whole run.
-        let mut file = series::record::verdict(path).unwrap();
+        let mut file = crate::record::verdict(path).unwrap();
         file.incidents.clear();
         file.failures[0]
             .circumstances
             .faults
             .insert("power-loss".into());
-        store::write_json(&path.join(store::VERDICT), &file).unwrap();
+        records::write_json(&path.join(records::VERDICT), &file).unwrap();
         assert_eq!(is_failed(), is_new);
     }
 }

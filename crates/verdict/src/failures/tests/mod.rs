@@ -15,6 +15,11 @@ use records::run_end::RunEnd;
 use records::upgrade;
 use records::verdict::{FaultFigures, Figures, LOST_WRITE};
 
+/// Returns the root of the workspace.
+fn sources() -> &'static Path {
+    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
+}
+
 static PLAN: LazyLock<Plan> = LazyLock::new(|| crate::fixture::calm().plan);
 
 #[derive(Clone, Copy)]
@@ -379,7 +384,7 @@ fn an_entry_names_a_damaged_file_by_its_pattern_or_its_name() {
 
 #[test]
 fn each_page_of_a_finding_has_an_entry_for_the_script_that_measures_it() {
-    let pages = cluster::os::build::sources()
+    let pages = sources()
         .join("docs/results/findings")
         .read_dir()
         .unwrap();

@@ -1,7 +1,6 @@
 //! Tests of the files in `known/`: each entry excuses its own bug, and no near miss.
 
 use super::*;
-use cluster::os::build::sources;
 use util::pattern::Pattern;
 
 const SEGFAULT: &str = "killed by signal 11 (SIGSEGV)";

@@ -1,8 +1,10 @@
 //! Which functions of each build have run, over all its nights and shards. No verdict depends on it.
 
 mod listing;
+#[doc(hidden)]
+pub mod scripted;
 #[cfg(test)]
-pub mod tests;
+mod tests;
 
 use std::collections::BTreeSet;
 

@@ -2,13 +2,12 @@
 
 use base::disk::{Change, LostChange, SyncCounts};
 
-use super::identity::{culprits, follow_up, next_night, stimulus, with_unsynced};
+use super::identity::culprits;
 use super::*;
 use crate::findings::flaw::Flaw;
 use crate::fixture::register::{account_of, vanished_key};
 use records::account::{Blame, Fault, PowerLoss};
-use records::inspection::{CrashCalls, Inspection};
-use records::plan::{FaultSpec, Spared, Stimulus};
+use records::plan::FaultSpec;
 use records::record::ExperimentOrder;
 
 /// Gives a failed run an account that suspects its power loss, which took `wal` and `trace`.
@@ -39,35 +38,6 @@ fn with_account(mut record: Record) -> Record {
         .damaged_files
         .push("trace".into());
     record.failures[0].account = Some(Box::new(account));
-    record
-}
-
-/// Examines a failure of five nodes under eight faults. Returns its night, and the plans of its experiments.
-fn examined(store: impl Fn(&Stimulus) -> Record) -> (Night, Vec<Stimulus>) {
-    let large = Stimulus {
-        nodes: 5,
-        ..stimulus()
-    };
-    let mut night = Night::default().with([store(&large)]);
-    let mut plans = Vec::new();
-
-    follow_up(&mut night, &Known::default(), |stimulus| {
-        plans.push(stimulus.clone());
-        store(stimulus)
-    });
-    (night, plans)
-}
-
-fn traced(mut record: Record, stimulus: &Stimulus, crash: &CrashCalls) -> Record {
-    record.inspection = stimulus.traced_files.clone().map(|files| {
-        Box::new(Inspection {
-            crash: Some(CrashCalls {
-                files,
-                ..crash.clone()
-            }),
-            ..Inspection::default()
-        })
-    });
     record
 }
 
@@ -195,68 +165,6 @@ fn tries_of_a_reduction_count_for_its_rate_except_in_an_old_journal() {
         let smallest = night.findings[0].examination.smallest().unwrap();
         let made = plans.iter().filter(|plan| **plan == smallest.plan.stimulus);
         assert_eq!((made.count(), smallest.rate.tries), (expected, 5));
-    }
-}
-
-#[test]
-fn a_stopped_examination_keeps_and_reports_its_counts() {
-    let mut database = Database::broken(1.0, 1);
-    let mut night = Night::default().with([database.sighting()]);
-    let at_first = night.findings[0].examination.clone();
-    database.follow_up(&mut night, 3);
-
-    let mut finding = next_night(&night).findings.remove(0);
-    assert!(finding.examination.is_ahead_of(&at_first));
-    assert!(bug_report(&finding).contains("so far, 3 of 3 tries have failed"));
-
-    finding.examination.forget_results();
-    assert!(!bug_report(&finding).contains("so far"));
-}
-
-#[test]
-fn a_cause_tells_data_a_directory_and_a_torn_write_apart() {
-    type Cure = fn(&Stimulus) -> bool;
-    let nothing: Cure = |_| false;
-    let directory: Cure = |stimulus| stimulus.milder.spared_names != Spared::Nothing;
-    let untorn: Cure = |stimulus| stimulus.milder.never_tears;
-
-    let missing_sync = "Had `wal` been synced";
-    for (cure, calls, expected) in [
-        (nothing, "create wal, sync wal, write wal", missing_sync),
-        (
-            directory,
-            "delete wal, create wal, write wal",
-            "Had the directory of `wal` been synced",
-        ),
-        (
-            untorn,
-            "write wal, sync wal?",
-            "cannot cope with a torn write",
-        ),
-        (
-            nothing,
-            "sync wal, write wal, sync wal, write wal",
-            "relies on that write too early",
-        ),
-    ] {
-        let (night, _) = examined(|stimulus| {
-            if cure(stimulus) {
-                return valid();
-            }
-            traced(
-                with_unsynced(&["wal"], stimulus),
-                stimulus,
-                &scripted::crash(calls),
-            )
-        });
-
-        let report = bug_report(&night.findings[0]);
-        assert!(report.contains(expected), "{report}");
-        assert_eq!(
-            report.contains(missing_sync),
-            expected == missing_sync,
-            "{report}"
-        );
     }
 }
 

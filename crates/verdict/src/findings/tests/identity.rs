@@ -5,46 +5,6 @@ use crate::failures::RunFailure;
 use records::cause::{Site, SourceLine};
 use records::plan::Stimulus;
 
-/// Does all follow-ups of a night, one after another.
-pub(super) fn follow_up(
-    night: &mut Night,
-    known: &Known,
-    mut run: impl FnMut(&Stimulus) -> Record,
-) {
-    for _ in 0..2000 {
-        let agenda = Agenda {
-            night,
-            running: &[],
-        };
-        let all = [
-            agenda.first(),
-            agenda.repeats(),
-            agenda.audits_of_known(known),
-            agenda.experiments(known, 3),
-            agenda.audits_of_examined(known),
-        ];
-        let Some(next) = all.into_iter().flatten().next() else {
-            return;
-        };
-
-        night.add(Record {
-            purpose: next.purpose,
-            ..run(&next.stimulus)
-        });
-    }
-    panic!("the follow-ups never end");
-}
-
-pub(super) fn stimulus() -> Stimulus {
-    let sighting = Database::broken(1.0, 1).sighting();
-    sighting.reproducer.unwrap().plan.stimulus
-}
-
-pub(super) fn next_night(last: &Night) -> Night {
-    let memory = serde_json::from_value(serde_json::json!(last.memory())).unwrap();
-    Night::after(memory, &[])
-}
-
 fn pasted(entries: impl IntoIterator<Item = String>) -> Known {
     let text = Vec::from_iter(entries).join("\n");
     let known = Known::from_text(text.replace("reason = \"\"", "reason = 'accepted'"));
@@ -92,23 +52,6 @@ fn two_lines_are_two_findings_only_within_one_build() {
         let night = Night::default().with([released(), at("db.c:1", "a"), last]);
         assert_eq!(night.findings.len(), count);
     }
-}
-
-/// Returns a run of a store that loses a write if a power loss hits one of the `unsynced` files.
-pub(super) fn with_unsynced(unsynced: &[&str], stimulus: &Stimulus) -> Record {
-    let mut faults = stimulus.schedule.iter();
-    let loses_power =
-        faults.any(|fault| fault.spec.facts().ends_nodes) && !stimulus.milder.keeps_unsynced;
-
-    let mut lost = Vec::from_iter(unsynced.iter().map(|file| file.to_string()));
-    lost.retain(|file| !stimulus.milder.spared.has(file));
-    if !loses_power || lost.is_empty() {
-        return valid();
-    }
-
-    let mut record = scripted::loss(stimulus);
-    record.failures[0].circumstances.damaged_files = lost;
-    record
 }
 
 pub(super) fn culprits(night: &Night) -> Vec<Vec<String>> {

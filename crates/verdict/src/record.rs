@@ -1,0 +1,88 @@
+//! Sums up the files of one run in the record that a journal keeps.
+
+use std::path::Path;
+use std::time::SystemTime;
+
+use records::assertions::Assertions;
+use records::liveness::Liveness;
+use records::node_names::NodeNames;
+use records::plan::Plan;
+use records::record::Record;
+use records::verdict::VerdictFile;
+use records::{inspection, repeats};
+use util::exit::RunVerdict;
+
+use crate::{checks, failures};
+
+/// Reads the run in `directory`, which had this plan and reported this verdict. Missing files leave gaps in the record.
+pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
+    let record = Record {
+        system: plan.target.system.clone(),
+        workload: plan.stimulus.workload.clone(),
+        drawn_workload: plan.stimulus.workload.clone(),
+        faults: if plan.stimulus.nemesis.is_empty() {
+            "none".into()
+        } else {
+            plan.stimulus.nemesis.join(",")
+        },
+        seed: plan.stimulus.seed,
+        reported,
+        sentence: "the run was not checked".into(),
+        run: repeats::name(directory).filter(|_| records::has_begun(directory)),
+        command: plan.origin.command.clone(),
+        labels: plan.origin.labels.clone(),
+        ended_utc: Some(humantime::format_rfc3339_seconds(SystemTime::now()).to_string()),
+        ..Record::default()
+    };
+    let Some(mut verdict) = verdict(directory) else {
+        return record;
+    };
+    let failures = failures::all_of(directory, plan, &mut verdict);
+
+    let worst = verdict.verdicts.first();
+    let names = NodeNames::new(&plan.layout());
+    Record {
+        sentence: worst
+            .map(|worst| checks::plain(&names.in_summary(worst)).into())
+            .unwrap_or_default(),
+        took_s: verdict
+            .figures
+            .as_ref()
+            .map_or(0.0, |figures| figures.seconds),
+        failures,
+        assertions: verdict
+            .verdicts
+            .iter()
+            .find_map(Assertions::of)
+            .unwrap_or_default()
+            .assertions,
+        liveness: liveness(&verdict, &names),
+        unmet: verdict.unmet(),
+        template: template(directory, plan),
+        commands_run: verdict.commands_run(),
+        decided: Some(verdict.decided()),
+        start_crashes: verdict.start_crashes,
+        not_tested: verdict.not_tested,
+        figures: verdict.figures,
+        inspection: records::read_json(&directory.join(inspection::FILE)).ok(),
+        ..record
+    }
+}
+
+fn liveness(verdict: &VerdictFile, names: &NodeNames) -> Liveness {
+    let mut liveness = Liveness::of(&verdict.verdicts);
+    for breach in &mut liveness.breaches {
+        breach.words = names.in_sentence(&breach.words);
+    }
+    liveness
+}
+
+fn template(directory: &Path, plan: &Plan) -> Option<String> {
+    let planned = plan.stimulus.commands.as_ref()?.template.clone();
+    planned.or_else(|| records::load::ending(directory).ok()??.template)
+}
+
+/// Reads the verdict of a run. `None` if it has none.
+pub fn verdict(directory: &Path) -> Option<VerdictFile> {
+    records::read_json(&directory.join(records::VERDICT)).ok()
+}
