@@ -119,6 +119,9 @@ pub struct CallValue {
     /// End of its output.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub output: String,
+    /// Its exit code, if it failed with one. Earlier releases have that only in the words of its error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
     /// Functions in which it has crashed, the innermost first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub place: Vec<String>,

@@ -2,7 +2,7 @@
 
 use checker::isolation::drawing::{Drawn, DrawnStep};
 use checker::promises::Promises;
-use checker::{Verdict, Violation};
+use checker::{Involved, Verdict, Violation};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use workloads::allowances::Allowed;
@@ -36,6 +36,13 @@ pub fn cycle(verdict: &Verdict, violation: &Violation) -> Vec<DrawnStep> {
         .into_iter()
         .find(|cycle| cycle.anomaly == violation.anomaly);
     own.unwrap_or_default().steps
+}
+
+/// Returns the name by which the checker's explanation calls a transaction, such as `T1`. It is stored before its steps.
+pub fn transaction_name(transaction: &Involved) -> Option<&str> {
+    let (name, _) = transaction.words.as_ref()?.split_once(": ")?;
+    let number = name.strip_prefix('T')?;
+    number.parse::<usize>().is_ok().then_some(name)
 }
 
 /// The workload `mix` has the details of each part under the name with which its keys begin.

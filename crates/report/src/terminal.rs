@@ -172,6 +172,8 @@ fn details(account: &Account) -> Vec<String> {
         }
     }
 
+    lines.extend(words::logged(account));
+    lines.extend(words::other_suspects(account));
     lines.extend(request_words::lines(account));
     let has_rivals = (account.leaders.iter().flatten()).any(|leader| leader.rival.is_some());
     if has_rivals || account.core.is_some() {

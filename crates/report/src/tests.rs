@@ -93,7 +93,7 @@ fn an_invalid_run_says_what_broke_when_and_under_which_fault() {
             "was cut off from all other nodes",
             "The last operations on key k",
             "<td>read → ",
-            "Nearest faults",
+            "Faults of that time",
             "Clients without service",
             "--seed 42",
             "planted bugs (leader-local-read: the leader",
@@ -153,7 +153,7 @@ fn what_no_client_saw_is_told_with_its_moment_and_fault() {
         &[
             "a node broke an invariant — V02",
             &format!("at {}", units::moment(at_ns)),
-            "Nearest faults</dt><dd>partition: ",
+            "Faults of that time</dt><dd>partition: ",
             "a disk was full</li>",
         ],
     );
@@ -202,6 +202,21 @@ fn a_valid_run_shows_faults_plots_logs_and_clients() {
         !page.contains("class=\"moment\""),
         "no anomaly, no red line"
     );
+}
+
+#[test]
+fn a_valid_run_says_its_headline_once() {
+    let mut run = fixture::calm();
+    run.verdicts[0].summary = format!(
+        "Valid: all keys are linearizable; {}.",
+        "so it goes on ".repeat(9)
+    );
+
+    let page = page(&run);
+    let (_, header) = page.split_once("<h1>").unwrap();
+    let (header, _) = header.split_once("</header>").unwrap();
+    assert!(header.starts_with("<strong>Valid:</strong> no check found a failure in "));
+    assert_eq!(header.matches("keys are linearizable").count(), 1);
 }
 
 #[test]
@@ -358,7 +373,7 @@ fn a_lost_write_names_the_fault_that_followed_it() {
     contains(
         &page,
         &[&format!(
-            "Nearest faults</dt><dd>{}: ",
+            "Faults of that time</dt><dd>{}: ",
             run.injections[0].fault
         )],
     );

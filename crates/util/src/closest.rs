@@ -12,6 +12,27 @@ pub fn no_such(what: &str, name: &str, known: &[&str]) -> String {
     }
 }
 
+/// Shortens serde's error about an unknown field to the field that the user probably meant. Other errors stay as they are.
+///
+/// serde has the known fields only in its text: ``unknown field `a`, expected one of `b`, `c` ``.
+pub fn with_nearest_field(error: &str) -> String {
+    let suggestion = || {
+        let (name, expected) = error
+            .strip_prefix("unknown field `")?
+            .split_once("`, expected ")?;
+        let known: Vec<&str> = expected.split('`').skip(1).step_by(2).collect();
+
+        // Names are compared with dashes, but fields have underscores.
+        let dashed: Vec<String> = known.iter().map(|field| field.replace('_', "-")).collect();
+        let dashed: Vec<&str> = dashed.iter().map(String::as_str).collect();
+        let nearest = closest(name, &dashed)?;
+        let meant = known[dashed.iter().position(|field| *field == nearest)?];
+
+        Some(format!("unknown field `{name}`: did you mean `{meant}`?"))
+    };
+    suggestion().unwrap_or_else(|| error.into())
+}
+
 /// Returns the known name that the user probably meant. `None` if no known name is close enough.
 pub fn closest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let name = name.to_lowercase().replace([' ', '_'], "-");
@@ -31,6 +52,19 @@ pub fn closest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_unknown_field_gets_the_nearest_one_or_else_the_whole_list() {
+        let error = |name| {
+            format!("unknown field `{name}`, expected one of `command`, `ready_log_line`, `env`")
+        };
+
+        for (name, meant) in [("comand", "command"), ("ready_log_lin", "ready_log_line")] {
+            let expected = format!("unknown field `{name}`: did you mean `{meant}`?");
+            assert_eq!(with_nearest_field(&error(name)), expected);
+        }
+        assert_eq!(with_nearest_field(&error("zebra")), error("zebra"));
+    }
 
     #[test]
     fn what_was_meant_is_found_and_nothing_is_made_up() {

@@ -15,6 +15,9 @@ use crate::{program, secrets};
 /// Moves to the start of the line, and erases it.
 const ERASE: &str = "\r\x1b[K";
 
+/// Most characters in a line of a summary.
+pub const LONGEST_LINE: usize = 160;
+
 /// True while the last line of the terminal is a [`status`].
 static HAS_STATUS: AtomicBool = AtomicBool::new(false);
 
@@ -30,6 +33,41 @@ pub use print_line;
 pub fn line(words: Arguments<'_>) {
     erase_status();
     let _ = writeln!(std::io::stdout(), "{}", shown(&words.to_string()));
+}
+
+/// Prints a text on standard output, in lines of at most [`LONGEST_LINE`] characters.
+pub fn paragraph(text: &str) {
+    erase_status();
+    let _ = writeln!(std::io::stdout(), "{}", wrapped(&shown(text)));
+}
+
+/// Does the same on standard error.
+pub fn complain_in_paragraph(text: &str) {
+    erase_status();
+    let _ = writeln!(std::io::stderr(), "{}", wrapped(&shown(text)));
+}
+
+/// Breaks a line, if possible between clauses, and indents its further parts.
+fn wrapped(line: &str) -> String {
+    let depth = line.len() - line.trim_start_matches(' ').len();
+    let indent = " ".repeat(depth.min(LONGEST_LINE / 2) + 4);
+
+    let mut lines = String::new();
+    let mut rest = line;
+    let mut room = LONGEST_LINE;
+    while let Some((limit, _)) = rest.char_indices().nth(room) {
+        let fitting = &rest[..limit];
+        let gap = ["; ", ", ", " "].into_iter().find_map(|gap| {
+            let end = fitting.rfind(gap)? + gap.len();
+            (end > limit / 3).then_some(end)
+        });
+
+        let (first, later) = rest.split_at(gap.unwrap_or(limit));
+        lines.extend([first.trim_end(), "\n", &indent]);
+        rest = later;
+        room = LONGEST_LINE - indent.len();
+    }
+    lines + rest
 }
 
 /// Prints one line on standard error.
@@ -84,5 +122,24 @@ pub fn shown(text: &str) -> Cow<'_, str> {
             .into()
     } else {
         terminal::one_line(&masked).into_owned().into()
+    }
+}
+
+#[test]
+fn a_wrapped_text_keeps_its_words_in_short_lines() {
+    for word in ["a ", "größe, ", "one clause; ", "値"] {
+        for count in [0, 1, 80, 81, 160, 161, 500] {
+            let text = format!("  {}", word.repeat(count));
+            let lines = wrapped(&text);
+
+            assert!(
+                lines
+                    .lines()
+                    .all(|line| line.chars().count() <= LONGEST_LINE),
+                "{lines}"
+            );
+            assert_eq!(lines.replace([' ', '\n'], ""), text.replace(' ', ""));
+            assert_eq!(lines == text, text.chars().count() <= LONGEST_LINE);
+        }
     }
 }

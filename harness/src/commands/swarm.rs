@@ -1,5 +1,6 @@
 //! `--nemesis swarm`: divides a run into short episodes with fresh data, and draws each of them anew.
 
+use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
@@ -21,6 +22,7 @@ use records::record::Record;
 use records::repeats;
 use report::{CiRun, IdleFaults, counted};
 use util::exit::{Error, RunVerdict};
+use util::program;
 use util::stdout::{self, print_line};
 use verdict::failures::Known;
 use verdict::findings::{Avoidance, Night, Summary, Tolerance};
@@ -246,7 +248,7 @@ fn conclude(
         note += &format!(", and had {}", counted(leader_changes, "leader change"));
     }
     episodes.observer.progress.detail(&note);
-    print_line!("{state}");
+    stdout::paragraph(&state);
     print_gaps(&summary);
     print_idle(&morning.idle, has_page);
 
@@ -263,12 +265,12 @@ fn conclude(
             line += &format!(": {}", run.sentence);
         }
 
-        print_line!("{line}");
+        stdout::paragraph(&line);
         if let Some(report) = &run.report {
             print_line!("  report: {}", report.display());
         }
         if !is_reported {
-            print_line!("  repeat: {}", run.command);
+            print_line!("{}", repeat_line(&run));
         }
     }
     if let Some(page) = page {
@@ -277,19 +279,34 @@ fn conclude(
     Ok(verdict)
 }
 
+/// Says how to repeat an episode. A command cannot be wrapped, so a replay of the kept run stands for a long one.
+fn repeat_line(run: &CiRun) -> String {
+    let whole = format!("  repeat: {}", run.command);
+    match run.report.as_deref().and_then(Path::parent) {
+        Some(directory) if whole.chars().count() > stdout::LONGEST_LINE => {
+            format!(
+                "  repeat: {} --replay {}",
+                program::name(),
+                program::quoted_path(directory)
+            )
+        }
+        _ => whole,
+    }
+}
+
 /// Prints the work of many runs, the breaches that are no failures, and what they have not tested.
 pub fn print_gaps(summary: &Summary<'_>) {
     if let Some(work) = report::work(&summary.runs) {
-        print_line!("this rests on {work}");
+        stdout::paragraph(&format!("this rests on {work}"));
     }
     for (line, _) in report::unpromised(summary, &summary.runs) {
-        print_line!("no failure: {}", stdout::shown(&line));
+        stdout::paragraph(&format!("no failure: {line}"));
     }
     for line in report::coverage_lines(summary.night) {
-        print_line!("{}", stdout::shown(&line));
+        stdout::paragraph(&line);
     }
     for line in summary.not_tested() {
-        print_line!("not tested: {line}");
+        stdout::paragraph(&format!("not tested: {line}"));
     }
 }
 
@@ -305,7 +322,7 @@ pub(crate) fn print_idle(idle: &[IdleFaults], has_page: bool) {
         } else {
             names.join(", ")
         };
-        print_line!("never had an effect, {why}: {list}");
+        stdout::paragraph(&format!("never had an effect, {why}: {list}"));
     }
 }
 

@@ -27,6 +27,17 @@ impl View {
     }
 }
 
+impl View {
+    /// Names the victim of a scenario about the leader. Where no node leads, the scenario takes any.
+    pub(super) fn leader_in_words(&self) -> &'static str {
+        if self.leader.is_some() {
+            "the leader"
+        } else {
+            "one node"
+        }
+    }
+}
+
 const NO_LEADER: &str = "no leader was known";
 
 /// Share of the faults on one node that hit an important follower, if the view prefers those.

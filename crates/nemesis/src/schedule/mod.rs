@@ -86,7 +86,10 @@ fn parse(
         let line = error
             .span()
             .map_or(1, |span| text[..span.start].lines().count().max(1));
-        format!("line {line}: {}", error.message())
+        format!(
+            "line {line}: {}",
+            util::closest::with_nearest_field(error.message())
+        )
     })?;
     if file.fault.is_empty() {
         return Err("it has no [[fault]]: give each at, for and fault".into());

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cause::LogLine;
 use crate::cores::Period;
-use crate::failure::Symptom;
+use crate::failure::{Symptom, old};
 use crate::stacks::Dump;
 use util::exit::Error;
 use util::files;
@@ -60,6 +60,12 @@ pub struct Account {
     pub scene: Scene,
     /// The decisive lines of the logs.
     pub lines: Vec<Line>,
+    /// The one of them that says most, if the incident has no line of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quoted_line: Option<Line>,
+    /// Further occurrences of the failure that have another suspect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_suspects: Vec<OtherSuspect>,
     /// Where its nodes waited or crashed: the most telling stacks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stacks: Vec<Dump>,
@@ -105,8 +111,29 @@ pub struct Incident {
     pub notes: Vec<String>,
     /// Line of a log that says why.
     pub line: Option<LogLine>,
-    /// The fault that is closest to it. Only an account knows that.
+    /// What the user's command or assertion said. Only an account knows that. Read it with [`Incident::own_words`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub said: Option<OwnWords>,
+    /// The last good and the first bad observation. Only an account knows them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval_ns: Option<[u64; 2]>,
+    /// Its suspect, or why it has none. Only an account knows that.
     pub blame: Blame,
+}
+
+/// What a failed test of the user said.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OwnWords {
+    /// A call of a command printed this last.
+    Output {
+        /// The end of its output.
+        text: String,
+        /// True if it chose its exit code. One that hung or was killed had no chance to say why.
+        has_exited: bool,
+    },
+    /// An assertion had these details.
+    Details(String),
 }
 
 /// Kind of an incident.
@@ -156,13 +183,54 @@ pub enum Blame {
     /// Nothing tells when the incident happened.
     #[default]
     Unknown,
-    /// This one is the likeliest.
+    /// Only this one has a link to it. In accounts without an interval it is merely the nearest one.
     Fault {
         /// The fault.
         fault: Fault,
-        /// Number of faults that acted beside it.
+        /// Number of other faults with an effect in the interval.
         others: usize,
     },
+    /// Each of these has a link to it.
+    Several(FaultList),
+    /// None has a link to it. These had an effect elsewhere during the interval.
+    Unlinked(FaultList),
+}
+
+/// Faults of which none is the suspect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultList {
+    /// The faults, in the order of their starts.
+    pub faults: Vec<Fault>,
+    /// Number of further ones.
+    pub omitted: usize,
+}
+
+/// The suspect of a further occurrence of a failure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OtherSuspect {
+    /// Key of that occurrence.
+    pub key: Option<String>,
+    /// The fault.
+    pub fault: Fault,
+}
+
+impl Blame {
+    /// Returns the faults that are listed in place of a suspect.
+    pub fn listed(&self) -> &[Fault] {
+        match self {
+            Blame::Several(list) | Blame::Unlinked(list) => &list.faults,
+            _ => &[],
+        }
+    }
+
+    /// Returns the faults that have a link to the incident.
+    pub fn linked(&self) -> &[Fault] {
+        match self {
+            Blame::Fault { fault, .. } => std::slice::from_ref(fault),
+            Blame::Several(list) => &list.faults,
+            _ => &[],
+        }
+    }
 }
 
 /// An operation of a client.
@@ -258,7 +326,7 @@ pub struct PowerLoss {
     pub named_in_log: usize,
     /// Number of further changes.
     pub unlisted: u64,
-    /// True if its time and node fit the failure.
+    /// True if it belongs to a fault that has a link to the failure.
     pub is_suspect: bool,
 }
 
@@ -318,13 +386,34 @@ impl Incident {
         self.missed.as_ref().filter(|_| is_loss)
     }
 
+    /// Returns what the user's command or assertion said. `None` if it said nothing, and for other incidents.
+    pub fn own_words(&self) -> Option<OwnWords> {
+        self.said.clone().or_else(|| old::own_words_in(self))
+    }
+
+    /// Returns the end of what its failed call printed.
+    pub fn output(&self) -> Option<String> {
+        match self.own_words()? {
+            OwnWords::Output { text, .. } => Some(text),
+            OwnWords::Details(_) => None,
+        }
+    }
+
     /// Returns the time near which the cause lies. A lost write can show much later.
     pub fn began_ns(&self) -> Option<u64> {
         let last_seen_ns = self.lost_write().and_then(|write| write.end_ns);
         last_seen_ns.or(self.at_ns)
     }
 
-    /// Returns the fault that is closest to it.
+    /// Returns how far a period is from the moment at which it began.
+    pub fn distance_ns(&self, from_ns: u64, to_ns: u64) -> u64 {
+        let began_ns = self.began_ns().unwrap_or(u64::MAX);
+        began_ns
+            .saturating_sub(to_ns)
+            .max(from_ns.saturating_sub(began_ns))
+    }
+
+    /// Returns its suspect.
     pub fn fault(&self) -> Option<&Fault> {
         match &self.blame {
             Blame::Fault { fault, .. } => Some(fault),

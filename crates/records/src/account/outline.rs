@@ -2,12 +2,15 @@
 
 use std::ops::RangeInclusive;
 
-use crate::account::{Account, FailedRequest, Operation, Outcome, PowerLoss, Role};
+use crate::account::{Account, FailedRequest, Fault, Operation, Outcome, PowerLoss, Role};
+use crate::faults::{self, Capability};
 
 /// Most operations that stand for a proof.
 const MOST_OPERATIONS: usize = 5;
 /// Number of the last faults that a failure without a moment shows.
 const LAST_FAULTS: usize = 4;
+/// Most faults that experiments try on their own.
+const MOST_TO_TRY: usize = 3;
 /// Time before the first event, which shows who led until then.
 const LEAD_IN_NS: u64 = 200_000_000;
 /// If two operations say it all, much older ones only stretch the picture.
@@ -53,15 +56,50 @@ impl Account {
         proof
     }
 
-    /// Returns the request that the likeliest fault has hit.
+    /// Returns the request that the suspect has hit.
     pub fn suspect_request(&self) -> Option<&FailedRequest> {
         let fault = self.incident.fault()?;
-        self.requests
-            .first()
-            .filter(|failed| fault.meets(failed.request.at_ns, failed.request.at_ns))
+        if faults::of(&fault.name).needs != Capability::Requests {
+            return None;
+        }
+
+        let mut requests = self.requests.iter();
+        requests.find(|failed| fault.meets(failed.request.at_ns, failed.request.at_ns))
     }
 
-    /// Returns one power loss of each node: that of the likeliest fault, or else the likeliest.
+    /// Returns the faults that are worth an experiment: the suspect alone, or else those with a link and then the nearest ones.
+    ///
+    /// An experiment tests its guess, so it needs no link.
+    pub fn faults_to_try(&self) -> Vec<&Fault> {
+        if let Some(suspect) = self.incident.fault() {
+            return vec![suspect];
+        }
+
+        let linked = self.incident.blame.linked();
+        let mut faults: Vec<&Fault> = self.faults.iter().collect();
+        faults.retain(|fault| !fault.was_idle() || linked.contains(fault));
+        faults.sort_by_key(|fault| {
+            let distance_ns = self.distance_ns(fault.from_ns, fault.to_ns.unwrap_or(u64::MAX));
+            (!linked.contains(fault), distance_ns)
+        });
+        faults.truncate(MOST_TO_TRY);
+        faults
+    }
+
+    /// Returns the power loss that is worth an experiment. Without a suspect, the damage of an earlier one may have shown late.
+    pub fn loss_to_try(&self) -> Option<&PowerLoss> {
+        let incident = &self.incident;
+        let may_show_late = |loss: &&PowerLoss| {
+            incident.fault().is_none()
+                && (incident.lost_write().is_some()
+                    || incident.node.as_ref().is_none_or(|node| *node == loss.node))
+        };
+
+        let suspect = self.suspect_losses().next();
+        suspect.or_else(|| self.losses.iter().find(may_show_late))
+    }
+
+    /// Returns one power loss of each node: that of the suspect, or else the likeliest.
     pub fn suspect_losses(&self) -> impl Iterator<Item = &PowerLoss> {
         let suspects = || self.losses.iter().filter(|loss| loss.is_suspect);
         let fault = self.incident.fault();
@@ -77,7 +115,14 @@ impl Account {
     /// Returns the time from just before the proof and the suspects until the failure was certain.
     pub fn period_ns(&self) -> RangeInclusive<u64> {
         let incident = &self.incident;
-        let mut moments_ns = vec![incident.at_ns, incident.fault().map(|fault| fault.from_ns)];
+        let mut moments_ns = vec![incident.at_ns];
+        moments_ns.extend(
+            incident
+                .blame
+                .linked()
+                .iter()
+                .map(|fault| Some(fault.from_ns)),
+        );
         moments_ns.push(incident.certain_ns.or(Some(self.scene.end_ns)));
         moments_ns.extend(self.suspect_losses().map(|loss| Some(loss.at_ns)));
 
@@ -101,9 +146,6 @@ impl Account {
 
     /// Returns how far a period is from the moment at which the failure began.
     pub fn distance_ns(&self, from_ns: u64, to_ns: u64) -> u64 {
-        let began_ns = self.incident.began_ns().unwrap_or(u64::MAX);
-        began_ns
-            .saturating_sub(to_ns)
-            .max(from_ns.saturating_sub(began_ns))
+        self.incident.distance_ns(from_ns, to_ns)
     }
 }

@@ -36,6 +36,28 @@ pub fn output_in(explanation: &str) -> &str {
     without_faults(rest)
 }
 
+/// Reads what a command or an assertion said from the explanation of its incident.
+pub(crate) fn own_words_in(
+    incident: &crate::account::Incident,
+) -> Option<crate::account::OwnWords> {
+    use crate::account::{Kind, OwnWords};
+
+    let Kind::OwnTest(name) = &incident.kind else {
+        return None;
+    };
+    let explanation = incident.explanation.as_deref()?;
+
+    let output = output_in(explanation);
+    if !output.is_empty() {
+        return Some(OwnWords::Output {
+            text: output.into(),
+            has_exited: name.contains(" exited with "),
+        });
+    }
+    let (_, details) = without_faults(explanation).split_once("\nDetails: ")?;
+    Some(OwnWords::Details(details.into()))
+}
+
 /// Returns the explanation of a failed call or assertion without the list of faults at its end.
 pub fn without_faults(explanation: &str) -> &str {
     explanation

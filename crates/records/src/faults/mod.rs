@@ -55,6 +55,8 @@ pub struct Facts {
     pub sets_traps: bool,
     /// What it means, as a clause, that the heal measured no effect.
     pub without_effect: Option<&'static str>,
+    /// Words by which a log reports the error that it causes, in lower case: the name of the error and its text in glibc.
+    pub errors: &'static [&'static str],
     /// Its sign in the status of a node.
     pub reported: Option<Reported>,
     /// Whether it has the setting `targets`.

@@ -66,8 +66,11 @@ const USUAL: Facts = Facts {
     has_shapes: false,
     is_scenario: false,
     without_effect: None,
+    errors: &[],
     reported: None,
 };
+
+const IO_ERRORS: &[&str] = &["input/output error", "i/o error"];
 
 const WITH_LINKS: (u16, &str) = (2, "a cluster of one node has no links");
 
@@ -182,6 +185,7 @@ pub const CRASH_POINT: Facts = Facts {
 pub const DISK_ERROR: Facts = Facts {
     name: "disk-error",
     about: "fail one write, sync or read of a node's files with EIO; a node that ends restarts at the heal",
+    errors: IO_ERRORS,
     style: (Family::Resource, Hatch::Dots),
     ends_nodes: true,
     ..ON_DISKS
@@ -190,6 +194,7 @@ pub const DISK_ERROR: Facts = Facts {
 pub const DISK_FULL: Facts = Facts {
     name: "disk-full",
     about: "fail writes of one, some or all nodes with ENOSPC until the heal",
+    errors: &["enospc", "no space left", "disk is full", "disk full"],
     style: (Family::Resource, Hatch::Rising),
     needs: Capability::Files,
     reported: Some(Reported::FullDisk),
@@ -246,6 +251,7 @@ pub const FAILPOINT: Facts = Facts {
 pub const FD_EXHAUSTION: Facts = Facts {
     name: "fd-exhaustion",
     about: "give one or some nodes no more file descriptors (soft RLIMIT_NOFILE) while idle clients use up the rest",
+    errors: &["emfile", "too many open files"],
     style: (Family::Resource, Hatch::Grid),
     needs: Capability::Limits,
     ends_nodes: true,
@@ -367,6 +373,14 @@ pub const MEMBERSHIP: Facts = Facts {
 pub const MEMORY: Facts = Facts {
     name: "memory",
     about: "limit the memory of one or some nodes to what they use and a little (RLIMIT_DATA) while clients send large requests; restart those that stop at the heal",
+    errors: &[
+        "enomem",
+        "cannot allocate memory",
+        "out of memory",
+        "memoryerror",
+        "bad_alloc",
+        "memory allocation",
+    ],
     style: (Family::Resource, Hatch::Upright),
     needs: Capability::Memory,
     without_effect: Some("no process ran out of memory"),
@@ -483,6 +497,7 @@ pub const SWIZZLE: Facts = Facts {
 pub const SYNC_ERROR: Facts = Facts {
     name: "sync-error",
     about: "fail one sync (fsync, fdatasync) of one or some nodes with EIO and lose its data; the nodes must stop, and restart at once, after a while or at the heal",
+    errors: IO_ERRORS,
     style: (Family::Resource, Hatch::Level),
     power: Power::AsKill,
     needs: Capability::Preload,

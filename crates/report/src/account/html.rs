@@ -7,12 +7,11 @@ use crate::html::Table;
 use crate::units;
 use records::account::{Account, Incident, PowerLoss, Role};
 use records::calls;
-use verdict::failures;
 
 /// Returns why an incident is a failure, with the output or the line of the log that says more.
 pub fn explanation(incident: &Incident) -> Markup {
     html! {
-        @if let Some(output) = failures::output_of(incident) {
+        @if let Some(output) = incident.output() {
             blockquote {
                 pre tabindex="0" { (output) }
                 small { "The end of the call's output, from " code { (calls::LOG) } }
@@ -61,7 +60,7 @@ pub fn answers(account: &Account) -> Vec<(&'static str, Markup)> {
     let answers = [
         ("In full", vec![words::headline(&account.incident)]),
         ("Became certain", Vec::from_iter(certain)),
-        ("Nearest faults", words::faults(account)),
+        ("Faults of that time", words::faults(account)),
         ("Power losses", losses.map(words::loss).collect()),
         ("Who led then", words::leaders(account)),
         ("What worked then", core::clauses(account)),

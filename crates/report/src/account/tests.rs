@@ -72,6 +72,24 @@ fn read_after_write_holds_only_if_no_read_missed_an_acknowledged_write() {
 }
 
 #[test]
+fn a_read_that_goes_back_from_an_unacknowledged_write_is_explained_as_a_rollback() {
+    for is_acknowledged in [false, true] {
+        let steps = [
+            (1_000, "write", json!(1), true),
+            (2_000, "write", json!(2), is_acknowledged),
+            (3_000, "read", json!(2), true),
+            (4_000, "read", json!(1), true),
+        ];
+        let explanation = words::explanation(&account_of(&run_of(&steps, 9)).incident).unwrap();
+        assert_eq!(
+            explanation.contains("rolled back"),
+            !is_acknowledged,
+            "{explanation}"
+        );
+    }
+}
+
+#[test]
 fn own_writes_are_not_said_to_hold_after_a_client_was_renumbered() {
     let steps = [
         (1_000, "write", json!(1), true),

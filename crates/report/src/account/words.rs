@@ -1,20 +1,21 @@
 //! An account in words. The terminal, the pages and `report.md` share these sentences.
 
-use std::cmp::Ordering;
-
 use base::disk::{Change, LostChange};
 
 use crate::units::{count, counted, duration, moment};
 use records::account::{
-    Account, Blame, Fault, Held, Incident, Kind, Leader, Operation, Outcome, PowerLoss, Role,
+    Account, Blame, Fault, FaultList, Held, Incident, Kind, Leader, Operation, Outcome, PowerLoss,
+    Role,
 };
+use records::failure::old;
 use records::verdict::LOST_WRITE;
-use verdict::failures;
 
 /// Most changes of a power loss that a sentence names.
 const NAMED: usize = 3;
 /// Most faults in the table of operations.
 const MOST_FAULTS: usize = 4;
+/// Most faults that a sentence lists in place of a suspect.
+const MOST_LISTED: usize = 6;
 /// Longest time from the end of a node until its power loss is recorded.
 const SAME_EVENT_NS: u64 = 100_000_000;
 
@@ -105,11 +106,15 @@ pub fn headline(incident: &Incident) -> String {
 
 /// Returns the end of a clause that has just named the time at which an incident began.
 fn blame(incident: &Incident) -> String {
-    let (fault, others) = match &incident.blame {
+    let fault = match &incident.blame {
         Blame::Unknown | Blame::Cleared => return String::new(),
         Blame::NoFaults => return ", without any fault".into(),
         Blame::BeforeAnyFault => return ", before any fault".into(),
-        Blame::Fault { fault, others } => (fault, *others),
+        Blame::Several(_) | Blame::Unlinked(_) => {
+            return no_suspect(incident)
+                .map_or(String::new(), |why| format!("; no suspect: {why}"));
+        }
+        Blame::Fault { fault, .. } => fault,
     };
     let (began_ns, words) = (incident.began_ns().unwrap_or(fault.from_ns), &fault.words);
 
@@ -123,9 +128,82 @@ fn blame(incident: &Incident) -> String {
                 duration(began_ns - to_ns)
             )
         }
-        _ if others == 0 => format!(" while {words}"),
-        _ => format!(" while {words} (and {})", counted(others, "other fault")),
+        _ => format!(" while {words}"),
     }
+}
+
+/// Says why the interval of an incident has no suspect, and lists its faults. `None` if it has one, or no fault had begun.
+pub(crate) fn no_suspect(incident: &Incident) -> Option<String> {
+    let [from_ns, to_ns] = incident.interval_ns?;
+    let until = if to_ns == u64::MAX {
+        "the end".into()
+    } else {
+        moment(to_ns)
+    };
+    let when = format!("from {} to {until}", moment(from_ns));
+
+    match &incident.blame {
+        Blame::Several(list) => Some(format!(
+            "{when}, several faults reached its nodes or data: {}",
+            listed(list)
+        )),
+        Blame::Unlinked(list) if list.faults.is_empty() => {
+            Some(format!("{when}, no fault had a measured effect"))
+        }
+        Blame::Unlinked(list) => Some(format!(
+            "{when}, faults acted only elsewhere: {}",
+            listed(list)
+        )),
+        _ => None,
+    }
+}
+
+/// Lists faults: `kill at 1.204 s, pause at 3.000 s and 2 more`.
+pub(crate) fn listed(list: &FaultList) -> String {
+    let shown = list.faults.iter().take(MOST_LISTED);
+    let shown: Vec<String> = shown
+        .map(|fault| format!("{} at {}", fault.name, moment(fault.from_ns)))
+        .collect();
+
+    match list.faults.len() + list.omitted - shown.len() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}
+
+/// Names the suspects of further occurrences of a failure. Each item is a clause.
+pub(crate) fn other_suspects(account: &Account) -> impl Iterator<Item = String> {
+    let what = if account.incident.lost_write().is_some() {
+        "loss"
+    } else {
+        "occurrence"
+    };
+
+    account.other_suspects.iter().map(move |other| {
+        let Fault {
+            name,
+            words,
+            from_ns,
+            ..
+        } = &other.fault;
+        let key = other
+            .key
+            .as_ref()
+            .map_or(String::new(), |key| format!(" (key {key})"));
+        format!(
+            "another {what}{key} has a suspect of its own, {name} at {}: {words}",
+            moment(*from_ns)
+        )
+    })
+}
+
+/// Quotes the line that a node of the failure logged during its interval.
+pub(crate) fn logged(account: &Account) -> Option<String> {
+    let line = account.quoted_line.as_ref()?;
+    let at = line
+        .at_ns
+        .map_or(String::new(), |at_ns| format!(" at {}", moment(at_ns)));
+    Some(format!("{} logged{at}: {}", line.source, line.text))
 }
 
 /// Says why an incident is a failure. That is one sentence, unless a check has more to say. `None` if the headline has it.
@@ -137,7 +215,7 @@ pub fn explanation(incident: &Incident) -> Option<String> {
     }
 
     let sentence = match (&incident.explanation, &incident.wrong, &incident.missed) {
-        (Some(own), ..) => failures::without_faults(own).into(),
+        (Some(own), ..) => old::without_faults(own).into(),
         (None, Some(wrong), Some(missed)) => format!(
             "{} {} \"{}\" at {}, although {} had {} \"{}\" at {}, before that request began.",
             node(wrong),
@@ -200,7 +278,7 @@ pub fn table(account: &Account) -> Vec<Row> {
             .rev()
             .filter(|fault| fault.meets(from_ns, until_ns)),
     );
-    faults.sort_by_key(|fault| Some(*fault) != account.incident.fault());
+    faults.sort_by_key(|fault| !account.incident.blame.linked().contains(fault));
     let losses = account.losses.iter().filter(|loss| loss.is_suspect);
 
     let rows = operations.iter().map(of_operation);
@@ -374,7 +452,7 @@ pub fn loss(loss: &PowerLoss) -> String {
     )
 }
 
-/// Says which faults acted, or that none did. Each item is a clause.
+/// Says which faults acted between the last good and the first bad observation, or that none did. Each item is a clause.
 pub fn faults(account: &Account) -> Vec<String> {
     let incident = &account.incident;
     let describe = |fault: &Fault| {
@@ -393,39 +471,21 @@ pub fn faults(account: &Account) -> Vec<String> {
             moment(next.from_ns),
             next.words
         )],
-        (Blame::Fault { fault: blamed, .. }, _) => {
-            let at_ns = incident.began_ns().unwrap_or(blamed.from_ns);
-            let beside = (account.faults.iter())
-                .filter(|fault| *fault != blamed && fault.meets(at_ns, at_ns));
-
-            let when = match (blamed.from_ns.cmp(&at_ns), blamed.to_ns) {
-                (Ordering::Greater, _) if incident.lost_write().is_some() => {
-                    let is_write = |write: &Operation| write.outcome == Outcome::Acknowledged;
-                    let event = if incident.lost_write().is_some_and(is_write) {
-                        "acknowledged"
-                    } else {
-                        "last seen"
-                    };
-
-                    format!(
-                        ", which began {} after the write was {event}",
-                        duration(blamed.from_ns - at_ns)
-                    )
-                }
-                (Ordering::Greater, _) => {
-                    format!(", which began {} later", duration(blamed.from_ns - at_ns))
-                }
-                (_, Some(to_ns)) if to_ns < at_ns => {
-                    format!(", which had ended {} before", duration(at_ns - to_ns))
-                }
-                _ => String::new(),
+        (Blame::Cleared | Blame::Unknown, _) => Vec::new(),
+        _ => {
+            // The accounts of earlier releases have no interval.
+            let began_ns = incident.began_ns().unwrap_or(0);
+            let [from_ns, to_ns] = incident.interval_ns.unwrap_or([began_ns; 2]);
+            let is_shown = |fault: &&Fault| {
+                Some(*fault) == incident.fault() || !fault.was_idle() && fault.meets(from_ns, to_ns)
             };
-            [describe(blamed) + &when]
-                .into_iter()
-                .chain(beside.map(describe))
+            account
+                .faults
+                .iter()
+                .filter(is_shown)
+                .map(describe)
                 .collect()
         }
-        _ => Vec::new(),
     }
 }
 
@@ -459,7 +519,7 @@ pub fn leaders(account: &Account) -> Vec<String> {
 pub fn held(account: &Account) -> Option<String> {
     account.held.iter().find_map(|held| match held {
         Held::ReadAfterWrite(reads) => Some(format!(
-            "no checked read returned an acknowledged value after it was overwritten ({}), so none was stale by time",
+            "no checked read missed a write that had been acknowledged before it began ({})",
             counted(*reads, "read")
         )),
         Held::ReadYourWrites => Some(

@@ -8,6 +8,7 @@ mod tests;
 
 use checker::terminal;
 
+use crate::account::words;
 use crate::{cause, story};
 use records::PLOTS;
 use records::account::Account;
@@ -120,6 +121,10 @@ fn opening(system: &str, account: &Account, symptom: Option<&Symptom>, picture: 
         ),
         format!("**Found:** {}\n", cell(&story::sentence(account))),
         story::quotation(&account.incident)
+            .as_deref()
+            .map(quotation)
+            .unwrap_or_default(),
+        words::logged(account)
             .as_deref()
             .map(quotation)
             .unwrap_or_default(),

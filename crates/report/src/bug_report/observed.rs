@@ -7,9 +7,7 @@ use crate::bug_report::{paragraphs, quotation};
 use crate::units::{counted, moment};
 use crate::{stacks, story};
 use records::account::{Account, Kind, Operation, Outcome, PowerLoss, Role};
-use records::verdict::DOUBT;
 use util::markdown::{cell, code};
-use verdict::failures;
 
 /// Returns what the run showed, beyond the first screen and the steps.
 pub(super) fn evidence(account: &Account) -> String {
@@ -36,11 +34,14 @@ pub(super) fn evidence(account: &Account) -> String {
 /// Returns the words of the check or the command, unless the first screen has them all.
 fn explanation(account: &Account) -> String {
     let incident = &account.incident;
-    if let Some(output) = failures::output_of(incident) {
+    if let Some(output) = incident.output() {
         if story::quotation(incident).as_deref() == Some(output.trim()) {
             return String::new();
         }
-        return format!("The output of the call ends with:\n\n{}", quotation(output));
+        return format!(
+            "The output of the call ends with:\n\n{}",
+            quotation(&output)
+        );
     }
 
     let sentence = story::sentence(account).to_lowercase();
@@ -58,17 +59,7 @@ fn explanation(account: &Account) -> String {
         return quotation(&explanation);
     }
 
-    // That question is for the user of Ordeal. The database's makers need only the fact behind it.
-    let for_makers = |line: &str| match line
-        .strip_prefix(DOUBT)
-        .and_then(|doubt| doubt.rsplit_once(" If an operation"))
-    {
-        Some((fact, _)) => {
-            format!("{fact} The test assumes that such an operation never takes effect.")
-        }
-        None => line.into(),
-    };
-    let lines = explanation.lines().map(|line| cell(&for_makers(line)));
+    let lines = explanation.lines().map(cell);
     format!("The check says: {}\n", Vec::from_iter(lines).join(" "))
 }
 
@@ -90,12 +81,13 @@ pub(super) fn table(rows: &[Row]) -> String {
     table
 }
 
-/// Returns what came just before the failure, and so may be its cause.
+/// Returns what has a link to the failure, and so may be its cause.
 pub(super) fn suspects(account: &Account) -> String {
     let mut items: Vec<String> = story::suspect(account)
         .iter()
         .map(|fault| cell(fault))
         .collect();
+    items.extend(words::other_suspects(account).map(|other| format!("Also, {}.", cell(&other))));
     if let Some(loss) = account.suspect_losses().next() {
         items.push(format!(
             "The power loss of {} took {}.",
@@ -105,12 +97,12 @@ pub(super) fn suspects(account: &Account) -> String {
     }
 
     let is_unanswered = |operation: &&Operation| {
-        operation.outcome == Outcome::Unknown && operation.role != Role::Wrong
+        operation.outcome == Outcome::Unknown && operation.role == Role::Involved
     };
     let unanswered = Vec::from_iter(account.operations.iter().filter(is_unanswered));
     if let Some(last) = unanswered.last() {
         items.push(format!(
-            "Before it, {} on this key had an unknown outcome. The last was {} at {}.",
+            "The contradiction rests on {} with an unknown outcome. The last was {} at {}.",
             counted(unanswered.len(), "operation"),
             code(&last.words),
             moment(last.start_ns)

@@ -47,7 +47,7 @@ fn the_report_of_a_journal_has_the_whole_account() {
             "**read → no value** ← the failure",
             "write 519: outcome unknown (timed out)",
             "](failure.svg)",
-            "## Suspected, but not proven\n\n- pause at 15.000 s",
+            "## Suspected, but not proven\n\n- None: from 20.500 s to 21.010 s, no fault had a measured effect.",
             "| 15.000 – 15.500 s |",
             "- Version: db git:31415ad",
             "db --sync=off",

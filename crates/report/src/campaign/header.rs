@@ -85,16 +85,14 @@ impl<'a> Header<'a> {
 
     /// Returns `Campaign nightly: 12 valid, 1 invalid`.
     pub(super) fn title(&self) -> String {
-        let part = self
-            .page
-            .shard
-            .map(|shard| format!(", part {shard}"))
-            .unwrap_or_default();
-        format!(
-            "Campaign {}{part}: {}",
-            self.page.name,
-            tally(&self.page.summary.runs)
-        )
+        format!("{}: {}", self.name(), tally(&self.page.summary.runs))
+    }
+
+    fn name(&self) -> String {
+        match self.page.shard {
+            Some(shard) => format!("Campaign {}, part {shard}", self.page.name),
+            None => format!("Campaign {}", self.page.name),
+        }
     }
 }
 
@@ -102,8 +100,8 @@ impl Render for Header<'_> {
     fn render(&self) -> Markup {
         let summary = self.page.summary;
         let systems = super::grouped(&summary.runs, |run| summary.name_of(&run.system));
-        let title = self.title();
-        let about: Vec<&str> = systems.into_keys().chain([title.as_str()]).collect();
+        let name = self.name();
+        let about: Vec<&str> = systems.into_keys().chain([name.as_str()]).collect();
 
         html! {
             header.verdict {

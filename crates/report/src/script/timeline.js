@@ -20,20 +20,20 @@ async function readTimeline(packed) {
   for (const [us, kind, owners, text] of held.events) rows.push({ us, kind, owners, source: owners.map(owner => held.names[owner] ?? owner).join(' '), text });
   rows.sort((a, b) => a.us - b.us);
   const others = held.logs.map(log => log.owner).filter(owner => !held.nodes.includes(owner));
-  Object.assign(timeline, { rows, nodes: held.nodes, names: held.names, others: [...new Set(others)], end: held.end, at: held.moment, grave: held.grave, worrying: held.worrying });
+  Object.assign(timeline, { rows, nodes: held.nodes, names: held.names, others: [...new Set(others)], end: held.end, at: held.moment, fatal: held.fatal, error: held.error });
 }
 
 function lowered(row) { return row.lowered ??= `${row.source} ${row.text}`.toLowerCase(); }
 
-function tone(row) {
+function severity(row) {
   const has = words => words.some(word => lowered(row).includes(word));
-  return row.tone ??= row.cause ? 'cause' : has(timeline.grave) ? 'grave' : has(timeline.worrying) ? 'worrying' : '';
+  return row.severity ??= row.cause ? 'cause' : has(timeline.fatal) ? 'fatal' : has(timeline.error) ? 'error' : '';
 }
 
 // A fault stays under a filter by node, because it affects other nodes than its targets too.
 function passes(row) {
   if (row.kind !== 'fault' && row.owners.length && row.owners.every(owner => timeline.off.has(owner))) return false;
-  if (timeline.alarming && (row.kind === 'gap' || row.kind === 'line' && !tone(row))) return false;
+  if (timeline.alarming && (row.kind === 'gap' || row.kind === 'line' && !severity(row))) return false;
   return !timeline.text || lowered(row).includes(timeline.text);
 }
 
@@ -44,7 +44,7 @@ function ownerColour(name) {
 
 function rowElement(row) {
   const style = row.owners.length === 1 ? `--node:${ownerColour(row.owners[0])}` : undefined;
-  return make('li', { class: row.kind === 'line' ? `line ${tone(row)}` : row.kind, 'data-us': row.us, style },
+  return make('li', { class: row.kind === 'line' ? `line ${severity(row)}` : row.kind, 'data-us': row.us, style },
     timeButton(row.us), make('b', {}, row.source), make('span', {}, row.text));
 }
 

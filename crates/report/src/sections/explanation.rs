@@ -56,9 +56,8 @@ fn others(data: &Data<'_>) -> Vec<String> {
             let judgement = data.run.judgement.as_ref();
             let broken = judgement.map_or(0, |judgement| judgement.violated.values().sum());
             let first = words::name(rest[0]);
-            let (name, demand) = first.split_once(": ").unwrap_or((&first, "?"));
             others.push(format!(
-                "inside the nodes an invariant was broken {}, first {name}, which demands that {demand}",
+                "inside the nodes an invariant was broken {}, first {first}",
                 units::counted(broken, "time"),
             ));
         } else if !is_first {

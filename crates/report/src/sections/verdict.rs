@@ -15,6 +15,7 @@ use records::host_facts;
 use records::liveness::Liveness;
 use records::plan::Plan;
 use util::exit::{self, RunVerdict};
+use verdict::checks::plain;
 
 const MAY_DIFFER: &str =
     "This command repeats the plan. Real processes are not deterministic, so it can end otherwise.";
@@ -92,17 +93,20 @@ fn of_failure(data: &Data<'_>, account: &Account) -> Markup {
 fn without_failure(data: &Data<'_>) -> Markup {
     let whole = sentence(data);
     let room = story::LONGEST_HEADLINE - headline(data).len() - ": ".len();
-    let ends = ["; ", ": ", " (", ", and "]
-        .iter()
-        .filter_map(|sign| whole.find(sign));
-    let end = ends.min().filter(|_| whole.chars().count() > room);
-    let what = story::clipped(&whole[..end.unwrap_or(whole.len())], room);
+
+    // The lead has the words of the check, so a headline without room for them must not begin to tell them.
+    let fits = whole.chars().count() <= room;
+    let what = if fits {
+        whole.clone()
+    } else {
+        story::clipped(&tally(data), room)
+    };
 
     html! {
         div.verdict {
             p.run { (facts(data).join(" · ")) }
             h1 { strong { (headline(data)) ":" } " " (what) }
-            @if what != whole { p.lead { "In full: " (whole) "." } }
+            @if !fits { p.lead { (story::capitalized(&whole)) "." } }
             @if let Some(warning) = beyond(data.run.verdict) { p.warning { (warning) } }
             (remarks(data))
         }
@@ -211,23 +215,30 @@ pub fn planted(plan: &Plan, valid: Valid) -> String {
 
 /// Returns the verdict of a run without a failure in one sentence, without its first word.
 fn sentence(data: &Data<'_>) -> String {
-    let summary = data.worst().map_or_else(
-        || "nothing was checked, because no check ran.".to_string(),
-        |verdict| verdict.summary.clone(),
-    );
-    // The summary of a checker may begin with the same word.
-    let word = word(data.valid()).to_lowercase();
-    let rest = (summary.get(..word.len()))
-        .filter(|begin| begin.eq_ignore_ascii_case(&word))
-        .map(|_| summary[word.len()..].trim_start_matches([':', ' ']));
-    let rest = rest.filter(|rest| !rest.is_empty()).unwrap_or(&summary);
-    let rest = rest.trim_end_matches('.');
+    let summary = data
+        .worst()
+        .map_or("nothing was checked, because no check ran", |check| {
+            plain(&check.summary)
+        });
+    summary.trim_end_matches('.').into()
+}
 
-    // Any other summary may quote an error, whose numbers are no counts.
-    if data.valid() == Valid::Yes {
-        units::with_separators(rest)
-    } else {
-        rest.into()
+/// Counts the checks of a run without a failure.
+fn tally(data: &Data<'_>) -> String {
+    let checks = data.run.verdicts.iter();
+    let open: Vec<&str> = checks
+        .filter(|check| check.valid != Valid::Yes)
+        .map(|check| check.checker.as_str())
+        .collect();
+
+    match (&open[..], data.counts.total()) {
+        ([], 0) => "no check found a failure".into(),
+        ([], operations) => format!(
+            "no check found a failure in {}",
+            units::counted(operations, "operation")
+        ),
+        ([only], _) => format!("the check {only} did not pass"),
+        _ => format!("the checks {} did not pass", open.join(", ")),
     }
 }
 

@@ -28,7 +28,7 @@ const CLUSTER: &str = "cluster";
 
 /// The meaning of a mark, the most important first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Tone {
+pub(super) enum MarkKind {
     Failure,
     Proof,
     Suspect,
@@ -38,7 +38,7 @@ pub(super) enum Tone {
 
 /// Something that happened, with its label.
 pub(super) struct Mark<'a> {
-    pub(super) tone: Tone,
+    pub(super) kind: MarkKind,
     pub(super) from_ns: u64,
     pub(super) to_ns: u64,
     pub(super) label: String,
@@ -108,10 +108,16 @@ impl<'a> Lanes<'a> {
         &mut self.all[position]
     }
 
-    fn mark(&mut self, lane: Option<&'a str>, tone: Tone, [from_ns, to_ns]: [u64; 2], label: &str) {
+    fn mark(
+        &mut self,
+        lane: Option<&'a str>,
+        kind: MarkKind,
+        [from_ns, to_ns]: [u64; 2],
+        label: &str,
+    ) {
         let label = clipped(label, LONGEST_LABEL);
         let mark = Mark {
-            tone,
+            kind,
             from_ns,
             to_ns,
             label,
@@ -163,7 +169,7 @@ impl<'a> Lanes<'a> {
             if described.len() < MOST_DIAGRAMS && described.insert(&cut.links) {
                 let clauses: Vec<String> = sides.iter().map(|side| side.words(nodes)).collect();
                 self.lane(NETWORK).marks.push(Mark {
-                    tone: Tone::Cut,
+                    kind: MarkKind::Cut,
                     from_ns: cut.from_ns,
                     to_ns: cut.to_ns,
                     label: clipped(&clauses.join("; "), LONGEST_LABEL),
@@ -189,7 +195,7 @@ impl<'a> Lanes<'a> {
         });
         faults.sort_by_key(|fault| {
             (
-                Some(*fault) != blamed,
+                !account.incident.blame.linked().contains(fault),
                 fault.was_idle(),
                 account.distance_ns(fault.from_ns, end_ns(fault)),
             )
@@ -199,21 +205,21 @@ impl<'a> Lanes<'a> {
         }
 
         for fault in faults.into_iter().take(MOST_FAULTS) {
-            let tone = if Some(fault) == blamed {
-                Tone::Suspect
+            let kind = if Some(fault) == blamed {
+                MarkKind::Suspect
             } else {
-                Tone::Fault
+                MarkKind::Fault
             };
             let time_ns = [fault.from_ns, end_ns(fault)];
 
             if (1..=2).contains(&fault.targets.len()) {
                 for target in &fault.targets {
-                    self.mark(Some(target), tone, time_ns, &fault.name);
+                    self.mark(Some(target), kind, time_ns, &fault.name);
                 }
             } else if fault.is_by_role() {
                 self.mark(
                     None,
-                    tone,
+                    kind,
                     time_ns,
                     &clipped(
                         &format!("{}: {}", fault.name, fault.words),
@@ -221,11 +227,11 @@ impl<'a> Lanes<'a> {
                     ),
                 );
             } else if fault.targets.is_empty() {
-                self.mark(None, tone, time_ns, &fault.name);
+                self.mark(None, kind, time_ns, &fault.name);
             } else {
                 self.mark(
                     None,
-                    tone,
+                    kind,
                     time_ns,
                     &format!("{} on {}", fault.name, fault.targets.join(", ")),
                 );
@@ -240,7 +246,12 @@ impl<'a> Lanes<'a> {
                 "power loss took {}",
                 wording::taken(&account.incident, loss)
             );
-            self.mark(Some(&loss.node), Tone::Suspect, [loss.at_ns; 2], &label);
+            let kind = if blamed.is_some() {
+                MarkKind::Suspect
+            } else {
+                MarkKind::Fault
+            };
+            self.mark(Some(&loss.node), kind, [loss.at_ns; 2], &label);
         }
     }
 
@@ -250,7 +261,7 @@ impl<'a> Lanes<'a> {
         };
         let hit = &failed.request;
         let label = format!("{}: {}", hit.words, request_words::outcome(hit));
-        self.mark(Some(&hit.server), Tone::Suspect, [hit.at_ns; 2], &label);
+        self.mark(Some(&hit.server), MarkKind::Suspect, [hit.at_ns; 2], &label);
 
         // Clients share one address, so the next such request need not be a retry.
         let is_alike = |later: &&Request| {
@@ -263,7 +274,7 @@ impl<'a> Lanes<'a> {
             .zip(alike)
         {
             let label = format!("{which}: {}", request_words::outcome(next));
-            self.mark(Some(&next.server), Tone::Proof, [next.at_ns; 2], &label);
+            self.mark(Some(&next.server), MarkKind::Proof, [next.at_ns; 2], &label);
         }
     }
 
@@ -286,9 +297,13 @@ impl<'a> Lanes<'a> {
                 _ => words::with_outcome(operation),
             };
 
-            let tone = if is_wrong { Tone::Failure } else { Tone::Proof };
+            let kind = if is_wrong {
+                MarkKind::Failure
+            } else {
+                MarkKind::Proof
+            };
             let time_ns = [operation.start_ns, operation.end_ns.unwrap_or(u64::MAX)];
-            self.mark(operation.node.as_deref(), tone, time_ns, &label);
+            self.mark(operation.node.as_deref(), kind, time_ns, &label);
         }
 
         let mut involved = account
@@ -325,7 +340,7 @@ impl<'a> Lanes<'a> {
             ),
             _ => (node, from_ns, words::name(incident)),
         };
-        self.mark(node, Tone::Failure, [from_ns, end_ns], &label);
+        self.mark(node, MarkKind::Failure, [from_ns, end_ns], &label);
     }
 
     fn drop_bystanders(&mut self) {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::story::axis::Axis;
-use crate::story::lanes::{Mark, Tone};
+use crate::story::lanes::{Mark, MarkKind};
 use crate::story::rings::DIAGRAM;
 use crate::story::text::{self, Font, LINE};
 
@@ -47,9 +47,9 @@ pub(super) fn place<'a>(marks: &'a [Mark<'a>], axis: &Axis) -> Vec<Placed<'a>> {
 impl<'a> Placed<'a> {
     /// Puts the label beside its bar if it fits there, and else below it.
     fn new(mark: &'a Mark<'a>, axis: &Axis) -> Placed<'a> {
-        let font = match mark.tone {
-            Tone::Failure => Font::Bold,
-            Tone::Fault => Font::Small,
+        let font = match mark.kind {
+            MarkKind::Failure => Font::Bold,
+            MarkKind::Fault => Font::Small,
             _ => Font::Plain,
         };
 
@@ -72,7 +72,7 @@ impl<'a> Placed<'a> {
             (bar.end + GAP, 0)
         } else if may_be_beside && bar.start - GAP - width >= axis.left {
             (bar.start - GAP - width, 0)
-        } else if mark.tone == Tone::Failure {
+        } else if mark.kind == MarkKind::Failure {
             // A failure shows at the end of its bar.
             ((bar.end - width).max(axis.left), LINE - 1)
         } else {

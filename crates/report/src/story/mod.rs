@@ -16,11 +16,14 @@ mod wording;
 
 use maud::{Markup, html};
 
+use crate::account::words;
 use crate::pictures;
 use records::account::Account;
 
 pub(super) use text::clipped;
-pub(super) use wording::{LONGEST_HEADLINE, headline, quotation, sentence, suspect, taken};
+pub(super) use wording::{
+    LONGEST_HEADLINE, capitalized, headline, quotation, sentence, suspect, taken,
+};
 
 /// Widths of the picture in pixels: on a page, on a phone, and in an issue tracker.
 const ROOMY: i32 = 1060;
@@ -34,6 +37,9 @@ pub(super) fn opening(account: &Account, headline: &str, proven: Option<(&str, M
         @if let Some(quotation) = quotation(&account.incident).filter(|text| !headline.contains(text)) {
             blockquote { pre { (quotation) } }
         }
+        @if let Some(logged) = words::logged(account) {
+            blockquote { pre { (logged) } }
+        }
         dl.why {
             @if let Some((label, answer)) = proven {
                 dt.proven { (label) }
@@ -42,6 +48,10 @@ pub(super) fn opening(account: &Account, headline: &str, proven: Option<(&str, M
             @if let Some(suspect) = suspect(account) {
                 dt { "Suspect" }
                 dd { (suspect) }
+            }
+            @for other in words::other_suspects(account) {
+                dt { "Also" }
+                dd { (capitalized(&other)) "." }
             }
         }
     }

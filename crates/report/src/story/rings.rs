@@ -65,20 +65,6 @@ pub(super) fn partition(cut: &Cut, nodes: &[String], [left, top]: Point) -> Mark
     }
 }
 
-/// Returns the reason for a step. Of a list that was read, only the end matters.
-fn with_short_list(step: &DrawnStep) -> String {
-    let shortened = || {
-        let (before, rest) = step.because.split_once('[').filter(|_| step.kind != "ww")?;
-        let (list, after) = rest.split_once(']')?;
-        let (last_two, _) = list.rmatch_indices(' ').nth(1)?;
-        Some(format!(
-            "{before}[…{}]{after}",
-            list[last_two..].replace(' ', ", ")
-        ))
-    };
-    shortened().unwrap_or_else(|| step.because.clone())
-}
-
 /// Draws a cycle with the reason for each arrow, from `top` on. Returns it with its height.
 pub(super) fn cycle(steps: &[DrawnStep], top: i32, width: i32) -> (Markup, i32) {
     if steps.is_empty() {
@@ -97,7 +83,7 @@ pub(super) fn cycle(steps: &[DrawnStep], top: i32, width: i32) -> (Markup, i32) 
             "T{} → T{next} ({}): {}",
             position + 1,
             step.kind,
-            with_short_list(step)
+            step.because
         );
         Font::Plain.wrap(&text::clipped(&words, 400), width - left - 12)
     };

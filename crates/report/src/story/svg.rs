@@ -7,7 +7,7 @@ use maud::{Markup, html};
 
 use crate::palette::Colour;
 use crate::story::axis::Axis;
-use crate::story::lanes::{Lane, Lanes, Mark, Tone};
+use crate::story::lanes::{Lane, Lanes, Mark, MarkKind};
 use crate::story::layout::{self, BAR, Placed};
 use crate::story::rings::{self, DIAGRAM};
 use crate::story::text::{self, Font, LINE};
@@ -77,11 +77,11 @@ pub(super) fn draw(account: &Account, width: i32) -> (Markup, i32) {
 /// Returns the moments at which something begins or ends, the most important first.
 fn moments_ns(lanes: &Lanes<'_>, period: &RangeInclusive<u64>) -> Vec<u64> {
     let mut marks: Vec<&Mark<'_>> = lanes.all.iter().flat_map(|lane| &lane.marks).collect();
-    marks.sort_by_key(|mark| mark.tone);
+    marks.sort_by_key(|mark| mark.kind);
 
     // Sentences date an operation by its reply, and a fault by its start.
     let main = marks.iter().map(|mark| {
-        if mark.tone <= Tone::Proof {
+        if mark.kind <= MarkKind::Proof {
             mark.to_ns
         } else {
             mark.from_ns
@@ -161,13 +161,13 @@ impl Canvas<'_> {
             lines,
             ..
         } = placed;
-        let (colour, _) = look_of_tone(mark.tone);
-        let ink = if mark.tone == Tone::Proof {
+        let (colour, _) = look_of_mark(mark.kind);
+        let ink = if mark.kind == MarkKind::Proof {
             INK
         } else {
             colour
         };
-        let thickness = if mark.tone == Tone::Fault { 4 } else { BAR };
+        let thickness = if mark.kind == MarkKind::Fault { 4 } else { BAR };
         let label_top = top + placed.drop;
 
         html! {
@@ -184,15 +184,18 @@ impl Canvas<'_> {
     /// Writes the times that have room, and returns their lines, which belong behind the lanes.
     fn ticks(&mut self, moments_ns: &[u64]) -> Markup {
         let mut taken: Vec<(i32, Range<i32>)> = Vec::new();
+        // Two moments of one millisecond can be far apart, because the axis is not to scale.
+        let mut written = BTreeSet::new();
         for at_ns in moments_ns {
             let label = moment(*at_ns);
             let width = Font::Small.width(&label);
             let x = self.axis.x(*at_ns);
             let left = (x - width / 2).min(self.axis.right - width).max(0);
 
-            if taken.iter().all(|(_, other)| {
+            let has_room = taken.iter().all(|(_, other)| {
                 other.end + 2 * MARGIN < left || left + width + 2 * MARGIN < other.start
-            }) {
+            });
+            if has_room && written.insert(label.clone()) {
                 self.parts
                     .push(Font::Small.draw(&label, left, self.y + 5, MUTED));
                 taken.push((x, left..left + width));
@@ -209,11 +212,11 @@ impl Canvas<'_> {
     }
 
     fn legend(&mut self, lanes: &Lanes<'_>) {
-        let tones: BTreeSet<Tone> = lanes
+        let kinds: BTreeSet<MarkKind> = lanes
             .all
             .iter()
             .flat_map(|lane| &lane.marks)
-            .map(|mark| mark.tone)
+            .map(|mark| mark.kind)
             .collect();
         let states: BTreeSet<_> = lanes
             .all
@@ -221,11 +224,11 @@ impl Canvas<'_> {
             .flat_map(|lane| &lane.states)
             .map(|own| look_of_state(own.state))
             .collect();
-        let of_tones = tones.into_iter().map(|tone| (look_of_tone(tone), "1"));
+        let of_marks = kinds.into_iter().map(|kind| (look_of_mark(kind), "1"));
 
         let mut x = MARGIN;
         for ((colour, name), opacity) in
-            of_tones.chain(states.into_iter().map(|look| (look, STATE_OPACITY)))
+            of_marks.chain(states.into_iter().map(|look| (look, STATE_OPACITY)))
         {
             let left = self.flow(&mut x, DOT + Font::Small.width(name));
             self.parts.push(html! {
@@ -281,12 +284,12 @@ fn look_of_state(state: State) -> (&'static str, &'static str) {
     }
 }
 
-fn look_of_tone(tone: Tone) -> (&'static str, &'static str) {
-    match tone {
-        Tone::Failure => ("var(--moment)", "the failure"),
-        Tone::Proof => ("var(--ok)", "evidence"),
-        Tone::Suspect => ("var(--cut)", "suspect"),
-        Tone::Cut => ("var(--cut)", "cut links (dashed)"),
-        Tone::Fault => (MUTED, "fault or action"),
+fn look_of_mark(kind: MarkKind) -> (&'static str, &'static str) {
+    match kind {
+        MarkKind::Failure => ("var(--moment)", "the failure"),
+        MarkKind::Proof => ("var(--ok)", "evidence"),
+        MarkKind::Suspect => ("var(--cut)", "suspect"),
+        MarkKind::Cut => ("var(--cut)", "cut links (dashed)"),
+        MarkKind::Fault => (MUTED, "fault or action"),
     }
 }

@@ -85,6 +85,20 @@ fn a_command_is_headed_by_its_message_and_keeps_its_output() {
 }
 
 #[test]
+fn a_command_is_headed_by_its_output_whatever_the_check_says() {
+    let mut account = account_of(&vanished_key(15));
+    account.incident.kind = Kind::OwnTest("driver.py gave up".into());
+
+    for (has_exited, expected) in [(true, "row 7 is gone"), (false, "driver.py gave up on n1")] {
+        account.incident.said = Some(records::account::OwnWords::Output {
+            text: "row 7 is gone".into(),
+            has_exited,
+        });
+        assert_eq!(headline(&account, None, 80), expected);
+    }
+}
+
+#[test]
 fn recorded_cuts_and_pauses_are_drawn_with_their_direction() {
     let mut run = vanished_key(15);
     run.main_phase_ended_ns = None;
@@ -167,7 +181,7 @@ fn no_label_leaves_the_picture_or_covers_another() {
 }
 
 #[test]
-fn any_other_failure_is_headed_by_its_first_clause_or_its_symptom() {
+fn any_other_failure_is_headed_by_a_short_summary_or_its_symptom() {
     let mut account = account_of(&vanished_key(15));
     account.incident.kind = Kind::Other;
     let symptom = Symptom::only(Class::LostWrite);
@@ -175,10 +189,10 @@ fn any_other_failure_is_headed_by_its_first_clause_or_its_symptom() {
     for (summary, expected) in [
         (
             "the backup lacks 3 writes: k, l, m",
-            "the backup lacks 3 writes",
+            "the backup lacks 3 writes: k, l, m",
         ),
         (
-            "The key was loaded with 7. It is gone.",
+            "The key was loaded with 7 before the faults began. After the last heal, no node has it.",
             "an acknowledged write is lost (key k)",
         ),
     ] {
@@ -192,16 +206,10 @@ fn a_killed_command_is_not_headed_by_its_progress() {
     let mut account = account_of(&vanished_key(15));
     account.incident.kind = Kind::OwnTest("check.py killed by signal 11".into());
     account.incident.explanation = Some("It is in a log, and ends with:\nrow 7 is fine".into());
-    account.earlier_faults = 2;
 
     assert_eq!(
         headline(&account, None, 80),
         "check.py killed by signal 11 on n1"
-    );
-    assert!(
-        suspect(&account)
-            .unwrap()
-            .ends_with("cannot rule out 2 other faults.")
     );
 }
 
@@ -289,6 +297,7 @@ fn a_split_brain_is_blamed_on_the_partition_in_which_it_began() {
     split.targets = vec!["n1".into()];
     split.injected_ns = Some([4_000_000_000; 2]);
     split.healed_ns = Some([6_000_000_000; 2]);
+    run.injections[0].targets = vec!["n3".into()];
     run.injections.push(split);
 
     let account = account_of(&fixture::judged(run));
@@ -298,4 +307,32 @@ fn a_split_brain_is_blamed_on_the_partition_in_which_it_began() {
             .starts_with("partition at 4.000 s")
     );
     assert!(picture(&account).contains(">write 2: acknowledged<"));
+}
+
+#[test]
+fn an_axis_has_each_label_once() {
+    let mut account = account_of(&vanished_key(22));
+    for (position, operation) in (0..).zip(&mut account.operations) {
+        operation.start_ns = 21_000_000_000 + 20_000 * position;
+        operation.end_ns = Some(operation.start_ns + 10_000);
+    }
+    assert_eq!(picture(&account).matches(">21.000 s<").count(), 1);
+}
+
+#[test]
+fn the_first_screen_lists_the_faults_of_the_interval_if_it_names_none() {
+    let mut run = vanished_key(20);
+    let mut kill = run.injections[0].clone();
+    kill.id = 1;
+    kill.fault = "kill".into();
+    kill.injected_ns = Some([20_600_000_000; 2]);
+    kill.healed_ns = Some([20_700_000_000; 2]);
+    run.injections.push(kill);
+
+    let account = account_of(&fixture::judged(run));
+    assert_eq!(
+        suspect(&account).unwrap(),
+        "Unknown: from 20.500 s to 21.010 s, several faults reached its nodes or data: pause at 20.000 s, kill at 20.600 s."
+    );
+    assert!(!picture(&account).contains(">suspect<"));
 }

@@ -1,13 +1,13 @@
 //! The few words of the first screen. Each has a limit, and the details below have the rest.
 
-use std::collections::BTreeSet;
-
 use checker::AnomalyKind;
 
 use crate::account::words;
 use crate::story::text::clipped;
 use crate::units::{count, counted, duration, moment, shortened};
-use records::account::{Account, Blame, Incident, Kind, Operation, Outcome, PowerLoss, Role};
+use records::account::{
+    Account, Blame, FaultList, Incident, Kind, Operation, Outcome, OwnWords, PowerLoss, Role,
+};
 use verdict::failures::{self, Class, Symptom};
 
 /// Most characters of a headline.
@@ -16,8 +16,6 @@ pub(crate) const LONGEST_HEADLINE: usize = 80;
 const LONGEST: usize = 250;
 /// Most characters of an operation in a sentence.
 const LONGEST_OPERATION: usize = 70;
-/// Fewest words of a clause that can stand alone.
-const TELLING_WORDS: usize = 4;
 
 /// Says what broke and where, in at most `most` characters.
 pub fn headline(account: &Account, symptom: Option<&Symptom>, most: usize) -> String {
@@ -56,11 +54,7 @@ pub fn headline(account: &Account, symptom: Option<&Symptom>, most: usize) -> St
             (None, None) => format!("{name}{on_node}"),
         },
         Kind::Invariant(_) => format!("{} broke the invariant {name}", node.unwrap_or("a node")),
-        // A command that hung or was killed had no chance to say why.
-        Kind::OwnTest(_) => match message(incident) {
-            Some(message) if name.contains(" exited with ") => message.into(),
-            _ => name + &on_node,
-        },
+        Kind::OwnTest(_) => reason(incident).unwrap_or_else(|| name + &on_node),
         Kind::Crash | Kind::Logged | Kind::FailedStart => with_line(name),
         Kind::NoRecovery => with_line(format!("{} did not recover", node.unwrap_or("the cluster"))),
         Kind::Other => from_summary(incident, symptom, most),
@@ -74,9 +68,9 @@ fn innermost(message: &str, most: usize) -> &str {
     let after_logger = message
         .match_indices(" - ")
         .filter(|(at, _)| !message[..*at].contains([' ', '(']));
-    let signs = message.match_indices(": ").chain(after_logger);
-    let ends = signs
-        .map(|(at, sign)| &message[at + sign.len()..])
+    let separators = message.match_indices(": ").chain(after_logger);
+    let ends = separators
+        .map(|(at, separator)| &message[at + separator.len()..])
         .chain([message]);
 
     // A very short end is rather a value than an error.
@@ -84,24 +78,16 @@ fn innermost(message: &str, most: usize) -> &str {
     fitting.max_by_key(|end| end.len()).unwrap_or(message)
 }
 
-/// Returns the first clause of a check's own words if it can stand alone, and else the title of the symptom.
+/// Returns the words of a check if they fit, and else the title of the symptom.
 fn from_summary(incident: &Incident, symptom: Option<&Symptom>, most: usize) -> String {
     let summary = incident.explanation.as_deref().unwrap_or_default();
-    let ends = [": ", "; ", ", although ", "\n"]
-        .iter()
-        .filter_map(|sign| summary.find(sign));
-    let clause = summary[..ends.min().unwrap_or(summary.len())].trim_end_matches('.');
-
-    // The first of several sentences only begins a story.
-    let stands_alone = !clause.contains(". ")
-        && clause.split(' ').count() >= TELLING_WORDS
-        && clause.chars().count() <= most;
+    let summary = summary.trim_end_matches('.');
 
     match symptom {
         Some(symptom) if symptom.class == Class::Command => {
             format!("the check {} failed: {summary}", incident.check)
         }
-        _ if stands_alone => clause.into(),
+        _ if (1..=most).contains(&summary.chars().count()) => summary.into(),
         Some(symptom) => {
             symptom.title() + &key(incident).map_or(String::new(), |key| format!(" (key {key})"))
         }
@@ -132,9 +118,15 @@ fn lost_write(account: &Account) -> Option<&Operation> {
     })
 }
 
-/// Returns the line in which a failed command says why.
-fn message(incident: &Incident) -> Option<&str> {
-    failures::message_in_output(failures::output_of(incident)?)
+/// Returns the line in which a command that has exited says why.
+fn reason(incident: &Incident) -> Option<String> {
+    match incident.own_words()? {
+        OwnWords::Output {
+            text,
+            has_exited: true,
+        } => failures::message_in_output(&text).map(String::from),
+        _ => None,
+    }
 }
 
 /// Says how the failure showed.
@@ -175,9 +167,7 @@ pub fn sentence(account: &Account) -> String {
     if !sentence.ends_with(['.', '…']) {
         sentence.push('.');
     }
-    sentence
-        .strip_prefix("the ")
-        .map_or(sentence.clone(), |rest| format!("The {rest}"))
+    capitalized(&sentence)
 }
 
 fn of_loss(incident: &Incident, write: &Operation) -> String {
@@ -202,16 +192,26 @@ fn of_loss(incident: &Incident, write: &Operation) -> String {
 
 /// Returns the program's own words: the line of a log, a command's message, or the details of an assertion.
 pub(crate) fn quotation(incident: &Incident) -> Option<String> {
-    let text = match (&incident.line, &incident.kind) {
+    let text = match (&incident.line, incident.own_words()) {
         (Some(line), _) => line.message.clone(),
-        (None, Kind::OwnTest(_)) if incident.wrong.is_some() => message(incident)?.into(),
-        (None, Kind::OwnTest(_)) => words::explanation(incident)?.lines().nth(1)?.into(),
-        _ => return None,
+        (None, Some(OwnWords::Output { text, .. })) => failures::message_in_output(&text)?.into(),
+        (None, Some(OwnWords::Details(details))) => format!("Details: {details}"),
+        (None, None) => return None,
     };
     Some(shortened(&text, LONGEST))
 }
 
-/// Names the likeliest fault, or says why there is none. `None` if faults cannot matter.
+/// Begins a clause with a capital, unless it begins with the name of a node.
+pub(crate) fn capitalized(clause: &str) -> String {
+    let first_word = clause.split(' ').next().unwrap_or_default();
+    if ["a", "all", "an", "another", "no", "none", "the"].contains(&first_word) {
+        clause[..1].to_uppercase() + &clause[1..]
+    } else {
+        clause.into()
+    }
+}
+
+/// Names the suspect, or says why there is none. `None` if faults cannot matter.
 pub(crate) fn suspect(account: &Account) -> Option<String> {
     let incident = &account.incident;
     let fault = match &incident.blame {
@@ -219,12 +219,16 @@ pub(crate) fn suspect(account: &Account) -> Option<String> {
         Blame::NoFaults => return Some("None: no fault acted in this run.".into()),
         Blame::Cleared => return Some("None: it also happens without faults.".into()),
         Blame::BeforeAnyFault => return Some("None: it happened before any fault.".into()),
+        Blame::Several(_) => return Some(format!("Unknown: {}.", words::no_suspect(incident)?)),
+        Blame::Unlinked(_) => return Some(format!("None: {}.", words::no_suspect(incident)?)),
+        Blame::Unknown if account.faults.is_empty() => return None,
         Blame::Unknown => {
-            let last = account.faults.last()?;
-            let faults = counted(account.faults.len() + account.earlier_faults, "fault");
+            let faults = words::listed(&FaultList {
+                faults: account.faults.clone(),
+                omitted: account.earlier_faults,
+            });
             return Some(format!(
-                "Unknown: the check cannot tell when it happened. The run had {faults}; in the last, {}.",
-                clipped(&last.words, LONGEST / 2)
+                "Unknown: the check cannot tell when it happened. The run had {faults}."
             ));
         }
     };
@@ -252,32 +256,6 @@ pub(crate) fn suspect(account: &Account) -> Option<String> {
 
     if let Some(effect) = fault.effect.as_ref().filter(|_| fault.is_by_role()) {
         suspect += &format!(" Its effect: {}.", clipped(effect, LONGEST / 3));
-    }
-
-    let until_ns = incident.certain_ns.unwrap_or(u64::MAX);
-    let mut names = BTreeSet::from([fault.name.as_str()]);
-    let mut others = Vec::new();
-    for other in &account.faults {
-        if !other.was_idle() && other.meets(began_ns, until_ns) && names.insert(other.name.as_str())
-        {
-            others.push(format!("{} at {}", other.name, moment(other.from_ns)));
-        }
-    }
-    if !others.is_empty() {
-        suspect += &format!(" Also possible: {}.", others.join(", "));
-    }
-
-    // A command that began after the last fault may have found the damage of any.
-    let is_afterwards = |call: &Operation| fault.to_ns.is_some_and(|to_ns| to_ns < call.start_ns);
-    let earlier = (account.faults.len() + account.earlier_faults).saturating_sub(1);
-    if matches!(incident.kind, Kind::OwnTest(_))
-        && incident.wrong.as_ref().is_some_and(is_afterwards)
-        && earlier > 0
-    {
-        suspect += &format!(
-            " The command cannot rule out {}.",
-            counted(earlier, "other fault")
-        );
     }
     Some(suspect)
 }

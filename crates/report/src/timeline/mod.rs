@@ -23,7 +23,7 @@ use records::logs::Log;
 use util::secrets;
 use verdict::accounts::lines::excerpt::{self, Excerpt, Wanted};
 use verdict::accounts::lines::focus::Focus;
-use verdict::accounts::lines::line::{self, Tone};
+use verdict::accounts::lines::line::{self, Severity};
 use verdict::accounts::lines::source;
 
 /// Bytes of all logs together that the page holds, before compression.
@@ -187,11 +187,11 @@ fn row(data: &Data<'_>, row: &Row<'_>) -> Markup {
             is_cause,
             ..
         } => {
-            let class = match Tone::of(text) {
+            let class = match Severity::of(text) {
                 _ if *is_cause => "line cause",
-                Tone::Grave => "line grave",
-                Tone::Worrying => "line worrying",
-                Tone::Calm => "line",
+                Severity::Fatal => "line fatal",
+                Severity::Error => "line error",
+                Severity::Info => "line",
             };
             let words = units::shortened(text, IN_DIGEST);
             (class, log.source.owner(), source(&data.names, log), words)
@@ -245,8 +245,8 @@ fn packed(
         "moment": focus.map_or(0, |focus| focus.moments[0] / 1_000),
         "nodes": data.nodes,
         "names": data.names,
-        "grave": line::GRAVE,
-        "worrying": line::WORRYING,
+        "fatal": line::FATAL_WORDS,
+        "error": line::ERROR_WORDS,
         "events": events.collect::<Vec<_>>(),
         "logs": described.collect::<Vec<_>>(),
     });

@@ -3,8 +3,8 @@
 use checker::isolation::Model;
 use checker::{AnomalyKind, Involved, Outcome};
 
-use crate::accounts::gist::{self, Step};
-use crate::accounts::{Run, blame, operations};
+use crate::accounts::transactions::{self, Step};
+use crate::accounts::{Run, faults, operations};
 use crate::failures::operations::{describe, value};
 use records::account::{Incident, Kind, Role};
 
@@ -36,7 +36,9 @@ fn is_lost_append(incident: &Incident) -> bool {
 }
 
 fn lacks(step: &Step<'_>, append: &Step<'_>) -> bool {
-    step.verb == "r" && append.key == step.key && !gist::elements(step.value).contains(append.value)
+    step.verb == "r"
+        && append.key == step.key
+        && !transactions::elements(step.value).contains(append.value)
 }
 
 fn find(run: &Run, incident: &Incident) -> Option<(Involved, String)> {
@@ -53,7 +55,7 @@ fn find(run: &Run, incident: &Incident) -> Option<(Involved, String)> {
 
     // Other appends of that transaction may have survived.
     let is_missed = |append: &Step<'_>| {
-        let mut steps = proof.iter().skip(1).flat_map(gist::steps);
+        let mut steps = proof.iter().skip(1).flat_map(transactions::steps);
         steps.any(|step| lacks(&step, append))
     };
     let is_lost = |step: &Step<'_>| {
@@ -61,7 +63,7 @@ fn find(run: &Run, incident: &Incident) -> Option<(Involved, String)> {
             && key.is_none_or(|key| value(step.key) == key)
             && (!is_lost_append(incident) || is_missed(step))
     };
-    let appends: Vec<Step<'_>> = gist::steps(&write).filter(is_lost).collect();
+    let appends: Vec<Step<'_>> = transactions::steps(&write).filter(is_lost).collect();
     let lacks_append = |step: &Step<'_>| appends.iter().any(|append| lacks(step, append));
 
     // The check has shown that the final value of a register cannot have followed the write.
@@ -79,7 +81,7 @@ fn find(run: &Run, incident: &Incident) -> Option<(Involved, String)> {
             .is_none_or(|model| model == Model::STRICT_SERIALIZABLE);
 
     // Even that node may lag, so its reads must not clear the next fault.
-    let next_fault_ns = blame::windows(run)
+    let next_fault_ns = faults::windows(run)
         .iter()
         .find(|window| window.to_ns >= last_seen.start_ns)
         .map_or(0, |window| window.from_ns);
@@ -105,7 +107,7 @@ fn find(run: &Run, incident: &Incident) -> Option<(Involved, String)> {
         let key = if has_final_value {
             key?.to_owned()
         } else {
-            value(gist::steps(&read).find(lacks_append)?.key)
+            value(transactions::steps(&read).find(lacks_append)?.key)
         };
         Some((read, key))
     })

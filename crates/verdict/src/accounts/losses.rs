@@ -4,15 +4,12 @@ use base::disk::{Change, Lost, LostChange};
 
 use crate::accounts::Run;
 use records::account::{Incident, Kind, PowerLoss};
-use records::node::NodeId;
 use records::observation::Observation;
 
 /// Most suspects, and most other power losses, of an account.
 const MOST: usize = 3;
 /// Most changes of a power loss in an account.
 const MOST_CHANGES: usize = 8;
-/// A node may lose power a moment before its acknowledgement reaches the client.
-const IN_FLIGHT_NS: u64 = 100_000_000;
 
 /// Returns the power losses that took something, in the order of time. Each has its time and the stored name of its node.
 fn recorded(run: &Run) -> impl DoubleEndedIterator<Item = (u64, &str, &Lost)> {
@@ -60,56 +57,29 @@ pub(super) fn before(run: &Run, incident: &Incident) -> Vec<PowerLoss> {
     losses
 }
 
-/// Returns the power losses that may explain an incident, the most likely first.
+/// Returns the power losses that the faults with a link to an incident caused in its interval, the most likely first.
 ///
-/// A node that is down had them itself, and one whose file its log names comes before the last one. For a contradiction
-/// they lie between its operations, or after the write that is lost.
+/// One whose file the incident's log line names comes first. A crash follows its last power loss, and any other failure its first.
 pub fn suspects(run: &Run, incident: &Incident) -> Vec<PowerLoss> {
-    let at_ns = incident.at_ns.unwrap_or(u64::MAX);
-
-    // A container that only runs the test sees the losses of the servers.
-    let is_own_test = matches!(incident.kind, Kind::OwnTest(_));
-    let node = incident.node_id.as_deref().and_then(NodeId::parse);
-    let is_tester =
-        is_own_test && node.is_some_and(|node| run.plan.layout().service_of(node).spared);
-    let own = recorded(run).filter(|(_, node, _)| {
-        is_tester || incident.node_id.as_deref().is_none_or(|own| own == *node)
-    });
-
-    let candidates = match run.violation_of(incident) {
-        Some(violation) if !is_own_test || incident.node_id.is_none() => {
-            let essential = violation
-                .operations
-                .iter()
-                .filter(|operation| operation.essential);
-            let first_ns = essential.map(|operation| operation.start_ns).min();
-            let from_ns = (incident.missed.as_ref())
-                .map_or(first_ns.unwrap_or(at_ns), |missed| missed.start_ns);
-            let until_ns = incident.certain_ns.unwrap_or(u64::MAX);
-
-            // What a later reply still showed, another node may have lost before.
-            let between = |from_ns: u64| {
-                let times = from_ns.saturating_sub(IN_FLIGHT_NS)..=until_ns;
-                recorded(run).filter(move |(at_ns, ..)| times.contains(at_ns))
-            };
-            let mut losses = Vec::from_iter(between(from_ns));
-            if losses.is_empty() {
-                losses.extend(between(first_ns.unwrap_or(from_ns)).rev());
-            }
-            losses
-        }
-        None if incident.kind == Kind::NoRecovery && incident.node_id.is_some() => {
-            // The loss after its last answer silenced it. Later ones hit a node that was broken already.
-            let (after, before): (Vec<_>, Vec<_>) =
-                own.partition(|(time_ns, ..)| *time_ns >= at_ns);
-            after.into_iter().chain(before.into_iter().rev()).collect()
-        }
-        None if incident.kind == Kind::Other && incident.at_ns.is_none() => Vec::new(),
-        _ => own
-            .rev()
-            .filter(|(time_ns, ..)| *time_ns <= at_ns)
-            .collect(),
+    let Some([from_ns, to_ns]) = incident.interval_ns else {
+        return Vec::new();
     };
+
+    // A node fails over its own files.
+    let is_of_one_node = matches!(incident.kind, Kind::Crash | Kind::Logged | Kind::NoRecovery);
+    let is_concerned =
+        |node: &str| !is_of_one_node || incident.node_id.as_deref().is_none_or(|own| own == node);
+    let is_linked = |at_ns: u64| {
+        let mut linked = incident.blame.linked().iter();
+        (from_ns..=to_ns).contains(&at_ns) && linked.any(|fault| fault.meets(at_ns, at_ns))
+    };
+
+    let mut candidates: Vec<_> = recorded(run)
+        .filter(|(at_ns, node, _)| is_linked(*at_ns) && is_concerned(node))
+        .collect();
+    if matches!(incident.kind, Kind::Crash | Kind::Logged | Kind::OwnTest(_)) {
+        candidates.reverse();
+    }
 
     let said = incident.line.as_ref().map_or("", |line| &line.text);
     let mut losses = Vec::from_iter(candidates.into_iter().map(|loss| PowerLoss {

@@ -4,26 +4,31 @@
 //! incident ─► account ─► terminal, report.html, card, report.md
 //! ```
 
-mod blame;
 mod core;
+mod faults;
 mod first_miss;
 pub mod focus;
-mod gist;
 mod held;
 mod leaders;
 pub mod lines;
 pub mod losses;
 mod naming;
 mod operations;
+mod own_words;
 mod requests;
 mod run;
 mod scene;
 pub mod stacks;
+mod suspect;
+mod transactions;
+mod wrong_reply;
 
 use std::collections::BTreeSet;
 
 use crate::failures::RunFailure;
-use records::account::{Account, Fault, Incident, Load, OfFailure, ProcessChange, Scene, Setup};
+use records::account::{
+    Account, Fault, Incident, Load, OfFailure, OtherSuspect, ProcessChange, Scene, Setup,
+};
 use records::host_facts;
 use records::metrics::fault_windows::Window;
 use records::observation::Observation;
@@ -33,6 +38,8 @@ pub use run::Run;
 
 /// Most faults of an account.
 const MOST_FAULTS: usize = 10;
+/// Most suspects of further occurrences in an account.
+const MOST_OTHER_SUSPECTS: usize = 2;
 /// Most kinds of operations in an account.
 const MOST_VERBS: usize = 20;
 /// Most starts and ends of nodes in an account.
@@ -42,22 +49,24 @@ const MOST_PROCESSES: usize = 10;
 pub fn of(run: &Run, incident: &Incident) -> Account {
     let certain_ns = incident.certain_ns.unwrap_or(u64::MAX);
 
-    let (before, later): (Vec<_>, Vec<_>) = blame::windows(run)
+    let (before, later): (Vec<_>, Vec<_>) = faults::windows(run)
         .into_iter()
         .partition(|window| window.from_ns <= certain_ns);
     let faults = nearest_faults(
         run,
         &before,
         incident.began_ns().unwrap_or(certain_ns),
-        incident.fault(),
+        incident.blame.linked(),
     );
+
+    let (lines, quoted_line) = lines::decisive_lines(run, incident);
 
     let mut account = Account {
         incident: incident.clone(),
         operations: operations::around(run, incident),
         earlier_faults: before.len() - faults.len(),
         later_faults: later.len(),
-        next_fault: later.first().map(|window| blame::fault(run, window)),
+        next_fault: later.first().map(|window| faults::describe(run, window)),
         processes: processes(run, &faults, certain_ns),
         faults,
         losses: losses::before(run, incident),
@@ -68,7 +77,9 @@ pub fn of(run: &Run, incident: &Incident) -> Account {
             end_ns: scene::end_ns(run),
             ..Scene::default()
         },
-        lines: lines::decisive_lines(run, incident),
+        lines,
+        quoted_line,
+        other_suspects: other_suspects(run, incident),
         stacks: stacks::of_incident(run, incident),
         held: held::guarantees(run, incident),
         setup: setup(run),
@@ -104,20 +115,43 @@ pub fn of_failures(run: &Run) -> Vec<OfFailure> {
     run.failures.iter().filter_map(account).collect()
 }
 
-/// Returns the faults that are nearest to a moment, and the blamed one in any case.
-fn nearest_faults(
-    run: &Run,
-    windows: &[Window<'_>],
-    at_ns: u64,
-    blamed: Option<&Fault>,
-) -> Vec<Fault> {
+/// Returns the suspects of the other lost writes, or of the same anomaly elsewhere. One headline counts them all.
+fn other_suspects(run: &Run, incident: &Incident) -> Vec<OtherSuspect> {
+    let is_same_failure = |other: &&Incident| {
+        let are_losses = other.lost_write().is_some() && incident.lost_write().is_some();
+        are_losses || other.kind == incident.kind && other.key.is_some()
+    };
+
+    let mut suspects: Vec<OtherSuspect> = Vec::new();
+    for other in run.incidents.iter().filter(is_same_failure) {
+        let Some(fault) = other.fault() else {
+            continue;
+        };
+
+        // A further fault of the same kind tells nothing new.
+        let known = suspects.iter().map(|suspect| &suspect.fault);
+        let is_new = known
+            .chain(incident.fault())
+            .all(|known| known.name != fault.name);
+        if is_new && suspects.len() < MOST_OTHER_SUSPECTS {
+            suspects.push(OtherSuspect {
+                key: other.key.clone(),
+                fault: fault.clone(),
+            });
+        }
+    }
+    suspects
+}
+
+/// Returns the faults that are nearest to a moment, and those with a link in any case.
+fn nearest_faults(run: &Run, windows: &[Window<'_>], at_ns: u64, linked: &[Fault]) -> Vec<Fault> {
     let distance = |fault: &Fault| {
         let since_end = at_ns.saturating_sub(fault.to_ns.unwrap_or(u64::MAX));
         since_end.max(fault.from_ns.saturating_sub(at_ns))
     };
 
-    let mut faults = Vec::from_iter(windows.iter().map(|window| blame::fault(run, window)));
-    faults.sort_by_key(|fault| (Some(fault) != blamed, distance(fault)));
+    let mut faults = Vec::from_iter(windows.iter().map(|window| faults::describe(run, window)));
+    faults.sort_by_key(|fault| (!linked.contains(fault), distance(fault)));
     faults.truncate(MOST_FAULTS);
     faults.sort_by_key(|fault| fault.from_ns);
     faults
@@ -155,11 +189,10 @@ fn setup(run: &Run) -> Setup {
     };
     let operations = run.history.operations();
     let first = operations.first();
-    let verbs = BTreeSet::from_iter(
-        operations
-            .iter()
-            .map(|operation| run.history.verb(operation).as_str()),
-    );
+    let verbs: BTreeSet<&str> = operations
+        .iter()
+        .map(|operation| transactions::sent_verb(&run.plan, &run.history, operation))
+        .collect();
 
     let mut nodes = run.setups.clone();
     for setup in &mut nodes {

@@ -6,7 +6,6 @@ use crate::accounts::Run;
 use crate::checks::{catalogue, plain};
 use records::account::Kind;
 use records::faults;
-use records::metrics::leaders::Leaders;
 use records::node_names::NodeNames;
 
 /// Most characters of a summary that explains an incident.
@@ -21,13 +20,8 @@ impl Run {
     /// Changes only sentences. The fields by which records refer to a node keep `n2`.
     pub(super) fn with_names(mut self) -> Run {
         let names = self.names();
-        let leaders = Leaders::new(&self.observations, &self.node_events, u64::MAX);
 
         for injection in &mut self.injections {
-            // Where no node leads, a scenario about the leader has taken any node.
-            if leaders.by_term.is_empty() && faults::find(&injection.fault).is_some() {
-                injection.description = without_leader(&injection.description);
-            }
             injection.description = names.in_sentence(&injection.description);
             // The effect of an action is the output of the user's program.
             if faults::find(&injection.fault).is_some() {
@@ -64,14 +58,6 @@ impl Run {
         }
         self
     }
-}
-
-/// Rewords the description of a scenario. Its name in brackets stays, because flags have it.
-fn without_leader(description: &str) -> String {
-    description
-        .replace("the leader", "one node")
-        .replace(" leader ", " node ")
-        .replace("a guess: no node was known", "on a random node")
 }
 
 fn name_in_check(verdict: &mut Verdict, names: &NodeNames) {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use checker::{History, Involved};
 
 use crate::accounts::Run;
-use crate::accounts::gist::Gist;
+use crate::accounts::transactions::Conflict;
 use crate::failures::operations::{describe, on_key};
 use records::account::{Incident, Operation, Role};
 
@@ -84,13 +84,16 @@ pub fn around(run: &Run, incident: &Incident) -> Vec<Operation> {
     operations
 }
 
+/// Returns the number of the operation that began with this event.
+pub(super) fn number(run: &Run, event: u64) -> Option<usize> {
+    let all = run.history.operations();
+    all.binary_search_by_key(&event, |operation| operation.invoke() as u64)
+        .ok()
+}
+
 /// Returns the operation that began with this event.
 pub(super) fn invoked_by(run: &Run, event: u64) -> Option<Involved> {
-    let number = run
-        .history
-        .operations()
-        .binary_search_by_key(&event, |operation| operation.invoke() as u64);
-    Some(Involved::new(&run.history, number.ok()?, true))
+    Some(Involved::new(&run.history, number(run, event)?, true))
 }
 
 /// Leaves out the steps and elements that have no part in the incident.
@@ -111,9 +114,9 @@ fn shorten(run: &Run, incident: &Incident, operations: &mut [Operation]) {
         .filter(|operation| operation.role != Role::Context)
         .filter_map(whole)
         .collect();
-    let gist = Gist::of(&proof, incident.key.as_deref(), &violation.explanation);
+    let conflict = Conflict::of(&proof, incident.key.as_deref());
     for operation in operations {
-        if let Some(words) = whole(operation).and_then(|whole| gist.words(&whole)) {
+        if let Some(words) = whole(operation).and_then(|whole| conflict.words(&whole)) {
             operation.words = words;
         }
     }

@@ -8,12 +8,9 @@ use base::http::{AROUND, Exchange, Means};
 use checker::{Involved, Outcome};
 
 use crate::accounts::Run;
-use crate::accounts::{blame, gist, operations};
+use crate::accounts::{operations, transactions};
 use crate::failures::operations::on_key;
-use records::account::{Blame, FailedRequest, Incident, Request};
-use records::faults;
-use records::faults::Capability;
-use records::metrics::fault_windows::Window;
+use records::account::{FailedRequest, Incident, Request};
 use records::node::{CLIENTS, NodeId};
 use records::observation::Observation;
 
@@ -22,23 +19,24 @@ const MOST: usize = 2;
 
 /// Returns the failed requests before an incident was certain, the likeliest suspect first.
 pub(super) fn suspects(run: &Run, incident: &Incident) -> Vec<FailedRequest> {
-    let recorded = run
-        .observations
-        .iter()
-        .filter_map(|observation| match observation {
-            Observation::Request(exchange) => Some(exchange),
-            _ => None,
-        });
-
     let names = run.names();
     let name = |node: NodeId| names.of(&node.to_string()).to_owned();
     rank(
-        recorded,
+        recorded(run),
         incident.key.as_deref(),
         &wrong_writes(run, incident),
         incident.certain_ns,
         &name,
     )
+}
+
+fn recorded(run: &Run) -> impl Iterator<Item = &Exchange> {
+    run.observations
+        .iter()
+        .filter_map(|observation| match observation {
+            Observation::Request(exchange) => Some(exchange),
+            _ => None,
+        })
 }
 
 /// The time for which a node has worked on an operation.
@@ -51,8 +49,7 @@ struct Work {
 ///
 /// The paths of a library's requests do not have the key, so only their time links them to a write.
 fn wrong_writes(run: &Run, incident: &Incident) -> Vec<Work> {
-    let mut observations = run.observations.iter();
-    if !observations.any(|observation| matches!(observation, Observation::Request(_))) {
+    if recorded(run).next().is_none() {
         return Vec::new();
     }
 
@@ -60,13 +57,13 @@ fn wrong_writes(run: &Run, incident: &Incident) -> Vec<Work> {
     let missed = incident.missed.as_ref().map(|missed| missed.invoke);
     let read =
         (incident.wrong.as_ref()).and_then(|wrong| operations::invoked_by(run, wrong.invoke));
-    let times_read = |written: gist::Step<'_>| {
+    let times_read = |written: transactions::Step<'_>| {
         let lists = read
             .iter()
-            .flat_map(gist::steps)
+            .flat_map(transactions::steps)
             .filter(|step| step.key == written.key);
         let counts = lists.map(|list| {
-            gist::elements(list.value)
+            transactions::elements(list.value)
                 .iter()
                 .filter(|element| *element == written.value)
                 .count()
@@ -80,8 +77,8 @@ fn wrong_writes(run: &Run, incident: &Incident) -> Vec<Work> {
         let operation = &history.operations()[number];
         let write = Involved::new(history, number, false);
         let allowed = usize::from(operation.outcome != Outcome::Fail);
-        let is_surplus =
-            gist::steps(&write).any(|step| step.verb == "append" && times_read(step) > allowed);
+        let is_surplus = transactions::steps(&write)
+            .any(|step| step.verb == "append" && times_read(step) > allowed);
 
         if (is_surplus || missed == Some(write.invoke))
             && let Some((node, end)) = write.node.as_ref().zip(operation.complete())
@@ -95,29 +92,29 @@ fn wrong_writes(run: &Run, incident: &Incident) -> Vec<Work> {
     found
 }
 
-/// Blames the fault of the likeliest request in place of another one on requests, which only came later.
-pub(super) fn blame_suspect(run: &Run, incident: &mut Incident, windows: &[Window<'_>]) {
-    let is_on_requests = |name: &str| faults::of(name).needs == Capability::Requests;
-    if !incident
-        .fault()
-        .is_some_and(|fault| is_on_requests(&fault.name))
-    {
-        return;
-    }
-    let Some(suspect) = suspects(run, incident).into_iter().next() else {
-        return;
-    };
+/// Returns when faults hit requests of an incident: those on its key, and those of its wrong writes or its failed call.
+pub(super) fn linked_ns(run: &Run, incident: &Incident) -> Vec<u64> {
+    let wrong_writes = wrong_writes(run, incident);
+    let call = incident.wrong.as_ref().map(|call| &call.words);
 
-    let at_ns = suspect.request.at_ns;
-    let mut hits = windows.iter().filter(|window| {
-        is_on_requests(&window.injection.fault) && window.injection.effect.is_some()
+    let linked = recorded(run).filter(|exchange| {
+        let is_of_call = call.is_some() && exchange.program.as_ref() == call;
+        exchange.means.is_some()
+            && (is_of_call
+                || is_on_key(&exchange.path, incident.key.as_deref())
+                || is_of_write(exchange, &wrong_writes))
     });
-    if let Some(window) = hits.find(|window| window.meets(at_ns, at_ns)) {
-        incident.blame = Blame::Fault {
-            fault: blame::fault(run, window),
-            others: 0,
-        };
-    }
+    linked.map(seen_ns).collect()
+}
+
+fn is_on_key(path: &str, key: Option<&str>) -> bool {
+    key.is_some_and(|key| path.rsplit('/').any(|name| name == key))
+}
+
+fn is_of_write(exchange: &Exchange, writes: &[Work]) -> bool {
+    let caller = NodeId(exchange.caller).to_string();
+    let mut writes = writes.iter();
+    writes.any(|work| work.node == caller && work.span_ns.contains(&exchange.start_ns))
 }
 
 /// A run has many failed requests. First come those on the incident's key, then those of its wrong writes, then
@@ -138,7 +135,6 @@ fn rank<'a>(
     let mut ranked = Vec::new();
     for (path, exchanges) in &mut by_path {
         exchanges.sort_by_key(|exchange| seen_ns(exchange));
-        let is_on_key = key.is_some_and(|key| path.rsplit('/').any(|name| name == key));
 
         for (position, failed) in exchanges.iter().enumerate() {
             if failed.means.is_none() {
@@ -151,13 +147,9 @@ fn rank<'a>(
                 .iter()
                 .any(|read| failed.request.starts_with(read));
             let is_contested = is_write && meets_own_write(failed, &later);
-            let caller = NodeId(failed.caller).to_string();
-            let is_of_wrong_write = wrong_writes
-                .iter()
-                .any(|work| work.node == caller && work.span_ns.contains(&failed.start_ns));
             let rank = (
-                is_on_key,
-                is_of_wrong_write,
+                is_on_key(path, key),
+                is_of_write(failed, wrong_writes),
                 is_contested,
                 is_write,
                 seen_ns(failed),

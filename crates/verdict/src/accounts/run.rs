@@ -5,7 +5,7 @@ use std::path::Path;
 use checker::whitebox::Judgement;
 use checker::{History, Verdict, Violation};
 
-use crate::accounts::{blame, first_miss, focus, requests};
+use crate::accounts::{first_miss, focus, own_words, suspect, wrong_reply};
 use crate::checks::JudgedRun;
 use crate::failures::{self, Records, RunFailure, operations};
 use records::account::{CommandSetup, Incident, NodeSetup};
@@ -181,13 +181,16 @@ impl Run {
             .get(incident.violation?)
     }
 
-    /// Gives its sentences the names that readers know, and each incident its closest fault.
+    /// Gives its sentences the names that readers know, and each incident its suspect.
     #[must_use]
     pub fn explained(self) -> Run {
         let mut run = self.with_names();
+        if run.incidents.is_empty() {
+            return run;
+        }
         let mut incidents = std::mem::take(&mut run.incidents);
 
-        let windows = blame::windows(&run);
+        let search = suspect::Search::new(&run);
         for (position, incident) in incidents.iter_mut().enumerate() {
             // The search is too slow for each of a hundred lost writes.
             if position == 0
@@ -197,10 +200,14 @@ impl Run {
                     .any(|failure| failure.incident == Some(position))
             {
                 first_miss::date(&run, incident);
+                incident
+                    .notes
+                    .extend(wrong_reply::rollback_note(&run, incident));
             }
 
-            incident.blame = blame::of(&run, incident, &windows);
-            requests::blame_suspect(&run, incident, &windows);
+            incident.said = own_words::of(&run, incident);
+            search.explain(incident);
+            wrong_reply::take_key(&run, incident);
         }
         Run { incidents, ..run }
     }

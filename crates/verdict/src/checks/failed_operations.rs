@@ -48,6 +48,8 @@ pub(super) fn point_out(
 fn is_failed_change(history: &History, operation: &Operation) -> bool {
     let only_reads = || match history.verb(operation).as_str() {
         "read" | "watch" => true,
+        // A delete has no value of its own. Any lost write looks as if one had taken effect.
+        "delete" => true,
         // No violation of a lock rests on one of these having failed.
         "acquire" | "renew" | "release" => true,
         _ => (history.argument(operation).to_value().as_array())
@@ -282,6 +284,17 @@ mod tests {
             let sentence = format!("an operation that the client called failed with \"{error}\"");
             assert!(text.contains(&sentence), "{workload}: {text}");
         }
+    }
+
+    #[test]
+    fn a_refused_delete_is_not_suspected_of_a_lost_write() {
+        let lost = [
+            ("write", json!(1), None),
+            ("delete", json!(null), Some("refused")),
+            ("read", json!(null), None),
+        ];
+        let text = explanation("delete", &lost);
+        assert!(!text.contains("called failed"), "{text}");
     }
 
     #[test]

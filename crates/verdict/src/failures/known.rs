@@ -152,7 +152,10 @@ pub(super) fn parse(text: &str) -> Result<Vec<Entry>, (usize, String)> {
 
     let content: Content = toml::from_str(text).map_err(|error| {
         let offset = error.span().map_or(0, |span| span.start);
-        (line_at(offset), error.message().to_owned())
+        (
+            line_at(offset),
+            util::closest::with_nearest_field(error.message()),
+        )
     })?;
     if let Some(format) = content.format.filter(|format| *format.get_ref() != FORMAT) {
         let problem = format!("this harness reads known failures of format = {FORMAT}");

@@ -8,12 +8,11 @@ use serde_json::json;
 
 use crate::failures::detection::node_symptom;
 use crate::failures::{Class, Detection, Records, Report, Symptom, wording};
-use records::account;
 use records::assertions::{Assertion, Assertions};
 use records::backups::Flaw;
 use records::cause::{self, Cause, End, Kind, LogLine, Sign, Status};
 use records::details::Kept;
-pub use records::failure::old::{class_of_check, end_of, obstacle_in, output_in, without_faults};
+pub use records::failure::old::{class_of_check, end_of, obstacle_in, output_in};
 use records::injection::Injection;
 use records::liveness::{Breach, Liveness};
 use records::load;
@@ -186,12 +185,6 @@ impl Detection {
             .map(|detection| detection.by(checker))
             .collect()
     }
-}
-
-/// Returns the end of what the failed call of an incident printed. Verdicts and journals have it only within a sentence.
-pub fn output_of(incident: &account::Incident) -> Option<&str> {
-    let output = output_in(incident.explanation.as_deref()?);
-    (matches!(incident.kind, account::Kind::OwnTest(_)) && !output.is_empty()).then_some(output)
 }
 
 /// The cause of a node's failure in the releases whose keys had no place.

@@ -47,7 +47,6 @@ pub use entry::Entry;
 pub use identity::Identity;
 pub use known::Known;
 pub use legacy::complete;
-pub use legacy::{output_of, without_faults};
 pub use offer::Offer;
 #[cfg(test)]
 pub use offer::entry_for;

@@ -22,6 +22,7 @@ impl Finding {
         if self.fails_under(Control::NoFaults) && !account.faults.is_empty() {
             account.incident.blame = Blame::Cleared;
             account.requests.clear();
+            account.other_suspects.clear();
         }
 
         let without_loss = [Control::KilledProcess, Control::NoCrash, Control::NoFaults];

@@ -10,7 +10,7 @@ use base::http::Means;
 use crate::checks::catalogue;
 use crate::failures::{Class, RunFailure};
 use crate::findings::reduction::{self, MARGIN};
-use records::account::Account;
+use records::account::{Account, Fault};
 use records::fault_spec::{Chosen, Shape};
 use records::faults::Capability;
 use records::faults::{CRASH_POINT, POWER_LOSS, SERVICE, TARGETS};
@@ -55,7 +55,7 @@ pub(super) fn all(
     let mut guesses = Vec::from_iter(lost_reply(suspect).iter().chain([*suspect]).map(smallest));
 
     // A fault may do much besides, and need a cluster for that. Often only its power loss matters.
-    if account.suspect_losses().next().is_some()
+    if account.loss_to_try().is_some()
         && reproducer.freedom.may_black_out
         && let [Some(one), Some(mut many)] =
             [ONE_LOSS, MANY_LOSSES].map(|way| power_loss(whole, suspect, way))
@@ -92,7 +92,7 @@ pub(super) fn all(
     distinct
 }
 
-/// Returns the faults behind the suspects of an account, the likeliest first.
+/// Returns the planned faults that an account suggests, the likeliest first. It may name no suspect.
 fn suspects<'a>(
     faults: &'a [ScheduledFault],
     account: &Account,
@@ -106,12 +106,10 @@ fn suspects<'a>(
     };
 
     let of_loss = account
-        .suspect_losses()
-        .find_map(|loss| begun_by(loss.at_ns).rfind(|fault| fault.spec.facts().ends_nodes));
-    let blamed = account
-        .incident
-        .fault()
-        .and_then(|blamed| begun_by(blamed.from_ns).rfind(|fault| fault.spec.fault == blamed.name));
+        .loss_to_try()
+        .and_then(|loss| begun_by(loss.at_ns).rfind(|fault| fault.spec.facts().ends_nodes));
+    let planned =
+        |acted: &Fault| begun_by(acted.from_ns).rfind(|fault| fault.spec.fault == acted.name);
     let of_requests = account
         .requests
         .iter()
@@ -119,8 +117,9 @@ fn suspects<'a>(
 
     of_loss
         .into_iter()
-        .chain(blamed)
+        .chain(account.incident.fault().and_then(planned))
         .chain(of_requests)
+        .chain(account.faults_to_try().into_iter().filter_map(planned))
         .collect()
 }
 
@@ -153,7 +152,7 @@ fn power_loss(
 
 /// Aims a power loss at the next sync of the suspected file. A program that does sync it leaves only that moment for a torn write.
 fn before_sync(loss: &ScheduledFault, account: &Account) -> Option<ScheduledFault> {
-    let change = account.suspect_losses().next()?.changes.first()?;
+    let change = account.loss_to_try()?.changes.first()?;
     let files = pattern(change.path.as_ref());
 
     let text = format!("{}:targets=all:call=sync:files={files}", CRASH_POINT.name);

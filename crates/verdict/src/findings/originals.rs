@@ -41,7 +41,7 @@ pub(super) fn first_plans(reproducer: &Reproducer, failure: &RunFailure) -> Vec<
     )
 }
 
-/// Returns a short plan with only the fault that the account blames, and the last ones before it. `None` if that saves little.
+/// Returns a short plan with only the likeliest fault of the account, and the last ones before it. `None` if that saves little.
 ///
 /// A lost write may show only in the final reads, long after the fault that took it.
 pub(super) fn last_faults(reproducer: &Reproducer, failure: &RunFailure) -> Option<Plan> {
@@ -49,15 +49,19 @@ pub(super) fn last_faults(reproducer: &Reproducer, failure: &RunFailure) -> Opti
         .into_iter()
         .next()?
         .stimulus;
-    let incident = &failure.account.as_ref()?.incident;
+    let account = failure.account.as_ref()?;
 
-    // The account blames the first fault after a write was last seen. A later power loss may have taken it.
-    let suspects = failure.account.iter().flat_map(|account| &account.losses);
+    // The likeliest fault may be the first after a write was last seen. A later power loss may have taken it.
+    let suspects = account.losses.iter();
     let loss_ns = suspects
         .filter(|loss| loss.is_suspect)
         .map(|loss| loss.at_ns)
         .min();
-    let blamed_ns = incident.fault()?.from_ns.max(loss_ns.unwrap_or(0));
+    let blamed_ns = account
+        .faults_to_try()
+        .first()?
+        .from_ns
+        .max(loss_ns.unwrap_or(0));
     let blamed = Duration::from_nanos(blamed_ns.saturating_sub(reproducer.faults_began_ns?));
 
     let faults = Vec::from_iter(

@@ -91,7 +91,7 @@ pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, 
     let (table, errors) = DeTable::parse_recoverable(text);
     for error in errors {
         let at = error.span().map_or(0, |span| span.start);
-        reader.mistake(at, error.message());
+        reader.mistake(at, util::closest::with_nearest_field(error.message()));
     }
     let table = table.into_inner();
     for (key, _) in &table {

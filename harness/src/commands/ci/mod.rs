@@ -16,7 +16,7 @@ use records::record::Record;
 use records::{cannot_write, load, write_whole};
 use report::{CiFinding, CiJob, CiRun, junit};
 use util::exit::{Error, RunVerdict};
-use util::stdout::complain;
+use util::stdout::{complain, complain_in_paragraph};
 use verdict::failures::Known;
 use verdict::findings::{Night, Summary, Tolerance};
 
@@ -200,7 +200,7 @@ impl<'a> Ci<'a> {
             unreached
                 .all
                 .iter()
-                .for_each(|assertion| complain(&format!("  {assertion}")));
+                .for_each(|assertion| complain_in_paragraph(&format!("  {assertion}")));
         }
 
         let was_lenient = self.known.path.is_some() || self.args.unknown_is == UnknownIs::Ok;
@@ -209,7 +209,7 @@ impl<'a> Ci<'a> {
             .as_ref()
             .filter(|_| !job.is_single || was_lenient)
         {
-            complain(&format!("the job is unknown: {why}"));
+            complain_in_paragraph(&format!("the job is unknown: {why}"));
         }
         if !job.is_single || self.known.path.is_some() {
             self.print_entries(job);
@@ -228,11 +228,11 @@ impl<'a> Ci<'a> {
     fn print_findings(&self, job: &CiJob<'_>) {
         job.headline.iter().for_each(|headline| complain(headline));
         for finding in job.findings.iter().filter(|finding| finding.is_news) {
-            complain(&format!("  {}", finding.heading));
+            complain_in_paragraph(&format!("  {}", finding.heading));
             finding
                 .details
                 .iter()
-                .for_each(|line| complain(&format!("    {line}")));
+                .for_each(|line| complain_in_paragraph(&format!("    {line}")));
 
             if let Some(command) = finding.command.as_ref().filter(|_| !job.is_single) {
                 complain(&format!("    repeat: {command}"));

@@ -41,6 +41,14 @@ pub(super) enum Ending {
 }
 
 impl Ending {
+    /// Returns the exit code of a call that has failed by itself.
+    pub(super) fn failing_code(&self) -> Option<i32> {
+        match self {
+            Ending::Exited(exit) => exit.status.code().filter(|code| *code != 0),
+            _ => None,
+        }
+    }
+
     /// Returns the outcome for the history, and a clause unless the call succeeded.
     pub(super) fn outcome(&self) -> (Kind, Option<String>) {
         let clause = match self {

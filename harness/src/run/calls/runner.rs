@@ -418,7 +418,7 @@ impl<'a> Runner<'a> {
                         was_impaired: false,
                     },
                 );
-                self.record(slot, &running, (Kind::Invoke, None), String::new());
+                self.record(slot, &running, (Kind::Invoke, None), String::new(), None);
                 self.running.insert(slot, running);
                 return true;
             }
@@ -486,7 +486,13 @@ impl<'a> Runner<'a> {
         };
         let (kind, problem) = ending.outcome();
         let output = running.call.output.finish(problem.as_deref());
-        self.record(slot, &running, (kind, problem.as_deref()), output.clone());
+        self.record(
+            slot,
+            &running,
+            (kind, problem.as_deref()),
+            output.clone(),
+            ending.failing_code(),
+        );
 
         let role = &mut self.roles[running.role];
         role.due = Instant::now() + ANYTIME_PAUSE.mul_f64(self.rng.random());
@@ -556,6 +562,7 @@ impl<'a> Runner<'a> {
         running: &Running,
         (kind, error): (Kind, Option<&str>),
         output: String,
+        exit_code: Option<i32>,
     ) {
         // The interpreter outlives every call of a run that can be checked.
         let _ = self.events.send(CallEvent {
@@ -566,6 +573,7 @@ impl<'a> Runner<'a> {
             value: CallValue {
                 call: running.number,
                 output,
+                exit_code,
                 place: running.call.output.place.clone(),
             },
             error: error.map(Into::into),

@@ -84,7 +84,9 @@ pub enum Silence {
 impl fmt::Display for Silence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Silence::Starting => "the client program still starts",
+            Silence::Starting => {
+                "the program has not sent its first line yet; it must print and flush that line"
+            }
             Silence::Down => "the node is down",
             Silence::Busy => "an earlier request timed out, and still has no answer",
             Silence::Ended => "the node ended before it answered",

@@ -169,7 +169,7 @@ fn parse(source: &Arc<Source>) -> Result<(Config, Vec<(String, Config)>), Wrong>
 
 fn of_toml(error: toml::de::Error) -> Wrong {
     let at = error.span().map_or(0, |span| span.start);
-    (at, error.message().into())
+    (at, util::closest::with_nearest_field(error.message()))
 }
 
 fn checked(source: &Arc<Source>, root: Spanned<DeTable<'_>>) -> Result<Config, Wrong> {

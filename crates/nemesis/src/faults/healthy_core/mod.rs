@@ -178,11 +178,12 @@ impl Injector for HealthyCore {
         let latency = usual * u32::from(rng.random_bool(WITH_LATENCY));
         let latency = settings.time("latency", rng).unwrap_or(latency);
 
+        let leader = view.leader_in_words();
         let who = match (outside, moves) {
-            (Who::Leader, false) => "the leader",
-            (Who::Leader, true) => "the leader, and then its successor,",
-            (Who::Follower, false) => "a follower",
-            (Who::Follower, true) => "a follower, and then the leader,",
+            (Who::Leader, false) => leader.into(),
+            (Who::Leader, true) => format!("{leader}, and then its successor,"),
+            (Who::Follower, false) => "a follower".into(),
+            (Who::Follower, true) => format!("a follower, and then {leader},"),
         };
         let before = if handover == Handover::Failing && view.can_hand_over {
             "a handover failed, and then "

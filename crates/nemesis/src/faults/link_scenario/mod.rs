@@ -55,7 +55,8 @@ word_enum! {
     }
 }
 
-/// Each scenario with its weight in the random choice, and its description. Those with more variants weigh more.
+/// Each scenario with its weight in the random choice, and its description, in which `{leader}` names the victim. Those with more
+/// variants weigh more.
 const SCRIPTS: [(Script, u32, &str); 13] = [
     (
         Script::Blackout,
@@ -91,17 +92,17 @@ const SCRIPTS: [(Script, u32, &str); 13] = [
     (
         Script::DeafLeader,
         1,
-        "the leader could send, but not receive",
+        "{leader} could send, but not receive",
     ),
     (
         Script::Failover,
         1,
-        "the leader was lost until the others served again",
+        "{leader} was lost until the others served again",
     ),
     (
         Script::LateMessages,
         5,
-        "a leader was replaced, and its old messages arrived late",
+        "{leader} was replaced, and its old messages arrived late",
     ),
     (
         Script::Majorities,
@@ -111,13 +112,13 @@ const SCRIPTS: [(Script, u32, &str); 13] = [
     (
         Script::PausedLeader,
         4,
-        "the leader stood still until long after it was replaced",
+        "{leader} stood still until long after it was replaced",
     ),
     (Script::Quiet, 2, "a node came back while no client wrote"),
     (
         Script::Rollback,
         4,
-        "a replaced leader rolled its writes back, restarted, and was needed",
+        "{leader} was replaced, rolled its writes back, restarted, and was needed",
     ),
 ];
 
@@ -191,10 +192,13 @@ impl Injector for LinkScenario {
         let failover = stage::failover(view, settings, rng);
         let outage = (!view.needs_all_nodes && !view.hides_writes)
             .then(|| view.limits.outage_after(failover));
-        let happened = SCRIPTS.iter().find(|(script, ..)| *script == name);
+        let row = SCRIPTS.iter().find(|(script, ..)| *script == name);
+        let happened = row
+            .map_or("", |(.., words)| words)
+            .replace("{leader}", view.leader_in_words());
         Planned {
             shape: name.word(),
-            description: format!("{} ({name})", happened.map_or("", |(.., words)| words)),
+            description: format!("{happened} ({name})"),
             targets: view.nodes.clone(),
             parameters: Self {
                 name,

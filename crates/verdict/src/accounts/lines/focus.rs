@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::ops::RangeInclusive;
 
-use crate::accounts::lines::line::{self, Tone};
+use crate::accounts::lines::line::{self, Severity};
 use crate::accounts::{Run, focus, losses};
 use records::account::{Incident, Kind};
 use records::metrics::fault_windows::Window;
@@ -29,8 +29,11 @@ impl Focus {
         let first_ns = run
             .violation_of(incident)
             .map_or(at_ns, |violation| focus::first_ns(violation, at_ns));
-        let from_ns = fault
-            .map_or(0, |fault| fault.from_ns)
+        let good_ns = incident.interval_ns.map(|[from_ns, _]| from_ns);
+        let linked_ns = incident.blame.linked().first().map(|first| first.from_ns);
+        let from_ns = linked_ns
+            .or(good_ns)
+            .unwrap_or(0)
             .min(first_ns)
             .min(began_ns);
 
@@ -61,7 +64,7 @@ impl Focus {
                 let shown = at_ns.saturating_sub(SECOND / 4)..=at_ns + SECOND / 4;
                 vec![fault.from_ns.min(began_ns)..=met_ns, shown]
             }
-            _ => vec![from_ns..=at_ns + SECOND / 4],
+            _ => vec![from_ns..=incident.certain_ns.unwrap_or(at_ns).max(at_ns) + SECOND / 4],
         };
 
         let mut moments = vec![at_ns, began_ns];
@@ -83,6 +86,18 @@ impl Focus {
         })
     }
 
+    /// Returns a focus on the interval of an incident alone. The harness may see a line a little after it was written.
+    pub(super) fn on_interval(incident: &Incident) -> Option<Focus> {
+        let [from_ns, to_ns] = incident.interval_ns?;
+
+        Some(Focus {
+            moments: Vec::new(),
+            periods: vec![from_ns..=to_ns.saturating_add(SECOND / 4)],
+            nodes: Vec::new(),
+            files: Vec::new(),
+        })
+    }
+
     pub fn includes(&self, time_ns: u64) -> bool {
         self.periods.iter().any(|period| period.contains(&time_ns))
     }
@@ -93,9 +108,9 @@ impl Focus {
     }
 }
 
-/// Returns the tones and positions of the striking lines in the focus, the most striking first, and only the
+/// Returns the severities and positions of the striking lines in the focus, the most striking first, and only the
 /// first line of each message.
-pub fn striking(lines: &[(u64, &str)], focus: &Focus) -> impl Iterator<Item = (Tone, usize)> {
+pub fn striking(lines: &[(u64, &str)], focus: &Focus) -> impl Iterator<Item = (Severity, usize)> {
     let (mut before, mut within) = (HashSet::new(), HashSet::new());
     let mut found = Vec::new();
     for (at, (time_ns, text)) in lines.iter().enumerate() {
@@ -106,17 +121,19 @@ pub fn striking(lines: &[(u64, &str)], focus: &Focus) -> impl Iterator<Item = (T
         if !focus.includes(*time_ns) {
             before.insert(shape);
         } else if within.insert(shape) {
-            let tone = match focus.files.iter().any(|file| text.contains(file.as_str())) {
-                true => Tone::Grave,
-                false => Tone::of(text),
+            let severity = match focus.files.iter().any(|file| text.contains(file.as_str())) {
+                true => Severity::Fatal,
+                false => Severity::of(text),
             };
             // A warning that the database prints at every start explains nothing.
             let is_new = !before.contains(&shape);
-            if is_new || tone == Tone::Grave {
-                found.push((Reverse((is_new, tone)), at));
+            if is_new || severity == Severity::Fatal {
+                found.push((Reverse((is_new, severity)), at));
             }
         }
     }
     found.sort_unstable();
-    found.into_iter().map(|(Reverse((_, tone)), at)| (tone, at))
+    found
+        .into_iter()
+        .map(|(Reverse((_, severity)), at)| (severity, at))
 }

@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hasher as _};
 
 /// Words of a line that reports the end of a program, or damage.
-pub const GRAVE: [&str; 9] = [
+pub const FATAL_WORDS: [&str; 9] = [
     "panic",
     "fatal",
     "assert",
@@ -15,7 +15,7 @@ pub const GRAVE: [&str; 9] = [
     "segmentation",
 ];
 /// Words of a line that reports a problem.
-pub const WORRYING: [&str; 8] = [
+pub const ERROR_WORDS: [&str; 8] = [
     "error",
     "[err]",
     "warn",
@@ -57,24 +57,24 @@ pub fn plain(bytes: &[u8]) -> String {
 
 /// How alarming a line sounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Tone {
+pub enum Severity {
     /// It has none of the words.
-    Calm,
-    /// It has a word of [`WORRYING`].
-    Worrying,
-    /// It has a word of [`GRAVE`].
-    Grave,
+    Info,
+    /// It has a word of [`ERROR_WORDS`].
+    Error,
+    /// It has a word of [`FATAL_WORDS`].
+    Fatal,
 }
 
-impl Tone {
+impl Severity {
     /// Judges a line by its words.
-    pub fn of(line: &str) -> Tone {
+    pub fn of(line: &str) -> Severity {
         let line = line.to_ascii_lowercase();
         let has = |words: &[&str]| words.iter().any(|word| line.contains(word));
-        match (has(&GRAVE), has(&WORRYING)) {
-            (true, _) => Tone::Grave,
-            (false, true) => Tone::Worrying,
-            (false, false) => Tone::Calm,
+        match (has(&FATAL_WORDS), has(&ERROR_WORDS)) {
+            (true, _) => Severity::Fatal,
+            (false, true) => Severity::Error,
+            (false, false) => Severity::Info,
         }
     }
 }

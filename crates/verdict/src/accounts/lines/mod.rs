@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use crate::accounts::Run;
 use crate::accounts::lines::excerpt::{Excerpt, Wanted};
 use crate::accounts::lines::focus::{Focus, striking};
-use crate::accounts::lines::line::Tone;
+use crate::accounts::lines::line::Severity;
 use records::account::{Incident, Kind, Line};
 use records::cause::LogLine;
 use records::logs::{Log, Source};
@@ -31,9 +31,12 @@ const LAST: usize = 4;
 const AFTER_RESTART: usize = 4;
 /// Most alarming lines of a node that the incident concerns, and of another one.
 const ALARMING: (usize, usize) = (3, 1);
+/// A node with no more new messages than this speaks only if it has news, so its line needs no alarming word.
+const FEW_MESSAGES: usize = 2;
 
-/// Returns the line that says why with its neighbours, and alarming lines that were new at that time.
-pub fn decisive_lines(run: &Run, incident: &Incident) -> Vec<Line> {
+/// Returns the line that says why with its neighbours, and alarming lines that were new at that time. If no line says why,
+/// also returns the one to quote in its place.
+pub(super) fn decisive_lines(run: &Run, incident: &Incident) -> (Vec<Line>, Option<Line>) {
     let focus = Focus::on(run, incident);
 
     // Each node that keeps a cluster from recovering has a line of its own.
@@ -79,6 +82,7 @@ pub fn decisive_lines(run: &Run, incident: &Incident) -> Vec<Line> {
     });
 
     let mut lines = Vec::new();
+    let mut quotable = Vec::new();
     for log in logs {
         let Ok(excerpt) = Excerpt::read(log, BYTES, &wanted) else {
             continue;
@@ -104,7 +108,7 @@ pub fn decisive_lines(run: &Run, incident: &Incident) -> Vec<Line> {
             chosen.extend(first..first + AFTER_RESTART);
         }
         if let Some(focus) = focus.as_ref().filter(|_| has_times) {
-            let alarming = striking(&all, focus).filter(|(tone, _)| *tone > Tone::Calm);
+            let alarming = striking(&all, focus).filter(|(severity, _)| *severity > Severity::Info);
             let most = if is_concerned(log) {
                 ALARMING.0
             } else {
@@ -113,21 +117,42 @@ pub fn decisive_lines(run: &Run, incident: &Incident) -> Vec<Line> {
             chosen.extend(alarming.take(most).map(|(_, position)| position));
         }
 
-        lines.extend(
-            chosen
-                .into_iter()
-                .filter_map(|position| all.get(position))
-                .map(|(at_ns, text)| Line {
-                    at_ns: has_times.then_some(*at_ns),
-                    source: source(&run.names(), log),
-                    text: shortened(text, LONGEST),
-                }),
-        );
+        let line_at = |position: usize| {
+            let (at_ns, text) = all.get(position)?;
+            Some(Line {
+                at_ns: has_times.then_some(*at_ns),
+                source: source(&run.names(), log),
+                text: shortened(text, LONGEST),
+            })
+        };
+        if has_times
+            && is_concerned(log)
+            && let Some((severity, position)) = most_telling(&all, incident)
+        {
+            chosen.insert(position);
+            quotable.extend(line_at(position).map(|line| (severity, line)));
+        }
+        lines.extend(chosen.into_iter().filter_map(line_at));
     }
 
     lines.truncate(MOST);
     lines.sort_by_key(|line| line.at_ns);
-    lines
+
+    let quoted = quotable.into_iter().max_by_key(|(severity, _)| *severity);
+    (lines, quoted.map(|(_, line)| line))
+}
+
+/// Returns the severity and the position of the most alarming line that was new in the interval of an incident.
+fn most_telling(lines: &[(u64, &str)], incident: &Incident) -> Option<(Severity, usize)> {
+    // The search for causes has read the log of a failed node already, and a command has its own output.
+    let is_of_history = incident.wrong.is_some() || incident.missed.is_some();
+    if !is_of_history || matches!(incident.kind, Kind::OwnTest(_)) {
+        return None;
+    }
+
+    let new: Vec<_> = striking(lines, &Focus::on_interval(incident)?).collect();
+    let (severity, position) = *new.first()?;
+    (severity > Severity::Info || new.len() <= FEW_MESSAGES).then_some((severity, position))
 }
 
 /// Returns the time and the node of the last restart between an operation and the reply that contradicts it.

@@ -85,7 +85,7 @@ fn final_reads(run: &StoredRun, done: &WorkDone) -> Obligation {
             final_reads: 1.0,
         })
     } else if answered == 0 {
-        Some("no node answered a final read".into())
+        Some("no final read succeeded at any node".into())
     } else {
         (all_must && answered < serving.into()).then(|| format!("only {nodes}"))
     };

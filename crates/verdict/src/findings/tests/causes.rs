@@ -6,7 +6,7 @@ use super::identity::culprits;
 use super::*;
 use crate::findings::flaw::Flaw;
 use crate::fixture::register::{account_of, vanished_key};
-use records::account::{Blame, Fault, PowerLoss};
+use records::account::{Blame, Fault, FaultList, PowerLoss};
 use records::plan::FaultSpec;
 use records::record::ExperimentOrder;
 
@@ -221,4 +221,35 @@ fn two_files_are_one_finding_if_one_line_writes_both() {
             examined(|stimulus| traced(with_unsynced(&files, stimulus), stimulus, &crash));
         assert_eq!(night.findings.len(), findings, "{files:?} at {lines:?}");
     }
+}
+
+#[test]
+fn a_fault_is_tried_alone_although_the_account_names_no_suspect() {
+    let mut record = with_account(with_unsynced(&["wal"], &stimulus()));
+    let planned = record.reproducer.as_ref().unwrap().by_roles[0].clone();
+    let from_ns = planned.at.as_nanos() as u64;
+
+    let account = record.failures[0].account.as_mut().unwrap();
+    account.losses.clear();
+    account.faults = vec![Fault {
+        name: planned.spec.fault.clone(),
+        from_ns,
+        to_ns: Some(from_ns),
+        ..account.faults[0].clone()
+    }];
+    account.incident.blame = Blame::Unlinked(FaultList {
+        faults: Vec::new(),
+        omitted: 0,
+    });
+
+    let mut tried = Vec::new();
+    let mut night = Night::default().with([record]);
+    follow_up(&mut night, &Known::default(), |stimulus| {
+        tried.push(stimulus.schedule.clone());
+        valid()
+    });
+    assert!(
+        matches!(&tried[0][..], [only] if only.spec.fault == planned.spec.fault),
+        "{tried:?}"
+    );
 }

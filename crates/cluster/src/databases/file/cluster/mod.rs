@@ -433,7 +433,13 @@ impl Cluster {
         };
         let result = client.invoke(&op).await;
         self.note(client);
-        result.map(drop).map_err(|error| Step::Probe(op.f(), error))
+
+        // A program without transactions gets that read as `list`.
+        let verb = match op.f() {
+            "txn" if !self.speaks("txn") => "list",
+            verb => verb,
+        };
+        result.map(drop).map_err(|error| Step::Probe(verb, error))
     }
 
     /// Takes a node through the steps of its start, and then asks for its status.

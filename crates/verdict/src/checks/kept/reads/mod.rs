@@ -25,11 +25,14 @@ use super::{Search, missing};
 use crate::checks::losses::Losses;
 use records::run_end::RunEnd;
 use records::verdict::LostWrite;
+use util::excerpt::excerpt;
 
 /// Most violations that the verdict explains. Its details list all lost writes.
 const EXPLAINED: usize = 10;
 /// Most writes that a valid run may leave unread. They must also be at most one in a hundred.
 const FEW: usize = 5;
+/// Most characters of a quoted error.
+const LONGEST_ERROR: usize = 200;
 
 /// Returns the verdict on the acknowledged writes. `None` if there are none.
 pub(super) fn check(
@@ -53,6 +56,9 @@ pub(super) fn check(
     let mut verdict = search.decide(losses, "writes");
     // The reads say more than that a write is missing.
     verdict.summary = summary(&audit, verdict.valid, verdict.violations.len(), losses);
+    if verdict.valid == Valid::Unknown {
+        verdict.summary.extend(last_error(history));
+    }
     let forbidden = (audit.lost.iter().zip(&search.missing))
         .filter_map(|(lost, listed)| listed.beyond.as_ref().map(|_| lost));
     let explained = ledger::date(history, &Vec::from_iter(forbidden), EXPLAINED);
@@ -108,9 +114,22 @@ fn summary(audit: &Audit, valid: Valid, forbidden: usize, losses: Losses<'_>) ->
         .filter(|node| !audit.nodes.contains(node.as_str()))
         .collect();
     if !silent.is_empty() {
-        text += &format!("; {} answered no final read", silent.join(", "));
+        text += &format!("; no final read succeeded at {}", silent.join(", "));
     }
     text
+}
+
+/// Quotes the error of the last final read that failed, as the end of a summary.
+fn last_error(history: &History) -> Option<String> {
+    let columns = history.columns();
+    let operations = history.operations().iter().rev();
+    let mut final_reads = operations.filter(|operation| history.is_final(operation));
+    let error = final_reads.find_map(|read| columns.error(read.complete()?))?;
+
+    Some(format!(
+        "; the last failed read ended with: {}",
+        excerpt(error, LONGEST_ERROR)
+    ))
 }
 
 /// Returns the number of the operation that this event invoked.

@@ -61,7 +61,9 @@ fn judge(history: &History, ending: &RunEnd, mode: Replication) -> Verdict {
 
 fn said(history: &History) -> (Valid, String) {
     let verdict = judge(history, &ending(), Replication::Majority);
-    let summary = verdict.summary.strip_suffix("; n3 answered no final read");
+    let summary = verdict
+        .summary
+        .strip_suffix("; no final read succeeded at n3");
     (verdict.valid, summary.expect("n3 is named").into())
 }
 

@@ -1,11 +1,13 @@
-//! Shortens operations to what a failure is about: the steps on its keys, and its elements with their neighbours.
+//! The steps of transactions, and their shortening to what a failure is about: its keys, and its elements with their neighbours.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use checker::Involved;
+use checker::{History, Involved, Operation};
 use serde_json::Value;
 
 use crate::failures::operations::value;
+use records::details;
+use records::plan::Plan;
 
 /// Most steps of a transaction.
 const MOST_STEPS: usize = 5;
@@ -37,30 +39,62 @@ pub(super) fn elements(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
+/// Returns the verb that the database's client got. The history records `add` and `list` as transactions of one step.
+pub(super) fn sent_verb<'a>(plan: &Plan, history: &'a History, operation: &Operation) -> &'a str {
+    let verb = history.verb(operation).as_str();
+    let speaks = |verb: &str| plan.target.verbs.iter().any(|known| known == verb);
+    if verb != "txn" || speaks("txn") || !speaks("list") {
+        return verb;
+    }
+
+    if history.argument(operation).to_value()[0][0] == "r" {
+        "list"
+    } else {
+        "add"
+    }
+}
+
 /// The keys and elements that a failure is about.
-pub(super) struct Gist<'a> {
+pub(super) struct Conflict<'a> {
     /// The steps of the proof on those keys.
     steps: Vec<Step<'a>>,
     /// The elements that the proof adds to a set or a list outside of transactions.
     added: Vec<&'a Value>,
 }
 
-impl<'a> Gist<'a> {
-    /// Without a `key`, the keys are those of the proof that its `explanation` mentions.
-    pub(super) fn of(proof: &'a [Involved], key: Option<&str>, explanation: &str) -> Gist<'a> {
-        let mentioned: BTreeSet<&str> = explanation
-            .split([' ', ',', ';', '.', ':'])
-            .chain(key)
-            .collect();
-        let all = proof.iter().flat_map(steps);
+impl<'a> Conflict<'a> {
+    /// If no step of the proof is on `key`, the keys are those on which its steps meet.
+    pub(super) fn of(proof: &'a [Involved], key: Option<&str>) -> Conflict<'a> {
+        let all: Vec<Step<'a>> = proof.iter().flat_map(steps).collect();
+        let is_on_key = |step: &Step<'_>| Some(value(step.key).as_str()) == key;
+        let has_key = all.iter().any(is_on_key);
+
+        // A single transaction can only contradict itself.
+        let is_shared = |step: &Step<'_>| {
+            let is_same = |other: Step<'_>| other.key == step.key;
+            if proof.len() == 1 {
+                all.iter().filter(|other| is_same(**other)).count() > 1
+            } else {
+                proof
+                    .iter()
+                    .filter(|other| steps(other).any(is_same))
+                    .count()
+                    > 1
+            }
+        };
+        let involved = all.iter().filter(|step| {
+            if has_key {
+                is_on_key(step)
+            } else {
+                is_shared(step)
+            }
+        });
+
         let additions = proof
             .iter()
             .filter(|operation| ["add", "append"].contains(&operation.f.as_str()));
-
-        Gist {
-            steps: all
-                .filter(|step| mentioned.contains(value(step.key).as_str()))
-                .collect(),
+        Conflict {
+            steps: involved.copied().collect(),
             added: additions.map(|operation| &operation.value).collect(),
         }
     }
@@ -89,12 +123,8 @@ impl<'a> Gist<'a> {
             words.push("…".into());
         }
 
-        // The checker's explanation calls its transactions T1, T2 and so on.
-        let named = operation
-            .words
-            .as_ref()
-            .and_then(|words| words.split_once(": "));
-        Some(named.map_or(String::new(), |(name, _)| format!("{name}: ")) + &words.join(", "))
+        let name = details::transaction_name(operation);
+        Some(name.map_or(String::new(), |name| format!("{name}: ")) + &words.join(", "))
     }
 
     fn step(&self, step: Step<'_>, is_answered: bool) -> String {

@@ -1,0 +1,194 @@
+//! Where and when each fault had a measured effect.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base::disk::Lost;
+
+use crate::accounts::suspect::interval::Interval;
+use crate::accounts::{Run, losses};
+use records::faults::{self, Capability, Facts, Family};
+use records::metrics::fault_windows::Window;
+use records::observation::{Harm, Observation};
+
+/// A fault with a measured effect.
+pub(super) struct Effect<'a> {
+    pub(super) window: Window<'a>,
+    /// The nodes on which it acted, each with the end of its effect there. Empty if it acted on the whole cluster.
+    nodes: BTreeMap<&'a str, u64>,
+    records: Records<'a>,
+}
+
+/// What the harness recorded about one fault.
+#[derive(Default)]
+struct Records<'a> {
+    harms: Vec<(&'a str, Harm)>,
+    /// The sender and the receiver of each link that it cut.
+    cuts: BTreeSet<[&'a str; 2]>,
+    losses: Vec<Loss<'a>>,
+}
+
+/// A power loss that took something.
+struct Loss<'a> {
+    at_ns: u64,
+    node: &'a str,
+    lost: &'a Lost,
+}
+
+/// Returns those of the faults that had a measured effect.
+pub(super) fn measured<'a>(run: &'a Run, windows: &[Window<'a>]) -> Vec<Effect<'a>> {
+    let mut records = records_by_fault(run);
+    let process_changes: Vec<(u64, &str, bool)> = run
+        .observations
+        .iter()
+        .filter_map(Observation::start_or_end)
+        .collect();
+
+    let mut effects = Vec::new();
+    for window in windows {
+        let injection = window.injection;
+        let facts = faults::of(&injection.fault);
+        let records = records.remove(&injection.id).unwrap_or_default();
+
+        // The heal measures the effect. A scenario that misses its goal has none, but its steps have acted.
+        let counts_harms = facts.is_scenario || injection.healed_ns.is_none();
+        let has_harmed = counts_harms && !records.harms.is_empty();
+        if !injection.has_acted() && !has_harmed {
+            continue;
+        }
+
+        // A node that restarts at once is free of its kill long before the heal.
+        let ends_at_restart = facts.style.0 == Family::Down && !injection.has_provoked;
+        let end_ns = |node: &str| {
+            let last_change = process_changes
+                .iter()
+                .rfind(|(at_ns, changed, _)| *changed == node && window.meets(*at_ns, *at_ns));
+            match last_change {
+                Some((started_ns, _, true)) if ends_at_restart => *started_ns,
+                _ => window.to_ns,
+            }
+        };
+
+        let nodes = reached_nodes(window, facts, &records);
+        effects.push(Effect {
+            window: *window,
+            nodes: nodes.into_iter().map(|node| (node, end_ns(node))).collect(),
+            records,
+        });
+    }
+    effects
+}
+
+fn records_by_fault(run: &Run) -> BTreeMap<u64, Records<'_>> {
+    let mut all: BTreeMap<u64, Records<'_>> = BTreeMap::new();
+
+    for observation in &run.observations {
+        match observation {
+            Observation::Harm {
+                fault,
+                harm,
+                node: Some(node),
+                ..
+            } => all.entry(*fault).or_default().harms.push((node, *harm)),
+            Observation::Block {
+                fault,
+                node,
+                receiver: Some(receiver),
+                ..
+            } => {
+                all.entry(*fault).or_default().cuts.insert([node, receiver]);
+            }
+            Observation::PowerLoss {
+                fault,
+                time_ns,
+                node,
+                lost,
+            } if !lost.is_empty() => all.entry(*fault).or_default().losses.push(Loss {
+                at_ns: *time_ns,
+                node,
+                lost,
+            }),
+            _ => {}
+        }
+    }
+    all
+}
+
+/// Returns the nodes on which a fault acted. None stand for the whole cluster.
+fn reached_nodes<'a>(window: &Window<'a>, facts: &Facts, records: &Records<'a>) -> Vec<&'a str> {
+    // Such a fault is aimed at the server, but its callers feel it.
+    if facts.needs == Capability::Requests {
+        return Vec::new();
+    }
+
+    // The targets of a scenario are only candidates. But a cut harms both ends of each link, so that the isolation
+    // of one node would reach them all.
+    let targets = &window.injection.targets;
+    let is_target = |node: &str| targets.iter().any(|target| target == node);
+    let harmed: Vec<&str> = records
+        .harms
+        .iter()
+        .filter(|(node, harm)| *harm != Harm::Partition || is_target(node))
+        .map(|(node, _)| *node)
+        .collect();
+
+    if harmed.is_empty() {
+        targets.iter().map(String::as_str).collect()
+    } else {
+        harmed
+    }
+}
+
+impl Effect<'_> {
+    /// Returns true if it acted anywhere during the interval.
+    pub(super) fn meets(&self, interval: &Interval) -> bool {
+        let end_ns = self.nodes.values().copied().max();
+
+        self.window.from_ns <= interval.to_ns
+            && interval.from_ns <= end_ns.unwrap_or(self.window.to_ns)
+    }
+
+    /// Returns true if it acted on a node of the interval during it, or cut a link between two of them.
+    pub(super) fn reaches(&self, interval: &Interval) -> bool {
+        let is_on_node = self.nodes.is_empty()
+            || self
+                .nodes
+                .iter()
+                .any(|(node, end_ns)| interval.has_node(node) && interval.from_ns <= *end_ns);
+        let mut cuts = self.records.cuts.iter();
+        let separates = cuts.any(|ends| ends.iter().all(|node| interval.has_node(node)));
+
+        self.meets(interval) && (is_on_node || separates)
+    }
+
+    /// Returns true if it acted on this node at any time.
+    pub(super) fn is_on(&self, node: &str) -> bool {
+        self.nodes.is_empty() || self.nodes.contains_key(node)
+    }
+
+    /// Returns true if it took unsynced changes from any node during the interval.
+    pub(super) fn took_data(&self, interval: &Interval) -> bool {
+        let mut losses = self.records.losses.iter();
+        losses.any(|loss| interval.contains(loss.at_ns))
+    }
+
+    /// Returns true if it is the fault behind a request that was hit at this time.
+    pub(super) fn has_hit_request(&self, at_ns: u64) -> bool {
+        faults::of(&self.window.injection.fault).needs == Capability::Requests
+            && self.window.meets(at_ns, at_ns)
+    }
+
+    /// Returns true if a line of a log has the error that it causes, or names a file that it changed on a node of the interval.
+    pub(super) fn explains(&self, line: &str, interval: &Interval) -> bool {
+        let lowercase = line.to_lowercase();
+        let names = self.window.injection.names();
+        let mut errors = names.flat_map(|name| faults::of(name).errors);
+
+        let own_losses = self.records.losses.iter();
+        let mut files = own_losses
+            .filter(|loss| interval.has_node(loss.node) && interval.contains(loss.at_ns))
+            .flat_map(|loss| &loss.lost.files)
+            .flat_map(losses::file_names);
+
+        errors.any(|error| lowercase.contains(error)) || files.any(|file| line.contains(file))
+    }
+}

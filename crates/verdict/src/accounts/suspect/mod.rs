@@ -1,0 +1,137 @@
+//! Names the suspect of an incident: the one fault that has a link to it.
+//!
+//! A fault has a link if it had a measured effect, on the failure's nodes or data, between the last good and the first bad
+//! observation. Nearness in time is no link. If no fault or several have one, the account lists faults and names none.
+
+mod effects;
+mod interval;
+#[cfg(test)]
+mod tests;
+
+use crate::accounts::{Run, faults, requests};
+use effects::Effect;
+use interval::{Interval, Intervals};
+use records::account::{Blame, FaultList, Incident};
+use records::metrics::fault_windows::Window;
+
+/// Most faults that an incident lists.
+const MOST_LISTED: usize = 10;
+
+/// What ties a fault to a failure, the weakest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Link {
+    /// It acted on a node of the failure, or took data from a node.
+    Node,
+    /// The failure itself points to it: its error, the file that it names, or a request of its operation.
+    Evidence,
+}
+
+/// The facts of a run that the search needs for each incident.
+pub(super) struct Search<'a> {
+    run: &'a Run,
+    /// All faults, in the order of their starts.
+    windows: Vec<Window<'a>>,
+    /// Those with a measured effect, in the same order.
+    effects: Vec<Effect<'a>>,
+    intervals: Intervals<'a>,
+}
+
+impl<'a> Search<'a> {
+    pub(super) fn new(run: &'a Run) -> Search<'a> {
+        let windows = faults::windows(run);
+
+        Search {
+            run,
+            effects: effects::measured(run, &windows),
+            intervals: Intervals::new(run),
+            windows,
+        }
+    }
+
+    /// Gives an incident its interval, and its relation to the faults.
+    pub(super) fn explain(&self, incident: &mut Incident) {
+        let interval = self.intervals.of(incident, &self.effects);
+
+        incident.interval_ns = interval
+            .as_ref()
+            .map(|interval| [interval.from_ns, interval.to_ns]);
+        incident.blame = match interval {
+            Some(interval) => self.blame(incident, &interval),
+            None => Blame::Unknown,
+        };
+    }
+
+    fn blame(&self, incident: &Incident, interval: &Interval) -> Blame {
+        match self.windows.first() {
+            None => return Blame::NoFaults,
+            Some(first) if first.from_ns > interval.to_ns => return Blame::BeforeAnyFault,
+            Some(_) => {}
+        }
+
+        let requests_ns = requests::linked_ns(self.run, incident);
+        let in_interval: Vec<(&Effect<'_>, Option<Link>)> = self
+            .effects
+            .iter()
+            .filter(|effect| effect.meets(interval))
+            .map(|effect| (effect, link(effect, incident, interval, &requests_ns)))
+            .collect();
+
+        // Without any link, this keeps all faults of the interval.
+        let strongest = in_interval.iter().filter_map(|(_, link)| *link).max();
+        let chosen: Vec<&Effect<'_>> = in_interval
+            .iter()
+            .filter(|(_, link)| *link == strongest)
+            .map(|(effect, _)| *effect)
+            .collect();
+
+        match (strongest, &chosen[..]) {
+            (None, _) => Blame::Unlinked(self.list(incident, &chosen)),
+            (Some(_), [only]) => Blame::Fault {
+                fault: faults::describe(self.run, &only.window),
+                others: in_interval.len() - 1,
+            },
+            (Some(_), _) => Blame::Several(self.list(incident, &chosen)),
+        }
+    }
+
+    fn list(&self, incident: &Incident, effects: &[&Effect<'_>]) -> FaultList {
+        let mut windows: Vec<Window<'_>> = effects.iter().map(|effect| effect.window).collect();
+        windows.sort_by_key(|window| incident.distance_ns(window.from_ns, window.to_ns));
+        windows.truncate(MOST_LISTED);
+        windows.sort_by_key(|window| window.from_ns);
+
+        FaultList {
+            omitted: effects.len() - windows.len(),
+            faults: windows
+                .iter()
+                .map(|window| faults::describe(self.run, window))
+                .collect(),
+        }
+    }
+}
+
+/// Returns the link of a fault that acted in the interval. Faults hit requests of the incident at `requests_ns`.
+fn link(
+    effect: &Effect<'_>,
+    incident: &Incident,
+    interval: &Interval,
+    requests_ns: &[u64],
+) -> Option<Link> {
+    let has_hit = |at_ns: &u64| interval.contains(*at_ns) && effect.has_hit_request(*at_ns);
+    if requests_ns.iter().any(has_hit) {
+        return Some(Link::Evidence);
+    }
+
+    // Any node may hold the copy that a lost write needed.
+    let took_data = incident.lost_write().is_some() && effect.took_data(interval);
+    if !took_data && !effect.reaches(interval) {
+        return None;
+    }
+
+    let line = incident.line.as_ref();
+    if line.is_some_and(|line| effect.explains(&line.text, interval)) {
+        Some(Link::Evidence)
+    } else {
+        Some(Link::Node)
+    }
+}
