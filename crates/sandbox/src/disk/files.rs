@@ -6,13 +6,13 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::ops::Range;
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::DirEntryExt as _;
+use std::os::unix::fs::{DirEntryExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
-use fuser::{FileAttr, FileType, Owner};
+use fuser::{FileAttr, FileType, INodeNo, Notifier, Owner};
 use nix::fcntl::FallocateFlags;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
@@ -20,6 +20,7 @@ use rand::rngs::StdRng;
 use super::attributes::hand_over;
 use super::authors::Author;
 use super::cache::Cache;
+use super::cached_pages::CachedPages;
 use super::call_log::{self, CallLog, Outcome, Tracer};
 use super::holes;
 use super::lost::Lost;
@@ -38,6 +39,9 @@ use crate::util::sync::lock;
 /// Time of a sync. A fast drive needs as long, and writes can overlap with it.
 const SYNC: Duration = Duration::from_micros(300);
 
+/// Times that the disk tries to open a file by its path, while renames move it.
+const MOST_OPENS: usize = 5;
+
 /// Entry of a folder: the number of the file, its type and its name.
 pub(super) type Entry = (Id, FileType, OsString);
 
@@ -55,6 +59,7 @@ pub(super) struct Open {
     /// The flags of `open(2)`. The program may have changed some since.
     pub(super) first_flags: i32,
     unsynced: Arc<Mutex<Unsynced>>,
+    pub(super) cached: Arc<CachedPages>,
     /// Bytes that each thread has written with `O_DSYNC`, and that the kernel is about to sync.
     to_sync: Mutex<HashMap<u32, Range<u64>>>,
     /// Entries of a folder, as they were when the program began to read them.
@@ -104,6 +109,10 @@ pub(super) struct Files {
     folder: File,
     /// Path to it that does not lead through the mount.
     pub(super) root: PathBuf,
+    /// Path to it through the mount.
+    mount: PathBuf,
+    /// Set when the mount exists.
+    pub(super) kernel: OnceLock<Notifier>,
     names: Mutex<Names>,
     pub(super) cache: Cache,
     pub(super) copies: Copies,
@@ -143,6 +152,8 @@ impl Files {
             copies: Copies::beside(folder),
             folder: opened,
             root,
+            mount: folder.into(),
+            kernel: OnceLock::new(),
             open: Mutex::default(),
             next: AtomicU64::new(1),
             rules: Rules::default(),
@@ -313,6 +324,46 @@ impl Files {
         call(&names.tree.path(id)?)
     }
 
+    /// Lets the kernel drop its cached pages of these files. It may wait for a read, so the caller must hold no lock.
+    ///
+    /// No program may write the files meanwhile. The kernel would also drop the pages of a write that is still on its
+    /// way here. A read could then put the old bytes into the cache, where they outlive that write.
+    pub(super) fn drop_pages(&self, files: &[Id]) {
+        for file in files {
+            self.drop_bytes(*file, 0..0);
+        }
+    }
+
+    /// Does the same for some bytes of a file. An empty range reaches to the end.
+    pub(super) fn drop_bytes(&self, file: Id, bytes: Range<u64>) {
+        if let Some(kernel) = self.kernel.get() {
+            let length = bytes.end - bytes.start;
+            // An error means that the kernel no longer has the file.
+            let _ = kernel.inval_inode(INodeNo(file), bytes.start as i64, length as i64);
+        }
+    }
+
+    /// Lets the kernel write the pages of a file that programs have changed through maps, and keep them in its cache. It
+    /// does so whenever a descriptor is closed (`fuse_flush`). The caller must hold no lock, and be no thread of the disk.
+    pub(super) fn flush_maps(&self, id: Id) -> io::Result<()> {
+        for _ in 0..MOST_OPENS {
+            let Some(path) = self.names().tree.relative_path(id) else {
+                break;
+            };
+            let opened = OpenOptions::new()
+                .read(true)
+                .custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK)
+                .open(self.mount.join(path));
+
+            if let Ok(file) = opened
+                && file.metadata()?.ino() == id
+            {
+                return Ok(nix::unistd::close(file)?);
+            }
+        }
+        Err(io::ErrorKind::NotFound.into())
+    }
+
     /// Finds or makes a file with a function, and returns its attributes for the kernel, which then refers to it.
     pub(super) fn entry(
         &self,
@@ -376,9 +427,11 @@ impl Files {
             is_mappable: flags & libc::O_ACCMODE == libc::O_RDWR,
             first_flags: flags,
             unsynced: names.tree.unsynced(id)?.clone(),
+            cached: names.tree.cached(id)?.clone(),
             to_sync: Mutex::default(),
             entries: Mutex::default(),
         };
+        opened.cached.opened(flags);
         if opened.is_writable
             && self.has_container.load(Relaxed)
             && let Some(path) = names.tree.shown_paths(id).first()
@@ -410,11 +463,12 @@ impl Files {
         lock(&self.open).values().cloned().collect()
     }
 
-    /// Returns true if a program has this file open to write it through the page cache.
-    pub(super) fn has_buffered_writer(&self, id: Id) -> bool {
-        lock(&self.open)
-            .values()
-            .any(|open| open.id == id && open.is_writable && open.first_flags & libc::O_DIRECT == 0)
+    /// Returns true if a program has another handle of this file, to write it through the page cache.
+    pub(super) fn has_other_buffered_writer(&self, opened: &Arc<Open>) -> bool {
+        lock(&self.open).values().any(|other| {
+            let is_buffered = other.first_flags & libc::O_DIRECT == 0;
+            other.id == opened.id && other.is_writable && is_buffered && !Arc::ptr_eq(other, opened)
+        })
     }
 
     /// Closes those of a dead node. The kernel may still pass on its calls, which must not reach the files.
@@ -435,15 +489,23 @@ impl Files {
         names.resize(id, || {
             lock(&unsynced).resize(&file, length, Instant::now())?;
             Ok(Some(length))
-        })
+        })?;
+
+        names.tree.cached(id)?.freed(length..u64::MAX);
+        Ok(())
     }
 
     /// Reserves, zeroes or frees a range, as `fallocate(2)` does.
     pub(super) fn allocate(&self, opened: &Open, mode: i32, range: Range<u64>) -> io::Result<()> {
         let flags = FallocateFlags::from_bits_retain(mode);
         self.names_as(opened.author).resize(opened.id, || {
-            lock(&opened.unsynced).allocate(&opened.file, flags, range, Instant::now())
-        })
+            lock(&opened.unsynced).allocate(&opened.file, flags, range.clone(), Instant::now())
+        })?;
+
+        if flags.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
+            opened.cached.freed(range);
+        }
+        Ok(())
     }
 
     /// Returns the entries of an open folder. A program that reads from the start gets the present ones.
@@ -513,8 +575,10 @@ impl Files {
         let mut names = self.names();
         names.settle();
         let result = change(&self.root);
+        let files = names.tree.written_by(None);
         drop(names);
 
+        self.drop_pages(&files);
         self.cache.wait_for_all();
         result
     }

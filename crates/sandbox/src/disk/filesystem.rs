@@ -9,17 +9,18 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo,
-    InitFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate,
-    ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyLseek, ReplyOpen, ReplyStatfs,
-    ReplyStatx, ReplyWrite, ReplyXattr, Request, StatxAttr, StatxMask, TimeOrNow, WriteFlags,
+    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
+    INodeNo, InitFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyLseek, ReplyOpen,
+    ReplyStatfs, ReplyStatx, ReplyWrite, ReplyXattr, Request, StatxAttr, StatxMask, TimeOrNow,
+    WriteFlags,
 };
 use nix::sys::stat::{Mode, SFlag, mknod};
-use rustix::fs::SeekFrom;
 
 use super::attributes::{self, Attributes};
 use super::authors::Author;
 use super::cache::NOT_KEPT;
+use super::cached_pages::BLOCK;
 use super::caller::Caller;
 use super::files::{Files, Open, Subject};
 use super::rules::{Call, Fate};
@@ -66,6 +67,13 @@ impl Kernel {
         } else {
             self.0.cache.grant(id.0)
         }
+    }
+
+    /// Returns how long the kernel may keep these attributes of a file.
+    fn attributes_kept(&self, id: INodeNo, found: &FileAttr) -> Duration {
+        // A store through a map fills a hole, and the kernel would go on reporting the old number of blocks.
+        let has_holes = found.kind == FileType::RegularFile && found.blocks * BLOCK < found.size;
+        if has_holes { NOT_KEPT } else { self.kept(id) }
     }
 
     /// Decides what happens to a call.
@@ -159,6 +167,38 @@ impl Kernel {
         }
     }
 
+    /// Returns true if a write with these flags passes the page cache by.
+    fn is_direct(&self, opened: &Open, flags: i32) -> bool {
+        // A file keeps the direct path that `open` chose, even if `fcntl` clears `O_DIRECT` (`fuse_file_write_iter`).
+        let path = self.open_flags(opened.first_flags);
+        flags & libc::O_DIRECT != 0 || path.contains(FopenFlags::FOPEN_DIRECT_IO)
+    }
+
+    /// Answers a write of these bytes, after the sync that its flags ask for.
+    fn finish_write(
+        &self,
+        thread: u32,
+        opened: Arc<Open>,
+        bytes: Range<u64>,
+        flags: i32,
+        reply: ReplyWrite,
+    ) {
+        let length = (bytes.end - bytes.start) as u32;
+        let has = |flag| flags & flag == flag;
+
+        if has(libc::O_DSYNC) && self.is_direct(&opened, flags) {
+            // The kernel sends no sync after a direct write (`fuse_direct_write_iter`).
+            return self.sync(thread, opened, bytes, !has(libc::O_SYNC), move |synced| {
+                or_reply!(synced, reply);
+                reply.written(length);
+            });
+        }
+        if has(libc::O_DSYNC) && thread != 0 {
+            opened.will_sync(thread, bytes);
+        }
+        reply.written(length);
+    }
+
     /// Opens a file that was just made.
     fn created(
         &self,
@@ -246,7 +286,8 @@ impl Filesystem for Kernel {
             .0
             .entry(None, |names| names.tree.find(&named(parent, name)));
         let found = or_reply!(found, reply);
-        reply.entry_with_ttls(&self.kept(found.ino), &name_kept, &found, Generation(0));
+        let attributes_kept = self.attributes_kept(found.ino, &found);
+        reply.entry_with_ttls(&attributes_kept, &name_kept, &found, Generation(0));
     }
 
     fn forget(&self, _: &Request, id: INodeNo, lookups: u64) {
@@ -255,7 +296,7 @@ impl Filesystem for Kernel {
 
     fn getattr(&self, _: &Request, id: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         let found = or_reply!(self.0.names().tree.attributes(id.0), reply);
-        reply.attr(&self.kept(id), &found);
+        reply.attr(&self.attributes_kept(id, &found), &found);
     }
 
     fn statx(
@@ -270,7 +311,7 @@ impl Filesystem for Kernel {
         let found = or_reply!(self.0.names().tree.attributes(id.0), reply);
         let btime = Some(found.crtime).filter(|created| *created != UNIX_EPOCH);
         reply.statx(
-            &self.kept(id),
+            &self.attributes_kept(id, &found),
             &StatxAttr {
                 btime,
                 ..found.into()
@@ -327,7 +368,9 @@ impl Filesystem for Kernel {
             modified,
         };
         or_reply!(self.0.at(id.0, |path| new.apply(path)), reply);
-        self.getattr(request, id, None, reply);
+
+        let found = or_reply!(self.0.names().tree.attributes(id.0), reply);
+        reply.attr(&self.attributes_kept(id, &found), &found);
     }
 
     fn getxattr(&self, _: &Request, id: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
@@ -503,16 +546,25 @@ impl Filesystem for Kernel {
     }
 
     fn open(&self, request: &Request, id: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
-        // An open drops the cached pages, which lets the kernel see an edit. But it also drops those of a write that is
-        // still on its way here. A read would then put the old bytes into the cache, where they outlive that write.
-        let mut granted = self.open_flags(flags.0);
-        granted.set(
-            FopenFlags::FOPEN_KEEP_CACHE,
-            self.0.has_buffered_writer(id.0),
-        );
-
+        // The cache outlives every open. A fault that changes a file drops its pages by itself.
+        let granted = self.open_flags(flags.0) | FopenFlags::FOPEN_KEEP_CACHE;
         let handle = or_reply!(self.0.open(id.0, flags.0, request.pid()), reply);
-        reply.opened(FileHandle(handle), granted);
+        let opened = or_reply!(self.0.opened(handle), reply);
+
+        let fails_reads = self.0.faults_of(opened.author).rules.fails_reads();
+        if !fails_reads && !opened.cached.is_dropping() {
+            return reply.opened(FileHandle(handle), granted);
+        }
+
+        // A read can fail only if it misses the cache. A new writer waits here until the pages are gone.
+        let files = self.0.clone();
+        std::thread::spawn(move || {
+            let _dropping = opened.cached.dropping();
+            if fails_reads && !files.has_other_buffered_writer(&opened) {
+                files.drop_pages(&[id.0]);
+            }
+            reply.opened(FileHandle(handle), granted);
+        });
     }
 
     fn create(
@@ -566,10 +618,15 @@ impl Filesystem for Kernel {
         offset: u64,
         length: u32,
         _: OpenFlags,
-        _: Option<LockOwner>,
+        reader: Option<LockOwner>,
         reply: ReplyData,
     ) {
         let opened = or_reply!(self.0.opened(handle.0), reply);
+        // Only a direct read names its process (`fuse_direct_io`).
+        if reader.is_none() {
+            opened.cached.will_read(offset..offset + u64::from(length));
+        }
+
         let fate = self.fate(opened.author, Call::Read, id.0);
         after(fate, move || {
             or_reply!(fate.result(), reply);
@@ -625,23 +682,20 @@ impl Filesystem for Kernel {
             let opened = or_reply!(kernel.0.opened(handle.0), reply);
             let data = &data[..or_reply!(fate.written(offset, data.len()), reply)];
             or_reply!(kernel.0.write(&opened, offset, data), reply);
-            let (length, bytes) = (data.len() as u32, offset..offset + data.len() as u64);
-            let has = |flag| mode & flag == flag;
+            let bytes = offset..offset + data.len() as u64;
 
-            // A file keeps the direct path that `open` chose, even if `fcntl` clears `O_DIRECT` (`fuse_file_write_iter`).
-            let path = kernel.open_flags(opened.first_flags);
-            let is_direct = has(libc::O_DIRECT) || path.contains(FopenFlags::FOPEN_DIRECT_IO);
-            if has(libc::O_DSYNC) && is_direct {
-                // The kernel sends no sync after a direct write (`fuse_direct_write_iter`).
-                return kernel.sync(thread, opened, bytes, !has(libc::O_SYNC), move |synced| {
-                    or_reply!(synced, reply);
-                    reply.written(length);
+            // A read during a direct write may have cached the old bytes. Dropping them waits for that read.
+            if kernel.is_direct(&opened, mode)
+                && !flags.contains(WriteFlags::FUSE_WRITE_CACHE)
+                && opened.cached.bypassed(bytes.clone())
+            {
+                std::thread::spawn(move || {
+                    kernel.0.drop_bytes(id.0, bytes.clone());
+                    kernel.finish_write(thread, opened, bytes, mode, reply);
                 });
+            } else {
+                kernel.finish_write(thread, opened, bytes, mode, reply);
             }
-            if has(libc::O_DSYNC) && thread != 0 {
-                opened.will_sync(thread, bytes);
-            }
-            reply.written(length);
         };
         if fate.delay.is_zero() {
             return write(data);
@@ -692,14 +746,11 @@ impl Filesystem for Kernel {
     ) {
         let opened = or_reply!(self.0.opened(handle.0), reply);
         // The kernel answers all other seeks itself.
-        let from = match whence {
-            libc::SEEK_HOLE => SeekFrom::Hole(offset as u64),
-            _ => SeekFrom::Data(offset as u64),
+        let found = match whence {
+            libc::SEEK_HOLE => opened.cached.seek_hole(&opened.file, offset as u64),
+            _ => opened.cached.seek_data(&opened.file, offset as u64),
         };
-        let found = or_reply!(
-            rustix::fs::seek(&opened.file, from).map_err(io::Error::from),
-            reply
-        );
+        let found = or_reply!(found, reply);
         reply.offset(found as i64);
     }
 

@@ -9,6 +9,7 @@
 mod attributes;
 mod authors;
 mod cache;
+mod cached_pages;
 mod call_log;
 mod caller;
 mod files;
@@ -18,6 +19,7 @@ mod journal;
 mod model;
 mod names;
 pub(crate) mod overlay;
+mod ranges;
 mod replaced;
 mod rules;
 mod shared;
@@ -38,7 +40,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use base::disk::{lost, patterns};
-use fuser::{BackgroundSession, Config, FopenFlags, MountOption, Notifier, Session, SessionACL};
+use fuser::{BackgroundSession, Config, FopenFlags, MountOption, Session, SessionACL};
 use nix::mount::{MntFlags, umount2};
 
 use crate::isolation;
@@ -67,7 +69,6 @@ const THREADS: usize = 2;
 pub struct Disk {
     files: Arc<Files>,
     folder: PathBuf,
-    kernel: Notifier,
     session: Option<BackgroundSession>,
 }
 
@@ -96,7 +97,7 @@ impl Disk {
         for (position, user) in users.iter().enumerate() {
             user.files
                 .share
-                .get_or_init(|| Share::new(&disk.files, disk.kernel.clone(), position));
+                .get_or_init(|| Share::new(&disk.files, position));
         }
         Ok(disk)
     }
@@ -114,10 +115,10 @@ impl Disk {
         config.n_threads = Some(THREADS);
         config.clone_fd = true;
         let session = Session::new(Kernel(files.clone(), FopenFlags::empty()), &folder, &config)?;
+        files.kernel.get_or_init(|| session.notifier());
         Ok(Disk {
             files,
             folder,
-            kernel: session.notifier(),
             session: Some(session.spawn()?),
         })
     }
@@ -127,7 +128,6 @@ impl Disk {
         Syncs {
             files: self.files.clone(),
             folder: self.folder.clone(),
-            kernel: self.kernel.clone(),
         }
     }
 
@@ -251,8 +251,11 @@ impl Disk {
             return self.files.edit(change);
         };
         self.settle();
-        self.files
-            .edit(|root| share.linked_into(root, || change(root)))
+        let result = self
+            .files
+            .edit(|root| share.linked_into(root, || change(root)));
+        share.drop_pages();
+        result
     }
 
     /// Forgets all files, and changes them with a function that gets their folder. The node must have ended.

@@ -127,6 +127,12 @@ impl Rules {
         self.some.load(Relaxed)
     }
 
+    /// Returns whether a rule waits for a read to fail it.
+    pub(super) fn fails_reads(&self) -> bool {
+        let fails = |rule: &Rule| matches!(rule.trouble, Trouble::Fails(Call::Read, _));
+        self.any() && lock(&self.rules).values().any(fails)
+    }
+
     /// Returns whether the disk is full for all files.
     pub(super) fn is_full(&self) -> bool {
         lock(&self.rules)

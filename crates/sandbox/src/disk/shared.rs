@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 use std::{fs, io};
 
-use fuser::{INodeNo, Notifier};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
@@ -34,17 +33,15 @@ pub struct Written {
 #[derive(Debug)]
 pub(super) struct Share {
     disk: Weak<Files>,
-    kernel: Notifier,
     pub(super) author: Author,
     /// Names that [`Share::set_aside`] has removed, the innermost first.
     aside: Mutex<Vec<(Id, Name)>>,
 }
 
 impl Share {
-    pub(super) fn new(disk: &Arc<Files>, kernel: Notifier, position: usize) -> Share {
+    pub(super) fn new(disk: &Arc<Files>, position: usize) -> Share {
         Share {
             disk: Arc::downgrade(disk),
-            kernel,
             author: Some(position),
             aside: Mutex::default(),
         }
@@ -54,11 +51,11 @@ impl Share {
         self.disk.upgrade()
     }
 
-    /// Lets the kernel write and drop its cached pages of these files.
-    pub(super) fn invalidate(&self, files: &[Id]) {
-        for file in files {
-            // An error means that the kernel no longer has the file.
-            let _ = self.kernel.inval_inode(INodeNo(*file), 0, 0);
+    /// Lets the kernel drop its cached pages of this container's files.
+    pub(super) fn drop_pages(&self) {
+        if let Some(disk) = self.disk() {
+            let files = disk.names().tree.written_by(self.author);
+            disk.drop_pages(&files);
         }
     }
 
@@ -132,7 +129,7 @@ impl Share {
 
         // The kernel may wait for a read of such a page, and that read needs the lock.
         drop(names);
-        self.invalidate(&files);
+        disk.drop_pages(&files);
         lost
     }
 
@@ -165,7 +162,6 @@ impl Share {
             // Ignore an error: no container sees these links.
             let _ = remove(&volume);
         }
-        self.invalidate(&files);
         result
     }
 

@@ -7,8 +7,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use fuser::{INodeNo, Notifier};
-
 use super::call_log::{Entry, WHOLE_DISK};
 use super::caller::Caller;
 use super::files::Files;
@@ -22,7 +20,6 @@ use crate::util::sync::lock;
 pub struct Syncs {
     pub(super) files: Arc<Files>,
     pub(crate) folder: PathBuf,
-    pub(super) kernel: Notifier,
 }
 
 /// Sync of one file that must not begin yet.
@@ -85,18 +82,15 @@ impl Syncs {
     pub(crate) fn sync_all(&self, thread: u32) -> io::Result<()> {
         lock(&self.files.calls).push(Entry::new(DiskCall::Sync, WHOLE_DISK.into(), thread));
 
-        // Pages that were changed through a memory map are still in the kernel. It writes them before it drops them.
-        for id in self.files.mappable(None) {
-            // An error means that the kernel no longer has the file.
-            let _ = self.kernel.inval_inode(INodeNo(id), 0, 0);
-        }
-        if let Some(share) = self.files.share.get()
-            && let Some(disk) = share.disk()
-        {
-            share.invalidate(&disk.mappable(share.author));
+        // Pages that were changed through a memory map are still in the kernel.
+        let disks = self.files.with_shared();
+        for (disk, author) in &disks {
+            for id in disk.mappable(*author) {
+                // After an error the file has no name, or its write-back has failed. The kernel tells its program.
+                let _ = disk.flush_maps(id);
+            }
         }
 
-        let disks = self.files.with_shared();
         let rules = &self.files.rules;
         let paths = if rules.any() {
             disks

@@ -16,6 +16,7 @@ use fuser::{FileAttr, INodeNo};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::authors::{Author, Authors};
+use super::cached_pages::CachedPages;
 use super::unsynced::Unsynced;
 
 /// Number of a file or folder. No second file ever gets it.
@@ -53,6 +54,7 @@ struct Node {
     pins: usize,
     authors: Authors,
     unsynced: Arc<Mutex<Unsynced>>,
+    cached: Arc<CachedPages>,
 }
 
 /// All files that the disk has seen. Every change of a name below the mount must go through it.
@@ -155,6 +157,16 @@ impl Tree {
         Ok(&self.node(id)?.unsynced)
     }
 
+    pub(super) fn cached(&self, id: Id) -> io::Result<&Arc<CachedPages>> {
+        Ok(&self.node(id)?.cached)
+    }
+
+    /// Returns the path of a file within the mount. `None` if it was removed.
+    pub(super) fn relative_path(&self, id: Id) -> Option<PathBuf> {
+        let path = self.path(id).ok()?;
+        Some(path.strip_prefix(&self.root).ok()?.into())
+    }
+
     /// Returns the files whose changes belong to `author`, in the order in which the disk saw them first.
     pub(super) fn files(&self, author: Author) -> Vec<(Id, &Mutex<Unsynced>)> {
         let mut files: Vec<_> = self
@@ -211,6 +223,7 @@ impl Tree {
         let node = self.node(id)?;
         let mut attributes = FileAttr::try_from(below)?;
         attributes.ino = INodeNo(self.inode(id));
+        node.cached.add_blocks(&mut attributes);
         if node.is_kept {
             attributes.nlink = if node.is_folder {
                 0

@@ -1,5 +1,6 @@
 //! Tests of a mounted disk, with the calls that databases make.
 
+mod cached;
 mod calls;
 mod direct;
 mod like_below;
