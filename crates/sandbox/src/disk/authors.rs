@@ -5,7 +5,7 @@
 pub(super) type Author = Option<usize>;
 
 /// Containers that have changed one file or directory.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Authors {
     pub(super) creator: Author,
     /// The file's unsynced changes belong to this one.

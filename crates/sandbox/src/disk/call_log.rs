@@ -29,7 +29,7 @@ const MOST_NEW_FILES: usize = 1000;
 pub type Callers = Arc<OnceLock<Vec<StackFrame>>>;
 
 /// A call as the log keeps it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) call: DiskCall,
     pub(super) path: PathBuf,
@@ -139,9 +139,9 @@ impl Tracer {
     }
 }
 
-/// The calls since the last power loss, the oldest first.
-#[derive(Debug, Default)]
-pub(super) struct CallLog(VecDeque<Entry>);
+/// The calls since the last power loss, the oldest first. A clone shares them, so it is quick.
+#[derive(Clone, Debug, Default)]
+pub(super) struct CallLog(VecDeque<Arc<Entry>>);
 
 /// Calls of an excerpt, by their positions in the log.
 type Chosen = BTreeMap<usize, LoggedCall>;
@@ -151,11 +151,11 @@ impl CallLog {
         if self.0.len() == MOST_CALLS {
             self.0.pop_front();
         }
-        self.0.push_back(entry);
+        self.0.push_back(Arc::new(entry));
     }
 
     pub(super) fn entries(&self) -> impl Iterator<Item = &Entry> {
-        self.0.iter()
+        self.0.iter().map(Arc::as_ref)
     }
 
     /// Notes that the last sync of a thread has made its file durable.
@@ -165,7 +165,7 @@ impl CallLog {
             .iter_mut()
             .rfind(|entry| entry.is_open_sync_of(thread))
         {
-            sync.outcome = Outcome::Done;
+            Arc::make_mut(sync).outcome = Outcome::Done;
         }
     }
 
@@ -220,7 +220,7 @@ impl CallLog {
     /// Returns the positions of the first held call, and of the call of its thread before it.
     fn around_crash_point(&self) -> [Option<usize>; 2] {
         let is_held = |entry: &Entry| entry.outcome == Outcome::Held;
-        let held = self.0.iter().position(is_held);
+        let held = self.entries().position(is_held);
         let mut earlier = self.0.range(..held.unwrap_or(self.0.len()));
 
         let last = earlier.len().checked_sub(1);

@@ -9,7 +9,7 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{DirEntryExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
 use fuser::{FileAttr, FileType, INodeNo, Notifier, Owner};
@@ -27,13 +27,15 @@ use super::lost::Lost;
 use super::model::{DiskModel, Loss};
 use super::names::Names;
 use super::overlay::{self, UPPER, WORK};
-use super::replaced::{Copies, beside};
+use super::replaced::Copies;
 use super::rules::Rules;
+use super::saving::PendingCopies;
 use super::shared::Share;
-use super::steps::{DiskCall, Learned};
+use super::steps::{Begun, DiskCall, Hook, Learned, Step};
 use super::trap::{Passage, Trap};
-use super::tree::{Id, Name, Tree};
+use super::tree::{Id, Name, Tree, kept_beside};
 use super::unsynced::{Unsynced, WHOLE};
+use super::values::Values;
 use crate::util::sync::lock;
 
 /// Time of a sync. A fast drive needs as long, and writes can overlap with it.
@@ -58,7 +60,8 @@ pub(super) struct Open {
     pub(super) is_mappable: bool,
     /// The flags of `open(2)`. The program may have changed some since.
     pub(super) first_flags: i32,
-    unsynced: Arc<Mutex<Unsynced>>,
+    pub(super) unsynced: Arc<Mutex<Unsynced>>,
+    pending: Arc<PendingCopies>,
     pub(super) cached: Arc<CachedPages>,
     /// Bytes that each thread has written with `O_DSYNC`, and that the kernel is about to sync.
     to_sync: Mutex<HashMap<u32, Range<u64>>>,
@@ -113,7 +116,11 @@ pub(super) struct Files {
     mount: PathBuf,
     /// Set when the mount exists.
     pub(super) kernel: OnceLock<Notifier>,
+    /// Shared by the writes under way. All other changes hold the lock of the names, which comes after it.
+    writes: RwLock<()>,
     names: Mutex<Names>,
+    /// Number of the kernel's writes of mapped pages so far.
+    pub(super) write_backs: AtomicU64,
     pub(super) cache: Cache,
     pub(super) copies: Copies,
     open: Mutex<HashMap<u64, Arc<Open>>>,
@@ -122,6 +129,9 @@ pub(super) struct Files {
     pub(super) rules: Rules,
     /// Kinds of steps so far. `None` while nobody needs them.
     pub(super) learned: Mutex<Option<Learned>>,
+    pub(super) hook: Hook,
+    /// Set if writes are searched for values.
+    pub(super) values: OnceLock<Values>,
     /// Traps by their owners, each with the number that it has for this disk.
     pub(super) traps: Mutex<BTreeMap<u64, (u16, Arc<Trap>)>>,
     pub(super) calls: Mutex<CallLog>,
@@ -145,9 +155,11 @@ impl Files {
         let opened = File::open(folder)?;
         // The dot leads through the symbolic link to the folder itself.
         let root = PathBuf::from(format!("/proc/self/fd/{}/.", opened.as_raw_fd()));
-        let tree = Tree::new(root.clone(), beside(folder, ".removed"));
+        let tree = Tree::new(root.clone(), kept_beside(folder));
         Ok(Files {
             names: Mutex::new(Names::new(tree, model)),
+            writes: RwLock::default(),
+            write_backs: AtomicU64::new(0),
             cache: Cache::default(),
             copies: Copies::beside(folder),
             folder: opened,
@@ -158,6 +170,8 @@ impl Files {
             next: AtomicU64::new(1),
             rules: Rules::default(),
             learned: Mutex::default(),
+            hook: Hook::default(),
+            values: OnceLock::new(),
             traps: Mutex::default(),
             calls: Mutex::default(),
             tracer: OnceLock::new(),
@@ -173,13 +187,21 @@ impl Files {
     ///
     /// The sync does not reach the disk below. This disk knows by itself what is durable, and nodes that share the one
     /// below would wait for each other's syncs.
-    pub(super) fn sync(&self, opened: &Open, bytes: Range<u64>, only_data: bool) -> io::Result<()> {
+    pub(super) fn sync(
+        &self,
+        thread: u32,
+        opened: &Open,
+        bytes: Range<u64>,
+        only_data: bool,
+    ) -> io::Result<()> {
         let mut names = self.names();
         if names.tree.is_folder(opened.id) {
             names.sync_folder(opened.id);
         } else {
             names.sync_file(opened.id, bytes, only_data)?;
         }
+        // Under the lock, so that the log of a saved state agrees with its files.
+        lock(&self.faults_of(opened.author).calls).finish_sync(thread);
         drop(names);
 
         std::thread::sleep(SYNC);
@@ -196,6 +218,21 @@ impl Files {
         let mut names = lock(&self.names);
         names.author = author;
         names
+    }
+
+    /// Waits for the changes under way, and holds all further ones until the locks are dropped.
+    pub(super) fn stop(&self) -> (RwLockWriteGuard<'_, ()>, MutexGuard<'_, Names>) {
+        let writes = self.writes.write().unwrap_or_else(PoisonError::into_inner);
+        (writes, self.names())
+    }
+
+    /// Returns the identities of all nodes that use this disk.
+    pub(super) fn authors(&self) -> Vec<Author> {
+        if self.is_shared() {
+            (0..self.users.len()).map(Some).collect()
+        } else {
+            vec![None]
+        }
     }
 
     pub(super) fn is_shared(&self) -> bool {
@@ -227,7 +264,19 @@ impl Files {
     }
 
     /// Writes all of `data`.
-    pub(super) fn write(&self, opened: &Open, offset: u64, data: &[u8]) -> io::Result<()> {
+    pub(super) fn write(&self, opened: &Arc<Open>, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.write_below(opened, offset, data)?;
+        if let Some(values) = self.faults_of(opened.author).values.get() {
+            values.scan(opened, offset, data);
+        }
+        Ok(())
+    }
+
+    fn write_below(&self, opened: &Open, offset: u64, data: &[u8]) -> io::Result<()> {
+        let _under_way = self.writes.read().unwrap_or_else(PoisonError::into_inner);
+        let bytes = offset..offset + data.len() as u64;
+        opened.pending.preserve(&opened.file, bytes);
+
         // On a shared disk the lock keeps the power loss of another container out.
         let mut names = self.is_shared().then(|| self.names_as(opened.author));
         if let Some(names) = &mut names {
@@ -250,19 +299,22 @@ impl Files {
         }
     }
 
-    /// Logs a step of a thread, and asks the traps what happens to it. `None` if it may go on, and else the owner of
-    /// the trap that acts.
+    /// Logs a step of a thread, and asks the traps what happens to it. The error has the owner of the trap that
+    /// acts.
     pub(super) fn step(
         &self,
         thread: u32,
         author: Author,
         call: DiskCall,
         subject: &Subject<'_>,
-    ) -> Option<(u64, Passage)> {
+    ) -> Result<Begun, (u64, Passage)> {
         let faults = self.faults_of(author);
-        let mut entry = self.log_entry(thread, call, subject)?;
+        let Some(mut entry) = self.log_entry(thread, call, subject) else {
+            return Ok(Begun::default());
+        };
 
-        let trapped = faults.ask_traps(&entry);
+        let (step, trapped) = faults.ask_traps(&entry).unzip();
+        let trapped = trapped.flatten();
         match trapped {
             Some((_, Passage::Held)) => entry.outcome = Outcome::Held,
             Some(_) => entry.outcome = Outcome::Unfinished,
@@ -271,7 +323,7 @@ impl Files {
 
         entry.callers = faults.tracer.get().and_then(|tracer| tracer.trace(&entry));
         lock(&faults.calls).push(entry);
-        trapped
+        trapped.map_or_else(|| Ok(faults.hook.begin(step)), Err)
     }
 
     /// Logs the kernel's write of pages that a program has changed through a memory map.
@@ -306,16 +358,18 @@ impl Files {
         (!is_of_overlay).then_some(entry)
     }
 
-    fn ask_traps(&self, entry: &call_log::Entry) -> Option<(u64, Passage)> {
+    /// Sorts a call into its kind, and returns it with the trap that acts. `None` while nobody needs the kinds.
+    fn ask_traps(&self, entry: &call_log::Entry) -> Option<(Step, Option<(u64, Passage)>)> {
         let mut learned = lock(&self.learned);
         let step = learned
             .as_mut()?
             .step(entry.call, entry.path.clone(), entry.from.as_deref());
 
-        lock(&self.traps)
+        let trapped = lock(&self.traps)
             .iter()
             .map(|(owner, (disk, trap))| (*owner, trap.pass(*disk, &step)))
-            .find(|(_, passage)| *passage != Passage::Free)
+            .find(|(_, passage)| *passage != Passage::Free);
+        Some((step, trapped))
     }
 
     /// Calls a function with the path of a file below the mount. The file cannot move meanwhile.
@@ -427,6 +481,7 @@ impl Files {
             is_mappable: flags & libc::O_ACCMODE == libc::O_RDWR,
             first_flags: flags,
             unsynced: names.tree.unsynced(id)?.clone(),
+            pending: names.tree.pending(id)?.clone(),
             cached: names.tree.cached(id)?.clone(),
             to_sync: Mutex::default(),
             entries: Mutex::default(),
@@ -458,6 +513,15 @@ impl Files {
         mappable.map(|opened| opened.id).collect()
     }
 
+    /// Returns those of all programs, each once.
+    pub(super) fn all_mappable(&self) -> BTreeSet<Id> {
+        lock(&self.open)
+            .values()
+            .filter(|opened| opened.is_mappable)
+            .map(|opened| opened.id)
+            .collect()
+    }
+
     /// Returns all open files and folders.
     pub(super) fn handles(&self) -> Vec<Arc<Open>> {
         lock(&self.open).values().cloned().collect()
@@ -486,6 +550,8 @@ impl Files {
         let mut names = self.names_as(author);
         let file = open_below(&names.tree.path(id)?)?;
         let unsynced = names.tree.unsynced(id)?.clone();
+        names.tree.pending(id)?.preserve(&file, length..u64::MAX);
+
         names.resize(id, || {
             lock(&unsynced).resize(&file, length, Instant::now())?;
             Ok(Some(length))
@@ -499,6 +565,9 @@ impl Files {
     pub(super) fn allocate(&self, opened: &Open, mode: i32, range: Range<u64>) -> io::Result<()> {
         let flags = FallocateFlags::from_bits_retain(mode);
         self.names_as(opened.author).resize(opened.id, || {
+            if !FallocateFlags::FALLOC_FL_KEEP_SIZE.contains(flags) {
+                opened.pending.preserve(&opened.file, range.clone());
+            }
             lock(&opened.unsynced).allocate(&opened.file, flags, range.clone(), Instant::now())
         })?;
 
@@ -573,6 +642,7 @@ impl Files {
     /// Makes everything durable, and then changes the content of the files below with a function.
     pub(super) fn edit<T>(&self, change: impl FnOnce(&Path) -> T) -> T {
         let mut names = self.names();
+        names.tree.complete_copies();
         names.settle();
         let result = change(&self.root);
         let files = names.tree.written_by(None);

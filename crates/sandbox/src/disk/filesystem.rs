@@ -6,6 +6,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use fuser::{
@@ -24,7 +25,7 @@ use super::cached_pages::BLOCK;
 use super::caller::Caller;
 use super::files::{Files, Open, Subject};
 use super::rules::{Call, Fate};
-use super::steps::DiskCall;
+use super::steps::{Begun, DiskCall};
 use super::trap::Passage;
 use super::tree::{Id, Name};
 use super::unsynced;
@@ -45,11 +46,14 @@ macro_rules! or_reply {
     };
 }
 
-/// Leaves the function if a trap fails this step or holds it.
+/// Begins a step, or leaves the function if a trap fails it or holds it.
 macro_rules! step {
     ($kernel:expr, $thread:expr, $author:expr, $call:ident, $subject:expr, $reply:ident) => {
-        if let Some(trapped) = $kernel.0.step($thread, $author, DiskCall::$call, &$subject) {
-            return $kernel.refuse(trapped, $thread, $author, move || $reply.error(Errno::EIO));
+        match $kernel.0.step($thread, $author, DiskCall::$call, &$subject) {
+            Ok(begun) => begun,
+            Err(trapped) => {
+                return $kernel.refuse(trapped, $thread, $author, move || $reply.error(Errno::EIO));
+            }
         }
     };
 }
@@ -120,20 +124,20 @@ impl Kernel {
         done: impl FnOnce(io::Result<()>) + Send + 'static,
     ) {
         let files = self.0.clone();
-        if let Some(trapped) = files.step(
-            thread,
-            opened.author,
-            DiskCall::Sync,
-            &Subject::File(opened.id),
-        ) {
-            if trapped.1 == Passage::Fails {
-                opened.fail(bytes);
+        let subject = Subject::File(opened.id);
+        let step = match files.step(thread, opened.author, DiskCall::Sync, &subject) {
+            Ok(begun) => begun,
+            Err(trapped) => {
+                if trapped.1 == Passage::Fails {
+                    opened.fail(bytes);
+                }
+                let thread = if thread == 0 { opened.opener } else { thread };
+                return self.refuse(trapped, thread, opened.author, move || {
+                    done(Err(io::Error::from_raw_os_error(libc::EIO)))
+                });
             }
-            let thread = if thread == 0 { opened.opener } else { thread };
-            return self.refuse(trapped, thread, opened.author, move || {
-                done(Err(io::Error::from_raw_os_error(libc::EIO)))
-            });
-        }
+        };
+
         let fate = self.fate(opened.author, Call::Sync, opened.id);
         let sync = move || {
             if fate.holds_up() {
@@ -150,10 +154,9 @@ impl Kernel {
             if fate.lies {
                 return Ok(());
             }
-            lock(&files.faults_of(opened.author).calls).finish_sync(thread);
-            files.sync(&opened, bytes, only_data)
+            files.sync(thread, &opened, bytes, only_data)
         };
-        let work = move || done(sync());
+        let work = move || done(step.ended(sync()));
         match fate.holds_up() {
             true => drop(std::thread::spawn(work)),
             false => work(),
@@ -165,6 +168,22 @@ impl Kernel {
             0 => FopenFlags::empty(),
             _ => self.1,
         }
+    }
+
+    /// Writes as much as its fate allows. Returns the file and the bytes that were written.
+    fn write_some(
+        &self,
+        handle: FileHandle,
+        fate: Fate,
+        offset: u64,
+        data: &[u8],
+    ) -> io::Result<(Arc<Open>, Range<u64>)> {
+        // A power loss closes the file, and an asynchronous write may outlive its process.
+        let opened = self.0.opened(handle.0)?;
+        let length = fate.written(offset, data.len())?;
+
+        self.0.write(&opened, offset, &data[..length])?;
+        Ok((opened, offset..offset + length as u64))
     }
 
     /// Returns true if a write with these flags passes the page cache by.
@@ -340,7 +359,7 @@ impl Filesystem for Kernel {
     ) {
         if let Some(length) = length {
             let author = self.0.author(request.pid());
-            step!(
+            let step = step!(
                 self,
                 request.pid(),
                 author,
@@ -356,6 +375,7 @@ impl Filesystem for Kernel {
             };
             or_reply!(self.fate(author, call, id.0).result(), reply);
             or_reply!(self.0.resize(author, id.0, length), reply);
+            step.done();
         }
         if drops_privileges {
             or_reply!(self.0.at(id.0, attributes::drop_privileges), reply);
@@ -436,7 +456,7 @@ impl Filesystem for Kernel {
         reply: ReplyEntry,
     ) {
         let author = self.0.author(request.pid());
-        step!(
+        let step = step!(
             self,
             request.pid(),
             author,
@@ -445,10 +465,8 @@ impl Filesystem for Kernel {
             reply
         );
         let make = |path: &Path| fs::create_dir(path);
-        entry(
-            self.0.make(author, named(parent, name), owner, mode, make),
-            reply,
-        );
+        let made = self.0.make(author, named(parent, name), owner, mode, make);
+        entry(step.ended(made), reply);
     }
 
     fn symlink(
@@ -477,7 +495,7 @@ impl Filesystem for Kernel {
         reply: ReplyEntry,
     ) {
         let author = self.0.author(request.pid());
-        step!(
+        let step = step!(
             self,
             request.pid(),
             author,
@@ -489,13 +507,13 @@ impl Filesystem for Kernel {
             names.link(id.0, named(parent, name))?;
             names.tree.attributes(id.0)
         });
-        entry(linked, reply);
+        entry(step.ended(linked), reply);
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = named(parent, name);
         let author = self.0.author(request.pid());
-        step!(
+        let step = step!(
             self,
             request.pid(),
             author,
@@ -503,7 +521,8 @@ impl Filesystem for Kernel {
             Subject::Name(&name),
             reply
         );
-        empty(self.0.names_as(author).remove(name), reply);
+        let removed = self.0.names_as(author).remove(name);
+        empty(step.ended(removed), reply);
     }
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -523,7 +542,7 @@ impl Filesystem for Kernel {
     ) {
         let (from, to) = (named(parent, name), named(new_parent, new_name));
         let author = self.0.author(request.pid());
-        step!(
+        let step = step!(
             self,
             request.pid(),
             author,
@@ -542,7 +561,7 @@ impl Filesystem for Kernel {
         } else {
             Err(io::Error::from_raw_os_error(libc::EINVAL))
         };
-        empty(done, reply);
+        empty(step.ended(done), reply);
     }
 
     fn open(&self, request: &Request, id: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
@@ -580,7 +599,7 @@ impl Filesystem for Kernel {
         reply: ReplyCreate,
     ) {
         let author = self.0.author(request.pid());
-        step!(
+        let step = step!(
             self,
             request.pid(),
             author,
@@ -590,7 +609,7 @@ impl Filesystem for Kernel {
         );
         let make = |path: &Path| File::create_new(path).map(drop);
         let made = self.0.make(author, named(parent, name), owner, mode, make);
-        self.created(request, made, flags, reply);
+        self.created(request, step.ended(made), flags, reply);
     }
 
     fn tmpfile(
@@ -654,41 +673,32 @@ impl Filesystem for Kernel {
             or_reply!(self.0.at(id.0, attributes::drop_privileges), reply);
         }
         let written = offset..offset + data.len() as u64;
-        let fate = match flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
-            true => {
-                if let Ok(opened) = self.0.opened(handle.0) {
-                    self.0.log_write_back(&opened, written);
-                }
-                // On a shared disk no rule acts here, because the kernel would report the error to any container.
-                self.fate(None, Call::WriteBack, id.0)
+        let is_write_back = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        let (step, fate) = if is_write_back {
+            if let Ok(opened) = self.0.opened(handle.0) {
+                self.0.log_write_back(&opened, written);
             }
-            false => {
-                // A write-back is no step. The end of a process waits for it, so no trap may hold it.
-                let author = or_reply!(self.0.opened(handle.0), reply).author;
-                step!(
-                    self,
-                    request.pid(),
-                    author,
-                    Write,
-                    Subject::Bytes(id.0, written),
-                    reply
-                );
-                self.fate(author, Call::Write, id.0)
-            }
+            // A write-back is no step. The end of a process waits for it, so no trap may hold it. On a shared disk no
+            // rule acts here, because the kernel would report the error to any container.
+            (Begun::default(), self.fate(None, Call::WriteBack, id.0))
+        } else {
+            let author = or_reply!(self.0.opened(handle.0), reply).author;
+            let subject = Subject::Bytes(id.0, written);
+            let step = step!(self, request.pid(), author, Write, subject, reply);
+            (step, self.fate(author, Call::Write, id.0))
         };
+
         let (kernel, thread) = (self.clone(), request.pid());
         let write = move |data: &[u8]| {
-            // A power loss closes the file, and an asynchronous write may outlive its process.
-            let opened = or_reply!(kernel.0.opened(handle.0), reply);
-            let data = &data[..or_reply!(fate.written(offset, data.len()), reply)];
-            or_reply!(kernel.0.write(&opened, offset, data), reply);
-            let bytes = offset..offset + data.len() as u64;
+            let result = kernel.write_some(handle, fate, offset, data);
+            if is_write_back {
+                kernel.0.write_backs.fetch_add(1, SeqCst);
+            }
+            let (opened, bytes) = or_reply!(step.ended(result), reply);
 
             // A read during a direct write may have cached the old bytes. Dropping them waits for that read.
-            if kernel.is_direct(&opened, mode)
-                && !flags.contains(WriteFlags::FUSE_WRITE_CACHE)
-                && opened.cached.bypassed(bytes.clone())
-            {
+            let is_direct = !is_write_back && kernel.is_direct(&opened, mode);
+            if is_direct && opened.cached.bypassed(bytes.clone()) {
                 std::thread::spawn(move || {
                     kernel.0.drop_bytes(id.0, bytes.clone());
                     kernel.finish_write(thread, opened, bytes, mode, reply);
@@ -716,7 +726,7 @@ impl Filesystem for Kernel {
     ) {
         let opened = or_reply!(self.0.opened(handle.0), reply);
         let author = self.0.author(request.pid());
-        step!(
+        let step = step!(
             self,
             request.pid(),
             author,
@@ -729,10 +739,8 @@ impl Filesystem for Kernel {
             _ => Call::Free,
         };
         or_reply!(self.fate(author, call, id.0).result(), reply);
-        empty(
-            self.0.allocate(&opened, mode, offset..offset + length),
-            reply,
-        );
+        let allocated = self.0.allocate(&opened, mode, offset..offset + length);
+        empty(step.ended(allocated), reply);
     }
 
     fn lseek(

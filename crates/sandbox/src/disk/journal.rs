@@ -17,7 +17,7 @@ pub(super) const EXT4_COMMITS: Duration = Duration::from_secs(5);
 const MOST_CHANGES: usize = 16_384;
 
 /// Change of the file system's metadata.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Step {
     /// A file, folder or link was made.
     Added(Id, Name),
@@ -68,7 +68,7 @@ impl Step {
 }
 
 /// Step that no sync has made durable yet.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) at: Instant,
     /// Time of the last sync before it. Any sync may have ended a transaction.
@@ -84,7 +84,7 @@ pub(super) struct Entry {
 }
 
 /// Unsynced steps, the oldest first. Methods that return entries take them out: they are durable.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Journal {
     model: DiskModel,
     entries: VecDeque<Entry>,

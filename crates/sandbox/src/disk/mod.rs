@@ -4,7 +4,8 @@
 //! files below. The mount exists only in the sandbox, so it ends with the run, however that ends.
 //!
 //! A power loss needs no second copy of the data: `unsynced` and `journal` remember what the last syncs
-//! have made durable, and [`Disk::lose_power`] restores that. A [`DiskModel`] has the rules.
+//! have made durable, and [`Disk::lose_power`] restores that. A [`DiskModel`] has the rules. [`save_states`] does the
+//! same to a copy of the files, while the node runs on.
 
 mod attributes;
 mod authors;
@@ -22,6 +23,7 @@ pub(crate) mod overlay;
 mod ranges;
 mod replaced;
 mod rules;
+mod saving;
 mod shared;
 mod steps;
 mod sync_counts;
@@ -31,6 +33,7 @@ mod tests;
 mod trap;
 mod tree;
 mod unsynced;
+mod values;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -56,11 +59,16 @@ pub use lost::{Change, Lost, LostChange};
 pub use model::{DiskModel, Loss};
 pub use patterns::pattern;
 pub use rules::{Call, Rule, Trouble};
+pub use saving::{
+    CrashKind, SaveError, Saved, SavedDisk, SavedState, Saving, WantedState, WantedStates,
+    save_states,
+};
 pub use shared::Written;
-pub use steps::{DiskCall, Step, StepKind};
+pub use steps::{DiskCall, Step, StepHook, StepKind};
 pub use sync_counts::SyncCounts;
 pub use syncs::Syncs;
 pub use trap::{Means, Sprung, Trap};
+pub use values::{Durability, MATCHED_BYTES, SHORTEST_VALUE, Values, WatchedValue};
 
 /// Threads that answer the kernel, for each disk. Syncs block a thread, and reads must go on meanwhile.
 const THREADS: usize = 2;
@@ -70,6 +78,17 @@ pub struct Disk {
     files: Arc<Files>,
     folder: PathBuf,
     session: Option<BackgroundSession>,
+}
+
+/// Handle of a disk for other threads, and for a [`StepHook`].
+#[derive(Clone, Debug)]
+pub struct DiskHandle(Arc<Files>);
+
+impl DiskHandle {
+    /// Returns whether a power loss could take a value from this node. It needs [`Disk::watch_values`].
+    pub fn durability(&self, value: &WatchedValue) -> Durability {
+        value.durability(&self.0.with_shared())
+    }
 }
 
 impl Disk {
@@ -121,6 +140,16 @@ impl Disk {
             folder,
             session: Some(session.spawn()?),
         })
+    }
+
+    /// Returns a handle that saves states of this disk, and asks it about values.
+    pub fn handle(&self) -> DiskHandle {
+        DiskHandle(self.files.clone())
+    }
+
+    /// Looks for these values in the node's writes from now on.
+    pub fn watch_values(&self, values: &Values) {
+        self.files.values.get_or_init(|| values.clone());
     }
 
     /// Returns the handle for syncs that the harness catches as system calls.
@@ -238,10 +267,11 @@ impl Disk {
 
     /// Reads the files that [`Disk::edit`] can change, with a function that gets their folder. The node may run.
     pub fn inspect<T>(&self, read: impl FnOnce(&Path) -> T) -> T {
-        match self.files.share.get() {
-            Some(share) => share.linked_into(self.below(), || read(self.below())),
-            None => read(self.below()),
-        }
+        let Some(share) = self.files.share.get() else {
+            return read(self.below());
+        };
+        let _without_links = saving::exclude_captures();
+        share.linked_into(self.below(), || read(self.below()))
     }
 
     /// Changes the content of files with a function, which gets their folder. The node must have ended. The changes
@@ -250,10 +280,16 @@ impl Disk {
         let Some(share) = self.files.share.get() else {
             return self.files.edit(change);
         };
+        let without_captures = saving::exclude_captures();
         self.settle();
+        share.complete_copies();
+
         let result = self
             .files
             .edit(|root| share.linked_into(root, || change(root)));
+
+        // The kernel may wait for threads of the shared disk, and their hooks for this lock.
+        drop(without_captures);
         share.drop_pages();
         result
     }
@@ -323,6 +359,12 @@ impl Disk {
         lock(&self.files.learned).get_or_insert_default();
     }
 
+    /// Calls a function at each step from now on. `None` removes it.
+    pub fn on_step(&self, hook: Option<StepHook>) {
+        self.learn_steps();
+        self.files.hook.set(hook);
+    }
+
     /// Returns the kinds of steps so far.
     pub fn step_kinds(&self) -> Vec<StepKind> {
         let learned = lock(&self.files.learned);
@@ -358,6 +400,7 @@ impl Disk {
 impl Drop for Disk {
     fn drop(&mut self) {
         self.heal();
+        self.files.hook.set(None);
         // Ignore an error: the mount ends with the sandbox anyway.
         let _ = umount2(&self.folder, MntFlags::MNT_DETACH);
         self.files.start_over(|_| self.files.copies.end());

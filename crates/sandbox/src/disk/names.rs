@@ -58,6 +58,31 @@ impl Names {
         }
     }
 
+    /// Returns the same unsynced changes for a copy of the files in this folder.
+    pub(super) fn fork(&self, folder: &Path) -> Names {
+        Names {
+            tree: self.tree.fork(folder),
+            journal: self.journal.clone(),
+            new: self.new.clone(),
+            emptied: self.emptied.clone(),
+            intact_files: None,
+            ..*self
+        }
+    }
+
+    /// Returns true if no unsynced change concerns a name of this file, or of a folder above it.
+    pub(super) fn has_durable_name(&mut self, file: Id) -> bool {
+        self.age();
+        let folders = self.tree.names_above(file).map(|name| name.folder);
+        let is_unsynced = |id: Id| {
+            let names_it = |step: &Step| {
+                step.names().next().is_some() && step.files().any(|other| other == id)
+            };
+            self.tree.is_pinned(id) && self.journal.iter().any(|entry| names_it(&entry.step))
+        };
+        !folders.chain([file]).any(is_unsynced)
+    }
+
     /// Makes something new with a function that gets its path below the mount.
     pub(super) fn make(
         &mut self,
@@ -447,7 +472,7 @@ impl Names {
 
     /// Takes what is not durable, and forgets all files.
     pub(super) fn lose_power(&mut self, loss: Loss, rng: &mut StdRng) -> io::Result<Lost> {
-        let lost = self.lose_own_changes(loss, rng)?;
+        let lost = self.lose_own_changes(loss, rng, Instant::now())?;
         self.clear();
         Ok(lost)
     }
@@ -465,8 +490,16 @@ impl Names {
     }
 
     /// Takes the author's changes that are not durable. Those of other containers stay unsynced.
-    pub(super) fn lose_own_changes(&mut self, loss: Loss, rng: &mut StdRng) -> io::Result<Lost> {
-        self.age();
+    pub(super) fn lose_own_changes(
+        &mut self,
+        loss: Loss,
+        rng: &mut StdRng,
+        now: Instant,
+    ) -> io::Result<Lost> {
+        self.tree.complete_copies();
+        let due = self.journal.due(now);
+        self.commit(due);
+
         let last_names = self.last_names();
         let named = |file: Option<Id>, change: LostChange| {
             let last = file.and_then(|file| last_names.get(&file));
@@ -484,7 +517,6 @@ impl Names {
         for entry in entries.iter().rev() {
             self.take_back(&entry.step)?;
         }
-        let now = Instant::now();
         let ext4_committed =
             (now.checked_sub(EXT4_COMMITS).max(Some(self.committed))).unwrap_or(now);
         // A file that a lost rename had replaced is back under a name that was durable.

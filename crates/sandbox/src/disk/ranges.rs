@@ -78,8 +78,8 @@ mod tests {
         let mut naive = BTreeSet::new();
 
         for _ in 0..5000 {
-            let start = rng.random_range(0..60);
-            let bytes = start..start + rng.random_range(0..12);
+            let start = rng.random_range(0..60_u64);
+            let bytes = start..start + rng.random_range(0..12_u64);
             if rng.random() {
                 ranges.insert(bytes.clone());
                 naive.extend(bytes);

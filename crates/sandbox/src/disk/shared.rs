@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Instant;
 use std::{fs, io};
 
 use rand::SeedableRng as _;
@@ -56,6 +57,13 @@ impl Share {
         if let Some(disk) = self.disk() {
             let files = disk.names().tree.written_by(self.author);
             disk.drop_pages(&files);
+        }
+    }
+
+    /// Completes the copies of all shared files that saved states wait for.
+    pub(super) fn complete_copies(&self) {
+        if let Some(disk) = self.disk() {
+            disk.names().tree.complete_copies();
         }
     }
 
@@ -119,7 +127,7 @@ impl Share {
         let in_use = self.in_use(&disk, &names.tree);
         names.settle_where(&|path| is_below(path, &in_use));
         let files = names.tree.written_by(self.author);
-        let lost = names.lose_own_changes(loss, &mut StdRng::seed_from_u64(seed));
+        let lost = names.lose_own_changes(loss, &mut StdRng::seed_from_u64(seed), Instant::now());
 
         for file in &files {
             if let Ok(authors) = names.tree.authors_mut(*file) {

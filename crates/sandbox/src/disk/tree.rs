@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::fs::{self, DirBuilder, Metadata};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
@@ -17,7 +17,10 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::authors::{Author, Authors};
 use super::cached_pages::CachedPages;
+use super::replaced::beside;
+use super::saving::PendingCopies;
 use super::unsynced::Unsynced;
+use crate::util::sync::lock;
 
 /// Number of a file or folder. No second file ever gets it.
 pub(super) type Id = u64;
@@ -50,11 +53,12 @@ struct Node {
     is_kept: bool,
     /// References of the kernel, which gives them back with `forget`.
     lookups: u64,
-    /// Unsynced changes that refer to it.
+    /// Unsynced changes and pending copies that refer to it.
     pins: usize,
     authors: Authors,
     unsynced: Arc<Mutex<Unsynced>>,
     cached: Arc<CachedPages>,
+    pending: Arc<PendingCopies>,
 }
 
 /// All files that the disk has seen. Every change of a name below the mount must go through it.
@@ -79,6 +83,11 @@ fn stale() -> io::Error {
     io::Error::from_raw_os_error(libc::ESTALE)
 }
 
+/// Returns the folder of kept files for a data folder.
+pub(super) fn kept_beside(folder: &Path) -> PathBuf {
+    beside(folder, ".removed")
+}
+
 impl Tree {
     /// Creates a tree that has only the data folder.
     pub(super) fn new(root: PathBuf, kept: PathBuf) -> Tree {
@@ -97,6 +106,31 @@ impl Tree {
             by_inode: HashMap::new(),
             root_inode,
             next: root_inode + 1,
+        }
+    }
+
+    /// Returns an independent tree for a copy of the files in this folder.
+    pub(super) fn fork(&self, folder: &Path) -> Tree {
+        let fork = |node: &Node| Node {
+            names: node.names.clone(),
+            authors: node.authors.clone(),
+            unsynced: Arc::new(Mutex::new(lock(&node.unsynced).clone())),
+            cached: node.cached.clone(),
+            pending: Arc::default(),
+            ..*node
+        };
+
+        Tree {
+            root: folder.into(),
+            kept: kept_beside(folder),
+            shown_as: self.shown_as.clone(),
+            nodes: self
+                .nodes
+                .iter()
+                .map(|(id, node)| (*id, fork(node)))
+                .collect(),
+            by_inode: HashMap::new(),
+            ..*self
         }
     }
 
@@ -127,7 +161,7 @@ impl Tree {
         Ok(self.path(name.folder)?.join(&name.name))
     }
 
-    fn kept_path(&self, id: Id) -> PathBuf {
+    pub(super) fn kept_path(&self, id: Id) -> PathBuf {
         self.kept.join(id.to_string())
     }
 
@@ -159,6 +193,30 @@ impl Tree {
 
     pub(super) fn cached(&self, id: Id) -> io::Result<&Arc<CachedPages>> {
         Ok(&self.node(id)?.cached)
+    }
+
+    pub(super) fn pending(&self, id: Id) -> io::Result<&Arc<PendingCopies>> {
+        Ok(&self.node(id)?.pending)
+    }
+
+    /// Completes the copies that saved states wait for. A fault must call it before it changes the files.
+    pub(super) fn complete_copies(&self) {
+        for (id, node) in &self.nodes {
+            node.pending.complete(|| self.path(*id));
+        }
+    }
+
+    /// Returns the kept files that a power loss may need.
+    pub(super) fn pinned_kept(&self) -> Vec<Id> {
+        self.nodes
+            .iter()
+            .filter(|(_, node)| node.is_kept && node.pins > 0)
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    pub(super) fn is_pinned(&self, id: Id) -> bool {
+        self.node(id).is_ok_and(|node| node.pins > 0)
     }
 
     /// Returns the path of a file within the mount. `None` if it was removed.
@@ -387,6 +445,7 @@ impl Tree {
     ///
     /// Files get new numbers afterwards, so the kernel drops their cached pages and the errors that it has stored.
     pub(super) fn clear(&mut self) {
+        self.complete_copies();
         self.nodes.retain(|id, _| *id == ROOT);
         self.by_inode.clear();
         // Ignore an error: the folder may not exist.

@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
+use std::sync::Arc;
 use std::time::Instant;
 
 use nix::fcntl::{FallocateFlags, fallocate};
@@ -19,7 +20,7 @@ use super::lost::Change;
 use super::model::{DiskModel, Loss, WRITTEN_BACK};
 
 /// Bytes of a page, which the kernel writes back as a whole.
-const PAGE: u64 = 4096;
+pub(super) const PAGE: u64 = 4096;
 /// Bytes that a disk writes as a whole.
 pub(super) const SECTOR: u64 = 512;
 /// Pages that may be unsynced at a time: 64 MiB. Beyond that the older half counts as written back, as
@@ -62,15 +63,26 @@ struct Resize {
 }
 
 /// Earlier content of a page. It is shorter than a page at the end of the file.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Version {
     /// Time at which a call changed it.
     until: Instant,
-    bytes: Vec<u8>,
+    /// Saved states share them, so a clone is quick.
+    bytes: Arc<Vec<u8>>,
+}
+
+/// The safest place in which a file has some bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Found {
+    Nowhere,
+    /// Programs can read them, but a power loss can take them.
+    InCache,
+    /// They stay if a power loss takes all unsynced changes.
+    OnDisk,
 }
 
 /// Changes of a file since its last sync. The default is an unchanged file.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Unsynced {
     /// False if nothing has changed since the last sync. The lengths are then unknown.
     is_changed: bool,
@@ -95,13 +107,45 @@ pub(super) struct Unsynced {
     versions: usize,
     /// Content on the disk of pages whose sync has failed. The kernel does not try them again, so the next sync succeeds
     /// without them (Rebello et al., ATC 2020).
-    failed: HashMap<u64, Vec<u8>>,
+    failed: HashMap<u64, Arc<Vec<u8>>>,
 }
 
 impl Unsynced {
     /// Returns whether a power loss can take nothing.
     pub(super) fn is_empty(&self) -> bool {
         !self.is_changed && self.failed.is_empty()
+    }
+
+    /// Returns the content of a page on the disk, unless that is the one which programs see.
+    fn on_disk(&self, page: u64) -> Option<&[u8]> {
+        let oldest = self.old.get(&page).map(|versions| &versions[0].bytes);
+        Some(oldest.or(self.failed.get(&page))?.as_slice())
+    }
+
+    /// Looks for these bytes at an offset of the file.
+    pub(super) fn find(&mut self, file: &File, offset: u64, bytes: &[u8]) -> io::Result<Found> {
+        self.age(Instant::now());
+        let cached = read(file, offset, bytes.len())?;
+        let end = offset + bytes.len() as u64;
+
+        let has_part = |page: u64| {
+            let part = offset.max(page * PAGE)..end.min((page + 1) * PAGE);
+            let from = |start: u64| (part.start - start) as usize..(part.end - start) as usize;
+            let stored = match self.on_disk(page) {
+                Some(old) => old.get(from(page * PAGE)),
+                None => cached.get(from(offset)),
+            };
+            stored == bytes.get(from(offset))
+        };
+        let is_within_length = !self.is_changed || end <= self.durable;
+
+        Ok(if is_within_length && pages_of(offset..end).all(has_part) {
+            Found::OnDisk
+        } else if cached == bytes {
+            Found::InCache
+        } else {
+            Found::Nowhere
+        })
     }
 
     /// Makes the pages with these bytes durable, and a length that covers them. If the length on the disk changes,
@@ -303,7 +347,7 @@ impl Unsynced {
         let length = self.newest.saturating_sub(page * PAGE).min(PAGE);
         let bytes = match self.failed.remove(&page) {
             Some(old) => old,
-            None => read(file, page * PAGE, length as usize)?,
+            None => Arc::new(read(file, page * PAGE, length as usize)?),
         };
         self.old
             .entry(page)
@@ -352,11 +396,11 @@ impl Unsynced {
         self.failed
             .iter_mut()
             .filter(|(page, _)| **page >= first)
-            .for_each(|(_, old)| old.clear());
+            .for_each(|(_, old)| *old = Arc::default());
         for (_, versions) in self.old.iter_mut().filter(|(page, _)| **page >= first) {
             let freed = versions.partition_point(|old| old.until <= cut);
             self.versions -= versions.drain(..freed.saturating_sub(1)).len();
-            versions[0].bytes = Vec::new();
+            versions[0].bytes = Arc::default();
         }
     }
 
@@ -417,12 +461,7 @@ impl Unsynced {
             let begin = page * PAGE;
             if begin >= length_after {
                 pages += u64::from(begin < length_before);
-            } else if let Some(old) = self
-                .old
-                .get(&page)
-                .map(|versions| &versions[0].bytes)
-                .or(self.failed.get(&page))
-            {
+            } else if let Some(old) = self.on_disk(page) {
                 let is_cut_short = length_after < length_before.min(begin + PAGE);
                 let is_undone = put_back(file, begin, old, new as usize)?;
                 pages += u64::from(is_undone || is_cut_short);

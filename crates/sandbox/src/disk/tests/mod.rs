@@ -6,10 +6,12 @@ mod direct;
 mod like_below;
 mod like_real;
 mod power;
+mod saved;
 mod shared;
 mod spared;
 mod survivors;
 mod syncs;
+mod values;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read as _, Write as _};

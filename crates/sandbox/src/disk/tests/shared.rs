@@ -10,10 +10,10 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::*;
 
 struct Pair {
-    _shared: Disk,
+    shared: Disk,
     disks: [Disk; 2],
     volume: PathBuf,
-    _directory: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl Pair {
@@ -27,10 +27,10 @@ impl Pair {
         let disks = [first, Disk::mount(&path("n2"), model).unwrap()];
         let shared = Disk::mount_shared(&path("volumes"), model, &disks.each_ref()).unwrap();
         Some(Pair {
-            _shared: shared,
+            shared,
             disks,
             volume: path("volumes/v"),
-            _directory: directory,
+            directory,
         })
     }
 
@@ -83,6 +83,33 @@ fn each_power_loss_takes_only_the_changes_of_its_container() {
 
     pair.disks[1].lose_power(Loss::All, 1).unwrap();
     assert_eq!(pair.contents(), "AB");
+}
+
+#[test]
+fn a_saved_power_loss_of_the_shared_disk_is_that_of_all_its_containers() {
+    let Some(pair) = Pair::new(DiskModel::default()) else {
+        return;
+    };
+    let values = Values::default();
+    let value = values.register(b"a long value").unwrap();
+    pair.disks
+        .iter()
+        .for_each(|disk| disk.watch_values(&values));
+    pair.run(0, "mkdir a; printf A >a/log; sync a/log a .");
+    pair.run(1, "mkdir b; printf B >b/log; sync b/log b .");
+    pair.run(0, "printf 1 >>a/log; printf 2 >a/new");
+    pair.run(1, "printf 'a long value' >>b/log");
+
+    let found = [0, 1].map(|node| pair.disks[node].handle().durability(&value));
+    let unsynced = Durability::Unsynced("volumes/v/b/log".into());
+    assert_eq!(found, [Durability::Absent, unsynced]);
+
+    let state = pair.directory.path().join("state");
+    let lost = saved::save(&pair.shared, saved::LOSES_ALL, &state);
+    assert_eq!((lost.pages, lost.names), (2, 1));
+    let read = |path| fs::read_to_string(state.join(path)).unwrap_or_default();
+    assert_eq!(["v/a/log", "v/a/new", "v/b/log"].map(read), ["A", "", "B"]);
+    assert_eq!(pair.contents(), "A12Ba long value");
 }
 
 #[test]
