@@ -100,6 +100,8 @@ pub(super) fn read_extended(
     buffer: &mut [u8],
 ) -> io::Result<usize> {
     Ok(match name {
+        Some(name) if buffer.is_empty() => rustix::fs::lgetxattr_query(path, name)?,
+        None if buffer.is_empty() => rustix::fs::llistxattr_query(path)?,
         Some(name) => rustix::fs::lgetxattr(path, name, buffer)?,
         None => rustix::fs::llistxattr(path, buffer)?,
     })

@@ -157,6 +157,18 @@ fn a_new_disk_has_the_first_files_and_the_old_one_can_come_back() {
 }
 
 #[test]
+fn a_program_can_ask_for_the_length_of_an_extended_attribute() {
+    use rustix::fs::{XattrFlags, lgetxattr_query, llistxattr_query, lsetxattr};
+
+    let Some((_directory, disk)) = mounted() else {
+        return;
+    };
+    lsetxattr(&disk.folder, "user.a", b"abc", XattrFlags::empty()).unwrap();
+    assert_eq!(lgetxattr_query(&disk.folder, "user.a"), Ok(3));
+    assert!(llistxattr_query(&disk.folder).unwrap() >= "user.a\0".len());
+}
+
+#[test]
 fn a_full_disk_takes_the_rest_of_a_sector() {
     let Some((folder, disk)) = mounted() else {
         return;
