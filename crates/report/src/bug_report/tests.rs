@@ -2,10 +2,12 @@
 
 use super::*;
 use records::plan::{Spared, Stimulus};
-use verdict::fixture::register::{account_of, vanished_key};
 use verdict::findings::Night;
-use verdict::findings::scripted::{self, Database, examined, failed, next_night, traced, valid, with_unsynced};
+use verdict::findings::scripted::{
+    self, Database, examined, failed, next_night, traced, valid, with_unsynced,
+};
 use verdict::fixture;
+use verdict::fixture::register::{account_of, vanished_key};
 
 #[track_caller]
 fn assert_has(report: &str, parts: &[&str]) {
@@ -144,5 +146,17 @@ fn a_cause_tells_data_a_directory_and_a_torn_write_apart() {
             expected == missing_sync,
             "{report}"
         );
+    }
+}
+
+#[test]
+fn only_a_bus_error_gets_the_warning_about_the_disk() {
+    for (opening, is_warned) in [
+        ("killed by signal 7 (SIGBUS)", true),
+        ("was terminated by signal 7: Bus error", true),
+        ("killed by signal 11 (SIGSEGV)", false),
+    ] {
+        let report = with_limit_of_disk(opening.to_owned());
+        assert_eq!(report.contains("on a real disk"), is_warned, "{opening}");
     }
 }
