@@ -7,6 +7,8 @@
 //!
 //! Exit code: 0 valid, 1 violation, 65 unreadable evidence, 66 missing file.
 
+#![allow(clippy::disallowed_methods, reason = "the example prints its time")]
+
 use std::fs::File;
 use std::io::BufReader;
 use std::process::ExitCode;

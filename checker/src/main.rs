@@ -1,5 +1,7 @@
 //! The command `checker FILE…` judges histories and explains what is wrong with them.
 
+#![allow(clippy::disallowed_methods, reason = "the command limits its own time")]
+
 mod budget;
 mod command;
 

@@ -1,5 +1,7 @@
 //! The crate's one test program. Cargo would link a program for each file, and run them in turn.
 
+#![allow(clippy::disallowed_types, reason = "tests start the command")]
+
 mod anomalies;
 mod brute;
 mod certificates;

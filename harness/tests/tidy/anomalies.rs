@@ -1,34 +1,25 @@
 //! Tests that tie the kinds of anomalies to the checks that report them.
 
-use std::path::Path;
-
 use checker::AnomalyKind;
 
-use super::{code, sources};
+use super::{HARNESS, code, harness_code, is_test, sources};
 
-fn is_test(path: &Path) -> bool {
-    path.iter()
-        .any(|part| part == "tests" || part == "tests.rs")
-}
+/// Returns the code of the checkers and of these parts of the harness, without tests and the list of kinds.
+fn code_with(parts: &[&str]) -> String {
+    let folders = ["checker/src", "workloads/src"].iter().chain(parts);
 
-/// Returns the code of the checkers and of a part of the harness, without tests and the list of kinds.
-fn code_with(part: &str) -> String {
-    let files = ["checker/src", "workloads/src", part].map(sources);
-    let is_check = |path: &Path| !path.ends_with("checker/src/anomaly.rs") && !is_test(path);
-
-    files
-        .iter()
-        .flatten()
-        .filter(|(path, _)| is_check(path))
-        .map(|(_, text)| code(text))
+    folders
+        .flat_map(sources)
+        .filter(|(path, _)| !path.ends_with("checker/src/anomaly.rs") && !is_test(path))
+        .map(|(_, text)| code(&text))
         .collect()
 }
 
 #[test]
 fn a_check_reports_each_kind_and_none_spells_its_name() {
-    let checks = code_with("harness/src/checks");
+    let checks = code_with(&["crates/verdict/src/checks"]);
     // A count of lost writes names no anomaly.
-    let all = code_with("harness/src").replace(", \"lost write\")", "");
+    let all = code_with(&HARNESS).replace(", \"lost write\")", "");
     let words =
         Vec::from_iter(checks.split(|letter: char| !letter.is_alphanumeric() && letter != ':'));
 
@@ -54,14 +45,12 @@ fn each_name_of_a_release_still_has_its_kind() {
 
 #[test]
 fn only_the_readers_of_files_pick_details_by_key() {
-    for (path, text) in sources("harness/src") {
-        let is_reader =
-            path.to_string_lossy().contains("src/store/") || path.ends_with("failures/legacy.rs");
-        if is_reader || is_test(&path) {
+    for (path, code) in harness_code() {
+        if path.starts_with("crates/records") || path.ends_with("failures/legacy.rs") {
             continue;
         }
 
-        for line in code(&text).lines() {
+        for line in code.lines() {
             let reads =
                 line.contains("details.get(") || line.contains("details[") && !line.contains("] =");
             assert!(!reads, "{}: {line}", path.display());

@@ -2,7 +2,7 @@
 
 use nemesis::faults::FAULTS;
 
-use super::{code, sources};
+use super::harness_code;
 
 /// Returns the first line that compares something with this name, or has it in a table.
 fn decides_by<'a>(code: &'a str, name: &str) -> Option<&'a str> {
@@ -43,19 +43,22 @@ fn comparisons_and_tables_of_names_are_seen() {
 #[test]
 fn no_code_decides_by_the_name_of_a_fault() {
     let mut found = Vec::new();
-    for (path, text) in sources("harness/src") {
-        let is_for_tests =
-            |part: &std::ffi::OsStr| part == "tests" || part == "tests.rs" || part == "fixture";
-        if path.iter().any(is_for_tests) {
+    for (path, code) in harness_code() {
+        if path.starts_with("crates/records/src/faults") {
             continue;
         }
-        let code = code(&text);
+
+        let code = code.replace("faults::", "");
         for fault in FAULTS {
-            let is_own = code.contains(&format!("name: \"{}\"", fault.name));
-            let constant = fault.name.to_uppercase().replace('-', "_") + ".name";
-            let code = code.replace("faults::", "");
-            let code = code.replace(&constant, &format!("{:?}", fault.name));
-            if let Some(line) = decides_by(&code, fault.name).filter(|_| !is_own) {
+            let literal = format!("{:?}", fault.name);
+            let constant = fault.name.to_uppercase().replace('-', "_");
+            let is_own = code.contains(&format!("&facts::{constant},"));
+            let name = format!("{constant}.name");
+            if is_own || !code.contains(&literal) && !code.contains(&name) {
+                continue;
+            }
+
+            if let Some(line) = decides_by(&code.replace(&name, &literal), fault.name) {
                 found.push(format!("{}: {}", path.display(), line.trim()));
             }
         }

@@ -2,23 +2,19 @@
 
 use regex::Regex;
 
-use super::{code, sources, workspace};
+use super::harness_code;
 
-/// Returns the places in the harness that match a pattern. Tests are left out, and so are the files and folders
-/// in `allowed`.
+/// Returns the places in the harness that match a pattern. It leaves out each path that contains one of `allowed`.
 fn matches(pattern: &str, allowed: &[&str]) -> Vec<String> {
-    let (pattern, root) = (
-        Regex::new(pattern).unwrap(),
-        workspace().join("harness/src"),
-    );
+    let pattern = Regex::new(pattern).unwrap();
+
     let mut found = Vec::new();
-    for (path, text) in sources("harness/src") {
-        let path = path.strip_prefix(&root).unwrap();
-        let is_test = |part| part == "tests" || part == "tests.rs" || part == "fixture";
-        if path.iter().any(is_test) || allowed.iter().any(|place| path.starts_with(place)) {
+    for (path, code) in harness_code() {
+        let name = path.to_string_lossy();
+        if allowed.iter().any(|place| name.contains(place)) {
             continue;
         }
-        if let Some(hit) = pattern.find(&code(&text)) {
+        if let Some(hit) = pattern.find(&code) {
             found.push(format!("{}: {}", path.display(), hit.as_str()));
         }
     }
@@ -35,11 +31,15 @@ fn only_in(allowed: &[&str], pattern: &str, example: &str) {
 #[test]
 fn only_the_module_databases_asks_for_the_name_of_a_database() {
     let compared = r#"(system|database)(\.name\(\)|\.as_str\(\))?[ \n]*((==|!=) *"|\.(starts_with|contains)\("|\{[ \n]*")"#;
-    only_in(&["databases"], compared, r#"plan.target.system == "node""#);
+    only_in(
+        &["src/databases/"],
+        compared,
+        r#"plan.target.system == "node""#,
+    );
     let named = [
-        "databases",
+        "src/databases/",
         // These find the programs of a database, or compare the store's speed with etcd's.
-        "util/servers.rs",
+        "os/servers.rs",
         "commands/bench",
         "commands/args/bench.rs",
     ];
@@ -54,7 +54,7 @@ fn only_the_module_databases_asks_for_the_name_of_a_database() {
 fn the_insides_of_the_store_stay_behind_their_trait() {
     let tables = r#"include_str!\("[./]*node/"#;
     only_in(
-        &["databases/node"],
+        &["databases/node", "records/src/built_in.rs"],
         tables,
         r#"include_str!("../node/swarm.csv")"#,
     );
@@ -67,9 +67,9 @@ fn the_insides_of_the_store_stay_behind_their_trait() {
     let frames = [
         "network/links",
         "databases/node",
-        "network/frames.rs",
-        "store/fault_spec.rs",
-        "nemesis/faults/scenario",
+        "records/src/frames.rs",
+        "records/src/fault_spec.rs",
+        "nemesis/src/faults/scenario",
     ];
     only_in(
         &frames,
@@ -79,13 +79,17 @@ fn the_insides_of_the_store_stay_behind_their_trait() {
     // The white-box check reads the nodes' events, and the report shows them.
     let events = [
         "databases/node",
-        "store/node_events.rs",
-        "store/run_end.rs",
+        "records/src/node_events.rs",
+        "records/src/run_end.rs",
         "checks/whitebox.rs",
         "checks/earlier.rs",
         "run/online_check",
     ];
-    only_in(&events, "store::evidence", "use crate::store::evidence");
+    only_in(
+        &events,
+        "(records|crate)::evidence",
+        "use records::evidence",
+    );
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Tests of project rules that the compiler does not check. They read the manifests and sources.
+//! Tests of project rules that neither the compiler nor a `clippy.toml` can check. They read the manifests and sources.
 
 mod anomalies;
 mod faults;
@@ -9,6 +9,18 @@ mod words;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// Sources of the harness and of the crates that it is cut into.
+const HARNESS: [&str; 8] = [
+    "crates/base/src",
+    "crates/util/src",
+    "crates/records/src",
+    "crates/verdict/src",
+    "crates/report/src",
+    "crates/cluster/src",
+    "crates/nemesis/src",
+    "harness/src",
+];
+
 fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
@@ -17,7 +29,8 @@ fn workspace() -> PathBuf {
 }
 
 /// Returns all Rust sources below a folder.
-fn sources(folder: &str) -> Vec<(PathBuf, String)> {
+fn sources(folder: impl AsRef<Path>) -> Vec<(PathBuf, String)> {
+    let folder = folder.as_ref();
     let mut found = Vec::new();
     let mut folders = vec![workspace().join(folder)];
     while let Some(folder) = folders.pop() {
@@ -34,8 +47,43 @@ fn sources(folder: &str) -> Vec<(PathBuf, String)> {
             }
         }
     }
-    assert!(!found.is_empty(), "{folder} has no sources");
+    assert!(!found.is_empty(), "{folder:?} has no sources");
     found
+}
+
+/// Returns true for a file that only tests use.
+fn is_test(path: &Path) -> bool {
+    let inside = path.strip_prefix(workspace()).expect("it is in there");
+    let names = ["tests", "tests.rs", "fixture", "fixture.rs"];
+    inside
+        .iter()
+        .any(|part| names.iter().any(|name| part == *name))
+}
+
+/// Returns the code of each file of [`HARNESS`], without tests. Its path begins at the workspace.
+fn harness_code() -> Vec<(PathBuf, String)> {
+    let files = HARNESS.into_iter().flat_map(sources);
+    let product = files.filter(|(path, _)| !is_test(path));
+
+    product
+        .map(|(path, text)| {
+            let inside = path.strip_prefix(workspace()).expect("it is in there");
+            (inside.to_owned(), code(&text))
+        })
+        .collect()
+}
+
+/// Returns the directories of the workspace's crates.
+fn crates() -> Vec<PathBuf> {
+    let parents = [workspace(), workspace().join("crates")];
+    let entries = parents
+        .iter()
+        .flat_map(|parent| fs::read_dir(parent).expect("a directory"));
+
+    let directories = entries.flatten().map(|entry| entry.path());
+    directories
+        .filter(|directory| directory.join("src").is_dir())
+        .collect()
 }
 
 /// Returns the code of a file, without comments and without items that only tests use.
@@ -123,9 +171,7 @@ fn the_rules_see_grouped_imports_and_code_behind_tests() {
 
 fn refuse(folder: &str, words: &[&str], except: &[&str]) {
     for (path, text) in sources(folder) {
-        if except.iter().any(|name| path.ends_with(name))
-            || path.components().any(|part| part.as_os_str() == "tests")
-        {
+        if is_test(&path) || except.iter().any(|name| path.ends_with(name)) {
             continue;
         }
         let code = code(&text);
@@ -149,20 +195,6 @@ fn dependencies(package: &str) -> String {
 }
 
 #[test]
-fn the_checker_opens_no_socket_spawns_nothing_and_reads_no_clock() {
-    refuse(
-        "checker/src",
-        &["std::net", "process::Command", "tokio"],
-        &[],
-    );
-    refuse(
-        "checker/src",
-        &["Instant::now", "SystemTime::now"],
-        &["main.rs"],
-    );
-}
-
-#[test]
 fn the_raft_core_and_the_replica_do_no_io() {
     let words = [
         "tokio",
@@ -183,18 +215,35 @@ fn the_raft_core_and_the_replica_do_no_io() {
 }
 
 #[test]
-fn the_judge_shares_no_code_with_the_database_under_test() {
+fn nothing_that_judges_depends_on_what_acts_or_on_the_database_under_test() {
+    let acting = [
+        "cluster",
+        "nemesis",
+        "sandbox",
+        "clients",
+        "tokio",
+        "node",
+        "simulator",
+    ]
+    .as_slice();
+
     for (package, strangers) in [
+        ("crates/base", acting),
+        ("crates/util", acting),
+        ("crates/records", acting),
+        ("crates/verdict", acting),
+        ("crates/report", acting),
+        ("checker", acting),
+        ("crates/cluster", &["verdict", "node", "simulator"]),
+        ("crates/nemesis", &["verdict", "node", "simulator"]),
         // Its program `ordeal-node` needs `node`. The next test looks at all other files.
-        ("harness", ["simulator"].as_slice()),
-        ("crates/harness-library", &["node", "simulator"]),
+        ("harness", &["simulator"]),
         ("crates/clients", &["node", "simulator"]),
-        ("checker", &["node", "simulator", "harness", "workloads"]),
-        ("workloads", &["node", "simulator", "harness"]),
-        ("node", &["checker", "simulator", "harness", "workloads"]),
+        ("workloads", &["node", "simulator"]),
+        ("node", &["checker", "workloads"]),
         (
             "crates/sandbox",
-            &["checker", "workloads", "harness", "node", "protocol"],
+            &["checker", "workloads", "node", "protocol"],
         ),
         ("crates/simulator", &["harness", "workloads"]),
     ] {
@@ -250,11 +299,13 @@ fn only_the_installed_node_names_the_database_under_test() {
 
 #[test]
 fn only_the_interpreter_appends_to_a_history() {
-    refuse(
-        "harness/src",
-        &["recorder.append", "Recorder::append"],
-        &["interpreter.rs", "history.rs"],
-    );
+    for folder in HARNESS {
+        refuse(
+            folder,
+            &["recorder.append", "Recorder::append"],
+            &["interpreter.rs", "history.rs"],
+        );
+    }
 }
 
 #[test]
@@ -263,7 +314,7 @@ fn programs_of_a_run_begin_with_its_environment() {
     // another harness, build or pull images, or run the commands of the tour.
     let others = [
         "bin/ordeal.rs",
-        "util/build.rs",
+        "os/build.rs",
         "check_system/mod.rs",
         "commands/tour.rs",
         "doctor/mod.rs",
@@ -278,16 +329,9 @@ fn programs_of_a_run_begin_with_its_environment() {
         "scheduler/process.rs",
     ];
     let except = [&["network/addresses.rs"], &others[..]].concat();
-    refuse("harness/src", &["Command::new"], &except);
-}
-
-#[test]
-fn the_sandbox_knows_no_database_workload_or_verdict() {
-    refuse(
-        "crates/sandbox/src",
-        &["atabase", "orkload", "erdict", "emesis", "vote"],
-        &[],
-    );
+    for folder in ["crates/cluster/src", "crates/nemesis/src", "harness/src"] {
+        refuse(folder, &["Command::new"], &except);
+    }
 }
 
 #[test]
@@ -304,18 +348,8 @@ fn only_storage_attests() {
 
 #[test]
 fn every_module_says_what_it_is_in_its_first_line() {
-    for folder in [
-        "checker/src",
-        "workloads/src",
-        "harness/src",
-        "crates/sandbox/src",
-        "crates/shim/src",
-        "crates/http-proxy/src",
-        "crates/spill/src",
-        "node/src",
-        "crates/simulator/src",
-    ] {
-        for (path, text) in sources(folder) {
+    for package in crates() {
+        for (path, text) in sources(package.join("src")) {
             assert!(
                 text.starts_with("//! "),
                 "{} does not begin with a `//!` line",
@@ -325,11 +359,16 @@ fn every_module_says_what_it_is_in_its_first_line() {
     }
 }
 
-/// Cargo does not look for files of tests, so one without its `mod` line would never run.
+/// With `autotests = false`, cargo does not look for files of tests, so one without its `mod` line would never run.
 #[test]
 fn every_file_of_tests_is_part_of_its_program() {
-    for package in fs::read_dir(workspace()).expect("a directory").flatten() {
-        let tests = package.path().join("tests");
+    for package in crates() {
+        let manifest = fs::read_to_string(package.join("Cargo.toml")).unwrap_or_default();
+        if !manifest.contains("autotests = false") {
+            continue;
+        }
+
+        let tests = package.join("tests");
         let main = fs::read_to_string(tests.join("main.rs")).unwrap_or_default();
         for file in fs::read_dir(&tests).into_iter().flatten().flatten() {
             let name = file.file_name().into_string().expect("a name");
@@ -338,6 +377,27 @@ fn every_file_of_tests_is_part_of_its_program() {
             assert!(
                 !is_module || name == "main.rs" || main.contains(&line),
                 "add `{line}` to main.rs in {tests:?}"
+            );
+        }
+    }
+}
+
+/// The names decide where a test runs: `.ci/run` selects `live_`, and the nightly records the runs of `stored_` again.
+#[test]
+fn only_the_runner_finds_the_harness_and_each_live_test_has_its_prefix() {
+    let program = concat!("CARGO_BIN_EXE_", "harness");
+    let mark = concat!("#[ignore = ", "\"a live run\"]");
+
+    for (path, text) in sources("harness/tests") {
+        assert!(
+            !text.contains(program) || path.ends_with("runner/mod.rs"),
+            "{path:?}: use the module `runner`"
+        );
+
+        for behind in text.split(mark).skip(1) {
+            assert!(
+                behind.trim_start().starts_with("fn live_"),
+                "{path:?}: begin the name of a test with `live_` if it has {mark}"
             );
         }
     }

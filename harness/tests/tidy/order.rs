@@ -4,7 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::{code, sources, workspace};
+use super::{code, is_test, sources, workspace};
+
+/// Stands for all modules that an order does not name. They may import each other.
+const OTHERS: &str = "*";
 
 /// Modules of a crate or of a parent module, the lowest first.
 struct Layers {
@@ -43,25 +46,24 @@ const LAYERS: &[Layers] = &[
         folder: "harness/src",
         prefix: "crate::",
         order: &[
-            "util",
-            "os",
-            "network",
-            "store",
-            "metrics",
-            "failures",
-            "cluster",
-            "databases",
-            "nemesis",
-            "checks",
-            "findings",
-            "accounts",
-            "report",
+            "http_server",
+            "signals",
             "run",
             "scheduler",
             "series",
             "commands",
             "for_tests",
         ],
+    },
+    Layers {
+        folder: "crates/cluster/src",
+        prefix: "crate::",
+        order: &["os", "network", OTHERS, "databases"],
+    },
+    Layers {
+        folder: "crates/verdict/src",
+        prefix: "crate::",
+        order: &["failures", "checks", "findings", "accounts"],
     },
     Layers {
         folder: "checker/src",
@@ -108,13 +110,12 @@ fn imports(layers: &Layers) -> BTreeMap<String, BTreeSet<String>> {
     let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (path, text) in sources(layers.folder) {
         let inside = path.strip_prefix(&folder).expect("it was found there");
-        let is_test = |part: &std::ffi::OsStr| part == "tests" || part == "tests.rs";
         let first = inside.iter().next().expect("a file has a name");
         let module = Path::new(first).file_stem().expect("a name");
         let module = module.to_string_lossy().into_owned();
         // `bin` and `budget` are parts of commands, not of the library.
         let roots = ["lib", "main", "mod", "bin", "budget"];
-        if inside.iter().any(is_test) || roots.contains(&module.as_str()) {
+        if is_test(&path) || roots.contains(&module.as_str()) {
             continue;
         }
         let imported = found.entry(module.clone()).or_default();
@@ -134,60 +135,33 @@ fn imports(layers: &Layers) -> BTreeMap<String, BTreeSet<String>> {
     found
 }
 
-/// Returns the number of modules that import each other, directly or through others.
-fn cycles(imports: &BTreeMap<String, BTreeSet<String>>) -> usize {
-    let mut reached = imports.clone();
-    for _ in imports {
-        let before = reached.clone();
-        for all in reached.values_mut() {
-            let further = all.iter().filter_map(|name| before.get(name)).flatten();
-            let further: Vec<String> = further.cloned().collect();
-            all.extend(further);
-        }
-    }
-    (reached.iter())
-        .filter(|(name, all)| all.contains(*name))
-        .count()
-}
-
 #[test]
 fn modules_import_only_from_lower_ones() {
     for layers in LAYERS {
+        let folder = layers.folder;
         let imports = imports(layers);
-        let place = |name: &str| layers.order.iter().position(|known| *known == name);
-        let mut levels: BTreeMap<&str, usize> = BTreeMap::new();
-        println!("{}:", layers.folder);
+
         for name in layers.order {
-            let imported = imports.get(*name);
-            let imported = imported.unwrap_or_else(|| panic!("{} has no {name}", layers.folder));
-            let level = imported.iter().filter_map(|name| levels.get(name.as_str()));
-            let level = level.max().map_or(0, |below| below + 1);
-            levels.insert(name, level);
-            let list: Vec<&str> = imported.iter().map(String::as_str).collect();
-            println!("  {level:2} {name} imports {}", list.join(", "));
-            for lower in imported {
+            assert!(
+                *name == OTHERS || imports.contains_key(*name),
+                "{folder} has no {name}"
+            );
+        }
+
+        let position = |name: &str| layers.order.iter().position(|known| *known == name);
+        let place = |name: &str| {
+            let place = position(name).or(position(OTHERS));
+            place.unwrap_or_else(|| panic!("{folder}/{name} has no place in {}", file!()))
+        };
+
+        for (name, imported) in &imports {
+            let own = place(name);
+            for other in imported {
                 assert!(
-                    place(lower) < place(name),
-                    "{}: {name} imports {lower}, which stands above it",
-                    layers.folder
+                    place(other) <= own,
+                    "{folder}: {name} imports {other}, which stands above it"
                 );
             }
         }
-        println!("  modules in a cycle: {}", cycles(&imports));
-        for name in imports.keys() {
-            assert!(
-                place(name).is_some(),
-                "{}/{name} has no place in the order of {}",
-                layers.folder,
-                file!()
-            );
-        }
     }
-}
-
-#[test]
-fn a_cycle_is_counted() {
-    let imports = [("a", "b"), ("b", "c"), ("c", "a"), ("d", "a")];
-    let imports = imports.map(|(name, of)| (name.to_string(), BTreeSet::from([of.to_string()])));
-    assert_eq!(cycles(&BTreeMap::from(imports)), 3);
 }
