@@ -3,7 +3,7 @@ cd "$(dirname "$0")/.."
 export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 NOTHING_LEFT_OUT=1
 
 # Ignored tests with one of these words in their names belong to .ci/run. The nightly runs all others, and `registry::`.
-SHORT_TESTS=(real:: slow:: systems:: pages:: compose_resolves)
+SHORT_TESTS=(::live_ real:: slow:: systems:: pages:: compose_resolves)
 
 fail() {
   echo "$*" >&2
@@ -30,11 +30,11 @@ test_images() {
 build() { cargo test --workspace --locked --no-run --quiet; }
 ordeal() { target/debug/harness "$@" </dev/null; }
 
-# Runs the ignored tests that the arguments select, two at a time because most of them start a cluster.
+# Runs the ignored tests that the arguments select, two at a time because most of them start a cluster. THREADS changes that.
 ignored() {
   local tests=(cargo test --workspace --locked --no-fail-fast --test main -- --ignored)
   "${tests[@]}" --list "$@" | grep -c ': test$' || fail "no ignored test matches $*"
-  "${tests[@]}" --test-threads 2 "$@"
+  "${tests[@]}" --test-threads "${THREADS:-2}" "$@"
 }
 
 # expect CODES FLAGS: does one run, which must end with one of the exit codes, such as 0 or '1|3|4'.

@@ -163,7 +163,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [rustdoc, full-size, checkers, disks, exercisers, faults, verdicts, planted-bugs, coverage, scenarios, liveness, recall, drivers, registry, shipped, libraries, browser, tour, archive, aarch64, other-tests]
+        part: [rustdoc, full-size, checkers, disks, exercisers, faults, verdicts, stored, planted-bugs, coverage, scenarios, liveness, recall, drivers, registry, shipped, libraries, browser, tour, archive, aarch64, other-tests]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
@@ -189,7 +189,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - run: .ci/prepare-container
-      - run: .ci/run tests
+      - run: .ci/run tests live
 
   install:
     runs-on: ubuntu-24.04

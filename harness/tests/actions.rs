@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::left_out::left_out;
+use crate::runner::{self, HARNESS, Outcome};
 use serde_json::Value;
 use tempfile::TempDir;
 
-const HARNESS: &str = env!("CARGO_BIN_EXE_harness");
+const THREE_NODES: &str = "--system db.toml --nodes 3 --rate 200 --seed 1 --quiet";
 
 /// A changed copy of the example, in a folder of its own.
 struct System(TempDir);
@@ -33,22 +34,20 @@ impl System {
 
     /// Runs the harness, demands an exit code, and returns what it printed.
     fn harness(&self, flags: &str, code: i32) -> String {
-        let mut command = Command::new(HARNESS);
-        let output = command.args(flags.split(' ')).current_dir(&self.0).output();
-        let output = output.expect("the harness starts");
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{said}");
-        said
+        runner::run(self.0.path(), flags).expect(code, &[]).said
     }
 
     fn run(&self, flags: &str, code: i32) -> String {
-        let usual = "--system db.toml --nodes 3 --rate 200 --seed 1 --quiet";
-        self.harness(&format!("{usual} {flags}"), code)
+        self.harness(&format!("{THREE_NODES} {flags}"), code)
+    }
+
+    #[track_caller]
+    fn stored(&self, name: &str, flags: &str) -> Outcome {
+        runner::stored(self.0.path(), name, flags)
     }
 
     fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.0.path().join("results/latest").join(name))
-            .expect("the run wrote it")
+        runner::read(self.0.path(), name)
     }
 
     /// Returns the measured effects of the faults with this name in the last run.
@@ -97,22 +96,24 @@ fn actions_are_faults_with_measured_effects_while_the_nodes_are_upgraded() {
 }
 
 #[test]
-fn an_upgrade_that_cannot_finish_is_refused_or_named() {
+fn stored_an_upgrade_that_cannot_finish_is_refused_or_named() {
     let Some(system) = System::new(|text| text) else {
         return;
     };
     let said = system.run("--upgrade-to gone", 66);
     assert!(said.contains("gone does not exist"), "{said}");
     assert!(!system.0.path().join("results").exists());
-    let said = system.run("--nemesis none --time 2 --upgrade-to /bin/false", 4);
-    assert!(
-        said.contains("the upgrade did not finish, it reached 0 of 3 nodes"),
-        "{said}"
-    );
+
+    let flags = format!("{THREE_NODES} --nemesis none --time 2 --upgrade-to /bin/false");
+    system
+        .stored("unfinished-upgrade", &flags)
+        .expect(4, &["the upgrade did not finish, it reached 0 of 3 nodes"])
+        .expect_failures(&["crash: exited with 1"]);
 }
 
 #[test]
-fn a_failed_action_is_quoted_leaves_nothing_running_and_is_no_violation() {
+#[ignore = "a live run"]
+fn live_a_failed_action_is_quoted_leaves_nothing_running_and_is_no_violation() {
     let actions = r#"
         [actions.fails]
         command = ["sh", "-c", "echo no such $0; exit 3", "{target.name}"]
@@ -147,7 +148,8 @@ fn a_failed_action_is_quoted_leaves_nothing_running_and_is_no_violation() {
 }
 
 #[test]
-fn damage_that_a_task_prints_fails_the_run() {
+#[ignore = "a live run"]
+fn live_damage_that_a_task_prints_fails_the_run() {
     let tables = r#"
         [actions.scrub]
         command = ["sh", "-c", "echo page 7 is $0; seq 9", "corrupt"]
@@ -168,7 +170,8 @@ fn damage_that_a_task_prints_fails_the_run() {
 }
 
 #[test]
-fn a_check_with_on_asks_each_running_node_until_it_decides() {
+#[ignore = "a live run"]
+fn live_a_check_with_on_asks_each_running_node_until_it_decides() {
     let check = r#"
         [checks.scan]
         on = "all"
@@ -194,7 +197,8 @@ fn a_check_with_on_asks_each_running_node_until_it_decides() {
 }
 
 #[test]
-fn a_repair_ends_a_total_outage_and_its_failure_is_not_blamed_on_the_database() {
+#[ignore = "a live run"]
+fn live_a_repair_ends_a_total_outage_and_its_failure_is_not_blamed_on_the_database() {
     // After its first start, a node waits for the operator.
     let waits = r#"command = ["sh", "-c", "until [ ! -e {data}.ran ] || rm {data}.go; do sleep 0.1; done 2>/dev/null; touch {data}.ran; exec \"$0\" \"$@\"","#;
     let with = |repair: &'static str| {
@@ -289,7 +293,8 @@ fn behind(script: &str) -> Option<System> {
 const ALONE: &str = "--system db.toml --nodes 1 --concurrency 9 --seed 1 --quiet --time 3";
 
 #[test]
-fn a_named_program_counts_only_if_the_node_runs_it() {
+#[ignore = "a live run"]
+fn live_a_named_program_counts_only_if_the_node_runs_it() {
     let (upgrade, copy) = (
         "--upgrade-to new",
         "cp {binary} {data}.copy; exec {data}.copy",
@@ -313,7 +318,8 @@ fn a_named_program_counts_only_if_the_node_runs_it() {
 }
 
 #[test]
-fn a_schedule_kills_a_paused_node() {
+#[ignore = "a live run"]
+fn live_a_schedule_kills_a_paused_node() {
     let Some(system) = System::new(|text| text) else {
         return;
     };
@@ -327,27 +333,31 @@ fn a_schedule_kills_a_paused_node() {
 }
 
 #[test]
-fn a_requested_fault_that_never_acts_makes_the_run_unknown() {
+fn stored_a_requested_fault_that_never_acts_makes_the_run_unknown() {
     let more = "\n[actions.broken]\ncommand = ['false']\n[actions.repair]\ncommand = ['true']\nwhen = 'no-leader'\n";
     let Some(system) = System::new(|text| text + more) else {
         return;
     };
-    let said = system.harness(
-        &format!("{ALONE} --nemesis pause,broken --cadence aimed"),
-        2,
-    );
-    assert!(said.contains("never had a measured effect"), "{said}");
+    let alone = format!("{ALONE} --rate 200");
+
+    let flags = format!("{alone} --nemesis pause,broken --cadence aimed");
+    system
+        .stored("fault-without-effect", &flags)
+        .expect(2, &["never had a measured effect"]);
+
     // A repair is provoked only while all nodes answer.
     let schedule = "fault = [{at = '500ms', for = '9s', fault = 'pause'}, {at = '1500ms', for = '1s', fault = 'repair'}]";
     fs::write(system.0.path().join("s.toml"), schedule).expect("a file");
-    let said = system.harness(&format!("{ALONE} --schedule s.toml"), 2);
-    assert!(said.contains("it was not injected: it waited"), "{said}");
+    let flags = format!("{alone} --schedule s.toml");
+    system
+        .stored("fault-that-waited", &flags)
+        .expect(2, &["it was not injected: it waited"]);
+
     let schedule = "fault = [{at = '0ms', for = '100ms', fault = 'pause'}, \
         {at = '200ms', for = '1s', fault = 'kill', restart = 'heal', hang = '0ms'}, {at = '700ms', for = '100ms', fault = 'pause'}]";
     fs::write(system.0.path().join("s.toml"), schedule).expect("a file");
-    let said = system.harness(
-        &format!("{ALONE} --schedule s.toml --crash-model process"),
-        2,
-    );
-    assert!(said.contains("as planned: pause 2 (none of its"), "{said}");
+    let flags = format!("{alone} --schedule s.toml --crash-model process");
+    system
+        .stored("fault-without-target", &flags)
+        .expect(2, &["as planned: pause 2 (none of its"]);
 }

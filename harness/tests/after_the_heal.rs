@@ -1,9 +1,11 @@
 //! Tests of what a cluster owes after the last heal. The nodes are a small store whose replicas share a directory.
 
-use crate::switches::{CLIENT, run, system_file};
+use crate::runner::{Outcome, stored};
+use crate::switches::{CLIENT, directory_with, run, system_file};
 
-/// Restarts n1 in a run on a store with this flaw, and expects an exit code and a part of the verdict.
-fn expect(flaw: &str, nodes: u16, promise: &str, (code, words): (i32, &str)) {
+/// Checks the run `name`, which restarts n1 of a store with this flaw, and expects an exit code.
+#[track_caller]
+fn check(name: &str, flaw: &str, nodes: u16, promise: &str, code: i32) -> Outcome {
     let store = system_file(&format!("{flaw},no-sync"));
     let keys = if flaw == "apart" {
         "{data}"
@@ -24,53 +26,54 @@ fn expect(flaw: &str, nodes: u16, promise: &str, (code, words): (i32, &str)) {
         "--system db.toml --schedule kill.toml --crash-model process --nodes {nodes} --concurrency 4 --keys 40 --rate 200 --time 2 --seed 1"
     );
 
-    let (found, said) = run(&[("db.toml", &system), ("kill.toml", schedule)], &flags);
-    assert!(found == code && said.contains(words), "{said}");
+    let directory = directory_with(&[("db.toml", &system), ("kill.toml", schedule)]);
+    stored(directory.path(), name, &flags).expect(code, &[])
 }
 
 #[test]
-fn a_leader_that_only_reads_has_not_recovered() {
-    expect("read-only", 1, "", (3, "no write succeeded"));
+fn stored_a_leader_that_only_reads_has_not_recovered() {
+    check("read-only-leader", "read-only", 1, "", 3)
+        .expect_failures(&["no-recovery: writes fail: status 500"]);
 }
 
 #[test]
-fn every_node_must_write_again_if_every_node_did() {
-    expect("read-only", 2, "", (3, "n1 takes no writes"));
+fn stored_every_node_must_write_again_if_every_node_did() {
+    check("read-only-node", "read-only", 2, "", 3)
+        .expect_failures(&["no-recovery: writes fail: status 500"]);
 }
 
 #[test]
-fn writes_may_come_back_late_and_replicas_that_agree_are_valid() {
-    expect("slow", 2, "stale_reads = 'always'", (0, "2 nodes agreed"));
+fn stored_writes_may_come_back_late_and_replicas_that_agree_are_valid() {
+    check("late-writes", "slow", 2, "stale_reads = 'always'", 0).expect(0, &["2 nodes agreed"]);
 }
 
 #[test]
-fn a_cluster_without_one_shard_has_not_recovered() {
-    expect("lost-shard", 1, "", (3, "no node could read"));
+fn stored_a_cluster_without_one_shard_has_not_recovered() {
+    check("lost-shard", "lost-shard", 1, "", 3)
+        .expect_failures(&["no-recovery: some keys cannot be read"]);
 }
 
 #[test]
-fn a_shard_may_come_back_late() {
-    expect("late-shard", 1, "", (0, "ok kept"));
+fn stored_a_shard_may_come_back_late() {
+    check("late-shard", "late-shard", 1, "", 0).expect(0, &["ok kept"]);
 }
 
 #[test]
-fn reads_may_not_be_stale_for_ever() {
-    expect(
-        "apart",
-        2,
-        "stale_reads = 'always'",
-        (1, "did not converge"),
-    );
+fn stored_reads_may_not_be_stale_for_ever() {
+    check("diverged-replicas", "apart", 2, "stale_reads = 'always'", 1)
+        .expect_failure("anomaly: diverged replicas");
 }
 
 #[test]
-fn one_node_cannot_fail_over() {
-    expect(
+fn stored_one_node_cannot_fail_over() {
+    check(
+        "loss-without-failover",
         "forgets",
         1,
         "lost_writes = 'at-failover'",
-        (1, "there was no failover"),
-    );
+        1,
+    )
+    .expect_failure("lost-write: acknowledged write lost");
 }
 
 /// Lets a swarm restart a store that then logs a torn header and hangs. A known entry has this line.
@@ -92,7 +95,8 @@ fn swarm_on_stuck_store(known_line: &str, recovers_within_s: u32) -> (i32, Strin
 }
 
 #[test]
-fn an_episode_does_not_wait_out_a_known_failure() {
+#[ignore = "a live run"]
+fn live_an_episode_does_not_wait_out_a_known_failure() {
     let (_, said) = swarm_on_stuck_store("header is torn", 60);
     assert!(
         said.contains("the wait ended early") && said.contains("1 known"),
@@ -101,7 +105,8 @@ fn an_episode_does_not_wait_out_a_known_failure() {
 }
 
 #[test]
-fn an_episode_waits_out_any_other_failure() {
+#[ignore = "a live run"]
+fn live_an_episode_waits_out_any_other_failure() {
     let (code, said) = swarm_on_stuck_store("index is torn", 12);
     assert!(code == 3 && !said.contains("ended early"), "{said}");
 }

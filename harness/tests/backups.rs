@@ -3,9 +3,10 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
-use std::process::Command;
 
 use tempfile::TempDir;
+
+use crate::runner;
 
 const ETCD: &str = include_str!("../../systems/etcd.toml");
 
@@ -23,16 +24,7 @@ impl System {
 
     /// Demands an exit code and some words.
     fn ordeal(&self, flags: &str, code: i32, words: &str) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
-        let output = command
-            .args(flags.split_whitespace())
-            .current_dir(&self.0)
-            .output()
-            .expect("the harness starts");
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert_eq!(output.status.code(), Some(code), "{said}");
-        assert!(said.contains(words), "{said}");
+        runner::run(self.0.path(), flags).expect(code, &[words]);
     }
 
     fn run(&self, flags: &str, code: i32, words: &str) {

@@ -10,40 +10,45 @@ use records::cause::{self, Cause, Kind, Sign};
 use records::verdict::VerdictFile;
 
 use crate::left_out::left_out;
+use crate::runner::{self, NODE};
 
 const SERVER: &str = "{binary} --id 1 --cluster test --data-dir {data} --listen-client {client} --listen-peer {peer}";
 
-/// Returns a run of one node that `script` starts. `more` follows the command in the system file.
-fn run(folder: &Path, script: &str, more: &str, flags: &str) -> Command {
+const ONE_NODE: &str = "--system db.toml --nodes 1 --rate 100 --seed 1";
+
+/// Writes a system file whose node `script` starts. `more` follows the command there.
+fn describe(folder: &Path, script: &str, more: &str) {
     let example = include_str!("../../examples/node-http.toml");
     let clients = &example[example.find("[client.read]").expect("the example reads")..];
-    let (binary, script) = (
-        env!("CARGO_BIN_EXE_ordeal-node"),
-        script.replace("SERVER", SERVER),
-    );
+    let script = script.replace("SERVER", SERVER);
     let file = format!(
-        "format = 1\n[node]\nbinary = '{binary}'\ncommand = ['sh', '-c', '''{script}''']\n{more}\n{clients}"
+        "format = 1\n[node]\nbinary = '{NODE}'\ncommand = ['sh', '-c', '''{script}''']\n{more}\n{clients}"
     );
     fs::write(folder.join("db.toml"), file).expect("a file");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
-    let flags = format!("--system db.toml --nodes 1 --rate 100 --seed 1 {flags}");
-    command.current_dir(folder).args(flags.split(' '));
-    command
+}
+
+/// Returns a run of such a node.
+fn run(folder: &Path, script: &str, more: &str, flags: &str) -> Command {
+    describe(folder, script, more);
+    runner::command(folder, &format!("{ONE_NODE} {flags}"))
 }
 
 /// Does the run. Returns its output, and the first cause of a check.
 fn failed(mut run: Command, code: i32, check: &str) -> (String, Cause) {
-    let output = run.output().expect("the harness starts");
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(code), "{said}");
+    let outcome = runner::finish(&mut run).expect(code, &[]);
     let folder = run.get_current_dir().expect("it was set");
-    let file = fs::read(folder.join("results/latest/verdict.json")).expect("a verdict");
-    let file: VerdictFile = serde_json::from_slice(&file).expect("JSON");
-    let verdict = file.verdicts.iter().find(|one| one.checker == check);
-    (
-        said.into_owned(),
-        cause::of(verdict.expect("the check")).remove(0),
-    )
+    (outcome.said, first_cause(folder, check))
+}
+
+fn first_cause(folder: &Path, check: &str) -> Cause {
+    let file = runner::read(folder, "verdict.json");
+    let file: VerdictFile = serde_json::from_str(&file).expect("JSON");
+
+    let verdict = file
+        .verdicts
+        .iter()
+        .find(|verdict| verdict.checker == check);
+    cause::of(verdict.expect("the check")).remove(0)
 }
 
 #[test]
@@ -66,7 +71,8 @@ fn a_crash_quotes_its_panic_and_stops_the_run() {
 }
 
 #[test]
-fn a_node_is_asked_for_its_backtrace_unless_the_user_declines() {
+#[ignore = "a live run"]
+fn live_a_node_is_asked_for_its_backtrace_unless_the_user_declines() {
     let script = "SERVER & until [ -s {data}/../../history.jsonl ]; do sleep 0.1; done; echo FATAL trace=$RUST_BACKTRACE; exit 2";
 
     for (more, flags, expected) in [
@@ -83,7 +89,8 @@ fn a_node_is_asked_for_its_backtrace_unless_the_user_declines() {
 }
 
 #[test]
-fn a_recovery_waits_for_the_restart_after_a_late_crash() {
+#[ignore = "a live run"]
+fn live_a_recovery_waits_for_the_restart_after_a_late_crash() {
     let folder = tempfile::tempdir().expect("a folder");
     let schedule = "[[fault]]\nat = '500ms'\nfor = '100ms'\nfault = 'kill'\ntargets = 'n1'\n";
     fs::write(folder.path().join("kill.toml"), schedule).expect("a file");
@@ -96,7 +103,8 @@ fn a_recovery_waits_for_the_restart_after_a_late_crash() {
 }
 
 #[test]
-fn a_known_entry_needs_its_clue_in_a_log() {
+#[ignore = "a live run"]
+fn live_a_known_entry_needs_its_clue_in_a_log() {
     let schedule = "[[fault]]\nat = '500ms'\nfor = '100ms'\nfault = 'kill'\ntargets = 'n1'\n";
     let script = "[ -e ran ] && exec sleep 600; touch ran; echo INFO gap at 7; exec SERVER";
     let more = "[cluster]\nrecovers_within = 1\n[log.clues]\ngap = 'gap at \\d'\ntorn = 'is torn'";
@@ -117,24 +125,24 @@ fn a_known_entry_needs_its_clue_in_a_log() {
 }
 
 #[test]
-fn a_failed_recovery_quotes_the_server_below_a_living_script() {
+fn stored_a_failed_recovery_quotes_the_server_below_a_living_script() {
     let folder = tempfile::tempdir().expect("a folder");
     let schedule = "[[fault]]\nat = '100ms'\nfor = '100ms'\nfault = 'kill'\ntargets = 'n1'\n";
     fs::write(folder.path().join("kill.toml"), schedule).expect("a file");
     let script = r#"if [ -e ran ]; then echo "INFO took another ID"; echo "INFO idle"; exec sleep 600; fi
         touch ran; echo "panic: of the first start"; exec SERVER"#;
     let more = "[cluster]\nrecovers_within = 1\n[log]\ncauses = ['took \\w+ ID']";
-    let flags = "--schedule kill.toml --crash-model process --time 1";
-    let (said, cause) = failed(run(folder.path(), script, more, flags), 3, "recovery");
+    describe(folder.path(), script, more);
+
+    let flags = format!("{ONE_NODE} --schedule kill.toml --crash-model process --time 1");
+    runner::stored(folder.path(), "script-without-server", &flags)
+        .expect(3, &[])
+        .expect_failures(&["stuck: took another ID"]);
+
+    let step = first_cause(folder.path(), "recovery").waits_for;
     assert!(
-        said.contains("n1 still runs, and logged: INFO took another ID"),
-        "{said}"
-    );
-    assert!(
-        cause
-            .waits_for
-            .is_some_and(|step| step.starts_with("port ")),
-        "{said}"
+        step.as_ref().is_some_and(|step| step.starts_with("port ")),
+        "{step:?}"
     );
 }
 
@@ -155,7 +163,8 @@ fn a_failed_start_names_its_cause_or_its_step() {
 }
 
 #[test]
-fn a_slow_start_says_for_what_it_waits_and_the_debug_log_has_the_rest() {
+#[ignore = "a live run"]
+fn live_a_slow_start_says_for_what_it_waits_and_the_debug_log_has_the_rest() {
     let folder = tempfile::tempdir().expect("a folder");
     let more = "ready = ['ls', 'ready']\n[cluster]\nsetup = [['ls', 'joined']]";
     let mut command = run(
@@ -193,7 +202,8 @@ fn a_slow_start_says_for_what_it_waits_and_the_debug_log_has_the_rest() {
 }
 
 #[test]
-fn crash_points_find_a_file_that_is_renamed_without_a_sync() {
+#[ignore = "a live run"]
+fn live_crash_points_find_a_file_that_is_renamed_without_a_sync() {
     if fs::File::options().write(true).open("/dev/fuse").is_err() {
         return left_out("crash points need /dev/fuse");
     }
@@ -222,7 +232,8 @@ fn crash_points_find_a_file_that_is_renamed_without_a_sync() {
 }
 
 #[test]
-fn a_pause_may_delay_the_exit_that_a_full_disk_causes() {
+#[ignore = "a live run"]
+fn live_a_pause_may_delay_the_exit_that_a_full_disk_causes() {
     if fs::File::options().write(true).open("/dev/fuse").is_err() {
         return left_out("a full disk needs /dev/fuse");
     }
@@ -241,7 +252,8 @@ fn a_pause_may_delay_the_exit_that_a_full_disk_causes() {
 }
 
 #[test]
-fn a_node_that_asks_for_a_restart_gets_one_after_a_full_disk() {
+#[ignore = "a live run"]
+fn live_a_node_that_asks_for_a_restart_gets_one_after_a_full_disk() {
     if fs::File::options().write(true).open("/dev/fuse").is_err() {
         return left_out("a full disk needs /dev/fuse");
     }
@@ -270,26 +282,25 @@ fn a_node_that_asks_for_a_restart_gets_one_after_a_full_disk() {
 }
 
 #[test]
-fn a_node_that_is_up_and_serves_nobody_fails_the_run() {
+fn stored_a_node_that_is_up_and_serves_nobody_fails_the_run() {
     let folder = tempfile::tempdir().expect("a folder");
-    let script = |seconds| {
+    let script = |seconds: u32| {
         format!(
             "SERVER &
             until [ -s {{data}}/../../history.jsonl ]; do sleep 0.1; done
             sleep 2; kill -STOP $!; sleep {seconds}; kill -CONT $!; wait"
         )
     };
-    for (seconds, time, code) in [(12, 17, 3), (0, 5, 0)] {
-        let flags = format!("--nemesis none --time {time} --serves-within 3s");
-        let ran = run(folder.path(), &script(seconds), "", &flags).output();
-        ran.expect("the harness starts");
-        let latest = folder.path().join("results/latest");
-        crate::liveness::hide_starvation(&latest);
-        let mut check = Command::new(env!("CARGO_BIN_EXE_harness"));
-        let output = check.arg("check").arg(latest).output();
-        let output = output.expect("the harness starts");
-        assert_eq!(output.status.code(), Some(code), "{output:?}");
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert_eq!(said.contains("although n1"), code == 3, "{said}");
-    }
+    let check = |name: &str, stop_s: u32, time_s: u32| {
+        describe(folder.path(), &script(stop_s), "");
+        let flags = format!("{ONE_NODE} --nemesis none --time {time_s} --serves-within 3s");
+        runner::stored(folder.path(), name, &flags)
+    };
+
+    check("long-standstill", 12, 17)
+        .expect(3, &[])
+        .expect_failures(&["outage: connected nodes served nobody"]);
+
+    let said = check("short-standstill", 0, 5).expect(0, &[]).said;
+    assert!(!said.contains("although n1"), "{said}");
 }

@@ -1,9 +1,9 @@
 //! Test of the output for CI: the JUnit file, the annotations, the summary and the exit code.
 
 use std::fs;
-use std::process::Command;
 
 use crate::left_out::left_out;
+use crate::runner::{HARNESS, ordeal};
 
 #[test]
 fn an_unknown_run_is_skipped_and_can_count_as_ok() {
@@ -11,7 +11,7 @@ fn an_unknown_run_is_skipped_and_can_count_as_ok() {
     let [junit, summary] = ["junit.xml", "summary.md"].map(|name| out.path().join(name));
     // So few operations prove nothing.
     let run = "--nemesis none --time 1 --nodes 1 --rate 10 --quiet --github --label commit=1a2b";
-    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
+    let mut command = ordeal();
     command.args(run.split(' ')).arg("--out").arg(out.path());
     command.arg("--junit").arg(&junit);
     command.env("GITHUB_STEP_SUMMARY", &summary);
@@ -60,7 +60,7 @@ fn a_command_that_cannot_start_replaces_the_last_result() {
     ] {
         let junit = out.path().join("junit.xml");
         fs::write(&junit, "<testsuites/>").expect("a file");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
+        let mut command = ordeal();
         command.args(flags.split(' ')).current_dir(out.path());
         command.args(["--github", "--junit=junit.xml"]);
         let output = command.output().expect("it starts");
@@ -96,7 +96,7 @@ fn a_misspelt_fault_of_a_known_entry_gets_a_warning_and_an_action_does_not() {
         "--system ends.toml --nodes 1 --nemesis none",
         "campaign night.toml",
     ] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
+        let mut command = ordeal();
         command.args(flags.split(' ')).arg("--known=known.toml");
         let output = command.current_dir(out.path()).output().expect("it starts");
 
@@ -115,8 +115,9 @@ while read request; do n=$((n+1)); case $request in
 esac; done"#;
 
 #[test]
-fn a_campaign_is_green_with_known_failures_and_red_with_a_new_one() {
-    let node = std::path::Path::new(env!("CARGO_BIN_EXE_harness")).with_file_name("node");
+#[ignore = "a live run"]
+fn live_a_campaign_is_green_with_known_failures_and_red_with_a_new_one() {
+    let node = std::path::Path::new(HARNESS).with_file_name("node");
     if !node.exists() {
         return left_out("the store is not built: use cargo test --workspace");
     }
@@ -146,7 +147,7 @@ fn a_campaign_is_green_with_known_failures_and_red_with_a_new_one() {
          rounds = 2\njobs = 2\n[run]\ntime = 2\nnodes = 1\nrate = 50\nconcurrency = 2\nreads = 100\n",
     );
     let campaign = |folder: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
+        let mut command = ordeal();
         command.args([
             "campaign",
             "night.toml",

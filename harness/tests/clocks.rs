@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+
+use crate::runner::{NODE, run};
 
 /// The server is a child of the script, and so is a loop that logs the time.
 const START: &str = r#"
@@ -34,8 +35,7 @@ fn clock_faults_reach_all_that_a_start_script_starts() {
     let at = |name: &str| folder.path().join(name);
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/node-http.toml");
     let example = fs::read_to_string(example).expect("the example");
-    let node = env!("CARGO_BIN_EXE_ordeal-node");
-    let command = format!("\"sh\", {:?}, {node:?}", at("start.sh"));
+    let command = format!("\"sh\", {:?}, {NODE:?}", at("start.sh"));
     let system = example.replace("\"../target/debug/node\"", &command);
     assert_ne!(system, example, "the example starts another program");
     for (name, text) in [
@@ -47,14 +47,9 @@ fn clock_faults_reach_all_that_a_start_script_starts() {
     }
     for sandbox in ["auto", "off"] {
         let flags = "--system store.toml --schedule schedule.toml --out runs --nodes 1 --time 2";
-        let output = Command::new(env!("CARGO_BIN_EXE_harness"))
-            .args(flags.split(' '))
-            .args(["--rate", "200", "--quiet", "--sandbox", sandbox])
-            .current_dir(folder.path())
-            .output()
-            .expect("the harness starts");
+        let flags = format!("{flags} --rate 200 --quiet --sandbox {sandbox}");
         // A fault without a measured effect would make the verdict unknown.
-        assert_eq!(output.status.code(), Some(0), "{output:?}");
+        run(folder.path(), &flags).expect(0, &[]);
         let log = fs::read_to_string(at("runs/latest/nodes/n1.log")).expect("the log");
         let seconds = |line: &str| line.strip_prefix("seconds ")?.parse::<i64>().ok();
         let seconds: Vec<i64> = log.lines().filter_map(seconds).collect();

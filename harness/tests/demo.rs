@@ -2,10 +2,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
+
+use crate::runner::ordeal;
 
 fn harness(arguments: &[&str], out: &Path) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
+    let mut command = ordeal();
     command.args(arguments).arg("--out").arg(out);
     command.output().expect("the harness starts")
 }

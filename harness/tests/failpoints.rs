@@ -1,30 +1,20 @@
 //! Tests of the fault `failpoint` on the built-in store. `.ci/run mechanisms` has those on real databases.
 
 use std::path::Path;
-use std::process::Command;
 
 use nemesis::portable;
 use records::layout::Layout;
 use records::load::StoredRun;
 
+use crate::runner::{self, NODE};
+
 /// Does a run that must end with this exit code. Returns its output.
 #[track_caller]
 fn run(directory: &Path, flags: &str, code: i32) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
-    command.args([
-        "--binary",
-        env!("CARGO_BIN_EXE_ordeal-node"),
-        "--nodes=1",
-        "--rate=300",
-    ]);
-    let output = command
-        .current_dir(directory)
-        .args(flags.split(' '))
-        .output()
-        .unwrap();
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(code), "{said}");
-    said.into_owned()
+    let mut command = runner::command(directory, &format!("--nodes=1 --rate=300 {flags}"));
+    runner::finish(command.args(["--binary", NODE]))
+        .expect(code, &[])
+        .said
 }
 
 #[test]
@@ -57,7 +47,8 @@ fn a_schedule_repeats_the_function_that_a_failpoint_chose() {
 }
 
 #[test]
-fn a_failpoint_that_cannot_act_gives_no_valid_run() {
+#[ignore = "a live run"]
+fn live_a_failpoint_that_cannot_act_gives_no_valid_run() {
     let directory = tempfile::tempdir().unwrap();
     for (settings, code, words) in [
         (

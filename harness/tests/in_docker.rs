@@ -4,7 +4,8 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Once;
 
-const HARNESS: &str = env!("CARGO_BIN_EXE_harness");
+use crate::runner::{HARNESS, ordeal};
+
 const IMAGE: &str = "ordeal-test-host";
 
 /// Runs the harness in a container that sees this machine's programs, read-only. Returns its exit code and output.
@@ -97,7 +98,7 @@ fn the_remedies_of_doctor_bring_the_other_faults() {
 #[ignore = "needs Docker and RabbitMQ"]
 fn rabbitmq_runs_in_a_default_container() {
     // To refuse this workload, the harness builds the client. The container could not do that.
-    let refused = Command::new(HARNESS)
+    let refused = ordeal()
         .args(["--system", "rabbitmq", "--workload", "bank"])
         .output();
     assert_eq!(refused.unwrap().status.code(), Some(64));

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::process::Command;
 
 use crate::left_out::left_out;
+use crate::runner::{directory_with, stored};
 use crate::switches::run;
 
 const SYSTEM: &str = include_str!("../../examples/library.toml");
@@ -51,22 +52,22 @@ fn sqlite_survives_a_power_loss_only_with_syncs() {
 }
 
 #[test]
-fn several_nodes_must_share_their_store() {
-    if !has_sqlite() {
-        return left_out("SQLite needs python3");
-    }
-
-    for (directory, expected) in [("{shared}", 0), ("{data}", 1)] {
+fn stored_several_nodes_must_share_their_store() {
+    let check = |name: &str, directory: &str| {
         let system =
             SYSTEM.replace("{data}", directory) + "[cluster]\nnodes = 2\nrecovers_within = 5";
-        let (code, said) = run(
-            &[("db.toml", &system), ("library.py", PROGRAM)],
-            &format!(
-                "--system db.toml --nemesis none --setting sync=OFF --stop-on-violation {FLAGS}"
-            ),
+        let files = directory_with(&[("db.toml", &system), ("library.py", PROGRAM)]);
+
+        let flags = format!(
+            "--system db.toml --nemesis none --setting sync=OFF --stop-on-violation {FLAGS}"
         );
-        assert_eq!(code, expected, "{said}");
-    }
+        stored(files.path(), name, &flags)
+    };
+
+    check("shared-library", "{shared}").expect(0, &[]);
+    check("separate-libraries", "{data}")
+        .expect(1, &[])
+        .expect_failure("lost-write: acknowledged write lost");
 }
 
 #[test]

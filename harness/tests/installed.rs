@@ -4,11 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use crate::runner::{HARNESS, NODE};
+
 const PROGRAMS: [&str; 4] = [
-    env!("CARGO_BIN_EXE_harness"),
+    HARNESS,
     env!("CARGO_BIN_EXE_ordeal"),
     env!("CARGO_BIN_EXE_ordeal-client"),
-    env!("CARGO_BIN_EXE_ordeal-node"),
+    NODE,
 ];
 
 /// Runs the installed command `ordeal`.

@@ -22,6 +22,7 @@ mod messages;
 mod pages;
 mod programs;
 mod released;
+mod runner;
 mod s3;
 mod sealed_store;
 mod series;

@@ -6,6 +6,8 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use crate::runner::HARNESS;
+
 /// The commands of this page build on each other, so it has a test of its own.
 const TUTORIAL: &str = "docs/tutorial.md";
 
@@ -98,7 +100,7 @@ impl Shell {
         let folder = tempfile::tempdir().expect("a folder");
         let programs = folder.path().join("programs");
         fs::create_dir(&programs).expect("a folder");
-        let harness = Path::new(env!("CARGO_BIN_EXE_harness"));
+        let harness = Path::new(HARNESS);
         let beside = harness.parent().expect("it is in a folder");
         for name in ["harness", "checker", "node", "simulator"] {
             symlink(beside.join(name), programs.join(name)).expect("a link");
@@ -185,7 +187,7 @@ fn every_command_in_the_pages_runs_or_says_why_not() {
 fn the_tutorial_works_as_it_is_written() {
     let programs = tempfile::tempdir().expect("a directory");
     let ordeal = programs.path().join("ordeal");
-    symlink(env!("CARGO_BIN_EXE_harness"), ordeal).expect("a link");
+    symlink(HARNESS, ordeal).expect("a link");
     let others = std::env::var("PATH").expect("a PATH");
     let path = format!("{}:{others}", programs.path().display());
 

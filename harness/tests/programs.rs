@@ -1,9 +1,11 @@
 //! Tests of nodes with several programs and ports, in which only the leader serves. The database is a small mock.
 
-use std::fs;
 use std::process::Command;
 
+use tempfile::TempDir;
+
 use crate::left_out::left_out;
+use crate::runner::{self, Outcome, directory_with};
 
 /// n2 always leads. The others answer reads with a value that nobody wrote, and stay at the position in `STANDBY`.
 const SERVER: &str = r#"
@@ -62,66 +64,86 @@ read = { path = "/{key}", value = "/value" }
 write = { method = "PUT", path = "/{key}", body = "{value}", not_done = [503] }
 "#;
 
-/// Runs the mock after one change of its file, and checks the exit code and parts of the output or the faults.
-fn expect((from, to): (&str, &str), flags: &str, code: i32, parts: &[&str]) {
+const FLAGS: &str = "--system my.toml --nodes 3 --concurrency 3 --rate 200 --keys 2 --seed 1";
+const CALM: &str = "--nemesis none --time 2";
+
+/// Returns a directory with the mock, after one change of its file.
+fn mock((from, to): (&str, &str)) -> TempDir {
+    assert!(SYSTEM.contains(from), "{from}");
+    directory_with(&[
+        ("server.py", SERVER),
+        ("my.toml", &SYSTEM.replace(from, to)),
+    ])
+}
+
+#[track_caller]
+fn assert_no_node_was_thought_silent(text: &str) {
+    assert!(!text.contains("while it was"), "{text}");
+}
+
+/// Checks the stored run `name` of such a mock.
+#[track_caller]
+fn stored(name: &str, change: (&str, &str), flags: &str) -> Outcome {
+    let outcome = runner::stored(mock(change).path(), name, &format!("{FLAGS} {flags}"));
+    assert_no_node_was_thought_silent(&outcome.said);
+    outcome
+}
+
+#[test]
+fn stored_reads_of_standbys_count_unless_only_the_leader_serves() {
+    stored("only-the-leader-serves", ("", ""), CALM)
+        .expect(0, &["all nodes caught up", "--operation-timeout 10"]);
+    stored("standbys-serve", ("served_by = \"leader\"", ""), CALM)
+        .expect(1, &[])
+        .expect_failure("anomaly: read of a value nobody wrote");
+}
+
+#[test]
+fn stored_a_standby_that_never_catches_up_fails_the_recovery() {
+    stored(
+        "standby-behind",
+        ("STANDBY = \"7\"", "STANDBY = \"0\""),
+        CALM,
+    )
+    .expect(3, &[])
+    .expect_failures(&["no-recovery: a node stays behind"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_node_goes_on_answering_while_faults_hit_its_other_program() {
     if Command::new("python3").arg("--version").output().is_err() {
         return left_out("there is no python3 for the mock");
     }
-    assert!(SYSTEM.contains(from), "{from}");
-    let folder = tempfile::tempdir().expect("a folder");
-    fs::write(folder.path().join("server.py"), SERVER).expect("a file");
-    fs::write(folder.path().join("my.toml"), SYSTEM.replace(from, to)).expect("a file");
-    let output = Command::new(env!("CARGO_BIN_EXE_harness"))
-        .args("--system my.toml --nodes 3 --concurrency 3 --rate 200 --keys 2 --seed 1".split(' '))
-        .args(flags.split(' '))
-        .current_dir(folder.path())
-        .output()
-        .expect("the harness starts");
-    let faults = fs::read(folder.path().join("results/latest/injuries.jsonl"));
-    let said = [output.stdout, output.stderr, faults.unwrap_or_default()].concat();
-    let said = String::from_utf8_lossy(&said);
+    let mock = mock(("", ""));
+
+    let faults = "--nemesis kill:all:program=manager,pause:all:program=manager --allow-quorum-loss --interval 0.4 --time 4";
+    let outcome = runner::run(mock.path(), &format!("{FLAGS} {faults}"));
+    let text = outcome.said + &runner::read(mock.path(), "injuries.jsonl");
+
     // A busy machine may complete too few operations for a verdict.
-    let is_busy = code == 0 && output.status.code() == Some(2);
-    assert!(
-        !said.contains("while it was"),
-        "a node was thought silent: {said}"
-    );
-    assert!(output.status.code() == Some(code) || is_busy, "{said}");
-    assert!(parts.iter().all(|part| said.contains(part)), "{said}");
-}
+    assert!(matches!(outcome.code, 0 | 2), "{text}");
+    assert_no_node_was_thought_silent(&text);
+    for part in ["(only manager)", "nodes ended", "nodes stopped"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
 
-const CALM: &str = "--nemesis none --time 2";
-
-#[test]
-fn reads_of_standbys_count_unless_only_the_leader_serves() {
-    expect(
-        ("", ""),
-        CALM,
-        0,
-        &["all nodes caught up", "--operation-timeout 10"],
-    );
-    expect(("served_by = \"leader\"", ""), CALM, 1, &[]);
+    runner::run(
+        mock.path(),
+        &format!("{FLAGS} --nemesis pause:program=manger"),
+    )
+    .expect(64, &["there is no program named 'manger'"]);
 }
 
 #[test]
-fn a_standby_that_never_catches_up_fails_the_recovery() {
-    let part = "n1 has not caught up with n2: it is at position 0 of 7";
-    expect(("STANDBY = \"7\"", "STANDBY = \"0\""), CALM, 3, &[part]);
-}
-
-#[test]
-fn a_node_goes_on_answering_while_faults_hit_its_other_program() {
-    let flags = "--nemesis kill:all:program=manager,pause:all:program=manager --allow-quorum-loss --interval 0.4 --time 4";
-    let parts = ["(only manager)", "nodes ended", "nodes stopped"];
-    expect(("", ""), flags, 0, &parts);
-    let refusal = "there is no program named 'manger'";
-    expect(("", ""), "--nemesis pause:program=manger", 64, &[refusal]);
-}
-
-#[test]
-fn a_crash_names_the_program_and_quotes_its_log() {
+fn stored_a_crash_names_the_program_and_quotes_its_log() {
     let script = "until [ -s {data}/../../history.jsonl ]; do sleep 0.1; done; echo 'panic: no lease'; exit 2";
-    let parts = ["(manager) exited with 2: panic: no lease", ".manager.log:1"];
     let flags = "--nemesis none --time 30 --stop-on-violation";
-    expect(("exec sleep 1000", script), flags, 4, &parts);
+
+    stored("crash-of-other-program", ("exec sleep 1000", script), flags)
+        .expect(
+            4,
+            &["(manager) exited with 2: panic: no lease", ".manager.log:1"],
+        )
+        .expect_failures(&["crash: no lease"]);
 }

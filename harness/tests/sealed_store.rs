@@ -33,13 +33,15 @@ fn run_sealed(key_name: &str, flags: &str) -> (i32, String) {
 }
 
 #[test]
-fn a_node_is_unsealed_after_each_start_with_a_key_that_the_setup_has_shared() {
+#[ignore = "a live run"]
+fn live_a_node_is_unsealed_after_each_start_with_a_key_that_the_setup_has_shared() {
     let (code, said) = run_sealed("key", "");
     assert_eq!(code, 0, "{said}");
 }
 
 #[test]
-fn a_start_that_fails_names_the_command() {
+#[ignore = "a live run"]
+fn live_a_start_that_fails_names_the_command() {
     let (code, said) = run_sealed("other", "--starts-within 2");
     assert!(
         code == 69 && said.contains("`after_start`: 'sh -c cat {shared}/key"),
@@ -48,7 +50,8 @@ fn a_start_that_fails_names_the_command() {
 }
 
 #[test]
-fn the_store_refuses_another_token() {
+#[ignore = "a live run"]
+fn live_the_store_refuses_another_token() {
     let (code, said) = run_sealed("key", "--starts-within 3 --setting token=wrong");
     assert!(code == 69 && said.contains("status 500"), "{said}");
 }

@@ -2,18 +2,14 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::runner::ordeal;
+
 fn harness(arguments: &str, out: &Path) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
-    command
-        .args(arguments.split(' '))
-        .arg("--out")
-        .arg(out)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
+    let mut command = ordeal();
+    command.args(arguments.split(' ')).arg("--out").arg(out);
     command
 }
 
@@ -62,7 +58,8 @@ fn killed_in_the_second_run(arguments: &str, out: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_killed_table_goes_on_where_it_stopped() {
+#[ignore = "a live run"]
+fn live_a_killed_table_goes_on_where_it_stopped() {
     let out = tempfile::tempdir().expect("a folder");
     let arguments = "table --nemesis kill,pause,term --time 1 --nodes 2";
     let mut child = harness(arguments, out.path()).spawn().expect("it starts");
@@ -151,7 +148,8 @@ fn ended(out: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_killed_campaign_goes_on_and_does_each_run_once() {
+#[ignore = "a live run"]
+fn live_a_killed_campaign_goes_on_and_does_each_run_once() {
     let folder = tempfile::tempdir().expect("a folder");
     let out = folder.path().join("runs");
     let arguments = format!("campaign {} --jobs 1", campaign(folder.path()).display());
@@ -191,7 +189,8 @@ fn a_killed_campaign_goes_on_and_does_each_run_once() {
 }
 
 #[test]
-fn parts_of_a_campaign_are_merged_and_a_failed_plan_runs_again_first() {
+#[ignore = "a live run"]
+fn live_parts_of_a_campaign_are_merged_and_a_failed_plan_runs_again_first() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = campaign(folder.path());
     // No database answers that fast, so each run breaks the service level.
@@ -277,7 +276,8 @@ fn each_episode_of_a_swarm_is_a_run_that_its_command_repeats() {
 }
 
 #[test]
-fn a_swarm_prints_a_short_line_for_each_episode_and_the_rest_if_verbose() {
+#[ignore = "a live run"]
+fn live_a_swarm_prints_a_short_line_for_each_episode_and_the_rest_if_verbose() {
     let out = tempfile::tempdir().expect("a folder");
     let swarm = |flags: &str| {
         let arguments = format!(

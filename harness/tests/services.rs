@@ -3,7 +3,10 @@
 use std::fs;
 use std::process::Command;
 
+use tempfile::TempDir;
+
 use crate::left_out::left_out;
+use crate::runner::{self, directory_with};
 
 /// As in Go, only the leader's status has the field that says so.
 const SERVER: &str = r#"
@@ -80,33 +83,34 @@ on = "leader"
 command = ["test", "{address}", "=", "172.31.9.6"]
 "#;
 
-/// Runs the mock after changes of its file. Checks the exit code, and parts of the output or the report.
-fn expect(changes: &[(&str, &str)], flags: &str, code: i32, parts: &[&str]) {
-    if Command::new("python3").arg("--version").output().is_err() {
-        return left_out("there is no python3 for the mock");
-    }
+const FLAGS: &str = "--system my.toml --concurrency 3 --rate 100 --keys 2 --seed 1 --time 3";
+
+/// Returns a directory with the mock, after changes of its file.
+fn mock(changes: &[(&str, &str)]) -> TempDir {
     let system = changes.iter().fold(SYSTEM.to_owned(), |text, (from, to)| {
         assert!(text.contains(from), "{from}");
         text.replacen(from, to, 1)
     });
-    let directory = tempfile::tempdir().expect("a directory");
-    fs::write(directory.path().join("server.py"), SERVER).expect("a file");
-    fs::write(directory.path().join("my.toml"), system).expect("a file");
-    let output = Command::new(env!("CARGO_BIN_EXE_harness"))
-        .args("--system my.toml --concurrency 3 --rate 100 --keys 2 --seed 1 --time 3".split(' '))
-        .args(flags.split_whitespace())
-        .current_dir(directory.path())
-        .output()
-        .expect("the harness starts");
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    directory_with(&[("server.py", SERVER), ("my.toml", &system)])
+}
+
+/// Runs such a mock. Checks the exit code, and parts of the output or the report.
+fn expect(changes: &[(&str, &str)], flags: &str, code: i32, parts: &[&str]) {
+    if Command::new("python3").arg("--version").output().is_err() {
+        return left_out("there is no python3 for the mock");
+    }
+
+    let directory = mock(changes);
+    let outcome = runner::run(directory.path(), &format!("{FLAGS} {flags}"));
+    let said = outcome.said;
     if said.contains("the sandbox cannot be created") {
         return left_out("host names need the sandbox");
     }
     let report =
         fs::read_to_string(directory.path().join("results/latest/report.html")).unwrap_or_default();
     // A busy machine may complete too few operations for a verdict.
-    let is_busy = code == 0 && output.status.code() == Some(2);
-    assert!(output.status.code() == Some(code) || is_busy, "{said}");
+    let is_busy = code == 0 && outcome.code == 2;
+    assert!(outcome.code == code || is_busy, "{said}");
     for part in parts {
         assert!(
             said.contains(part) || report.contains(part),
@@ -127,18 +131,22 @@ fn services_start_in_order_on_hosts_of_their_own() {
 }
 
 #[test]
-fn a_service_without_clients_must_recover_too() {
+fn stored_a_service_without_clients_must_recover_too() {
     let breaks = (
         r#"["sleep", "1000"]"#,
         r#"["sh", "-c", "mkdir ran || touch broken; exec sleep 1000"]"#,
     );
     let slow = ("[ $(uname -n) = {name} ]", "sleep 1");
-    let flags = "--nemesis kill:service=side --interval 0.3 --crash-model process";
-    expect(&[breaks, slow], flags, 3, &["side did not answer"]);
+    let flags = format!("{FLAGS} --nemesis kill:service=side --interval 0.3 --crash-model process");
+
+    runner::stored(mock(&[breaks, slow]).path(), "side-service-down", &flags)
+        .expect(3, &["side did not answer"])
+        .expect_failures(&["no-recovery: a node does not answer"]);
 }
 
 #[test]
-fn a_failed_job_fails_the_start() {
+#[ignore = "a live run"]
+fn live_a_failed_job_fails_the_start() {
     expect(
         &[("on-failure", "no")],
         "--nemesis none",

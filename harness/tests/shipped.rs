@@ -6,6 +6,8 @@ use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::{fs, thread};
 
+use crate::runner::{self, HARNESS, NODE};
+
 /// Clusters at a time. Each spends about half of its time waiting for elections.
 const AT_ONCE: usize = 4;
 
@@ -46,16 +48,13 @@ impl Installed {
         let path = folder.path();
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("it is ours");
         // If this process wrote the copy, a child of another test could inherit it open, and it could not start.
-        let copied = Command::new("cp")
-            .arg(env!("CARGO_BIN_EXE_harness"))
-            .arg(path)
-            .status();
+        let copied = Command::new("cp").arg(HARNESS).arg(path).status();
         assert!(copied.expect("cp starts").success());
         let clients = fs::read_dir(sources("drivers/target/debug")).expect("drivers are built");
         let clients = clients.flatten().map(|file| file.path());
         let others = [
             sources("systems"),
-            env!("CARGO_BIN_EXE_ordeal-node").into(),
+            NODE.into(),
             env!("CARGO_BIN_EXE_ordeal-client").into(),
         ];
         for file in clients.chain(others) {
@@ -69,14 +68,14 @@ impl Installed {
 
     /// Returns the exit code of the harness, and all that it prints.
     fn harness(&self, flags: &str) -> (i32, String) {
-        let output = Command::new(self.0.path().join("harness"))
+        let mut command = Command::new(self.0.path().join("harness"));
+        command
             .args(flags.split_whitespace())
             .current_dir(self.0.path())
-            .stdin(Stdio::null())
-            .output()
-            .expect("the harness starts");
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        (output.status.code().unwrap_or(-1), said)
+            .stdin(Stdio::null());
+
+        let outcome = runner::finish(&mut command);
+        (outcome.code, outcome.said)
     }
 
     fn names(&self, list: &str) -> Vec<String> {

@@ -65,7 +65,8 @@ fn a_node_that_does_not_come_back_shows_where_it_waits() {
 }
 
 #[test]
-fn an_experiment_ends_at_its_crash_and_has_the_stack() {
+#[ignore = "a live run"]
+fn live_an_experiment_ends_at_its_crash_and_has_the_stack() {
     let Some((directory, code, said)) =
         restart(&store("crashes"), "--time 600 --stop-on-violation")
     else {
@@ -141,7 +142,8 @@ fn accept_offer(directory: &Path, said: &str) {
 }
 
 #[test]
-fn an_entry_for_a_silent_crash_excuses_another_line_only_in_another_build() {
+#[ignore = "a live run"]
+fn live_an_entry_for_a_silent_crash_excuses_another_line_only_in_another_build() {
     if let Some(problem) = Failpoints::problem() {
         return left_out(&problem);
     }
@@ -163,7 +165,8 @@ fn an_entry_for_a_silent_crash_excuses_another_line_only_in_another_build() {
 }
 
 #[test]
-fn a_forbidden_line_fails_the_run_until_an_entry_excuses_it() {
+#[ignore = "a live run"]
+fn live_a_forbidden_line_fails_the_run_until_an_entry_excuses_it() {
     let directory = tempfile::tempdir().expect("a directory");
     let body = r#"fprintf(stderr, "WARN digest %s differs\n", words[1]); for (;;) pause();"#;
 

@@ -1,44 +1,36 @@
 //! Tests of the promise `invariants`, with the built-in store behind a table `[leader]`.
 
-use std::fs;
-use std::process::Command;
+use tempfile::TempDir;
 
-/// Runs `examples/node-http.toml` with more pointers. Returns the exit code and the output, on one line.
-fn run(invariants: &str, pointers: &str) -> (Option<i32>, String) {
-    let directory = tempfile::tempdir().expect("a directory");
+use crate::runner::{NODE, directory_with, run, stored};
+
+const FLAGS: &str = "--system db.toml --nodes 3 --rate 100 --seed 1 --nemesis none --time 2";
+
+/// Returns a directory with `examples/node-http.toml`, which has more pointers there.
+fn system(invariants: &str, pointers: &str) -> TempDir {
     let tables = format!(
         "[promises]\ninvariants = {invariants}\n[leader]\napplied = '/applied'\n{pointers}"
     );
     let file = include_str!("../../examples/node-http.toml")
-        .replace("../target/debug/node", env!("CARGO_BIN_EXE_ordeal-node"))
+        .replace("../target/debug/node", NODE)
         .replace("[leader]", &tables);
-    fs::write(directory.path().join("db.toml"), file).expect("a file");
-
-    let output = Command::new(env!("CARGO_BIN_EXE_harness"))
-        .args("--system db.toml --nodes 3 --rate 100 --seed 1 --nemesis none --time 2".split(' '))
-        .current_dir(&directory)
-        .output()
-        .expect("the harness starts");
-
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    let words: Vec<&str> = said.split_whitespace().collect();
-    (output.status.code(), words.join(" "))
+    directory_with(&[("db.toml", &file)])
 }
 
 #[test]
-fn equal_digests_pass_and_a_pointer_to_nothing_is_named() {
-    let (code, said) = run("['V02', 'V12']", "digest = '/content'\nvote = '/none'");
+fn stored_equal_digests_pass_and_a_pointer_to_nothing_is_named() {
+    let system = system("['V02', 'V12']", "digest = '/content'\nvote = '/none'");
 
-    assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains("the invariant V02 (no node"), "{said}");
+    stored(system.path(), "equal-digests", FLAGS).expect(0, &["the invariant V02 (no node"]);
 }
 
 #[test]
-fn digests_that_differ_make_the_run_invalid() {
-    let (code, said) = run("['V12']", "digest = '/clock_ms'");
+fn stored_digests_that_differ_make_the_run_invalid() {
+    let system = system("['V12']", "digest = '/clock_ms'");
 
-    assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("V12"), "{said}");
+    stored(system.path(), "different-digests", FLAGS)
+        .expect(1, &[])
+        .expect_failures(&["invariant: V12: different states at one applied index"]);
 }
 
 #[test]
@@ -48,9 +40,6 @@ fn a_promise_that_no_status_could_show_is_refused() {
         ("['V12']", "digest = 'content'", "begins with a slash"),
         ("['V05']", "", "V29"),
     ] {
-        let (code, said) = run(invariants, pointers);
-
-        assert_eq!(code, Some(65), "{said}");
-        assert!(said.contains(words), "{said}");
+        run(system(invariants, pointers).path(), FLAGS).expect(65, &[words]);
     }
 }

@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 
 use crate::left_out::left_out;
+use crate::runner::{self, HARNESS, Outcome, ordeal};
 
 fn examples() -> PathBuf {
     let harness = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -16,7 +17,7 @@ fn examples() -> PathBuf {
 
 /// Writes a variant of the example into `folder`. `None` if the store is not built.
 fn variant(folder: &Path, change: impl Fn(String) -> String) -> Option<PathBuf> {
-    let node = Path::new(env!("CARGO_BIN_EXE_harness")).with_file_name("node");
+    let node = Path::new(HARNESS).with_file_name("node");
     if !node.exists() {
         left_out("the store is not built: use cargo test --workspace");
         return None;
@@ -29,8 +30,8 @@ fn variant(folder: &Path, change: impl Fn(String) -> String) -> Option<PathBuf> 
     Some(path)
 }
 
-fn run(file: &Path, out: &Path, flags: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
+fn run(file: &Path, out: &Path, flags: &str) -> Outcome {
+    let mut command = ordeal();
     command.arg("--system").arg(file).arg("--out").arg(out);
     command.current_dir(Path::new(command.get_program()).with_file_name(""));
     let nodes = if flags.contains("--nodes") {
@@ -39,15 +40,23 @@ fn run(file: &Path, out: &Path, flags: &str) -> Output {
         "--nodes 3 "
     };
     let flags = format!("{nodes}--seed 1 --quiet {flags}");
-    command
-        .args(flags.split(' '))
-        .output()
-        .expect("the harness starts")
+    runner::finish(command.args(flags.split(' ')))
 }
 
-fn ended(output: &Output, code: i32) {
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(code), "{said}");
+/// Checks the stored run `name` of the system file in `folder`.
+#[track_caller]
+fn stored(folder: &Path, name: &str, flags: &str) -> Outcome {
+    fs::rename(folder.join("my store.toml"), folder.join("db.toml")).expect("a system file");
+    runner::stored(
+        folder,
+        name,
+        &format!("--system db.toml --seed 1 --quiet {flags}"),
+    )
+}
+
+#[track_caller]
+fn ended(outcome: &Outcome, code: i32) {
+    assert_eq!(outcome.code, code, "{}", outcome.said);
 }
 
 #[test]
@@ -84,7 +93,8 @@ fn a_described_store_is_valid_and_its_stale_reads_are_found() {
 }
 
 #[test]
-fn a_database_without_a_known_leader_is_tested_too() {
+#[ignore = "a live run"]
+fn live_a_database_without_a_known_leader_is_tested_too() {
     let folder = tempfile::tempdir().expect("a folder");
     let no_leader = |text: String| {
         let (before, rest) = text.split_once("[leader]").expect("the table");
@@ -100,7 +110,8 @@ fn a_database_without_a_known_leader_is_tested_too() {
 }
 
 #[test]
-fn a_database_with_only_read_and_write_is_tested_and_other_workloads_say_what_it_can_run() {
+#[ignore = "a live run"]
+fn live_a_database_with_only_read_and_write_is_tested_and_other_workloads_say_what_it_can_run() {
     let folder = tempfile::tempdir().expect("a folder");
     let out = folder.path().join("results");
     let no_cas = |text: String| text.split("[client.cas]").next().unwrap_or_default().into();
@@ -110,12 +121,12 @@ fn a_database_with_only_read_and_write_is_tested_and_other_workloads_say_what_it
     ended(&run(&file, &out, "--nemesis none --time 2"), 0);
     let refused = run(&file, &out, "--workload counter");
     ended(&refused, 64);
-    let said = String::from_utf8_lossy(&refused.stderr);
+    let said = refused.stderr;
     assert!(said.contains("--workload: register, delete, mix"), "{said}");
 }
 
 #[test]
-fn a_lost_write_comes_first_although_only_one_node_answers_reads() {
+fn stored_a_lost_write_comes_first_although_only_one_node_answers_reads() {
     let folder = tempfile::tempdir().expect("a folder");
     let out = folder.path().join("results");
     // Only the final reads ask for a slot whose item was taken.
@@ -130,10 +141,12 @@ fn a_lost_write_comes_first_although_only_one_node_answers_reads() {
     };
     let text = fs::read_to_string(&file).expect("it was written");
     fs::write(&file, text + "[cluster]\nrecovers_within = 5\n").expect("a file");
-    let flags = "--workload queue --keys 1 --concurrency 2 --nemesis none --time 3 --rate 200";
-    let output = run(&file, &out, flags);
-    ended(&output, 1);
-    let said = String::from_utf8_lossy(&output.stdout);
+    let flags =
+        "--nodes 3 --workload queue --keys 1 --concurrency 2 --nemesis none --time 3 --rate 200";
+    let said = stored(folder.path(), "loss-that-one-node-reads", flags)
+        .expect(1, &[])
+        .expect_failure("lost-write: acknowledged write lost")
+        .stdout;
     let first = said.lines().nth(1).unwrap_or_default();
     assert!(
         first.starts_with("  XX kept: ") && first.contains(" lost; n1, n3 answered no"),
@@ -171,15 +184,9 @@ fn with_client(folder: &Path, changes: &[(&str, &str)]) -> Option<PathBuf> {
 fn check_client(changes: &[(&str, &str)]) -> Option<(i32, String)> {
     let folder = tempfile::tempdir().expect("a folder");
     let file = with_client(folder.path(), changes)?;
-    let output = Command::new(env!("CARGO_BIN_EXE_harness"))
-        .args(["check-system", "--no-liveness"])
-        .arg(file)
-        .arg("--out")
-        .arg(folder.path().join("results"))
-        .output()
-        .expect("the harness starts");
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    Some((output.status.code()?, said.into_owned()))
+    let mut command = runner::command(folder.path(), "check-system --no-liveness");
+    let outcome = runner::finish(command.arg(file));
+    Some((outcome.code, outcome.said))
 }
 
 #[test]
@@ -193,7 +200,7 @@ fn a_wrong_file_and_a_node_that_ends_are_explained() {
     };
     let output = run(&wrong, &out, "--time 1");
     ended(&output, 65);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    let said = output.stderr;
     assert!(
         said.contains("my store.toml:") && said.contains("nodes"),
         "{said}"
@@ -201,7 +208,7 @@ fn a_wrong_file_and_a_node_that_ends_are_explained() {
     let levels = variant(folder.path(), |text| text).expect("it was built before");
     let output = run(&levels, &out, "--isolation serializable --time 1");
     ended(&output, 69);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    let said = output.stderr;
     assert!(said.contains("it names no isolation levels"), "{said}");
     let ends = variant(folder.path(), |text| text.replace("\"--id\"", "\"--idd\""));
     let output = run(&ends.expect("it was built before"), &out, "--time 1");
@@ -230,7 +237,8 @@ fn schedule(folder: &Path, faults: &[(&str, &str)]) -> String {
 const UNTIL_THE_HEAL: &str = "targets = \"n1\"\nrestart = \"heal\"\nloop = \"no\"\nhang = \"0ms\"";
 
 #[test]
-fn faults_reach_a_server_that_has_detached_itself() {
+#[ignore = "a live run"]
+fn live_faults_reach_a_server_that_has_detached_itself() {
     let folder = tempfile::tempdir().expect("a folder");
     let out = folder.path().join("results");
     let faults = [
@@ -251,9 +259,8 @@ fn faults_reach_a_server_that_has_detached_itself() {
 }
 
 #[test]
-fn a_node_that_answers_while_it_is_dead_or_paused_makes_the_verdict_unknown() {
+fn stored_a_node_that_answers_while_it_is_dead_or_paused_makes_the_verdict_unknown() {
     let folder = tempfile::tempdir().expect("a folder");
-    let out = folder.path().join("results");
     let by_setup = |text: String| {
         let start = "command = [\"sleep\", \"1000\"]\n\
             setup = [[\"sh\", \"-c\", 'setsid --fork timeout 60 \"$@\" >/dev/null 2>&1', \"sh\",";
@@ -262,19 +269,16 @@ fn a_node_that_answers_while_it_is_dead_or_paused_makes_the_verdict_unknown() {
             .replace(",\n]\n", ",\n]]\n");
         text.replace("version_flag = \"--version\"\n", "")
     };
-    let Some(file) = variant(folder.path(), by_setup) else {
+    if variant(folder.path(), by_setup).is_none() {
         return;
-    };
-    let faults = [("pause", "targets = \"n1\""), ("kill", UNTIL_THE_HEAL)];
-    let schedule = schedule(folder.path(), &faults);
-    let flags =
-        format!("{schedule} --time 3 --rate 200 --crash-model process --nodes 1 --links none");
-    let output = run(&file, &out, &flags);
-    ended(&output, 2);
-    let said = String::from_utf8_lossy(&output.stdout);
-    for words in ["n1 answered", "was paused", "was dead", "0 with a measured"] {
-        assert!(said.contains(words), "{words} is missing: {said}");
     }
+    let faults = [("pause", "targets = \"n1\""), ("kill", UNTIL_THE_HEAL)];
+    schedule(folder.path(), &faults);
+
+    let flags =
+        "--schedule schedule.toml --time 3 --rate 200 --crash-model process --nodes 1 --links none";
+    let words = ["n1 answered", "was paused", "was dead", "0 with a measured"];
+    stored(folder.path(), "dead-node-answers", flags).expect(2, &words);
 }
 
 /// A client without a database. Each key has one node, node 1 leads, and node 3 has the longer log of the others.
@@ -295,7 +299,8 @@ for line in sys.stdin:
 "#;
 
 #[test]
-fn the_node_and_the_position_that_a_client_reports_are_used() {
+#[ignore = "a live run"]
+fn live_the_node_and_the_position_that_a_client_reports_are_used() {
     if Command::new("python3").arg("--version").output().is_err() {
         return left_out("there is no python3 for a client program");
     }
@@ -318,7 +323,7 @@ fn the_node_and_the_position_that_a_client_reports_are_used() {
             return;
         };
         let flags = format!("{schedule} --time 3 --rate 100 --concurrency 4");
-        let said = String::from_utf8_lossy(&run(&file, &out, &flags).stdout).into_owned();
+        let said = run(&file, &out, &flags).stdout;
         assert_eq!(said.contains("guessed target"), !positions, "{said}");
         if positions {
             let injected = lines(&out, "injuries.jsonl");

@@ -9,6 +9,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crate::left_out::left_out;
+use crate::runner::ordeal;
 
 const SHORT: &str = "--nodes 3 --nemesis none --time 2 --rate 200 --seed 1 --quiet";
 
@@ -21,10 +22,10 @@ fn folder() -> tempfile::TempDir {
 }
 
 fn harness(system: &str, flags: &str, out: &Path) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
+    let mut command = ordeal();
     let flags = flags.split_whitespace();
     command.args(["--system", system]).args(flags);
-    command.arg("--out").arg(out).stdin(Stdio::null());
+    command.arg("--out").arg(out);
     command
 }
 

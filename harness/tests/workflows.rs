@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+
+use crate::runner;
 
 fn workspace() -> PathBuf {
     let harness = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -39,11 +40,8 @@ fn commands(workflow: &str) -> Vec<String> {
 }
 
 fn help(command: Option<&str>) -> String {
-    let mut harness = Command::new(env!("CARGO_BIN_EXE_harness"));
-    harness.args(["help", command.unwrap_or("run")]);
-    let output = harness.output().expect("the harness starts");
-    assert!(output.status.success(), "there is no command {command:?}");
-    String::from_utf8(output.stdout).expect("a text")
+    let flags = format!("help {}", command.unwrap_or("run"));
+    runner::run(&workspace(), &flags).expect(0, &[]).stdout
 }
 
 /// Returns the flags that the program does not know.

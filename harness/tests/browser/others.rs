@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::Arc;
 
 use harness::for_tests::run::online_check::Violations;
@@ -46,11 +46,11 @@ fn all_runs_can_be_sorted_and_filtered_and_lead_to_their_reports() {
     stored(folder.path(), "20261123T010000Z-a", "yes", 30.0, "node");
     stored(folder.path(), "20261123T020000Z-b", "no", 10.0, "node");
     stored(folder.path(), "20261123T030000Z-c", "yes", 20.0, "other");
-    let child = Command::new(env!("CARGO_BIN_EXE_harness"))
+    let child = crate::runner::ordeal()
         .arg("serve")
         .arg(folder.path())
         .args(["--address", "127.0.0.1:0"])
-        .stdout(Stdio::piped())
+        .stderr(Stdio::inherit())
         .spawn()
         .expect("the harness starts");
     let mut child = Ended(child);

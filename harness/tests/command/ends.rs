@@ -15,7 +15,8 @@ fn interrupted(out: &Path, arguments: &[&str], how: nix::sys::signal::Signal) ->
 }
 
 #[test]
-fn an_interrupted_run_says_so_and_can_count_as_unknown() {
+#[ignore = "a live run"]
+fn live_an_interrupted_run_says_so_and_can_count_as_unknown() {
     use nix::sys::signal::Signal::{SIGINT, SIGTERM};
     let cases: [(&[&str], _, i32); 2] = [
         (&["--repeat", "3"], SIGINT, 0),
@@ -109,7 +110,8 @@ fn namespace(pid: u32, kind: &str) -> Option<PathBuf> {
 }
 
 #[test]
-fn a_kill_of_the_harness_leaves_no_daemon_no_namespace_and_no_mount() {
+#[ignore = "a live run"]
+fn live_a_kill_of_the_harness_leaves_no_daemon_no_namespace_and_no_mount() {
     let looked = run(&["doctor"]);
     let looked = String::from_utf8_lossy(&looked.stdout).to_string();
     if looked.contains("  -- a sandbox") {
@@ -125,7 +127,7 @@ fn a_kill_of_the_harness_leaves_no_daemon_no_namespace_and_no_mount() {
             "--quiet",
         ];
         let out = tempfile::tempdir().expect("a folder");
-        let refused = harness()
+        let refused = ordeal()
             .args(arguments)
             .arg("--out")
             .arg(out.path())
@@ -143,7 +145,7 @@ fn a_kill_of_the_harness_leaves_no_daemon_no_namespace_and_no_mount() {
         "1",
         "--quiet",
     ];
-    let made = harness().args(short).arg("--out").arg(out.path()).output();
+    let made = ordeal().args(short).arg("--out").arg(out.path()).output();
     made.expect("the harness starts");
     let node = out
         .path()
@@ -221,7 +223,8 @@ fn a_kill_of_the_harness_leaves_no_daemon_no_namespace_and_no_mount() {
 }
 
 #[test]
-fn a_kill_of_the_harness_under_all_faults_leaves_nothing() {
+#[ignore = "a live run"]
+fn live_a_kill_of_the_harness_under_all_faults_leaves_nothing() {
     let faults = [
         "bandwidth",
         "bit-flip",
@@ -320,13 +323,14 @@ fn an_interrupt_heals_judges_and_reports() {
 }
 
 #[test]
-fn the_runs_of_a_table_end_with_it_by_an_interrupt_and_by_a_kill() {
+#[ignore = "a live run"]
+fn live_the_runs_of_a_table_end_with_it_by_an_interrupt_and_by_a_kill() {
     for how in [
         nix::sys::signal::Signal::SIGINT,
         nix::sys::signal::Signal::SIGKILL,
     ] {
         let out = tempfile::tempdir().expect("a folder");
-        let mut command = harness();
+        let mut command = ordeal();
         command.args(["table", "--nemesis", "kill,pause,term", "--jobs", "2"]);
         command.args(["--time", "600", "--out"]).arg(out.path());
         let child = command.spawn().expect("the harness starts");

@@ -35,7 +35,7 @@ fn write_history(path: &Path) -> std::io::Result<()> {
 fn a_long_run_is_judged_within_a_small_limit_of_memory() {
     // The usual folder for temporary files may be in memory.
     let out = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
-    let mut short = harness();
+    let mut short = ordeal();
     short.args("--nemesis none --time 1 --nodes 1 --quiet --out".split(' '));
     short.arg(out.path()).output().expect("the harness starts");
     let folder = out.path().join("long");
@@ -46,7 +46,7 @@ fn a_long_run_is_judged_within_a_small_limit_of_memory() {
 
     let limited = format!("ulimit -d {}; exec \"$0\" check \"$1\"", MEMORY >> 10);
     let mut check = Command::new("sh");
-    check.args(["-c", &limited, env!("CARGO_BIN_EXE_harness")]);
+    check.args(["-c", &limited, HARNESS]);
     let checked = check.arg(&folder).output().expect("the harness starts");
     let said = String::from_utf8_lossy(&checked.stdout) + String::from_utf8_lossy(&checked.stderr);
     assert_eq!(checked.status.code(), Some(1), "{said}");

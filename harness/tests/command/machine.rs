@@ -19,7 +19,7 @@ fn after(change: &str, flags: &str) -> Option<String> {
             &script,
             "sh",
         ])
-        .arg(env!("CARGO_BIN_EXE_harness"))
+        .arg(HARNESS)
         .args(flags.split(' '))
         .arg("--out")
         .arg(out.path())

@@ -10,20 +10,13 @@ mod runs;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, Output};
 use std::time::{Duration, Instant};
 
-fn harness() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
-    command
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    command
-}
+use crate::runner::{HARNESS, NODE, ordeal};
 
 fn run(arguments: &[&str]) -> Output {
-    harness()
+    ordeal()
         .args(arguments)
         .output()
         .expect("the harness starts")
@@ -48,7 +41,7 @@ fn refused(arguments: &[&str], code: i32, words: &[&str]) {
 /// Starts a run that lasts longer than any test. Returns it with its folder as soon as a line of
 /// `file` contains `text`.
 fn begin(out: &Path, arguments: &[&str], file: &str, text: &str) -> (Child, PathBuf) {
-    let mut child = harness()
+    let mut child = ordeal()
         .args(arguments)
         .arg("--out")
         .arg(out)

@@ -219,7 +219,7 @@ fn what_a_terminal_would_obey_is_shown_instead() {
 #[test]
 fn the_command_that_repeats_a_run_begins_as_it_was_started() {
     let out = tempfile::tempdir().expect("a folder");
-    let program = PathBuf::from(env!("CARGO_BIN_EXE_harness"));
+    let program = PathBuf::from(HARNESS);
     let folder = program.parent().expect("a folder").display().to_string();
     let path = format!("{folder}:{}", std::env::var("PATH").unwrap_or_default());
     let typed = program.display().to_string();
@@ -343,7 +343,7 @@ fn a_run_that_is_refused_leaves_no_folder_and_latest_where_it_was() {
 #[test]
 fn a_node_that_does_not_start_leaves_its_reason() {
     let out = tempfile::tempdir().expect("a folder");
-    let output = harness()
+    let output = ordeal()
         .args(["--nemesis", "none", "--time", "1", "--nodes", "2"])
         .args(["--node-flag=--no-such-flag", "--json-lines", "--out"])
         .arg(out.path())
@@ -433,10 +433,7 @@ fn faults_schedules_and_systems_that_make_no_sense_are_refused() {
 fn too_few_open_files_for_the_links_are_refused() {
     let out = tempfile::tempdir().expect("a folder");
     let run = "ulimit -n 256; exec \"$0\" --nodes 9 --binary \"$1\" --quiet --out \"$2\"";
-    let programs = [
-        env!("CARGO_BIN_EXE_harness"),
-        env!("CARGO_BIN_EXE_ordeal-node"),
-    ];
+    let programs = [HARNESS, NODE];
     let output = Command::new("sh")
         .args(["-c", run])
         .args(programs)

@@ -28,7 +28,7 @@ fn links_of_packets_are_cut_lossy_and_reset_and_the_cluster_stays_right() {
         "fast",
         "--quiet",
     ];
-    let output = harness()
+    let output = ordeal()
         .args(arguments)
         .arg("--out")
         .arg(out.path())
@@ -55,13 +55,14 @@ fn links_of_packets_are_cut_lossy_and_reset_and_the_cluster_stays_right() {
 }
 
 #[test]
-fn a_node_can_be_stopped_while_its_disk_stalls() {
+#[ignore = "a live run"]
+fn live_a_node_can_be_stopped_while_its_disk_stalls() {
     if fs::File::options().write(true).open("/dev/fuse").is_err() {
         return left_out("no disk can stall without /dev/fuse");
     }
     let out = tempfile::tempdir().expect("a folder");
     let flags = "--nodes 3 --nemesis disk-stall:targets=leader,slow-cpu:targets=all --cadence fast --time 6 --seed 1 --quiet";
-    let mut command = harness();
+    let mut command = ordeal();
     command.args(flags.split(' ')).arg("--out").arg(out.path());
     let output = command.output().expect("the harness starts");
     let injections =
@@ -77,7 +78,7 @@ fn a_node_can_be_stopped_while_its_disk_stalls() {
 fn lost_writes_of_real_processes_are_found() {
     let out = tempfile::tempdir().expect("a folder");
     let flags = "--replication async --strict --nodes 3 --nemesis partition:isolate-leader --interval 0.7 --time 6 --seed 1 --quiet";
-    let mut command = harness();
+    let mut command = ordeal();
     command.args(flags.split(' ')).arg("--out").arg(out.path());
     let output = command.output().expect("the harness starts");
     let said = String::from_utf8_lossy(&output.stdout).to_string();
@@ -95,9 +96,10 @@ fn lost_writes_of_real_processes_are_found() {
 }
 
 #[test]
-fn the_four_replication_modes_are_compared_and_calm_loses_nothing_in_any() {
+#[ignore = "a live run"]
+fn live_the_four_replication_modes_are_compared_and_calm_loses_nothing_in_any() {
     let out = tempfile::tempdir().expect("a folder");
-    let mut command = harness();
+    let mut command = ordeal();
     command.args([
         "modes",
         "--nemesis",
@@ -132,7 +134,8 @@ fn the_four_replication_modes_are_compared_and_calm_loses_nothing_in_any() {
 }
 
 #[test]
-fn no_more_nodes_are_down_at_a_time_than_asked() {
+#[ignore = "a live run"]
+fn live_no_more_nodes_are_down_at_a_time_than_asked() {
     let out = tempfile::tempdir().expect("a folder");
     let folder = out.path().to_str().expect("a readable path");
     let output = run(&[

@@ -15,6 +15,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use crate::runner::HARNESS;
+
 const CLIENT: &str =
     "[client]\nread = { path = '/{key}', value = '' }\nwrite = { path = '/{key}' }";
 
@@ -37,7 +39,7 @@ impl Place {
             .args(["-euo", "pipefail", "-c", script])
             .current_dir(self.0.path());
         shell
-            .env("ORDEAL", env!("CARGO_BIN_EXE_harness"))
+            .env("ORDEAL", HARNESS)
             .env("IMAGES", "/opt/ordeal/images");
         shell
             .env("XDG_CACHE_HOME", self.path("cache"))

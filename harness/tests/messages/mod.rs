@@ -8,7 +8,8 @@ mod tables;
 use std::fmt::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::Command;
+
+use crate::runner::{self, golden};
 
 /// Command lines that start nothing: each prints a text and ends.
 const LINES: &[&str] = &[
@@ -80,15 +81,14 @@ const LINES: &[&str] = &[
 ];
 
 fn output(line: &str, folder: &Path) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
     // Texts name the program as it was started.
-    let command = command.arg0("ordeal").args(line.split(' '));
-    let output = command.current_dir(folder).output();
-    let output = output.expect("the harness starts");
-    let code = output.status.code().expect("it ends by itself");
-    let texts =
-        [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
-    format!("$ ordeal {line}\n{}[exit code {code}]\n\n", texts.concat())
+    let outcome = runner::finish(runner::command(folder, line).arg0("ordeal"));
+    assert_ne!(outcome.code, -1, "a signal ended {line}");
+
+    format!(
+        "$ ordeal {line}\n{}[exit code {}]\n\n",
+        outcome.said, outcome.code
+    )
 }
 
 #[test]
@@ -103,19 +103,4 @@ fn every_text_of_the_command_is_as_it_was_reviewed() {
         .collect();
     assert!(left.is_empty(), "a refused command left {left:?}");
     golden("harness/tests/messages.txt", &all);
-}
-
-/// Compares a text with a file of the workspace, or rewrites that file.
-fn golden(name: &str, text: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(name);
-    if std::env::var_os("REWRITE_GOLDEN").is_some() {
-        std::fs::write(&path, text).expect("it can be written");
-    }
-    let reviewed = std::fs::read_to_string(&path).unwrap_or_default();
-    let mut pairs = text.lines().zip(reviewed.lines());
-    let changed = pairs.find(|(now, before)| now != before);
-    assert!(
-        text == reviewed,
-        "{name} is behind, first in {changed:?}: run scripts/rewrite-golden, and read the diff"
-    );
 }

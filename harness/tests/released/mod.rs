@@ -5,15 +5,14 @@
 use std::path::Path;
 use std::process::Command;
 
+use crate::runner::{self, HARNESS};
+
 fn check(release: &str) {
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
-    let programs = Path::new(env!("CARGO_BIN_EXE_harness")).with_file_name("");
-    let output = Command::new(samples.join(release).join("check.sh"))
-        .arg(programs)
-        .output()
-        .expect("bash starts");
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.success(), "{said}");
+    let programs = Path::new(HARNESS).with_file_name("");
+
+    let mut script = Command::new(samples.join(release).join("check.sh"));
+    runner::finish(script.arg(programs)).expect(0, &[]);
 }
 
 macro_rules! release {

@@ -9,7 +9,8 @@ use crate::left_out::left_out;
 pub const FALSE: &str = r#"{"antithesis_assert": {"assert_type": "always", "condition": false, "message": "<i>sane", "hit": true, "must_hit": true}}"#;
 
 #[test]
-fn a_failure_survives_the_next_process_that_truncates_the_local_output() {
+#[ignore = "a live run"]
+fn live_a_failure_survives_the_next_process_that_truncates_the_local_output() {
     let suite = Suite::new("", &[("singleton_driver_a", "")]);
     let write = |record: &str| format!("echo '{record}' > $ANTITHESIS_SDK_LOCAL_OUTPUT");
     suite.script(
@@ -38,10 +39,11 @@ fn a_failure_survives_the_next_process_that_truncates_the_local_output() {
 }
 
 #[test]
-fn a_malformed_record_is_counted_and_quoted() {
+fn stored_a_malformed_record_is_counted_and_quoted() {
     let driver =
         "assert always true fine; printf 'oops\\n\\n{\"cut' >> $ANTITHESIS_OUTPUT_DIR/sdk.jsonl";
-    Suite::new("", &[("singleton_driver_a", driver)]).run(
+    Suite::new("", &[("singleton_driver_a", driver)]).stored(
+        "malformed-records",
         CALM,
         2,
         &["2 malformed records", "`oops`"],
@@ -49,7 +51,8 @@ fn a_malformed_record_is_counted_and_quoted() {
 }
 
 #[test]
-fn the_library_keeps_records_and_its_numbers_follow_the_seed() {
+#[ignore = "a live run"]
+fn live_the_library_keeps_records_and_its_numbers_follow_the_seed() {
     let draw = format!(
         "#!/usr/bin/env python3\nimport ctypes, os\nlibrary = ctypes.CDLL('/usr/lib/libvoidstar.so')
 library.fuzz_json_data(b'{{}}', 2)\nlibrary.fuzz_get_random()
@@ -87,7 +90,8 @@ library.fuzz_json_data(b'{FALSE}', {})\nos._exit(0)",
 }
 
 #[test]
-fn a_campaign_lists_what_no_run_has_reached() {
+#[ignore = "a live run"]
+fn live_a_campaign_lists_what_no_run_has_reached() {
     let driver = "assert sometimes false never; assert sometimes $(mkdir $MARK && echo true || echo false) once";
     let suite = Suite::new(
         "environment.MARK = '{here}/mark'",
@@ -117,7 +121,8 @@ fn a_campaign_lists_what_no_run_has_reached() {
 }
 
 #[test]
-fn a_failure_counts_in_a_replaced_file_and_in_a_check() {
+#[ignore = "a live run"]
+fn live_a_failure_counts_in_a_replaced_file_and_in_a_check() {
     let output = "$ANTITHESIS_OUTPUT_DIR/sdk.jsonl";
     let driver = format!(
         "exec 3>> {output}; rm {output} $ANTITHESIS_SDK_LOCAL_OUTPUT
@@ -134,7 +139,8 @@ fn a_failure_counts_in_a_replaced_file_and_in_a_check() {
 }
 
 #[test]
-fn a_record_that_the_library_cannot_write_makes_the_run_unknown() {
+#[ignore = "a live run"]
+fn live_a_record_that_the_library_cannot_write_makes_the_run_unknown() {
     let driver = "#!/usr/bin/env python3\nimport ctypes, os, resource
 library = ctypes.CDLL(os.environ['ORDEAL_INBOX'] + '/../../lib/libvoidstar.so')
 resource.setrlimit(resource.RLIMIT_FSIZE, (0, 0))
@@ -145,7 +151,8 @@ library.fuzz_json_data(b'{}', 2)";
 }
 
 #[test]
-fn fail_unreached_passes_only_if_the_assertions_are_declared() {
+#[ignore = "a live run"]
+fn live_fail_unreached_passes_only_if_the_assertions_are_declared() {
     let flags = format!("{CALM} --fail-unreached");
     let suite = Suite::new("", &[]);
     for (driver, code, words) in [

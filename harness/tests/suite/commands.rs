@@ -67,7 +67,8 @@ fn prefixes_say_when_commands_run() {
 }
 
 #[test]
-fn a_failed_call_is_a_violation_that_can_be_replayed_and_known() {
+#[ignore = "a live run"]
+fn live_a_failed_call_is_a_violation_that_can_be_replayed_and_known() {
     let scripts = [
         (
             "bad/singleton_driver_a",
@@ -110,7 +111,8 @@ fn a_failed_call_is_a_violation_that_can_be_replayed_and_known() {
 }
 
 #[test]
-fn a_call_that_never_ends_is_killed_with_its_children_and_its_output_is_limited() {
+#[ignore = "a live run"]
+fn live_a_call_that_never_ends_is_killed_with_its_children_and_its_output_is_limited() {
     let flood = "setsid sleep 600 & echo $! > child; yes $(seq 99) | head -c 3000000; echo last words; wait";
     let suite = Suite::new(
         "timeout = 2",
@@ -139,7 +141,8 @@ fn a_call_that_never_ends_is_killed_with_its_children_and_its_output_is_limited(
 }
 
 #[test]
-fn a_call_that_dies_with_its_node_is_no_violation_but_one_that_kills_itself_is() {
+#[ignore = "a live run"]
+fn live_a_call_that_dies_with_its_node_is_no_violation_but_one_that_kills_itself_is() {
     let scripts = [
         ("parallel_driver_long", "sleep 600"),
         ("parallel_driver_short", "touch here"),
@@ -154,7 +157,8 @@ fn a_call_that_dies_with_its_node_is_no_violation_but_one_that_kills_itself_is()
 }
 
 #[test]
-fn a_calm_heals_the_faults_and_holds_the_next_ones_back() {
+#[ignore = "a live run"]
+fn live_a_calm_heals_the_faults_and_holds_the_next_ones_back() {
     let driver = r#"is_paused() { grep -q '^State:.[Tt]' /proc/$(cat "$DATA/../pid")/status; }
         until is_paused; do sleep 0.05; done
         "$ANTITHESIS_STOP_FAULTS" 600
@@ -180,7 +184,8 @@ fn a_calm_heals_the_faults_and_holds_the_next_ones_back() {
 }
 
 #[test]
-fn commands_wait_for_the_setup_record_and_for_a_first_command_that_succeeds() {
+#[ignore = "a live run"]
+fn live_commands_wait_for_the_setup_record_and_for_a_first_command_that_succeeds() {
     let suite = Suite::new(
         "wait_for_setup = true",
         &[("first_a", "cat ~/ready; exit 4"), ("serial_driver_a", "")],
@@ -239,7 +244,8 @@ fn a_command_that_cannot_start_is_refused_before_the_run() {
 }
 
 #[test]
-fn an_action_keeps_its_name_beside_a_newer_fault() {
+#[ignore = "a live run"]
+fn live_an_action_keeps_its_name_beside_a_newer_fault() {
     let action = "[actions.healthy-core]\ncommand = ['echo', 'mine ran']";
     let suite = Suite::new(action, &[("parallel_driver_a", "")]);
 
@@ -253,16 +259,17 @@ fn an_action_keeps_its_name_beside_a_newer_fault() {
 }
 
 #[test]
-fn a_check_keeps_its_name_and_its_exit_code_beside_a_newer_one() {
+fn stored_a_check_keeps_its_name_and_its_exit_code_beside_a_newer_one() {
     let check = "[checks.calm]\ncommand = ['sh', '-c', 'echo a storm; exit 1']";
     let suite = Suite::new(check, &[("singleton_driver_a", "")]);
 
-    suite.run(CALM, 1, &["XX calm: a storm"]);
-    suite.harness("check results/latest", 1, &["XX calm"]);
+    suite
+        .stored("check-named-calm", CALM, 1, &[])
+        .expect_failures(&["command: calm: a storm"]);
 }
 
 #[test]
-fn own_checks_decide_by_their_exit_codes() {
+fn stored_own_checks_decide_by_their_exit_codes() {
     let checks = "[checks]
         fine.command = ['grep', '-c', 'singleton_driver_a', '{history}']
         broken.command = ['sh', '-c', 'echo no model >&2; exit 2']
@@ -273,17 +280,19 @@ fn own_checks_decide_by_their_exit_codes() {
         "?? broken: it exited with 2: no model",
         "was killed: thinking",
     ];
-    Suite::new(checks, &driver).run(CALM, 2, &said);
+    Suite::new(checks, &driver).stored("checks-without-result", CALM, 2, &said);
     let suite = Suite::new(
         "[checks.ledger]\ncommand = ['sh', '-c', '! cat {work}/notes']",
         &driver,
     );
-    suite.run(CALM, 1, &["XX ledger: 7 coins are gone"]);
-    suite.harness("check results/latest", 1, &["XX ledger"]);
+    suite
+        .stored("failed-check", CALM, 1, &[])
+        .expect_failures(&["command: ledger: N coins are gone"]);
 }
 
 #[test]
-fn commands_run_beside_a_client_whose_checks_do_not_see_them() {
+#[ignore = "a live run"]
+fn live_commands_run_beside_a_client_whose_checks_do_not_see_them() {
     let node = Path::new(HARNESS).with_file_name("node");
     if !node.exists() {
         return left_out("the store is not built: use cargo test --workspace");

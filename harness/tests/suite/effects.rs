@@ -7,7 +7,8 @@ use super::{CALM, HARNESS, Suite};
 use crate::left_out::left_out;
 
 #[test]
-fn what_a_fault_has_only_provoked_is_no_effect() {
+#[ignore = "a live run"]
+fn live_what_a_fault_has_only_provoked_is_no_effect() {
     let suite = Suite::new("", &[("parallel_driver_a", "")]);
     suite.run(
         "--nemesis failpoint:phase=restart --crash-model process --interval 0.2 --time 3",
@@ -18,7 +19,8 @@ fn what_a_fault_has_only_provoked_is_no_effect() {
 }
 
 #[test]
-fn a_failpoint_holds_a_command_that_embeds_its_database() {
+#[ignore = "a live run"]
+fn live_a_failpoint_holds_a_command_that_embeds_its_database() {
     let driver = "#!/usr/bin/env python3\nimport sqlite3
 db = sqlite3.connect('rows.db', isolation_level=None)
 db.execute('CREATE TABLE IF NOT EXISTS rows (a)')
@@ -29,7 +31,8 @@ for row in range(5): db.execute('INSERT INTO rows VALUES (1)')";
 }
 
 #[test]
-fn an_upgrade_waits_for_the_end_of_a_calm() {
+#[ignore = "a live run"]
+fn live_an_upgrade_waits_for_the_end_of_a_calm() {
     let driver = "$ANTITHESIS_STOP_FAULTS 3; sleep 2; ! test -e $MARK";
     let suite = Suite::new(
         "environment.MARK = '{here}/upgraded'",
@@ -45,7 +48,8 @@ fn an_upgrade_waits_for_the_end_of_a_calm() {
 }
 
 #[test]
-fn a_command_of_another_user_can_take_notes() {
+#[ignore = "a live run"]
+fn live_a_command_of_another_user_can_take_notes() {
     let suite = Suite::new("", &[("singleton_driver_a", "id -u > $WORK/notes")]);
     let file =
         "format = 1\ncluster.max_nodes = 1\nnode = { command = ['sleep', '600'], user = 'nobody' }
@@ -59,7 +63,8 @@ commands = { directory = 'tests', service = 'node', environment.WORK = '{work}' 
 }
 
 #[test]
-fn a_driver_that_meets_a_full_results_disk_is_no_violation() {
+#[ignore = "a live run"]
+fn live_a_driver_that_meets_a_full_results_disk_is_no_violation() {
     // The harness's own files have room in their last pages.
     let driver = "sleep 0.3; cat /dev/zero > ballast; sleep 0.3; echo row > notes; code=$?; rm ballast; exit $code";
     let suite = Suite::new("", &[("singleton_driver_a", driver)]);

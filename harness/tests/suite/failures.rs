@@ -40,7 +40,7 @@ fn a_known_cause_of_an_assertion_does_not_hide_another() {
 }
 
 #[test]
-fn each_cause_is_one_failure_whichever_driver_meets_it() {
+fn stored_each_cause_is_one_failure_whichever_driver_meets_it() {
     let driver =
         "mkdir once 2>/dev/null && echo 'error: busy' || echo \"error: row $$ is gone\"; exit 1";
     let suite = Suite::new(
@@ -51,28 +51,29 @@ fn each_cause_is_one_failure_whichever_driver_meets_it() {
         ],
     );
 
-    suite.run("--nemesis none --time 3", 1, &[]);
-    assert_eq!(
-        keys(&suite),
-        [
-            "error: row N is gone",
-            "parallel_driver_a exited with 1: error: busy"
-        ]
-    );
+    suite
+        .stored("two-causes", "--nemesis none --time 3", 1, &[])
+        .expect_failures(&[
+            "command: error: row N is gone",
+            "command: parallel_driver_a exited with 1: error: busy",
+        ]);
 }
 
 #[test]
-fn circumstances_say_what_a_fault_did() {
+fn stored_circumstances_say_what_a_fault_did() {
     // Only the faults before a failure count.
     let suite = Suite::new(
         "",
         &[("parallel_driver_a", "true"), ("finally_b", "exit 1")],
     );
-    suite.run(
-        "--nemesis rolling-restart:how=term --interval 0.3 --time 3",
-        1,
-        &[],
-    );
+    suite
+        .stored(
+            "failure-after-restarts",
+            "--nemesis rolling-restart:how=term --interval 0.3 --time 3",
+            1,
+            &[],
+        )
+        .expect_failures(&["command: finally_b exited with 1"]);
 
     assert_eq!(
         failures(&suite)[0]["circumstances"]["faults"],

@@ -60,7 +60,8 @@ fn a_finding_has_the_version_the_variables_and_the_scripts_of_its_commands() {
 }
 
 #[test]
-fn a_finding_is_followed_by_the_journal_alone_and_shows_no_secret() {
+#[ignore = "a live run"]
+fn live_a_finding_is_followed_by_the_journal_alone_and_shows_no_secret() {
     // Cargo sets this variable for tests.
     let secret = env!("CARGO_PKG_DESCRIPTION");
     let broken = "echo \"login: $CARGO_PKG_DESCRIPTION\"; echo 'error: rows are missing'; exit 1";
@@ -111,7 +112,8 @@ fn a_finding_is_followed_by_the_journal_alone_and_shows_no_secret() {
 }
 
 #[test]
-fn shards_from_two_directories_share_their_finding() {
+#[ignore = "a live run"]
+fn live_shards_from_two_directories_share_their_finding() {
     let suite = Suite::new(
         "",
         &[("parallel_driver_write", ""), ("finally_verify", "exit 1")],
@@ -130,7 +132,8 @@ fn shards_from_two_directories_share_their_finding() {
 }
 
 #[test]
-fn three_panics_under_any_faults_are_three_findings() {
+#[ignore = "a live run"]
+fn live_three_panics_under_any_faults_are_three_findings() {
     let suite = Suite::new("", &[("parallel_driver_write", "true")]);
     let counter = suite.path("starts");
     let server = format!(

@@ -15,12 +15,12 @@ mod secrets;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
-use std::process::Command;
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-const HARNESS: &str = env!("CARGO_BIN_EXE_harness");
+use crate::runner::{self, HARNESS, Outcome};
+
 const ASSERT: &str = include_str!("../../../examples/first-test/tests/helper_assert.sh");
 const CALM: &str = "--nemesis none --time 1";
 
@@ -62,18 +62,7 @@ impl Suite {
     /// Runs the harness, and demands an exit code and some words. Returns all that it printed.
     #[track_caller]
     fn harness(&self, flags: &str, code: i32, words: &[&str]) -> String {
-        let mut command = Command::new(HARNESS);
-        command
-            .args(flags.split(' '))
-            .current_dir(&self.0)
-            .env_remove("GITHUB_STEP_SUMMARY");
-        let output = command.output().expect("the harness starts");
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{said}");
-        for word in words {
-            assert!(said.contains(word), "'{word}' is not in {said}");
-        }
-        said
+        runner::run(self.0.path(), flags).expect(code, words).said
     }
 
     #[track_caller]
@@ -81,10 +70,16 @@ impl Suite {
         self.harness(&format!("--system db.toml --rate 20 {flags}"), code, words)
     }
 
+    /// Checks the stored run `name`, which [`Suite::run`] would make with these flags.
+    #[track_caller]
+    fn stored(&self, name: &str, flags: &str, code: i32, words: &[&str]) -> Outcome {
+        let flags = format!("--system db.toml --rate 20 {flags}");
+        runner::stored(self.0.path(), name, &flags).expect(code, words)
+    }
+
     /// Reads a file of the last run.
     fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.path("results/latest").join(name))
-            .expect("the run wrote it as text")
+        runner::read(self.0.path(), name)
     }
 
     /// Returns the events of the last history, each as its type and its verb.

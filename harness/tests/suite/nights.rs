@@ -26,7 +26,8 @@ fn suite(server: &str) -> Suite {
 }
 
 #[test]
-fn a_known_crash_that_ends_every_run_before_its_check_leaves_the_night_unknown() {
+#[ignore = "a live run"]
+fn live_a_known_crash_that_ends_every_run_before_its_check_leaves_the_night_unknown() {
     let suite = suite("touch $1/up");
     let called = suite.path("called");
     suite.script("tests/parallel_driver_write", &format!("touch {called:?}"));
@@ -48,7 +49,8 @@ fn a_known_crash_that_ends_every_run_before_its_check_leaves_the_night_unknown()
 }
 
 #[test]
-fn a_panic_at_one_start_is_a_finding_and_its_replay_skips_other_failed_starts() {
+#[ignore = "a live run"]
+fn live_a_panic_at_one_start_is_a_finding_and_its_replay_skips_other_failed_starts() {
     let panic = "echo 'panic: the catalog is not open'; exit 2";
     let suite = suite(panic);
     let started = suite.path("started");

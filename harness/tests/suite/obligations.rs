@@ -4,6 +4,7 @@ use records::obligations::Unmet;
 use records::verdict::VerdictFile;
 
 use super::{CALM, Suite};
+use crate::runner::NODE;
 
 const ONE_KILL: &str = "--schedule kill.toml --crash-model process --time 3";
 
@@ -36,9 +37,10 @@ fn is_forgivable(suite: &Suite) -> bool {
 }
 
 #[test]
-fn a_load_that_ends_before_the_first_fault_proves_too_little() {
+fn stored_a_load_that_ends_before_the_first_fault_proves_too_little() {
     let suite = with_kill("", &[("singleton_driver_a", ""), ("eventually_a", "")]);
-    let said = suite.run(
+    let checked = suite.stored(
+        "load-before-fault",
         ONE_KILL,
         2,
         &[
@@ -46,33 +48,34 @@ fn a_load_that_ends_before_the_first_fault_proves_too_little() {
             "not tested: the recovery of node",
         ],
     );
-    assert!(!said.contains("answered"), "{said}");
+    assert!(!checked.said.contains("answered"), "{}", checked.said);
     assert!(is_forgivable(&suite));
 }
 
 #[test]
-fn an_open_port_alone_leaves_the_recovery_untested() {
+fn stored_an_open_port_alone_leaves_the_recovery_untested() {
     let suite = with_kill("", &[("parallel_driver_a", "")]);
     let file = std::fs::read_to_string(suite.path("db.toml")).expect("the system file");
     let server = format!(
-        "[{:?}, '--id=1', '--cluster=c', '--data-dir={{data}}', '--listen-client={{client}}', '--listen-peer={{peer}}']",
-        env!("CARGO_BIN_EXE_ordeal-node")
+        "[{NODE:?}, '--id=1', '--cluster=c', '--data-dir={{data}}', '--listen-client={{client}}', '--listen-peer={{peer}}']"
     );
     suite.write("db.toml", &file.replace("['./server']", &server), 0o644);
 
-    let said = suite.run(
+    let checked = suite.stored(
+        "open-port-only",
         ONE_KILL,
         0,
         &["not tested: the recovery of node (only an open port"],
     );
-    assert!(!said.contains("answered"), "{said}");
+    assert!(!checked.said.contains("answered"), "{}", checked.said);
 }
 
 #[test]
-fn an_eventually_command_does_not_hide_a_deadlock() {
+fn stored_an_eventually_command_does_not_hide_a_deadlock() {
     let driver = "if [ -e ~/restarted ]; then echo waiting for the lock; sleep 600; fi";
     let suite = with_kill("", &[("parallel_driver_a", driver), ("eventually_a", "")]);
-    suite.run(
+    suite.stored(
+        "hung-driver",
         &format!("{ONE_KILL} --command-timeout 1"),
         2,
         &[
@@ -84,7 +87,7 @@ fn an_eventually_command_does_not_hide_a_deadlock() {
 }
 
 #[test]
-fn a_skipped_finally_command_is_not_forgiven_and_keeps_checks_from_running() {
+fn stored_a_skipped_finally_command_is_not_forgiven_and_keeps_checks_from_running() {
     let suite = with_kill(
         "service = 'node'\n[checks.dump]\ncommand = ['false']",
         &[
@@ -96,7 +99,8 @@ fn a_skipped_finally_command_is_not_forgiven_and_keeps_checks_from_running() {
             ("finally_dump", ""),
         ],
     );
-    suite.run(
+    suite.stored(
+        "skipped-finally",
         ONE_KILL,
         2,
         &["finally_dump did not run", "?? dump: it did not run"],
@@ -105,21 +109,25 @@ fn a_skipped_finally_command_is_not_forgiven_and_keeps_checks_from_running() {
 }
 
 #[test]
-fn after_a_killed_driver_only_the_success_of_a_finally_command_counts() {
+fn stored_after_a_killed_driver_only_the_success_of_a_finally_command_counts() {
     let driver = "until [ -e ~/restarted ]; do sleep 0.1; done";
     let suite = with_kill(
         "service = 'node'",
         &[("parallel_driver_a", driver), ("finally_a", "")],
     );
-    suite.run(ONE_KILL, 0, &[]);
+    suite.stored("killed-driver", ONE_KILL, 0, &[]);
 
     let assertion = format!(
         "echo '{}' >> $ANTITHESIS_OUTPUT_DIR/sdk.jsonl",
         super::assertions::FALSE
     );
-    for failure in ["exit 1", &assertion] {
+    for (name, failure) in [
+        ("killed-driver-exit", "exit 1"),
+        ("killed-driver-assertion", &assertion),
+    ] {
         suite.script("tests/finally_a", failure);
-        suite.run(
+        suite.stored(
+            name,
             ONE_KILL,
             2,
             &["proves nothing, because parallel_driver_a was killed"],
@@ -153,7 +161,8 @@ fn a_container_must_open_an_exposed_port_again_if_it_ever_did() {
 }
 
 #[test]
-fn kills_wait_for_a_slow_restart_now_and_then() {
+#[ignore = "a live run"]
+fn live_kills_wait_for_a_slow_restart_now_and_then() {
     let suite = Suite::new("", &[("serial_driver_a", "")]);
     suite.script(
         "server",
@@ -176,13 +185,15 @@ fn kills_wait_for_a_slow_restart_now_and_then() {
 }
 
 #[test]
-fn a_health_check_must_pass_again_without_a_restart() {
+fn stored_a_health_check_must_pass_again_without_a_restart() {
     let suite = Suite::new(
         "",
         &[("serial_driver_a", "touch ~/full"), ("finally_a", "")],
     );
     add_health_check(&suite, "! [ -e ~/full ]");
-    suite.run(CALM, 3, &["the command `ready`"]);
+    suite
+        .stored("failed-health-check", CALM, 3, &[])
+        .expect_failures(&["no-recovery: a node does not answer"]);
     assert!(is_forgivable(&suite), "the failure explains the rest");
 }
 
@@ -214,7 +225,8 @@ fn each_command_gets_its_turn_or_is_named() {
 }
 
 #[test]
-fn a_run_stops_only_at_a_failure_that_is_not_known() {
+#[ignore = "a live run"]
+fn live_a_run_stops_only_at_a_failure_that_is_not_known() {
     let driver = format!(
         "echo '{}' >> $ANTITHESIS_OUTPUT_DIR/sdk.jsonl; ! mkdir once",
         super::assertions::FALSE

@@ -4,6 +4,7 @@ use std::process::Command;
 
 use super::Suite;
 use crate::left_out::left_out;
+use crate::runner;
 
 const SYSTEM: &str = r#"
 format = 1
@@ -46,13 +47,8 @@ fn suite(driver: &str) -> (Suite, Vec<&'static str>) {
         return (suite, Vec::new());
     }
 
-    let mut probe = Command::new(super::HARNESS);
-    probe.args("--system db.toml --links packets --nemesis none --time 1".split(' '));
-    let said = probe
-        .current_dir(&suite.0)
-        .output()
-        .expect("the harness starts");
-    if said.status.code() == Some(69) {
+    let probe = "--system db.toml --links packets --nemesis none --time 1";
+    if runner::run(suite.0.path(), probe).code == 69 {
         left_out("packet links need the sandbox");
         return (suite, vec!["proxies"]);
     }
@@ -60,7 +56,8 @@ fn suite(driver: &str) -> (Suite, Vec<&'static str>) {
 }
 
 #[test]
-fn a_retry_that_meets_its_own_write_is_found_named_and_replayed() {
+#[ignore = "a live run"]
+fn live_a_retry_that_meets_its_own_write_is_found_named_and_replayed() {
     let (suite, all_links) = suite(THROUGH_FRONT);
     for links in all_links {
         let fault = format!("{FAST} --links {links} --nemesis request-point:means");
@@ -97,7 +94,8 @@ fn a_retry_that_meets_its_own_write_is_found_named_and_replayed() {
 }
 
 #[test]
-fn a_kill_ends_the_node_or_the_call_that_has_sent_the_request() {
+#[ignore = "a live run"]
+fn live_a_kill_ends_the_node_or_the_call_that_has_sent_the_request() {
     let put = "curl -s -m 5 -X PUT -d $$ $STORE/direct/$$ || true";
     let (suite, all_links) = suite(&format!("{put}; {THROUGH_FRONT}"));
 
@@ -131,7 +129,8 @@ fn a_kill_ends_the_node_or_the_call_that_has_sent_the_request() {
 }
 
 #[test]
-fn a_request_names_the_call_that_has_sent_it() {
+#[ignore = "a live run"]
+fn live_a_request_names_the_call_that_has_sent_it() {
     let (suite, all_links) = suite("curl -s -m 5 -X PUT -d $$ $STORE/direct/$$");
 
     for links in all_links {
@@ -145,7 +144,8 @@ fn a_request_names_the_call_that_has_sent_it() {
 }
 
 #[test]
-fn requests_of_clients_fail_and_raise_no_false_alarm() {
+#[ignore = "a live run"]
+fn live_requests_of_clients_fail_and_raise_no_false_alarm() {
     let (suite, all_links) = suite("true");
     let system = SYSTEM.replace("faults = false\n", "") + CLIENT;
     suite.write("db.toml", &system, 0o644);
@@ -163,7 +163,8 @@ fn requests_of_clients_fail_and_raise_no_false_alarm() {
 }
 
 #[test]
-fn a_run_whose_requests_are_hidden_says_why() {
+#[ignore = "a live run"]
+fn live_a_run_whose_requests_are_hidden_says_why() {
     for (driver, reason) in [
         (
             "curl -sk -m 1 https://$STORE/ || true",

@@ -69,7 +69,8 @@ fn a_secret_reaches_no_output_and_entries_that_have_it_still_match() {
 }
 
 #[test]
-fn each_node_has_a_short_temporary_directory_until_the_run_ends() {
+#[ignore = "a live run"]
+fn live_each_node_has_a_short_temporary_directory_until_the_run_ends() {
     let suite = Suite::new("", &[("parallel_driver_write", "")]);
     let file = fs::read_to_string(suite.path("db.toml")).expect("the system file");
     suite.write(

@@ -45,7 +45,8 @@ fn read_json(path: &Path) -> Value {
 }
 
 #[test]
-fn an_inspection_has_the_calls_their_code_and_a_directory_that_does_not_start() {
+#[ignore = "a live run"]
+fn live_an_inspection_has_the_calls_their_code_and_a_directory_that_does_not_start() {
     let Some(directory) = failed_run("fragile-settings") else {
         return;
     };
@@ -84,7 +85,8 @@ fn an_inspection_has_the_calls_their_code_and_a_directory_that_does_not_start() 
 }
 
 #[test]
-fn an_experiment_goes_on_past_a_failure_that_it_does_not_look_for() {
+#[ignore = "a live run"]
+fn live_an_experiment_goes_on_past_a_failure_that_it_does_not_look_for() {
     let Some(directory) = failed_run("no-sync,cosmetic") else {
         return;
     };
@@ -99,7 +101,8 @@ fn an_experiment_goes_on_past_a_failure_that_it_does_not_look_for() {
 }
 
 #[test]
-fn a_run_is_shrunk_on_the_binary_that_it_had() {
+#[ignore = "a live run"]
+fn live_a_run_is_shrunk_on_the_binary_that_it_had() {
     let usual = system_file("crashes").replace("['built/root/bin/store']", "['{binary}']");
     let system = format!("{usual}\nnode.binary = 'false'\ncluster.max_nodes = 1\n{CLIENT}");
     let directory = directory_with(&[("db.toml", &system)]);

@@ -61,7 +61,8 @@ fn assert_listed(out: &Path, list: &str, function: &str) {
 }
 
 #[test]
-fn a_function_is_unreached_until_a_night_of_its_build_runs_it() {
+#[ignore = "a live run"]
+fn live_a_function_is_unreached_until_a_night_of_its_build_runs_it() {
     let directory = directory();
     let directory = directory.path();
     let out = &directory.join("night");

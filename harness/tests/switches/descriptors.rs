@@ -10,7 +10,8 @@ needs = ['fd-exhaustion']
 reason = 'it closes its port'";
 
 #[test]
-fn a_store_that_closes_its_port_has_felt_the_fault() {
+#[ignore = "a live run"]
+fn live_a_store_that_closes_its_port_has_felt_the_fault() {
     let file = format!(
         "{}\n{CLIENT}\ncluster.recovers_within = '1s'",
         system_file("gives-up")

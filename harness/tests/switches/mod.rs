@@ -16,6 +16,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 
+use crate::runner;
+
 /// Directory with the program as `root/bin/store`, its other names, and the images `db.tar` and `tests.tar`.
 static BUILT: LazyLock<PathBuf> = LazyLock::new(|| {
     let version = BuildHasherDefault::<DefaultHasher>::new()
@@ -56,22 +58,14 @@ pub fn run(files: &[(&str, &str)], flags: &str) -> (i32, String) {
 
 /// Returns a new directory with these files and the store.
 pub fn directory_with(files: &[(&str, &str)]) -> tempfile::TempDir {
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = runner::directory_with(files);
     symlink(&*BUILT, directory.path().join("built")).expect("a link");
-    for (name, text) in files {
-        fs::write(directory.path().join(name), text).expect("a file");
-    }
     directory
 }
 
 /// Runs the harness in such a directory.
 pub fn run_in(directory: &Path, flags: &str) -> (i32, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_harness"))
-        .args(flags.split_whitespace())
-        .env("XDG_CACHE_HOME", directory.join("cache"))
-        .current_dir(directory)
-        .output()
-        .expect("the harness starts");
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    (output.status.code().unwrap_or(-1), said)
+    let mut command = runner::command(directory, flags);
+    let outcome = runner::finish(command.env("XDG_CACHE_HOME", directory.join("cache")));
+    (outcome.code, outcome.said)
 }

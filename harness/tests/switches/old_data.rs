@@ -13,7 +13,8 @@ fn file(switches: &str, more: &str) -> String {
 }
 
 #[test]
-fn a_lost_old_key_is_a_lost_write_also_in_a_later_check() {
+#[ignore = "a live run"]
+fn live_a_lost_old_key_is_a_lost_write_also_in_a_later_check() {
     let directory = directory_with(&[("db.toml", &file("evicts", ""))]);
 
     for flags in [FLAGS, "check results/latest"] {
@@ -26,7 +27,8 @@ fn a_lost_old_key_is_a_lost_write_also_in_a_later_check() {
 }
 
 #[test]
-fn a_command_loads_old_data_and_its_mistake_is_no_lost_write() {
+#[ignore = "a live run"]
+fn live_a_command_loads_old_data_and_its_mistake_is_no_lost_write() {
     for (name, expected, text) in [
         ("key-0-", 0, "all 200 old keys are right in the end at n1"),
         ("other-", 2, "preload.command succeeded, but"),
@@ -42,7 +44,8 @@ fn a_command_loads_old_data_and_its_mistake_is_no_lost_write() {
 }
 
 #[test]
-fn a_key_that_only_its_first_read_misses_is_a_stale_read() {
+#[ignore = "a live run"]
+fn live_a_key_that_only_its_first_read_misses_is_a_stale_read() {
     let (code, said) = run(&[("db.toml", &file("cold-reads", ""))], FLAGS);
 
     assert_eq!(code, 1, "{said}");
@@ -50,7 +53,8 @@ fn a_key_that_only_its_first_read_misses_is_a_stale_read() {
 }
 
 #[test]
-fn an_emptied_old_value_is_torn_although_the_workload_pads_nothing() {
+#[ignore = "a live run"]
+fn live_an_emptied_old_value_is_torn_although_the_workload_pads_nothing() {
     let padding =
         file("empties", "client.max_value_size = 9000").replace("{value}", "{value_text}");
     let (code, said) = run(&[("db.toml", &padding)], FLAGS);

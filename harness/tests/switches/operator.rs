@@ -20,7 +20,8 @@ fn run_with(switch: &str, fault: &str, lines: &str) -> (i32, String) {
 }
 
 #[test]
-fn a_restored_node_must_neither_report_damage_nor_end() {
+#[ignore = "a live run"]
+fn live_a_restored_node_must_neither_report_damage_nor_end() {
     for (switch, expected, words) in [
         ("healthy", 0, "is missing"),
         ("unsound-copy", 1, "a backup makes a node report a bug"),
@@ -36,7 +37,8 @@ fn a_restored_node_must_neither_report_damage_nor_end() {
 }
 
 #[test]
-fn a_check_of_integrity_also_runs_on_a_restored_backup() {
+#[ignore = "a live run"]
+fn live_a_check_of_integrity_also_runs_on_a_restored_backup() {
     for (script, expected, words) in [
         ("true", 0, "verify passed"),
         ("! ls {data}/restored", 1, "a backup fails a check"),
@@ -53,7 +55,8 @@ fn a_check_of_integrity_also_runs_on_a_restored_backup() {
 }
 
 #[test]
-fn a_task_reports_damage_also_in_colours_or_at_length() {
+#[ignore = "a live run"]
+fn live_a_task_reports_damage_also_in_colours_or_at_length() {
     for command in [
         r"['printf', 'the index is \033[31mdamaged\033[0m']",
         "['sh', '-c', 'yes the index is damaged | head -n 100000']",

@@ -1,30 +1,33 @@
 //! Padding shows a flaw that short values cannot.
 
-use super::{CLIENT, run, system_file};
+use tempfile::TempDir;
 
-fn run_with(switch: &str, size: usize) -> (i32, String) {
+use super::{CLIENT, directory_with, system_file};
+use crate::runner::{run, stored};
+
+const FLAGS: &str =
+    "--system db.toml --nodes 1 --nemesis none --time 2 --rate 200 --seed 1 --value-size";
+
+fn store(switch: &str) -> TempDir {
     let client = CLIENT.replace("{value}", "{value_text}");
     let file = format!(
         "{}\n{client}\nclient.max_value_size = 9000",
         system_file(switch)
     );
-    let flags = format!(
-        "--system db.toml --nodes 1 --nemesis none --time 2 --rate 200 --seed 1 --value-size {size}"
-    );
-    run(&[("db.toml", &file)], &flags)
+    directory_with(&[("db.toml", &file)])
 }
 
 #[test]
-fn a_store_that_overwrites_only_the_first_page_fails() {
-    let (code, said) = run_with("healthy", 9000);
-    assert_eq!(code, 0, "{said}");
+fn stored_a_store_that_overwrites_only_the_first_page_fails() {
+    let flags = format!("{FLAGS} 9000");
 
-    let (code, said) = run_with("tears", 9000);
-    assert!(code == 1 && said.contains("torn"), "{said}");
+    stored(store("healthy").path(), "whole-values", &flags).expect(0, &[]);
+    stored(store("tears").path(), "torn-value", &flags)
+        .expect(1, &["torn"])
+        .expect_failure("anomaly: read of a value nobody wrote");
 }
 
 #[test]
 fn a_size_above_the_limit_is_refused() {
-    let (code, said) = run_with("healthy", 9001);
-    assert!(code == 64 && said.contains("max_value_size"), "{said}");
+    run(store("healthy").path(), &format!("{FLAGS} 9001")).expect(64, &["max_value_size"]);
 }
