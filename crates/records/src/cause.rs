@@ -161,6 +161,8 @@ word_enum! {
     pub enum Unrecovered {
         /// A node does not answer.
         Silent = "a node does not answer",
+        /// A node answers each probe with an error of its own.
+        Refuses = "a node answers only with errors",
         /// No node leads.
         NoLeader = "no node leads",
         /// A node does not follow the leader, or has not caught up.

@@ -17,6 +17,7 @@ pub mod cores;
 pub mod culprits;
 pub mod damage;
 pub mod details;
+pub mod excuse;
 pub mod exercise;
 pub mod failure;
 pub mod fault_spec;

@@ -6,6 +6,7 @@ use std::ops::Range;
 use checker::Verdict;
 use serde::{Deserialize, Serialize};
 
+use crate::excuse::Excuse;
 use crate::half_working::{HalfWorking, Kinds};
 use util::word::word_enum;
 
@@ -52,8 +53,11 @@ pub struct Breach {
     pub core: Vec<String>,
     /// Half-working faults outside the core.
     pub under: Kinds,
-    /// True if the database has promised to keep the rule then. Only such a breach is a failure.
+    /// True if it is a failure: the database has promised to keep the rule then, and has no excuse.
     pub is_promised: bool,
+    /// Why it is no failure. Files of earlier releases have that only in `words`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub excuse: Option<Excuse>,
     /// Description with its times and counts.
     pub words: String,
 }

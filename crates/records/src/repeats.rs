@@ -91,6 +91,7 @@ mod tests {
                 interrupted: false,
                 figures: None,
                 failures: Vec::new(),
+                excused: Vec::new(),
                 incidents: Vec::new(),
                 start_crashes: Vec::new(),
                 verdicts: Vec::new(),

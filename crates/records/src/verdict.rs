@@ -44,6 +44,7 @@ use checker::{AnomalyKind, Valid, Verdict};
 use serde::{Deserialize, Serialize};
 
 use crate::account::Incident;
+use crate::excuse::Excused;
 use crate::failure::RunFailure;
 use crate::obligations::{Answer, NotTested, Obligation, Shortfall, Subject, Unmet};
 use util::exit::RunVerdict;
@@ -71,6 +72,9 @@ pub struct VerdictFile {
     /// What went wrong, the gravest first. Older files lack it, so read it with [`RunFailure::all_of`].
     #[serde(default)]
     pub failures: Vec<RunFailure>,
+    /// What the checks found, but does not count.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excused: Vec<Excused>,
     /// Each thing that a check found, the simplest explanation first. Older files lack it.
     #[serde(default)]
     pub incidents: Vec<Incident>,

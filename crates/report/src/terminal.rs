@@ -8,6 +8,7 @@ use checker::{Valid, Verdict};
 use crate::account::{core, request_words, words};
 use crate::{Run, stacks};
 use records::account::{Account, Incident, Kind, Role};
+use records::failure::RunFailure;
 use records::liveness::Liveness;
 use util::exit::RunVerdict;
 use util::program;
@@ -19,6 +20,8 @@ use verdict::checks::plain;
 
 /// Size of the nodes' data and evidence above which the verdict says how to save that space.
 const LARGE_BYTES: u64 = 150_000_000;
+/// Most failures of one check that get lines of their own.
+const MOST_FAILURES: usize = 3;
 
 /// Prints the verdict, the result of each check, and the path of the report.
 pub fn print(run: &Run, folder: &Path) {
@@ -43,8 +46,6 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         RunVerdict::Aborted(_) => ("FAILED", Colour::Bad),
     };
     writeln!(out, "{}", paint(word, colour))?;
-    let incidents = &run.incidents;
-    let first = incidents.first();
     for note in &run.notes {
         line(out, &format!("  {note}"))?;
     }
@@ -57,42 +58,7 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
             .unwrap_or(Valid::Unknown);
         line(out, &format!("  {}", crate::planted(&run.plan, valid)))?;
     }
-    let mut verdicts: Vec<&Verdict> = run.verdicts.iter().collect();
-    verdicts.sort_by_key(|verdict| !first.is_some_and(|first| first.is_of(verdict)));
-    for verdict in verdicts {
-        let mark = match verdict.valid {
-            // This check only reports figures, so it can neither pass nor fail.
-            Valid::Yes if verdict.checker == "availability" => "--",
-            // This one has found something that no promise rules out.
-            Valid::Yes if Liveness::of([verdict]).unpromised().next().is_some() => "--",
-            Valid::Yes => "ok",
-            Valid::Unknown => "??",
-            Valid::No => "XX",
-        };
-        let (checker, summary) = (&verdict.checker, plain(&verdict.summary));
-        line(out, &format!("  {mark} {checker}: {summary}"))?;
-
-        // Of many violations the simplest is enough. Each node that is down has its own cause.
-        let most = if verdict.violations.is_empty() {
-            usize::MAX
-        } else {
-            1
-        };
-        for incident in incidents
-            .iter()
-            .filter(|incident| incident.is_of(verdict))
-            .take(most)
-        {
-            for text in in_short(run, incident) {
-                line(out, &format!("     {text}"))?;
-            }
-        }
-        if let Some(first) = first.filter(|first| first.is_of(verdict)) {
-            for text in details(&accounts::of(run, first)) {
-                line(out, &format!("     {text}"))?;
-            }
-        }
-    }
+    write_checks(run, out)?;
     for text in stacks::lines(&stacks::of_run(run)) {
         line(out, &format!("  {text}"))?;
     }
@@ -131,7 +97,82 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
     line(out, &format!("  repeat: {}", run.plan.origin.command))
 }
 
-/// Returns the lines that each failed check gets: when and where, the likeliest power loss, and why it is wrong.
+/// Prints the result of each check. A failure appears once, below the check that shows it best.
+fn write_checks(run: &Run, out: &mut impl Write) -> std::io::Result<()> {
+    let first = run.incidents.first();
+    let events: Vec<(&RunFailure, &Incident)> = run
+        .failures
+        .iter()
+        .filter_map(|failure| Some((failure, run.incidents.get(failure.incident?)?)))
+        .collect();
+
+    let shown_by = |verdict: &Verdict| {
+        let mut own: Vec<_> = events
+            .iter()
+            .filter(|(_, incident)| incident.is_of(verdict))
+            .collect();
+        own.sort_by_key(|(failure, _)| failure.incident);
+        own
+    };
+    let has_seen = |verdict: &Verdict, failure: &RunFailure| {
+        failure.checks().contains(&verdict.checker.as_str())
+    };
+
+    let (mut repeats, mut verdicts): (Vec<&Verdict>, Vec<&Verdict>) =
+        run.verdicts.iter().partition(|verdict| {
+            shown_by(verdict).is_empty()
+                && events.iter().any(|(failure, _)| has_seen(verdict, failure))
+        });
+    verdicts.sort_by_key(|verdict| !first.is_some_and(|first| first.is_of(verdict)));
+
+    for verdict in verdicts {
+        let summary = plain(&verdict.summary);
+        line(
+            out,
+            &format!("  {} {}: {summary}", mark(verdict), verdict.checker),
+        )?;
+
+        let own = shown_by(verdict);
+        let mut lines = Vec::new();
+        for (_, incident) in own.iter().take(MOST_FAILURES) {
+            lines.extend(in_short(run, incident));
+            if first == Some(*incident) {
+                lines.extend(details(&accounts::of(run, incident)));
+            }
+        }
+        for text in lines {
+            line(out, &format!("     {text}"))?;
+        }
+
+        let is_witness =
+            |other: &mut &Verdict| own.iter().any(|(failure, _)| has_seen(other, failure));
+        let witnesses: Vec<&str> = repeats
+            .extract_if(.., is_witness)
+            .map(|other| other.checker.as_str())
+            .collect();
+        if !witnesses.is_empty() {
+            line(
+                out,
+                &format!("  XX {}: the same failure", witnesses.join(", ")),
+            )?;
+        }
+    }
+    Ok(())
+}
+
+fn mark(verdict: &Verdict) -> &'static str {
+    match verdict.valid {
+        // This check only reports figures, so it can neither pass nor fail.
+        Valid::Yes if verdict.checker == "availability" => "--",
+        // This one has found something that no promise rules out.
+        Valid::Yes if Liveness::of([verdict]).unpromised().next().is_some() => "--",
+        Valid::Yes => "ok",
+        Valid::Unknown => "??",
+        Valid::No => "XX",
+    }
+}
+
+/// Returns the lines that each failure gets: when and where, the likeliest power loss, and why it is wrong.
 fn in_short(run: &Run, incident: &Incident) -> Vec<String> {
     let mut lines = Vec::from_iter(incident.at_ns.map(|_| words::clause(incident)));
     lines.extend(losses::suspects(run, incident).first().map(words::loss));

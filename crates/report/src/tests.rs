@@ -129,10 +129,11 @@ fn what_no_client_saw_is_told_with_its_moment_and_fault() {
     let judged = whitebox::judge(folder.path(), 1, true, None).expect("evidence");
     let output = judged.output(Some(began_ns));
     let detections = output
-        .detections
-        .into_iter()
+        .detections()
+        .iter()
+        .cloned()
         .map(|detection| detection.by("white-box"));
-    let file = json!({"format": 1, "valid": "no", "exit_code": 1, "verdicts": [output.verdict]});
+    let file = json!({"format": 1, "valid": "no", "exit_code": 1, "verdicts": [output.verdict()]});
     let mut file = serde_json::from_value(file).expect("a verdict");
     let records = Records {
         directory: folder.path(),

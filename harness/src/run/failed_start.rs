@@ -98,18 +98,18 @@ pub async fn record(
         .sdk()
         .and_then(|sdk| sdk.finish().and_then(|()| Assertions::read(folder)).ok());
     let checked = found.and_then(|found| assertions::check(&found, &[], None));
-    if let Some(wrong) = checked.filter(|output| output.verdict.valid != Valid::Yes) {
-        message = format!("{message}; {}", wrong.verdict.summary);
-        if wrong.verdict.valid == Valid::No {
+    if let Some(output) = checked
+        && let wrong = output.verdict()
+        && wrong.valid != Valid::Yes
+    {
+        message = format!("{message}; {}", wrong.summary);
+        if wrong.valid == Valid::No {
             run_verdict = RunVerdict::Invalid;
             valid = Valid::No;
-            verdicts.insert(0, wrong.verdict);
-            detections.extend(
-                wrong
-                    .detections
-                    .into_iter()
-                    .map(|detection| detection.by(catalogue::ASSERTIONS.name)),
-            );
+            verdicts.insert(0, wrong);
+
+            let broken = output.detections().iter().cloned();
+            detections.extend(broken.map(|detection| detection.by(catalogue::ASSERTIONS.name)));
         }
     }
     let mut file = VerdictFile {
@@ -119,6 +119,7 @@ pub async fn record(
         interrupted,
         figures: None,
         failures: Vec::new(),
+        excused: Vec::new(),
         incidents: Vec::new(),
         start_crashes: Vec::new(),
         verdicts,

@@ -1,5 +1,6 @@
 //! A failure as `verdict.json` and journals have it. The crate `verdict` makes it.
 
+mod alias;
 pub mod anomalies;
 pub mod keys;
 pub mod old;
@@ -17,6 +18,7 @@ use crate::account::Account;
 use crate::cause::Site;
 use crate::culprits;
 
+pub use alias::Alias;
 pub use reports::Witness;
 pub use symptom::{Class, Symptom};
 
@@ -55,19 +57,10 @@ pub struct Report {
     pub check: String,
     /// The check's own name for it, such as the anomaly.
     pub what: String,
-    /// Value of `what` in earlier releases, which users' entries may have.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub former: Option<String>,
-    /// Symptom that the releases whose keys had no place gave it, if that differs.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub former_symptom: Option<Symptom>,
-    /// True if that symptom quotes a line that the node has survived. An entry for it is about another failure.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub has_survived_former: bool,
-    /// Symptom that the first release with places gave it, if that differs.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub probed_symptom: Option<Symptom>,
-    /// Where a node has failed. Files of that release and earlier ones lack it.
+    /// What earlier releases called it, where that differs.
+    #[serde(flatten, with = "alias")]
+    pub aliases: Vec<Alias>,
+    /// Where a node or a command has failed, if its own words give the key. The oldest files lack it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub site: Option<Site>,
     /// End of the node that crashed, such as `exited with 2`.

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Deserializer};
 
-use super::keys::{anomaly_symptom, call_key, obstacle_key, with_cause};
-use super::{Circumstances, Class, Report, RunFailure, Symptom, output, wording};
-use crate::cause::{End, Obstacle, Status, Unrecovered};
+use super::keys::{IN_PLACE, anomaly_symptom, call_key, obstacle_key, with_cause};
+use super::{Alias, Circumstances, Class, Report, RunFailure, Symptom, output, wording};
+use crate::cause::{End, Obstacle, Site, Status, Unrecovered};
 use crate::observation::Harm;
 use crate::verdict::FAULTS_THEN;
 use util::counts::counted;
@@ -93,6 +93,12 @@ fn state_in(problem: &str) -> Option<Unrecovered> {
         .find_map(|(words, state)| problem.contains(words).then_some(state))
 }
 
+/// Reads an entry of `damaged` in `ending.json`. Returns the node, and the first clause of its reason.
+pub fn damaged_directory(entry: &str) -> (&str, &str) {
+    let (node, reason) = entry.split_once(": ").unwrap_or((entry, ""));
+    (node, reason.split(['\n', ';']).next().unwrap_or_default())
+}
+
 /// Reads `was asked to end and (patroni) exited with 1`.
 pub fn end_of(exit: &str) -> Option<End> {
     let (before, status) = if let Some((before, code)) = exit.split_once("exited with ") {
@@ -148,7 +154,27 @@ impl<'de> Deserialize<'de> for RunFailure {
             failure.began_ns = account.incident.began_ns();
             failure.certain_ns = account.incident.certain_ns;
         }
+        add_site_of_command(&mut failure);
         Ok(failure)
+    }
+}
+
+/// Earlier releases had the place of a command's crash only in its key.
+fn add_site_of_command(failure: &mut RunFailure) {
+    let unplaced = failure.unplaced_symptom();
+    let place = unplaced.and_then(|unplaced| {
+        failure
+            .symptom
+            .key
+            .strip_prefix(&unplaced.key)?
+            .strip_prefix(IN_PLACE)
+    });
+
+    if let (Class::Command, Some(place)) = (failure.symptom.class, place) {
+        failure.reports[0].site.get_or_insert(Site {
+            functions: place.split(", called by ").map(String::from).collect(),
+            ..Site::default()
+        });
     }
 }
 
@@ -189,10 +215,11 @@ impl Signature {
         };
         let explanation = self.report.lines.first().map_or("", String::as_str);
         let class = class_of_check(check);
+        let is_renamed = matches!(self.report.aliases[..], [Alias::Name(_), ..]);
 
         let key = match class {
             // Only the user's own checks had a name of their own, and no anomaly.
-            Class::Anomaly | Class::Backup | Class::Invariant if self.report.former.is_some() => {
+            Class::Anomaly | Class::Backup | Class::Invariant if is_renamed => {
                 let cause = output::cause_in_output(&explanation.replace("; ", "\n"));
                 return Symptom::new(Class::Command, with_cause(check, &cause));
             }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Circumstances, Class, Report, RunFailure, Symptom, keys};
+use super::{Alias, Circumstances, Class, Report, RunFailure, Symptom, keys};
 use crate::assertions::Assertion;
 use crate::calls::Prefix;
 use crate::cause::Site;
@@ -33,11 +33,13 @@ impl RunFailure {
             .min_by_key(|other| other.symptom.class)
     }
 
-    /// Returns the symptom that the releases whose keys had no place gave this failure, if that differs.
-    ///
-    /// Several failures may share it, and it may quote a line that the node has survived.
-    pub fn former_symptom(&self) -> Option<&Symptom> {
-        self.reports.first()?.former_symptom.as_ref()
+    /// Returns the symptom under which the releases whose keys had no place filed it, if that differs.
+    pub fn unplaced_symptom(&self) -> Option<&Symptom> {
+        let mut aliases = self.reports.first()?.aliases.iter();
+        aliases.find_map(|alias| match alias {
+            Alias::Unplaced(symptom) | Alias::Survived(symptom) => Some(symptom),
+            Alias::Name(_) | Alias::Placed(_) => None,
+        })
     }
 
     /// Returns the symptom that a driver with the same error would have. `None` unless its key names another command.
@@ -57,23 +59,9 @@ impl RunFailure {
         })
     }
 
-    /// Returns its symptom, and the former ones under which an entry may describe it.
-    pub fn symptoms(&self) -> impl Iterator<Item = &Symptom> {
-        let reports = self
-            .direct_reports()
-            .filter(|report| !report.has_survived_former);
-        let former = reports.filter_map(|report| report.former_symptom.as_ref());
-
-        [&self.symptom]
-            .into_iter()
-            .chain(former)
-            .chain(self.probed_symptoms())
-    }
-
-    /// Returns the symptoms that the first release with places gave it, if they differ.
-    pub fn probed_symptoms(&self) -> impl Iterator<Item = &Symptom> {
-        self.direct_reports()
-            .filter_map(|report| report.probed_symptom.as_ref())
+    /// Returns what earlier releases called its occurrences.
+    pub fn aliases(&self) -> impl Iterator<Item = &Alias> {
+        self.direct_reports().flat_map(|report| &report.aliases)
     }
 
     /// Returns where its occurrences were. Failures of earlier releases have none.

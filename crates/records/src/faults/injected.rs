@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::{Family, POWER_LOSS};
 use crate::injection::Injection;
+use crate::observation::{Harm, Observation};
 
 /// Returns the times in which these faults have cut links.
 pub fn cuts_ns(injections: &[Injection]) -> impl Iterator<Item = Range<u64>> {
@@ -41,4 +42,48 @@ pub fn may_have_damaged(injection: &Injection, node: Option<&str>) -> bool {
         && hits
             .iter()
             .any(|hit| node.is_none_or(|name| hit["node"] == name))
+}
+
+/// A file that a fault has damaged for a while.
+pub struct DamagedFile<'a> {
+    /// Name of the fault.
+    pub fault: &'a str,
+    /// Path of the file without its numbers, such as `wal-*`.
+    pub kind: &'a str,
+    /// From the kill before the damage to the end of the heal.
+    pub time_ns: Range<u64>,
+}
+
+/// Returns the files of a node that faults have damaged, in the order of these faults.
+pub fn damaged_files<'a>(
+    node: &str,
+    injections: &'a [Injection],
+    observations: &[Observation],
+) -> Vec<DamagedFile<'a>> {
+    let damaged_by = |injection: &'a Injection| {
+        let hits = injection.parameters["rot"]["hits"].as_array()?;
+        let hit = hits.iter().find(|hit| hit["node"] == node)?;
+
+        let killed_ns = observations
+            .iter()
+            .find_map(|observation| match observation {
+                Observation::Harm {
+                    time_ns,
+                    fault,
+                    harm: Harm::Kill,
+                    node: Some(victim),
+                } if *fault == injection.id && victim == node => Some(*time_ns),
+                _ => None,
+            })?;
+        Some(DamagedFile {
+            fault: &injection.fault,
+            kind: hit["kind"].as_str()?,
+            time_ns: killed_ns..injection.healed_ns?[1],
+        })
+    };
+
+    let acted = injections
+        .iter()
+        .filter(|injection| injection.effect.is_some());
+    acted.filter_map(damaged_by).collect()
 }

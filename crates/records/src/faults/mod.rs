@@ -8,7 +8,7 @@ mod table;
 
 use crate::plan::Plan;
 
-pub use injected::{cuts_ns, may_have_damaged, took_power};
+pub use injected::{DamagedFile, cuts_ns, damaged_files, may_have_damaged, took_power};
 pub use kinds::{Capability, Family, Hatch, Power, Reported};
 pub use table::*;
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use checker::{NO_EVENT, Valid, Verdict, Violation};
-use serde_json::json;
+use checker::{NO_EVENT, Violation};
+use serde_json::{Value, json};
 
-use crate::checks::{Output, catalogue, verdict};
+use crate::checks::{Output, catalogue};
 use crate::failures::Detection;
 use records::assertions::{Assertion, Assertions, Claim, Counterexample};
 use records::injection::Injection;
@@ -15,46 +15,36 @@ use util::counts::counted;
 /// Returns `None` if there was no record. `gap` describes what is missing of their file.
 pub fn check(found: &Assertions, faults: &[Injection], gap: Option<&str>) -> Option<Output> {
     let assertions = &found.assertions;
-    let violations: Vec<Violation> = assertions
+    let all = counted(assertions.len(), "assertion");
+    let failed = assertions
         .iter()
-        .filter_map(|assertion| Some(violation(assertion, assertion.failure.as_ref()?, faults)))
-        .collect();
-    let (all, mut clauses) = (counted(assertions.len(), "assertion"), Vec::new());
-    if !violations.is_empty() {
-        clauses.push(format!(
-            "{} of {all} failed: {}",
-            violations.len(),
-            assertions[0]
-        ));
-    }
-    clauses.extend(lost(found, gap));
-    let valid = match (violations.is_empty(), clauses.is_empty()) {
-        (false, _) => Valid::No,
-        (true, false) => Valid::Unknown,
-        (true, true) if assertions.is_empty() => return None,
-        (true, true) => {
-            clauses.push(format!("{all}, and none failed"));
-            let unreached = Vec::from_iter(assertions.iter().filter(|one| one.is_unreached()));
-            let such = if unreached.len() > 1 {
-                ", such as"
-            } else {
-                ":"
-            };
-            clauses.extend(
-                unreached
-                    .first()
-                    .map(|first| format!("{} never held{such} {first}", unreached.len())),
-            );
-            Valid::Yes
+        .filter(|assertion| assertion.failure.is_some());
+    let mut details = json!(found);
+
+    let mut output = match (failed.count(), lost(found, gap)) {
+        (0, None) if assertions.is_empty() => return None,
+        (0, None) => Output::passed(format!("{all}, and none failed{}", never_held(assertions))),
+        (0, Some(lost)) => Output::undecided(lost),
+        (count, lost) => {
+            let mut summary = format!("{count} of {all} failed: {}", assertions[0]);
+            summary.extend(lost.map(|lost| format!("; {lost}")));
+            Output::failed(summary, failures(assertions, faults, &mut details))
         }
     };
-    let verdict = Verdict {
-        checker: catalogue::ASSERTIONS.name.into(),
-        violations,
-        details: json!(found),
-        ..verdict(valid, clauses.join("; "))
-    };
-    Some(with_failures(verdict, found, faults))
+    output.check = catalogue::ASSERTIONS.name.into();
+    Some(output.with_details(details))
+}
+
+fn never_held(assertions: &[Assertion]) -> String {
+    let mut unreached = assertions
+        .iter()
+        .filter(|assertion| assertion.is_unreached());
+
+    match (unreached.next(), unreached.count()) {
+        (None, _) => String::new(),
+        (Some(only), 0) => format!("; 1 never held: {only}"),
+        (Some(first), others) => format!("; {} never held, such as {first}", others + 1),
+    }
 }
 
 /// Describes the records that are malformed or missing. Each of them could be a failure.
@@ -74,27 +64,35 @@ pub(super) fn lost(found: &Assertions, gap: Option<&str>) -> Option<String> {
     (!clauses.is_empty()).then(|| clauses.join("; "))
 }
 
-/// Adds a failure for each counterexample, and a violation for each further cause.
-fn with_failures(mut verdict: Verdict, found: &Assertions, faults: &[Injection]) -> Output {
-    let mut detections = Vec::new();
-    for assertion in &found.assertions {
+/// Returns a failure for each counterexample, the first of each assertion first. Notes the further causes in `details`.
+fn failures(assertions: &[Assertion], faults: &[Injection], details: &mut Value) -> Vec<Detection> {
+    let mut first = Vec::new();
+    let mut further = Vec::new();
+    let mut position = assertions
+        .iter()
+        .flat_map(|assertion| &assertion.failure)
+        .count();
+
+    for assertion in assertions {
         let mut causes = BTreeSet::new();
         for example in assertion.counterexamples() {
             let violation = violation(assertion, example, faults);
             let detection = Detection::assertion(&assertion.message, example, &violation);
 
-            if causes.insert(detection.key().to_owned()) && causes.len() > 1 {
-                let position = verdict.violations.len().to_string();
-                verdict.details["further_causes"][position] = json!(example);
-                verdict.violations.push(violation);
+            if !causes.insert(detection.key().to_owned()) {
+                further.push(detection.repeated());
+            } else if causes.len() == 1 {
+                first.push(detection);
+            } else {
+                details["further_causes"][position.to_string()] = json!(example);
+                position += 1;
+                further.push(detection);
             }
-            detections.push(detection);
         }
     }
-    Output {
-        verdict,
-        detections,
-    }
+
+    first.append(&mut further);
+    first
 }
 
 fn violation(assertion: &Assertion, example: &Counterexample, faults: &[Injection]) -> Violation {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use checker::{Operation, Outcome, Valid, Verdict};
+use checker::{Operation, Outcome, Valid};
 use serde_json::json;
 
-use crate::checks::{Input, Output, failed_calls, injected_damage, verdict};
+use crate::checks::{Input, Output, excuses, failed_calls};
 use crate::failures::Detection;
 use records::calls::{self, Prefix};
 use records::load::StoredRun;
@@ -44,30 +44,26 @@ pub(super) fn commands(on: &Input<'_>) -> Option<Output> {
     );
     let with = |outcome| all.iter().filter(move |call| call.2 == outcome);
     let failed = with(Outcome::Fail).map(|call| call.0);
-    let (violations, detections) = failed_calls::explain(history, failed, &run.injections);
+    let detections = failed_calls::explain(history, failed, &run.injections);
     let [ok, failed, killed] =
         [Outcome::Ok, Outcome::Fail, Outcome::Info].map(|one| with(one).count());
-    let (valid, summary) = match (violations.first(), counted(all.len(), "call")) {
-        (Some(first), calls) => (
-            Valid::No,
-            format!("{failed} of {calls} failed: {}", first.anomaly),
-        ),
-        (None, _) if on.gap.is_some() => (Valid::Unknown, on.gap.clone()?),
-        (None, calls) if killed == 0 => (Valid::Yes, format!("{calls}, and none failed")),
-        (None, calls) => (
-            Valid::Yes,
-            format!("{calls}, and none failed; faults or the end of the run killed {killed}"),
-        ),
+
+    let calls = counted(all.len(), "call");
+    let output = match (
+        detections.first().and_then(Detection::listed_violation),
+        &on.gap,
+    ) {
+        (Some(first), _) => {
+            let summary = format!("{failed} of {calls} failed: {}", first.anomaly);
+            Output::failed(summary, detections)
+        }
+        (None, Some(gap)) => Output::undecided(gap),
+        (None, None) if killed == 0 => Output::passed(format!("{calls}, and none failed")),
+        (None, None) => Output::passed(format!(
+            "{calls}, and none failed; faults or the end of the run killed {killed}"
+        )),
     };
-    let verdict = Verdict {
-        violations,
-        details: json!({"ok": ok, "failed": failed, "killed": killed}),
-        ..verdict(valid, summary)
-    };
-    Some(Output {
-        verdict,
-        detections,
-    })
+    Some(output.with_details(json!({"ok": ok, "failed": failed, "killed": killed})))
 }
 
 /// Names the tasks of a run. Damage that shows only at the end has no moment, so no account points to one of them.
@@ -102,7 +98,7 @@ pub(super) fn checks(on: &Input<'_>) -> Vec<Output> {
             } else {
                 "the run stopped before this check had decided"
             };
-            return verdict(Valid::Unknown, summary.into()).into();
+            return Output::undecided(summary);
         };
         let mut summary = match result.output.replace('\n', "; ") {
             output if output.is_empty() => format!("it {}, and printed nothing", result.ended),
@@ -116,26 +112,23 @@ pub(super) fn checks(on: &Input<'_>) -> Vec<Output> {
             summary.extend(earlier_tasks(on.run));
         }
 
-        let mut output = Output {
-            detections: vec![Detection::own_check(name, &result.output, &summary)],
-            verdict: Verdict {
-                details: json!({"output": result.output}),
-                ..verdict(result.valid, summary)
-            },
+        let mut output = match result.valid {
+            Valid::Yes => Output::passed(summary),
+            Valid::Unknown => Output::undecided(summary),
+            Valid::No => {
+                let detection = Detection::own_check(name, &result.output, &summary);
+                Output::failed(summary, vec![detection])
+            }
         };
         if result.needs_nodes {
-            injected_damage::doubt(
-                &mut output.verdict,
-                result.node.as_deref(),
-                &on.run.injections,
-            );
+            output.excuse(|_| excuses::damage(result.node.as_deref(), &on.run.injections));
         }
-        output
+        output.with_details(json!({"output": result.output}))
     };
 
     let named = |name: &String| {
         let mut output = of(name);
-        output.verdict.checker.clone_from(name);
+        output.check.clone_from(name);
         output
     };
     on.run.plan.contract.checks.iter().map(named).collect()

@@ -1,7 +1,5 @@
 //! Catalogue of all checks. A row has a check's name, the class of its failures, the files that it needs, and its function.
 
-use checker::Verdict;
-
 use crate::checks::{
     Input, Output, assertions, backup, calls, clients, convergence, faults, forbidden_lines, kept,
     liveness, machine, old_data, promises, revisions, rollback, run_end, slo, status, upgrade,
@@ -35,6 +33,20 @@ impl Check {
     /// Returns the worst verdict that it can give a run.
     pub fn worst_verdict(&self) -> RunVerdict {
         self.class.map_or(RunVerdict::Unknown, Class::verdict)
+    }
+
+    /// Returns the class of a failure of which it says no more than a sentence.
+    pub(super) fn usual_class(&self) -> Class {
+        self.class.unwrap_or(Class::Anomaly)
+    }
+
+    /// Returns the name under which a result of this row appears, in a run whose user has the checks `own`.
+    pub(super) fn name_of(&self, output: &Output, own: &[String]) -> String {
+        match output.check.as_str() {
+            name if self.name == OWN.name => name.into(),
+            "" => name_beside(self.name, own),
+            name => name_beside(name, own),
+        }
     }
 }
 
@@ -76,7 +88,7 @@ checks! {
     /// Counts the anomalies that the promises of the database have allowed.
     PROMISES = "promises", None, [HISTORY, INJECTIONS, OBSERVATIONS], promises::count;
     /// Names an unmet obligation for which no other check speaks.
-    MINIMUM_WORK = "enough", None, [HISTORY, ENDING], |_| None::<Verdict>;
+    MINIMUM_WORK = "enough", None, [HISTORY, ENDING], |_| None::<Output>;
     /// Checks that the cluster recovered after the last heal, and took writes again.
     RECOVERY = "recovery", Some(Class::NoRecovery), [ENDING], |on| run_end::recovery(on.records);
     /// Checks that a healthy core served clients, beside clean faults and the half-working ones that `serves_through` names.
@@ -107,7 +119,7 @@ checks! {
     /// Checks that clients got the service that `--slo` demands.
     SERVICE_LEVEL = "service-level", Some(Class::ServiceLevel), [SLO, HISTORY, INJECTIONS, ENDING], slo::check;
     /// Checks that the harness itself had enough file descriptors and disk space, and that its kills acted.
-    HARNESS = "harness", None, [], |on| machine::trouble(on.run).or(machine::shortage(&on.run.observations));
+    HARNESS = "harness", None, [], |on| machine::Trouble::of(on.run).check();
     /// Checks that the run was not interrupted, if the user chose `--interrupted-is unknown`.
     INTERRUPTED = "interrupted", None, [], |on| run_end::interrupted(on.run);
 }
@@ -139,12 +151,15 @@ pub(super) fn needs_clients(check: &Check) -> bool {
     .any(|one| one.name == check.name)
 }
 
-/// Returns true if a row is unknown when too little happened, or when a search reached its limit. In all others, an unknown
+/// Returns true if a row is unknown when too little happened, a search reached its limit, or an excuse left doubt. In all others, an unknown
 /// result may hide a failure.
 pub(super) fn is_unknown_by_chance(name: &str) -> bool {
     [
         WORKLOAD,
         OLD_DATA,
+        OUTAGES,
+        CALM,
+        LOG_LINES,
         FAULTS,
         UPGRADE,
         AVAILABILITY,
@@ -164,6 +179,8 @@ pub(super) fn needs_recovery(name: &str) -> bool {
         OLD_DATA,
         CONVERGENCE,
         ROLLBACK,
+        OUTAGES,
+        CALM,
         FAULTS,
         UPGRADE,
     ]
@@ -172,7 +189,7 @@ pub(super) fn needs_recovery(name: &str) -> bool {
 }
 
 /// Returns true if the user has named the anomalies of a check, so that their words mean nothing to Ordeal.
-pub fn is_users_own(verdict: &Verdict) -> bool {
+pub fn is_users_own(verdict: &checker::Verdict) -> bool {
     [ASSERTIONS.name, COMMANDS.name].contains(&verdict.checker.as_str())
 }
 
@@ -183,12 +200,12 @@ pub fn named(name: &str) -> Check {
     known.unwrap_or(WORKLOAD)
 }
 
-/// Finds the check that gave a verdict, in a run whose user has the checks `own`.
-pub(super) fn of(verdict: &Verdict, own: &[String]) -> Check {
-    if own.contains(&verdict.checker) {
+/// Finds a check by name, in a run whose user has the checks `own`.
+pub(super) fn of(name: &str, own: &[String]) -> Check {
+    if own.iter().any(|own| own == name) {
         OWN
     } else {
-        named(&verdict.checker)
+        named(name)
     }
 }
 

@@ -4,26 +4,62 @@ use std::time::Duration;
 
 use checker::availability::Availability;
 use checker::{Checker, History, Involved, Valid, Verdict};
+use serde_json::json;
 use workloads::{conditions, native_queue};
 
-use crate::checks::{Input, MAX_BUDGET, catalogue, failed_operations, kept, redelivery, vanished};
+use crate::checks::{
+    Input, MAX_BUDGET, Output, catalogue, failed_operations, kept, plain, redelivery, vanished,
+};
+use crate::failures::{Class, Detection};
+use records::excuse::Excuse;
 use util::counts::counted;
 
-pub(super) fn workload(input: &Input<'_>) -> Vec<Verdict> {
+pub(super) fn workload(input: &Input<'_>) -> Vec<Output> {
     let (history, budget) = (&input.run.history, input.budget);
     let mut verdicts = Vec::new();
     for checker in checkers(input) {
         let check = |history: &History| checker.check_with_budget(history, budget);
         let verdict = failed_operations::point_out(check(history), history, check);
-        verdicts.push(input.losses.adjust(with_budget_hint(verdict, budget)));
+        verdicts.push(with_budget_hint(verdict, budget));
     }
+
+    if let Some(excuse) = input.losses.excuse() {
+        return verdicts
+            .into_iter()
+            .map(|strict| excused(strict, &excuse))
+            .collect();
+    }
+
     kept::name_old_values(&mut verdicts, input);
     for verdict in &mut verdicts {
         explain_torn_values(verdict);
         redelivery::point_out_held(verdict, input.run);
         vanished::point_out(verdict, input);
     }
-    verdicts
+    verdicts.into_iter().map(Output::from).collect()
+}
+
+/// Marks all violations of a result. Its details keep what `--strict` would say.
+fn excused(strict: Verdict, excuse: &Excuse) -> Output {
+    if strict.valid != Valid::No {
+        return strict.into();
+    }
+
+    let mut detections: Vec<Detection> = strict.violations.iter().map(Detection::anomaly).collect();
+    if detections.is_empty() {
+        detections.push(Detection::unexplained(Class::Anomaly, &strict.summary));
+    }
+    for detection in &mut detections {
+        detection.excuse_with(Some(excuse.clone()));
+    }
+
+    let summary = format!(
+        "not counted: {excuse}. The strict result: {}",
+        plain(&strict.summary)
+    );
+    let mut output = Output::failed(summary, detections).with_details(json!({ "strict": strict }));
+    output.check = strict.checker;
+    output
 }
 
 fn checkers(input: &Input<'_>) -> Vec<Box<dyn Checker>> {

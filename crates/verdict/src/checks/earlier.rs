@@ -13,7 +13,8 @@ use std::path::Path;
 use checker::{Valid, Verdict};
 
 use crate::checks::gaps::Gaps;
-use crate::checks::{catalogue, whitebox};
+use crate::checks::{Checked, catalogue, whitebox};
+use crate::failures::{Detection, Records};
 use records::evidence::EXTENSION;
 use records::verdict::VerdictFile;
 
@@ -22,12 +23,18 @@ pub(super) fn read(folder: &Path) -> Option<VerdictFile> {
     records::read_json(&folder.join(records::VERDICT)).ok()
 }
 
-/// Puts earlier verdicts back into `now` if they cannot be reached again. Returns
+/// Puts earlier verdicts and their failures back into `checked` if they cannot be reached again. Returns
 /// the names of their checks.
 ///
 /// This concerns violations whose evidence is no longer complete. It also concerns a valid
 /// white-box verdict whose evidence the harness deleted after the check, as `--keep` demands.
-pub(super) fn keep(earlier: VerdictFile, now: &mut Vec<Verdict>, gaps: &Gaps) -> Vec<String> {
+pub(super) fn keep(
+    earlier: VerdictFile,
+    checked: &mut Checked,
+    gaps: &Gaps,
+    run: Records<'_>,
+) -> Vec<String> {
+    let now = &mut checked.verdicts;
     let mut kept = Vec::new();
     let mut deleted = earlier.evidence.deleted.iter();
     let was_deleted = deleted.any(|name| name.ends_with(EXTENSION));
@@ -49,7 +56,18 @@ pub(super) fn keep(earlier: VerdictFile, now: &mut Vec<Verdict>, gaps: &Gaps) ->
         if !stays {
             continue;
         }
-        kept.push(before.checker.clone());
+
+        let name = &before.checker;
+        checked.detections.retain(|found| found.check() != name);
+        checked.excused.retain(|excused| excused.check != *name);
+        if before.valid == Valid::No {
+            let class = catalogue::of(name, &run.plan.contract.checks).usual_class();
+            checked
+                .detections
+                .extend(Detection::all_in_stored(&before, class, run));
+        }
+
+        kept.push(name.clone());
         match place {
             Some(place) => now[place] = before,
             None => now.push(before),

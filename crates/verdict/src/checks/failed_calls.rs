@@ -18,13 +18,12 @@ const MOST_CAUSES: usize = 20;
 /// Nodes and outputs of the calls that failed for one cause.
 type Examples = BTreeSet<(Option<SmolStr>, String)>;
 
-/// Returns a violation for each cause, and the failures. `numbers` are those of the failed operations.
+/// Returns the failures. `numbers` are those of the failed operations.
 pub(super) fn explain(
     history: &History,
     numbers: impl Iterator<Item = usize>,
     faults: &[Injection],
-) -> (Vec<Violation>, Vec<Detection>) {
-    let mut violations = Vec::new();
+) -> Vec<Detection> {
     let mut detections = Vec::new();
     let mut seen: BTreeMap<String, BTreeMap<String, Examples>> = BTreeMap::new();
     let mut last_repeats = BTreeMap::new();
@@ -32,7 +31,7 @@ pub(super) fn explain(
     for (violation, CallValue { output, place, .. }) in
         numbers.filter_map(|number| describe(history, number, faults))
     {
-        let detection = Detection::call(&violation, &output).at(&place);
+        let mut detection = Detection::call(&violation, &output).at(&place);
         let causes = seen.entry(violation.anomaly.clone()).or_default();
         if causes.len() >= MOST_CAUSES {
             continue;
@@ -41,8 +40,8 @@ pub(super) fn explain(
         let cause = (violation.anomaly.clone(), detection.key().to_owned());
         let examples = causes.entry(detection.key().into()).or_default();
         let node = violation.operations[0].node.clone();
-        if examples.is_empty() {
-            violations.push(violation);
+        if !examples.is_empty() {
+            detection = detection.repeated();
         }
 
         // Another node may belong to another service.
@@ -56,7 +55,7 @@ pub(super) fn explain(
 
     // A crash may explain the first calls that failed for a cause, but not the last one.
     detections.extend(last_repeats.into_values());
-    (violations, detections)
+    detections
 }
 
 /// Returns a failed call as a violation, and its value.

@@ -1,9 +1,8 @@
 //! Checks that no node logged the report of a sanitizer, or a line of `[log] never`.
 
-use checker::{Valid, Verdict};
 use serde_json::json;
 
-use crate::checks::{Output, verdict};
+use crate::checks::{Output, excuses};
 use crate::failures::{Detection, Records};
 use records::cause::{self, Cause, Sign};
 
@@ -36,15 +35,25 @@ pub(super) fn check(run: Records<'_>) -> Option<Output> {
         return None;
     }
 
-    let summary = cause::explained("a node reported a bug".into(), &lines);
-    Some(Output {
-        detections: lines
-            .iter()
-            .filter_map(|line| Detection::forbidden_line(line, run.directory))
-            .collect(),
-        verdict: Verdict {
-            details: json!({ "causes": lines }),
-            ..verdict(Valid::No, summary)
-        },
-    })
+    let mut detections = Vec::new();
+    let mut unexcused = Vec::new();
+    for line in &lines {
+        let excuse = excuses::damage_behind(line, run);
+        if excuse.is_none() {
+            unexcused.push(line.clone());
+        }
+        if let Some(mut detection) = Detection::forbidden_line(line, run.directory) {
+            detection.excuse_with(excuse);
+            detections.push(detection);
+        }
+    }
+
+    if unexcused.is_empty() {
+        let summary = cause::explained("a node reported a problem".into(), &lines);
+        let mut output = Output::failed(summary, detections);
+        output.name_excuse();
+        return Some(output);
+    }
+    let summary = cause::explained("a node reported a bug".into(), &unexcused);
+    Some(Output::failed(summary, detections).with_details(json!({ "causes": unexcused })))
 }

@@ -1,10 +1,8 @@
 //! Decides which lost writes a run allows: by its replication mode, or by the promises of its system file.
 
-use checker::{Valid, Verdict};
-use serde_json::json;
 use workloads::allowances::Excuses;
 
-use crate::checks::{plain, verdict};
+use records::excuse::Excuse;
 use records::replication::AckGuarantee;
 use records::run_end::AppliedLog;
 
@@ -33,25 +31,19 @@ impl<'a> Losses<'a> {
         !self.logs.is_empty() && self.logs.iter().all(|log| log.terms.len() <= 1)
     }
 
-    /// Adjusts the verdict of a workload's check to a replication mode that may lose acknowledged writes. Once a leader is
-    /// deposed, such a mode promises only what `kept` checks. The summary then shows the violation, but it does not count.
-    pub(super) fn adjust(self, strict: Verdict) -> Verdict {
-        if strict.valid != Valid::No || self.guarantee.keeps() || self.had_one_leader() {
-            return strict;
+    /// Returns the excuse for all anomalies of a workload. Once a leader is deposed, a replication mode that may lose
+    /// acknowledged writes promises only what `kept` checks.
+    pub(super) fn excuse(self) -> Option<Excuse> {
+        if self.guarantee.keeps() || self.had_one_leader() {
+            return None;
         }
-        let (valid, why) = match self.logs {
-            [] => (Valid::Unknown, "it is unknown whether a leader was deposed"),
-            _ => (Valid::Yes, "not counted: the leader changed"),
-        };
-        let (mode, broken) = (self.guarantee.mode, plain(&strict.summary));
-        let summary = format!(
-            "{why}, after which {mode} does not promise linearizability. The strict result: {broken}"
-        );
-        Verdict {
-            details: json!({ "strict": strict }),
-            checker: strict.checker,
-            ..verdict(valid, summary)
-        }
+
+        let mode = self.guarantee.mode.to_string();
+        Some(if self.logs.is_empty() {
+            Excuse::UnknownLeaders { mode }
+        } else {
+            Excuse::LeaderChanged { mode }
+        })
     }
 
     /// Explains why the write that this event acknowledged must be kept. `None` if the rule lets it get lost.

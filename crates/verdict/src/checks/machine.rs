@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use checker::{Valid, Verdict};
 
-use crate::checks::catalogue;
-use crate::checks::verdict;
-use records::assertions::Assertions;
+use crate::checks::{Output, catalogue};
+use crate::failures::{Class, Detection};
+use records::excuse::Excuse;
 use records::load::StoredRun;
 use records::observation::Observation;
 use util::exit::RunVerdict;
@@ -17,19 +17,81 @@ const WORTH_NAMING: Duration = Duration::from_millis(500);
 /// A busy harness may notice a full disk this much later than a program does.
 const NOTICED_WITHIN_NS: u64 = 1_000_000_000;
 
-/// Corrects verdicts that would blame the database for problems of the harness. If the harness ran
-/// out of file descriptors, failed liveness checks become unknown.
-///
-/// Wrong replies to clients are still violations.
-pub(super) fn account_for(verdicts: &mut [Verdict], observations: &[Observation], own: &[String]) {
-    if shortage(observations).is_some() {
-        for verdict in verdicts.iter_mut() {
-            let worst = catalogue::of(verdict, own).worst_verdict();
-            if worst == RunVerdict::NotLive && verdict.valid == Valid::No {
-                verdict.valid = Valid::Unknown;
-                verdict.summary += "; but the harness itself had run out of file descriptors";
-            }
+/// What went wrong with the machine during a run.
+#[derive(Default)]
+pub(super) struct Trouble {
+    disk_full_ns: Option<u64>,
+    failed_kill: Option<String>,
+    shortage: Option<Shortage>,
+}
+
+/// A time in which the harness could open no more files.
+struct Shortage {
+    limit: u64,
+    from_ns: u64,
+    to_ns: u64,
+}
+
+impl Trouble {
+    pub(super) fn of(run: &StoredRun) -> Trouble {
+        let machine = run.ending.as_ref().map(|ending| &ending.machine);
+
+        Trouble {
+            disk_full_ns: machine.and_then(|machine| machine.disk_full_ns),
+            failed_kill: machine.and_then(|machine| machine.failed_kill.clone()),
+            shortage: shortage(&run.observations),
         }
+    }
+
+    /// Returns the result of the check `harness`. `None` if the machine had no trouble.
+    pub(super) fn check(&self) -> Option<Output> {
+        if let Some(excuse) = self.full_disk().or(self.hung_kill()) {
+            return Some(Output::undecided(excuse.to_string()));
+        }
+
+        let shortage = self.shortage.as_ref()?;
+        Some(Output::undecided(format!(
+            "{}, from {:.1} s to {:.1} s: raise it with `ulimit -n`, or use fewer --nodes or a lower --concurrency",
+            self.no_descriptors()?,
+            shortage.from_ns as f64 / 1e9,
+            shortage.to_ns as f64 / 1e9
+        )))
+    }
+
+    /// Returns the trouble that may explain a failure. None explains a wrong reply to a client.
+    pub(super) fn excuse(&self, failure: &Detection) -> Option<Excuse> {
+        let class = failure.class();
+        let of_programs = || self.full_disk().or(self.hung_kill());
+
+        if class.verdict() == RunVerdict::NotLive || failure.is_of_recovery() {
+            return of_programs().or(self.no_descriptors());
+        }
+        match class {
+            Class::Crash | Class::Logged => self.full_disk(),
+            Class::Assertion if self.is_before_full_disk(failure) => None,
+            Class::Assertion | Class::Command => of_programs(),
+            _ => None,
+        }
+    }
+
+    fn is_before_full_disk(&self, failure: &Detection) -> bool {
+        let times_ns = failure.at_ns().zip(self.disk_full_ns);
+        times_ns.is_some_and(|(failed_ns, full_ns)| failed_ns + NOTICED_WITHIN_NS < full_ns)
+    }
+
+    fn full_disk(&self) -> Option<Excuse> {
+        let since_ns = self.disk_full_ns?;
+        Some(Excuse::FullResultsDisk { since_ns })
+    }
+
+    fn hung_kill(&self) -> Option<Excuse> {
+        let error = self.failed_kill.clone()?;
+        Some(Excuse::FailedKill { error })
+    }
+
+    fn no_descriptors(&self) -> Option<Excuse> {
+        let limit = self.shortage.as_ref()?.limit;
+        Some(Excuse::OutOfDescriptors { limit })
     }
 }
 
@@ -45,71 +107,21 @@ pub(super) fn name_stalls(verdicts: &mut [Verdict], observations: &[Observation]
     }
 }
 
-/// Describes a full results disk or a kill that failed. `None` if neither happened.
-pub(super) fn trouble(run: &StoredRun) -> Option<Verdict> {
-    let machine = &run.ending.as_ref()?.machine;
-    let summary = match machine.disk_full_ns {
-        Some(time_ns) => format!(
-            "the results disk was full at {:.1} s: free some space, or choose another --out",
-            time_ns as f64 / 1e9
-        ),
-        None => format!(
-            "the machine is overloaded or its disk hangs: {}",
-            machine.failed_kill.as_ref()?
-        ),
-    };
-    Some(verdict(Valid::Unknown, summary))
-}
-
-/// Makes the failures unknown that such trouble explains. It explains no wrong reply to a client.
-pub(super) fn excuse(verdicts: &mut [Verdict], run: &StoredRun) {
-    let (Some(ending), Some(trouble)) = (&run.ending, trouble(run)) else {
-        return;
-    };
-    let full_ns = ending.machine.disk_full_ns;
-
-    for verdict in verdicts
-        .iter_mut()
-        .filter(|verdict| verdict.valid == Valid::No)
-    {
-        let asserted_ns = Assertions::of(verdict)
-            .and_then(|found| Some(found.assertions.first()?.failure.as_ref()?.time_ns));
-        let came_before = asserted_ns
-            .zip(full_ns)
-            .is_some_and(|(asserted, full)| asserted + NOTICED_WITHIN_NS < full);
-        let is_own_check = ending.checks.contains_key(&verdict.checker);
-
-        let is_explained = match catalogue::of(verdict, &run.plan.contract.checks).worst_verdict() {
-            RunVerdict::NotLive => true,
-            RunVerdict::NodeFailed => full_ns.is_some(),
-            RunVerdict::Invalid => is_own_check || catalogue::is_users_own(verdict) && !came_before,
-            _ => false,
-        };
-        if is_explained {
-            verdict.valid = Valid::Unknown;
-            verdict.violations.clear();
-            verdict.summary += &format!("; but {}", trouble.summary);
-        }
-    }
-}
-
-/// Describes when the harness could open no more files, and how to avoid that.
-/// `None` if it never happened.
-pub(super) fn shortage(observations: &[Observation]) -> Option<Verdict> {
+fn shortage(observations: &[Observation]) -> Option<Shortage> {
     let mut times = observations
         .iter()
         .filter_map(|observation| match observation {
             Observation::OutOfDescriptors { time_ns, limit } => Some((*time_ns, *limit)),
             _ => None,
         });
-    let (first, limit) = times.next()?;
-    let last = times.next_back().map_or(first, |(time, _)| time);
-    let summary = format!(
-        "the harness itself had too many open files (its limit is {limit}), from {:.1} s to {:.1} s: raise it with `ulimit -n`, or use fewer --nodes or a lower --concurrency",
-        first as f64 / 1e9,
-        last as f64 / 1e9
-    );
-    Some(verdict(Valid::Unknown, summary))
+
+    let (from_ns, limit) = times.next()?;
+    let to_ns = times.next_back().map_or(from_ns, |(time_ns, _)| time_ns);
+    Some(Shortage {
+        limit,
+        from_ns,
+        to_ns,
+    })
 }
 
 /// Describes how long the harness was not scheduled; `None` if that was short.
@@ -135,6 +147,7 @@ fn stalls(observations: &[Observation]) -> Option<String> {
 mod tests {
     use super::*;
     use crate::checks::catalogue::Check;
+    use crate::checks::verdict;
 
     fn verdicts() -> Vec<Verdict> {
         let one = |check: Check, valid| Verdict {
@@ -149,24 +162,50 @@ mod tests {
         ]
     }
 
+    fn failure(class: Class, second: u64) -> Detection {
+        Detection::unexplained(class, "wrong").seen(None, Some(second * 1_000_000_000))
+    }
+
     #[test]
-    fn a_harness_without_descriptors_blames_no_database() {
-        let mut all = verdicts();
+    fn a_harness_without_descriptors_doubts_only_liveness() {
         let at = |time_ns| Observation::OutOfDescriptors {
             time_ns,
             limit: 256,
         };
-        let seen = [at(1_000_000_000), at(3_500_000_000)];
-        all.extend(shortage(&seen));
-        account_for(&mut all, &seen, &[]);
-        let valid: Vec<Valid> = all.iter().map(|verdict| verdict.valid).collect();
-        let unknown = Valid::Unknown;
-        assert_eq!(valid, [Valid::No, unknown, unknown, unknown, unknown]);
-        let said = &all[4].summary;
-        assert!(
-            said.contains("limit is 256") && said.contains("from 1.0 s to 3.5 s"),
-            "{said}"
+        let trouble = Trouble {
+            shortage: shortage(&[at(1_000_000_000), at(3_500_000_000)]),
+            ..Trouble::default()
+        };
+
+        let doubt = Some(Excuse::OutOfDescriptors { limit: 256 });
+        for (class, expected) in [
+            (Class::Anomaly, &None),
+            (Class::Crash, &None),
+            (Class::NoRecovery, &doubt),
+            (Class::ServiceLevel, &doubt),
+        ] {
+            assert_eq!(trouble.excuse(&failure(class, 2)), *expected, "{class}");
+        }
+
+        let said = trouble.check().unwrap().verdict();
+        assert_eq!(said.valid, Valid::Unknown);
+        assert!(said.summary.contains("from 1.0 s to 3.5 s"), "{said:?}");
+    }
+
+    #[test]
+    fn a_full_results_disk_doubts_each_assertion_by_its_own_time() {
+        let since_ns = 5_000_000_000;
+        let trouble = Trouble {
+            disk_full_ns: Some(since_ns),
+            ..Trouble::default()
+        };
+
+        assert_eq!(trouble.excuse(&failure(Class::Assertion, 2)), None);
+        assert_eq!(
+            trouble.excuse(&failure(Class::Assertion, 6)),
+            Some(Excuse::FullResultsDisk { since_ns })
         );
+        assert_eq!(trouble.excuse(&failure(Class::LostWrite, 6)), None);
     }
 
     #[test]

@@ -12,13 +12,13 @@ mod calls;
 mod clients;
 mod convergence;
 mod earlier;
+mod excuses;
 mod failed_calls;
 mod failed_operations;
 mod failovers;
 mod faults;
 mod forbidden_lines;
 mod gaps;
-mod injected_damage;
 mod kept;
 mod liveness;
 mod losses;
@@ -51,6 +51,7 @@ use crate::checks::losses::Losses;
 use crate::checks::whitebox::WhiteboxResult;
 use crate::failures::{self, Detection, Records, RunFailure};
 use records::assertions::Assertions;
+use records::excuse::Excused;
 use records::load;
 use records::metrics::summary;
 use records::obligations::{NotTested, Obligation};
@@ -67,6 +68,8 @@ pub use records::load::{StoredRun, injections, observations};
 pub const USUAL_BUDGET: u32 = 1;
 /// Largest factor for the limits of searches.
 pub const MAX_BUDGET: u32 = 1000;
+/// Most excused failures that `verdict.json` lists for one check.
+const MOST_EXCUSED: usize = 20;
 
 /// Run with the verdicts on it.
 pub struct JudgedRun {
@@ -128,18 +131,13 @@ impl Input<'_> {
 /// The folder's files are missing or damaged, or it cannot be written to.
 pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
     let earlier = earlier::read(folder);
-    let (recorded, (gaps, checked), inside) = beside_evidence(folder, |recorded, inside| {
+    let (recorded, (gaps, mut checked), inside) = beside_evidence(folder, |recorded, inside| {
         let gaps = Gaps::find(folder, recorded, earlier.as_ref());
         let checked = run_all(folder, recorded, &gaps, budget, inside)?;
         Ok((gaps, checked))
     })?;
-    let mut verdicts = checked.verdicts;
-    machine::excuse(&mut verdicts, &recorded);
-    machine::account_for(
-        &mut verdicts,
-        &recorded.observations,
-        &recorded.plan.contract.checks,
-    );
+    let records = Records::of(folder, &recorded);
+
     let (mut figures, _) = summary::measured(
         &recorded.history,
         &recorded.injections,
@@ -160,10 +158,28 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
             figures = earlier.figures.take().unwrap_or(figures);
         }
         evidence.deleted.clone_from(&earlier.evidence.deleted);
-        evidence.not_judged_again = earlier::keep(earlier, &mut verdicts, &gaps);
+        evidence.not_judged_again = earlier::keep(earlier, &mut checked, &gaps, records);
     }
 
-    let decision = obligations::decide(&recorded, checked.answers, &mut verdicts);
+    let mut verdicts = checked.verdicts;
+    let (failures, incidents) = failures::make(
+        checked.detections,
+        &verdicts,
+        records,
+        &recorded.history,
+        &figures,
+    );
+
+    let mut answers = checked.answers;
+    answers.extend(obligations::of_checks(
+        &recorded,
+        &verdicts,
+        &checked.excused,
+    ));
+    let decision = obligations::decide(&recorded, &failures, answers);
+
+    // The rest only words that decision.
+    obligations::show(&decision.obligations, &mut verdicts);
     machine::name_stalls(&mut verdicts, &recorded.observations);
     if let Some(enough) = verdicts
         .iter_mut()
@@ -171,21 +187,7 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
     {
         enough.details = checked.work;
     }
-
-    // Put the worst verdict first: order by result, then by what it means for the run. A lost write comes
-    // before the anomalies that follow from it. The headline of a valid run says what the promises allowed.
-    verdicts.sort_by_key(|verdict| {
-        let is_loss = verdict.valid == Valid::No && verdict.checker == catalogue::KEPT.name;
-        let leads = is_loss || verdict.checker == catalogue::PROMISES.name;
-        let row = catalogue::of(verdict, &recorded.plan.contract.checks).name;
-        let position = catalogue::ALL.iter().position(|check| check.name == row);
-        (
-            Reverse(verdict.valid),
-            run_verdict(verdict, &recorded.plan).rank(),
-            !leads,
-            position,
-        )
-    });
+    sort(&mut verdicts, &failures, &recorded.plan);
     clients::add_own_errors(&mut verdicts, &recorded.history);
 
     let mut not_tested = obligations::without_result(&recorded);
@@ -205,30 +207,21 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
     not_tested.sort();
     not_tested.dedup();
 
-    let records = Records::of(folder, &recorded);
-    let detections = output::standing(
-        &checked.detections,
-        &verdicts,
-        &evidence.not_judged_again,
-        records,
-    );
-
-    let mut file = VerdictFile {
+    let file = VerdictFile {
         format: FORMAT,
         valid: decision.valid,
         verdict: decision.verdict,
         interrupted,
         figures: Some(figures),
-        failures: Vec::new(),
-        incidents: Vec::new(),
+        failures,
+        excused: checked.excused,
+        incidents,
         start_crashes: Vec::new(),
         verdicts,
         evidence,
         obligations: decision.obligations,
         not_tested,
     };
-    failures::add_to(&mut file, detections, records, &recorded.history);
-
     records::write_json(&folder.join(records::VERDICT), &file)
         .map_err(|error| records::cannot_write(&folder.join(records::VERDICT), &error))?;
     Ok(JudgedRun {
@@ -236,6 +229,25 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
         file,
         inside,
     })
+}
+
+/// Puts the worst result first: that of a check which has seen the gravest failure itself, and not only a consequence.
+fn sort(verdicts: &mut [Verdict], failures: &[RunFailure], plan: &Plan) {
+    verdicts.sort_by_cached_key(|verdict| {
+        let own = failures.iter().filter(|failure| {
+            let mut reports = failure.direct_reports();
+            reports.any(|report| report.check == verdict.checker)
+        });
+        let gravest = records::record::gravest(own).unwrap_or(RunVerdict::Valid);
+
+        // The headline of a valid run says what the promises allowed.
+        let is_loss = verdict.valid == Valid::No && verdict.checker == catalogue::KEPT.name;
+        let leads = is_loss || verdict.checker == catalogue::PROMISES.name;
+
+        let row = catalogue::of(&verdict.checker, &plan.contract.checks).name;
+        let position = catalogue::ALL.iter().position(|check| check.name == row);
+        (Reverse(verdict.valid), gravest.rank(), !leads, position)
+    });
 }
 
 /// Returns the failures that a run would have if it ended like this now. Writes nothing, and leaves out the white-box check.
@@ -249,18 +261,11 @@ pub fn failures_so_far(
 ) -> Result<Vec<RunFailure>, Error> {
     let recorded = StoredRun::with(plan, Some(ending), directory)?;
     let gaps = Gaps::find(directory, &recorded, None);
-    let mut checked = run_all(directory, &recorded, &gaps, 1, &|| None)?;
-    machine::excuse(&mut checked.verdicts, &recorded);
-    machine::account_for(
-        &mut checked.verdicts,
-        &recorded.observations,
-        &recorded.plan.contract.checks,
-    );
+    let checked = run_all(directory, &recorded, &gaps, USUAL_BUDGET, &|| None)?;
 
     let records = Records::of(directory, &recorded);
-    let detections = output::standing(&checked.detections, &checked.verdicts, &[], records);
-    Ok(crate::failures::from_detections(
-        detections,
+    Ok(failures::from_detections(
+        checked.detections,
         records,
         &recorded.history,
     ))
@@ -270,14 +275,14 @@ pub fn failures_so_far(
 pub fn failures_of_nodes(run: Records<'_>) -> Vec<RunFailure> {
     let mut detections = Vec::new();
     for (check, output) in [
-        (catalogue::RECOVERY.name, run_end::recovery(run)),
-        (catalogue::NODES.name, run_end::nodes(run)),
+        (catalogue::RECOVERY, run_end::recovery(run)),
+        (catalogue::NODES, run_end::nodes(run)),
     ] {
-        let found = output.into_iter().flat_map(|output| output.detections);
-        detections.extend(found.map(|detection| detection.by(check)));
+        let named = output.map(|output| output.by(check.name.into(), check.usual_class()));
+        detections.extend(named.into_iter().flat_map(Output::into_detections));
     }
 
-    crate::failures::from_detections(detections, run, &Default::default())
+    failures::from_detections(detections, run, &Default::default())
 }
 
 /// Reads a run and does `work` with it. On another thread it judges the evidence that nodes recorded about
@@ -306,8 +311,11 @@ pub fn beside_evidence<T>(
 
 /// What the files of a run show.
 struct Checked {
+    /// A view of each check's result.
     verdicts: Vec<Verdict>,
+    /// The failures that count.
     detections: Vec<Detection>,
+    excused: Vec<Excused>,
     answers: Vec<Obligation>,
     not_tested: Vec<NotTested>,
     /// Details of the check `enough`.
@@ -355,29 +363,24 @@ fn run_all(
         audit: OnceCell::new(),
         verdicts: Vec::new(),
     };
-    let mut all_detections = Vec::new();
+
+    let machine = machine::Trouble::of(run);
+    let mut detections = Vec::new();
+    let mut excused = Vec::new();
     for check in catalogue::ALL
         .iter()
         .filter(|check| plan.has_clients() || !catalogue::needs_clients(check))
     {
         input.gap = gaps.among(check.rests_on);
-        for Output {
-            mut verdict,
-            detections,
-        } in (check.run)(&input)
-        {
-            if verdict.checker.is_empty() {
-                verdict.checker = check.name.into();
-            }
-            if check.name != catalogue::OWN.name {
-                verdict.checker = catalogue::name_beside(&verdict.checker, &plan.contract.checks);
-            }
-            all_detections.extend(
-                detections
-                    .into_iter()
-                    .map(|detection| detection.by(&verdict.checker)),
-            );
-            input.verdicts.push(verdict);
+        for output in (check.run)(&input) {
+            let name = check.name_of(&output, &plan.contract.checks);
+            let mut output = output.by(name, check.usual_class());
+            output.excuse(|detection| machine.excuse(detection));
+            input.verdicts.push(output.verdict());
+
+            let found = output.into_detections();
+            excused.extend(distinct_excuses(&found));
+            detections.extend(found.into_iter().filter(|found| found.excuse().is_none()));
         }
     }
 
@@ -389,11 +392,21 @@ fn run_all(
         not_tested: coverage.not_tested,
         work: obligations::details(&input),
         verdicts: input.verdicts,
-        detections: all_detections,
+        detections,
+        excused,
     })
 }
 
-/// Creates a verdict without violations. It gets its name from the catalogue.
+/// Returns the first excused failures of one check that differ, the doubts first.
+fn distinct_excuses(detections: &[Detection]) -> Vec<Excused> {
+    let mut excused: Vec<Excused> = detections.iter().filter_map(Detection::excused).collect();
+    excused.sort_by_key(|excused| !excused.excuse.is_doubt());
+    excused.dedup();
+    excused.truncate(MOST_EXCUSED);
+    excused
+}
+
+/// Creates a result in the form of the crate `checker`, without violations. It gets its name from the catalogue.
 fn verdict(valid: Valid, summary: String) -> Verdict {
     Verdict {
         checker: String::new(),
@@ -401,15 +414,6 @@ fn verdict(valid: Valid, summary: String) -> Verdict {
         summary,
         violations: Vec::new(),
         details: json!({}),
-    }
-}
-
-/// Returns the verdict of a run that has only this check.
-fn run_verdict(verdict: &Verdict, plan: &Plan) -> RunVerdict {
-    match verdict.valid {
-        Valid::Yes => RunVerdict::Valid,
-        Valid::Unknown => RunVerdict::Unknown,
-        Valid::No => catalogue::of(verdict, &plan.contract.checks).worst_verdict(),
     }
 }
 

@@ -189,10 +189,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         "unread": judged.unread,
         "examples": judged.wrong.sentences,
     });
-    Some(Output {
-        verdict,
-        detections: judged.wrong.detections,
-    })
+    Some(Output::of(verdict, judged.wrong.detections))
 }
 
 #[derive(Default)]

@@ -1,12 +1,12 @@
 //! Checks the end of a run: whether the cluster recovered, the files are intact, and
 //! no node ended by itself.
 
-use checker::{Valid, Verdict};
 use serde_json::json;
 
-use crate::checks::{Output, StoredRun, verdict};
+use crate::checks::{Output, StoredRun};
 use crate::failures::{Class, Detection, Records};
 use records::cause::{self, Cause, Kind};
+use records::failure::old::damaged_directory;
 use records::metrics::rivals;
 use records::obligations::{NotTested, Obligation, Shortfall, Subject};
 use records::run_end::RunEnd;
@@ -16,7 +16,7 @@ use util::counts::counted;
 pub(super) fn recovery(run: Records<'_>) -> Option<Output> {
     let ending = run.ending?;
     let Some(problem) = &ending.not_recovered else {
-        return Some(verdict(Valid::Yes, signs_of_recovery(run, ending)).into());
+        return Some(Output::passed(signs_of_recovery(run, ending)));
     };
 
     let causes = causes(ending, Kind::FailedRecovery);
@@ -24,19 +24,14 @@ pub(super) fn recovery(run: Records<'_>) -> Option<Output> {
         let summary = format!(
             "the cluster did not recover ({problem}), but it needed an operator, and {failure}"
         );
-        return Some(verdict(Valid::Unknown, cause::explained(summary, &causes)).into());
+        return Some(Output::undecided(cause::explained(summary, &causes)));
     }
 
     let summary = format!("the cluster did not recover after everything was healed: {problem}");
-    let verdict = Verdict {
-        details: json!({ "causes": causes, "silent": ending.silent }),
-        ..verdict(Valid::No, cause::explained(summary, &causes))
-    };
-    let detections = Detection::failed_recovery(&causes, &verdict.summary, run);
-    Some(Output {
-        verdict,
-        detections,
-    })
+    let summary = cause::explained(summary, &causes);
+    let detections = Detection::failed_recovery(&causes, &summary, run);
+    let details = json!({ "causes": causes, "silent": ending.silent });
+    Some(Output::failed(summary, detections).with_details(details))
 }
 
 /// Answers whether somebody saw how the recovery ended. `load_follows` is true if a call ended after the last heal.
@@ -107,54 +102,47 @@ fn state_of_nodes(run: Records<'_>, ending: &RunEnd) -> String {
 /// Checks that no node started with a damaged file, and invariant V30: data directories are intact at the end.
 /// `None` if none was examined.
 pub(super) fn files(ending: &RunEnd) -> Option<Output> {
+    let failed = |key, summary: String| {
+        let detection = Detection::summarized(Class::Damage, key, &summary);
+        Output::failed(summary, vec![detection])
+    };
+
     if let Some(first) = ending.unnoticed.first() {
         let summary = format!(
             "a node started with a damaged file and served clients, so it does not check its files: {first} was changed"
         );
-        let verdict = Verdict {
-            details: json!({ "unnoticed": ending.unnoticed }),
-            ..verdict(Valid::No, summary)
-        };
-        return Some(Output::summarized(Class::Damage, "unnoticed", verdict));
+        return Some(
+            failed("unnoticed", summary).with_details(json!({ "unnoticed": ending.unnoticed })),
+        );
     }
-    let (valid, summary) = match ending.damaged.as_slice() {
-        [] if ending.verified == 0 => return None,
-        [] => {
-            let count = ending.verified;
-            (
-                Valid::Yes,
-                format!(
-                    "the data directories of {} were intact at the end",
-                    counted(count, "node")
-                ),
-            )
-        }
-        damaged => {
-            // Each text begins with the name of its node, and may be long.
-            let parts: Vec<(&str, &str)> = (damaged.iter())
-                .map(|text| text.split_once(": ").unwrap_or((text, "")))
-                .collect();
-            let nodes: Vec<&str> = parts.iter().map(|(node, _)| *node).collect();
-            let first = parts[0].1.split(['\n', ';']).next().unwrap_or_default();
+
+    let (nodes, reasons): (Vec<&str>, Vec<&str>) = ending
+        .damaged
+        .iter()
+        .map(|entry| damaged_directory(entry))
+        .unzip();
+    let output = match nodes.first() {
+        None if ending.verified == 0 => return None,
+        None => Output::passed(format!(
+            "the data directories of {} were intact at the end",
+            counted(ending.verified, "node")
+        )),
+        Some(first) => {
             let summary = format!(
-                "data directories were damaged when the run ended (V30): {}; {} says: {first}",
+                "data directories were damaged when the run ended (V30): {}; {first} says: {}",
                 nodes.join(", "),
-                nodes[0]
+                reasons[0]
             );
-            (Valid::No, summary)
+            failed("at the end", summary)
         }
     };
-    let verdict = Verdict {
-        details: json!({ "damaged": ending.damaged }),
-        ..verdict(valid, summary)
-    };
-    Some(Output::summarized(Class::Damage, "at the end", verdict))
+    Some(output.with_details(json!({ "damaged": ending.damaged })))
 }
 
 pub(super) fn nodes(run: Records<'_>) -> Option<Output> {
     let ending = run.ending?;
     if ending.node_failures.is_empty() {
-        return Some(verdict(Valid::Yes, "no node stopped unexpectedly".into()).into());
+        return Some(Output::passed("no node stopped unexpectedly"));
     }
 
     let causes = causes(ending, Kind::Crash);
@@ -162,23 +150,17 @@ pub(super) fn nodes(run: Records<'_>) -> Option<Output> {
         "nodes stopped unexpectedly: {}",
         ending.node_failures.join("; ")
     );
-    Some(Output {
-        detections: causes
-            .iter()
-            .filter_map(|cause| Detection::cause(cause, run.directory))
-            .collect(),
-        verdict: Verdict {
-            details: json!({ "causes": causes }),
-            ..verdict(Valid::No, summary)
-        },
-    })
+    let detections = causes
+        .iter()
+        .filter_map(|cause| Detection::cause(cause, run.directory));
+    Some(Output::failed(summary, detections.collect()).with_details(json!({ "causes": causes })))
 }
 
 /// Without this check, a run that was cancelled after one second could pass as valid.
-pub(super) fn interrupted(run: &StoredRun) -> Option<Verdict> {
+pub(super) fn interrupted(run: &StoredRun) -> Option<Output> {
     let summary = "the run was interrupted, which counts as unknown (--interrupted-is unknown)";
     let counts = run.ending.as_ref()?.interrupted && run.plan.contract.interrupted_is_unknown;
-    counts.then(|| verdict(Valid::Unknown, summary.into()))
+    counts.then(|| Output::undecided(summary))
 }
 
 fn causes(ending: &RunEnd, kind: Kind) -> Vec<Cause> {

@@ -58,25 +58,21 @@ pub fn read(path: &Path) -> Result<Slo, Error> {
 
 pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let Some(slo) = &input.slo else {
-        return Some(verdict(Valid::Unknown, input.gaps.among(&[records::SLO])?).into());
+        return Some(Output::undecided(input.gaps.among(&[records::SLO])?));
     };
-    let Output {
-        mut verdict,
-        detections,
-    } = slo.judge(&summary::service(
-        &input.run.history,
-        &input.run.injections,
-        &input.run.observations,
+    let run = input.run;
+    let output = slo.judge(&summary::service(
+        &run.history,
+        &run.injections,
+        &run.observations,
     ));
+
     // A part of the run may be better or worse than the whole.
-    if let Some(gap) = &input.gap {
-        verdict.valid = Valid::Unknown;
-        verdict.summary = format!("{gap}; of what is left: {}", verdict.summary);
-    }
-    Some(Output {
-        verdict,
-        detections,
-    })
+    let Some(gap) = &input.gap else {
+        return Some(output);
+    };
+    let reason = format!("{gap}; of what is left: {}", output.summary);
+    Some(Output::undecided(reason).with_details(output.details))
 }
 
 impl Slo {
@@ -147,10 +143,7 @@ impl Slo {
             ..verdict(valid, words.join("; "))
         };
         let detections = Detection::broken_limits(&broken_limits, &verdict.summary);
-        Output {
-            verdict,
-            detections,
-        }
+        Output::of(verdict, detections)
     }
 }
 
@@ -175,7 +168,7 @@ mod tests {
             p99_ms: p99,
             recovery_ms: recovery,
         };
-        let judge = |slo: Slo| slo.judge(&SERVICE).verdict.valid;
+        let judge = |slo: Slo| slo.judge(&SERVICE).verdict().valid;
         assert_eq!(
             judge(slo(Some(700.0), Some(11.0), Some(250.0), Some(100.0))),
             Valid::Yes
@@ -186,7 +179,7 @@ mod tests {
         assert_eq!(judge(slo(None, None, None, Some(80.0))), Valid::No);
         let words = slo(Some(600.0), None, Some(250.0), None)
             .judge(&SERVICE)
-            .verdict
+            .verdict()
             .summary;
         assert_eq!(
             words,
@@ -200,7 +193,10 @@ mod tests {
             p99_ms: Some(1.0),
             ..Slo::default()
         };
-        assert_eq!(slo.judge(&Service::default()).verdict.valid, Valid::Unknown);
+        assert_eq!(
+            slo.judge(&Service::default()).verdict().valid,
+            Valid::Unknown
+        );
         let slo = Slo {
             recovery_ms: Some(1e9),
             ..Slo::default()
@@ -209,8 +205,11 @@ mod tests {
             never_recovered: true,
             ..SERVICE
         };
-        assert_eq!(slo.judge(&never).verdict.valid, Valid::No);
-        assert_eq!(slo.judge(&Service::default()).verdict.valid, Valid::Unknown);
+        assert_eq!(slo.judge(&never).verdict().valid, Valid::No);
+        assert_eq!(
+            slo.judge(&Service::default()).verdict().valid,
+            Valid::Unknown
+        );
     }
 
     #[test]

@@ -66,10 +66,7 @@ impl WhiteboxResult {
                 .seen(Some(place.node.to_string()), time_ns)
         });
 
-        Output {
-            verdict: self.verdict.clone(),
-            detections: detections.collect(),
-        }
+        Output::of(self.verdict.clone(), detections.collect())
     }
 }
 

@@ -17,7 +17,7 @@ impl Detection {
 
         let mut detection = Detection::summarized(Class::Backup, &key, &flaw.explanation);
         detection.report.what = key;
-        detection.report.former = None;
+        detection.report.aliases.clear();
         detection.seen(Some(flaw.backup.node.clone()), Some(flaw.backup.ended_ns))
     }
 }

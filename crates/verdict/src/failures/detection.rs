@@ -9,11 +9,12 @@ use std::path::Path;
 use checker::{AnomalyKind, Violation, terminal};
 
 use crate::failures::anomalies::Loss;
-use crate::failures::{Class, Records, Report, Symptom, incidents, legacy, output, wording};
+use crate::failures::{Alias, Class, Records, Report, Symptom, incidents, legacy, output, wording};
 use records::account::{self, Incident};
 use records::assertions::Counterexample;
-use records::cause::{Cause, End, Kind, LogLine, Obstacle, Sign, Status};
+use records::cause::{Cause, End, Kind, LogLine, Obstacle, Sign, Site, Status};
 use records::details::Kept;
+use records::excuse::{Excuse, Excused};
 use records::failure::keys::{IN_PLACE, anomaly_symptom, call_key, obstacle_key, with_cause};
 use records::injection::Injection;
 use records::liveness::{Breach, Rule};
@@ -22,6 +23,7 @@ use records::liveness::{Breach, Rule};
 const LONGEST_LINE: usize = 2000;
 /// An acknowledgement may reach its client this long after its node has lost power.
 const ARRIVES_WITHIN_NS: u64 = 1_000_000_000;
+
 /// A failure as one check sees it. Other checks may see the same event.
 #[derive(Clone, Debug)]
 pub struct Detection {
@@ -36,8 +38,11 @@ pub struct Detection {
     /// Its kind, node, key, times and evidence. [`incidents::date`] adds what only the history shows.
     pub(super) incident: Incident,
     pub(super) violation: Option<Violation>,
+    /// True if an earlier detection of its check has the same cause. The result of the check lists only that one.
+    pub(super) is_repeat: bool,
     /// The times in which its writes were lost.
     pub(super) lost_within_ns: Vec<RangeInclusive<u64>>,
+    pub(super) excuse: Option<Excuse>,
 }
 
 /// What can tie a detection to those of other checks.
@@ -84,7 +89,9 @@ impl Detection {
             source: Source::Other,
             incident: Incident::default(),
             violation: None,
+            is_repeat: false,
             lost_within_ns: Vec::new(),
+            excuse: None,
         }
     }
 
@@ -135,7 +142,7 @@ impl Detection {
     /// Describes a failure that has neither a violation nor a log line.
     fn unnamed(symptom: Symptom, what: &str, summary: &str) -> Detection {
         let mut detection = Detection::new(symptom, what, summary);
-        detection.report.former = Some(legacy::UNNAMED.into());
+        detection.report.aliases = vec![Alias::Name(legacy::UNNAMED.into())];
         detection
     }
 
@@ -146,16 +153,79 @@ impl Detection {
         self
     }
 
+    /// Notes that an earlier detection of its check has the same cause.
+    #[must_use]
+    pub(crate) fn repeated(mut self) -> Detection {
+        self.is_repeat = true;
+        self
+    }
+
+    /// Marks it as no failure of the database. An earlier excuse stays.
+    pub(crate) fn excuse_with(&mut self, excuse: Option<Excuse>) {
+        self.excuse = self.excuse.take().or(excuse);
+    }
+
+    /// Returns why it does not count. `None` if it does.
+    pub(crate) fn excuse(&self) -> Option<&Excuse> {
+        self.excuse.as_ref()
+    }
+
+    /// Returns its record in `verdict.json`, if it does not count.
+    pub(crate) fn excused(&self) -> Option<Excused> {
+        Some(Excused {
+            excuse: self.excuse.clone()?,
+            check: self.report.check.clone(),
+            symptom: self.symptom.clone(),
+        })
+    }
+
+    /// Returns the violation that the result of its check lists for it.
+    pub(crate) fn listed_violation(&self) -> Option<&Violation> {
+        if self.is_repeat || self.excuse.is_some() {
+            return None;
+        }
+        self.violation.as_ref()
+    }
+
+    pub(crate) fn class(&self) -> Class {
+        self.symptom.class
+    }
+
+    /// Returns the moment at which it showed, if its check knows that.
+    pub(crate) fn at_ns(&self) -> Option<u64> {
+        self.incident.at_ns
+    }
+
+    /// Returns true if the wait for the recovery has found it.
+    pub(crate) fn is_of_recovery(&self) -> bool {
+        self.source == Source::Recovery
+    }
+
     /// Adds the place of a command's crash to its key. It may be empty.
     #[must_use]
     pub fn at(mut self, place: &[String]) -> Detection {
-        if !place.is_empty() {
-            self.report
-                .former_symptom
-                .get_or_insert(self.symptom.clone());
-            self.symptom.key += &in_place(place);
+        if place.is_empty() {
+            return self;
         }
+
+        self.keep_symptom_as_alias();
+        self.symptom.key += &in_place(place);
+        self.report.site = Some(Site {
+            functions: place.to_vec(),
+            ..Site::default()
+        });
         self
+    }
+
+    /// Notes that earlier releases stopped at its present symptom, unless they gave it yet another one.
+    pub(super) fn keep_symptom_as_alias(&mut self) {
+        let aliases = &mut self.report.aliases;
+        if !aliases
+            .iter()
+            .any(|alias| matches!(alias, Alias::Unplaced(_)))
+        {
+            aliases.push(Alias::Unplaced(self.symptom.clone()));
+        }
     }
 
     /// Returns the name of the check that found it.
@@ -290,6 +360,11 @@ impl Detection {
         )
     }
 
+    /// Describes a failure of which a check says nothing but its summary. That gives the key too.
+    pub(crate) fn unexplained(class: Class, summary: &str) -> Detection {
+        Detection::summarized(class, &wording::of_sentence(summary), summary)
+    }
+
     /// Describes a counterexample of the assertion with this message.
     pub fn assertion(message: &str, example: &Counterexample, violation: &Violation) -> Detection {
         let cause = output::cause_in_details(&example.details);
@@ -331,7 +406,8 @@ impl Detection {
     /// Notes the key that earlier releases gave it.
     fn formerly(mut self, key: String) -> Detection {
         if key != self.symptom.key {
-            self.report.former_symptom = Some(Symptom::new(self.symptom.class, key));
+            let symptom = Symptom::new(self.symptom.class, key);
+            self.report.aliases.push(Alias::Unplaced(symptom));
         }
         self
     }
@@ -391,12 +467,19 @@ impl Detection {
             .flat_map(|line| quoted_and_raw(line, directory)),
         );
 
+        let aliases = [
+            former_name
+                .filter(|former| *former != what)
+                .map(Alias::Name),
+            former.alias_beside(&symptom),
+            probed_symptom
+                .filter(|probed| *probed != symptom)
+                .map(Alias::Placed),
+        ];
+
         let routine = former_line.filter(|_| line.is_none());
         let report = Report {
-            former: former_name.filter(|former| *former != what),
-            former_symptom: former.symptom.filter(|former| *former != symptom),
-            has_survived_former: former.is_survived,
-            probed_symptom: probed_symptom.filter(|probed| *probed != symptom),
+            aliases: aliases.into_iter().flatten().collect(),
             site: Some(cause.site.clone()),
             what,
             exit: cause.exit.clone(),
@@ -414,7 +497,9 @@ impl Detection {
             report,
             incident: incidents::of_cause(cause),
             violation: None,
+            is_repeat: false,
             lost_within_ns: Vec::new(),
+            excuse: None,
             node: Some(cause.node.clone()),
             time_ns: Some(cause.time_ns..=cause.time_ns),
             source: if cause.kind == Kind::FailedRecovery {
@@ -431,8 +516,8 @@ impl Detection {
         detection.symptom.class = Class::Logged;
 
         // No earlier release has reported it.
-        detection.report.former = None;
-        detection.report.former_symptom = None;
+        let aliases = &mut detection.report.aliases;
+        aliases.retain(|alias| matches!(alias, Alias::Placed(_)));
         Some(detection)
     }
 
@@ -474,8 +559,8 @@ impl Detection {
 
             detection.node.clone_from(&obstacle.node);
             detection.source = Source::Recovery;
-            detection.report.former_symptom.clone_from(&former);
-            detection.report.has_survived_former = former.is_some();
+            let aliases = &mut detection.report.aliases;
+            aliases.extend(former.clone().map(Alias::Survived));
             detection
         };
         obstacles.iter().map(describe).map(with_incident).collect()

@@ -7,7 +7,9 @@ use serde::{Deserialize, Deserializer, de};
 
 use crate::failures::anomalies::is_lost_write;
 use crate::failures::versions::Range;
-use crate::failures::{Circumstances, Class, Needs, Report, RunFailure, Symptom, legacy, wording};
+use crate::failures::{
+    Alias, Circumstances, Class, Needs, Report, RunFailure, Symptom, legacy, wording,
+};
 use util::pattern::Pattern;
 use util::secrets;
 use util::system_name;
@@ -92,9 +94,13 @@ impl Entry {
         };
 
         let in_driver = failure.symptom_in_driver();
+        let earlier = failure.aliases().filter_map(|alias| match alias {
+            Alias::Unplaced(symptom) | Alias::Placed(symptom) => Some(symptom),
+            Alias::Name(_) | Alias::Survived(_) => None,
+        });
 
-        failure
-            .symptoms()
+        earlier
+            .chain([&failure.symptom])
             .chain(&in_driver)
             .any(|symptom| self.matches_symptom(symptom))
             && self.matches_system(&failure.circumstances)

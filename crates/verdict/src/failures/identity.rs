@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::failures::{Class, KeyPattern, RunFailure, Symptom, wording};
+use crate::failures::{Alias, Class, KeyPattern, RunFailure, Symptom, wording};
 use records::cause::Site;
 
 /// All by which a failure is recognized in another run.
@@ -41,7 +41,7 @@ impl Identity {
 
         // A key that has only gained a place may stand for several bugs. One that has lost a line of source does not.
         let is_reworded = own.class == Class::Command && !other.key.starts_with(&own.key);
-        if (self.is_former || is_reworded) && failure.former_symptom() == Some(own) {
+        if (self.is_former || is_reworded) && failure.unplaced_symptom() == Some(own) {
             return true;
         }
         if self.in_driver.as_ref() == Some(other)
@@ -50,8 +50,12 @@ impl Identity {
             return true;
         }
 
-        let probed = failure.probed_symptoms().filter(|_| self.site.is_none());
-        probed.chain([other]).any(|other| {
+        // A finding with a site has the key of today.
+        let earlier = failure.aliases().filter_map(|alias| match alias {
+            Alias::Placed(symptom) if self.site.is_none() => Some(symptom),
+            _ => None,
+        });
+        earlier.chain([other]).any(|other| {
             let fits = |pattern: &KeyPattern| pattern.matches(&other.key);
             own.class == other.class
                 && own.service == other.service

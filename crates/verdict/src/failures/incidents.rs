@@ -10,7 +10,7 @@ use checker::{History, Involved, Verdict, terminal};
 
 use crate::failures::detection::Source;
 use crate::failures::operations::{self, Pair};
-use crate::failures::{Class, Detection, Records, Symptom, anomalies, scope};
+use crate::failures::{Detection, Records, Symptom, anomalies, scope};
 use records::account::{Incident, Kind, Role};
 use records::calls;
 use records::cause::{self, Cause};
@@ -294,18 +294,11 @@ pub(super) fn list(
     (incidents, best)
 }
 
-/// Those of the worst exit code come first, then the simplest, then the earliest.
+/// Those of the worst exit code come first, and consequences after causes. Then come the simplest, and then the earliest.
 fn rank(detection: &Detection, run: Records<'_>) -> impl Ord + use<> {
     let incident = &detection.incident;
     let healed_ns = run.ending.map(|ending| ending.main_phase_ended_ns);
 
-    // A consequence has the symptom of its cause by now.
-    let class = match incident.kind {
-        Kind::OwnTest(_) => Class::Command,
-        Kind::Crash | Kind::FailedStart => Class::Crash,
-        Kind::NoRecovery => Class::NoRecovery,
-        _ => detection.symptom.class,
-    };
     let times_ns = match incident.kind {
         // Nodes fall silent together. The first one that logged a reason is the likely cause.
         Kind::NoRecovery => [
@@ -324,7 +317,8 @@ fn rank(detection: &Detection, run: Records<'_>) -> impl Ord + use<> {
     };
 
     (
-        class.verdict().rank(),
+        detection.symptom.class.verdict().rank(),
+        detection.report.follows,
         simplicity(detection),
         times_ns.map(|time_ns| time_ns.unwrap_or(u64::MAX)),
     )

@@ -7,7 +7,7 @@ use checker::{History, Valid, Verdict, Violation};
 use serde_json::json;
 
 use crate::failures::detection::node_symptom;
-use crate::failures::{Class, Detection, Records, Report, Symptom, wording};
+use crate::failures::{Alias, Class, Detection, Records, Report, Symptom, wording};
 use records::assertions::{Assertion, Assertions};
 use records::backups::Flaw;
 use records::cause::{self, Cause, End, Kind, LogLine, Sign, Status};
@@ -59,7 +59,9 @@ pub fn complete(file: &mut VerdictFile, run: Records<'_>, history: &History) {
         .iter()
         .filter(|verdict| verdict.valid == Valid::No);
     let detections = failed
-        .flat_map(|verdict| Detection::all_in_stored(verdict, run))
+        .flat_map(|verdict| {
+            Detection::all_in_stored(verdict, class_of_check(&verdict.checker), run)
+        })
         .collect();
     let mut stored = std::mem::take(&mut file.failures);
     super::add_to(file, detections, run, history);
@@ -91,14 +93,17 @@ pub fn complete(file: &mut VerdictFile, run: Records<'_>, history: &History) {
 
 impl Detection {
     /// Recovers what a check found from its stored verdict, which is invalid. That is at least one thing.
-    pub fn all_in_stored(verdict: &Verdict, run: Records<'_>) -> Vec<Detection> {
+    pub(crate) fn all_in_stored(
+        verdict: &Verdict,
+        class: Class,
+        run: Records<'_>,
+    ) -> Vec<Detection> {
         let Verdict {
             checker,
             summary,
             details,
             ..
         } = verdict;
-        let class = class_of_check(checker);
         let violations = verdict.violations.iter();
 
         let mut detections: Vec<Detection> = match class {
@@ -174,11 +179,7 @@ impl Detection {
         };
 
         if detections.is_empty() {
-            detections.push(Detection::summarized(
-                class,
-                &wording::of_sentence(summary),
-                summary,
-            ));
+            detections.push(Detection::unexplained(class, summary));
         }
         detections
             .into_iter()
@@ -222,6 +223,16 @@ impl<'a> FormerCause<'a> {
                     .as_ref()
                     .is_some_and(|former| former.is_survived),
         }
+    }
+
+    /// Returns its symptom as an alias, unless the failure still has that one.
+    pub(super) fn alias_beside(&self, present: &Symptom) -> Option<Alias> {
+        let symptom = self.symptom.clone().filter(|symptom| symptom != present)?;
+        Some(if self.is_survived {
+            Alias::Survived(symptom)
+        } else {
+            Alias::Unplaced(symptom)
+        })
     }
 }
 
@@ -279,9 +290,9 @@ pub(super) fn has_name(
     is(&report.check, &report.what)
         || report.check == "old-data" && is("kept", &report.what)
         || report
-            .former
-            .as_ref()
-            .is_some_and(|former| is(&report.check, former))
+            .aliases
+            .iter()
+            .any(|alias| matches!(alias, Alias::Name(name) if is(&report.check, name)))
         || (class == Class::LostWrite && is("kept", LOST_WRITE))
         || (report.exit.is_some() && is("nodes", &report.what))
 }

@@ -1,7 +1,7 @@
 //! What went wrong in a run, as values, and which of it the user knows already.
 //!
 //! ```text
-//! checks ─► detections ─► one failure for each event ─► verdict.json ─► findings, known entries, accounts
+//! checks ─► detections ─► excuses ─► one failure for each event ─► the verdict, findings, known entries, accounts
 //! ```
 //!
 //! Two failures are the same if their symptoms are equal. Faults, workload and size are only circumstances.
@@ -51,7 +51,7 @@ pub use offer::Offer;
 #[cfg(test)]
 pub use offer::entry_for;
 pub use output::message_in_output;
-pub use records::failure::{Circumstances, Class, Needs, RunFailure, Symptom, Witness};
+pub use records::failure::{Alias, Circumstances, Class, Needs, RunFailure, Symptom, Witness};
 use records::failure::{anomalies, output, wording};
 pub use standing::Standing;
 pub use varying::KeyPattern;
@@ -118,7 +118,7 @@ pub fn add_to(
 }
 
 /// Returns one failure for each event, the gravest first, and the incidents to which they refer.
-fn make(
+pub(crate) fn make(
     mut detections: Vec<Detection>,
     verdicts: &[Verdict],
     run: Records<'_>,

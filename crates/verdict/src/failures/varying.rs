@@ -44,21 +44,13 @@ impl KeyPattern {
     pub fn exact(failure: &RunFailure) -> Option<KeyPattern> {
         let key = failure.symptom.key.as_str();
         let report = failure.reports.first()?;
-        let quotes_log =
-            (failure.account.as_ref()).is_some_and(|account| account.incident.line.is_some());
+        let has_site = report.site.is_some();
 
         let (names, has_place) = match (failure.symptom.class, failure.witness()) {
             (Class::Assertion, Some(Witness::Assertion(message))) => (vec![message], false),
-            (Class::Command, _) => {
-                // Only the crash of a command has a place, and its key was another one without that.
-                let has_crashed = report.former_symptom.is_some();
-                (
-                    vec![report.what.as_str(), report.check.as_str()],
-                    has_crashed,
-                )
-            }
+            (Class::Command, _) => (vec![report.what.as_str(), report.check.as_str()], has_site),
             (Class::Crash | Class::Logged, _) => (Vec::new(), true),
-            (Class::Stuck | Class::NoRecovery, _) if quotes_log => (Vec::new(), true),
+            (Class::Stuck | Class::NoRecovery, _) if has_site => (Vec::new(), true),
             _ => return None,
         };
         if names.contains(&key) {

@@ -112,7 +112,7 @@ impl Finding {
     pub(super) fn has_companion(&self, failure: &RunFailure) -> bool {
         let mut symptoms = [&failure.symptom]
             .into_iter()
-            .chain(failure.former_symptom());
+            .chain(failure.unplaced_symptom());
         symptoms.any(|symptom| self.companions.contains(symptom))
     }
 

@@ -8,11 +8,11 @@ mod writes;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use checker::{Valid, Verdict};
+use checker::Valid;
 use serde_json::json;
 use workloads::allowances::When;
 
-use crate::checks::{Input, Output, catalogue, failovers, injected_damage, verdict};
+use crate::checks::{Input, Output, catalogue, excuses, failovers, verdict};
 use crate::failures::{Class, Detection};
 use compare::{Demands, compare};
 use records::backups::{Backup, BackupsFile, Flaw, FlawKind, Outcome, Restore};
@@ -87,7 +87,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     }
 
     let mut output = tally.output(file.taken)?;
-    injected_damage::doubt(&mut output.verdict, None, &input.run.injections);
+    output.excuse(|_| excuses::damage(None, &input.run.injections));
     Some(output)
 }
 
@@ -127,7 +127,7 @@ fn demands(input: &Input<'_>, backup: &Backup, may_lag: When) -> Demands {
 
     // A true copy of wrong data is no second failure.
     let has_wrong_data = input.verdicts.iter().any(|verdict| {
-        let class = catalogue::of(verdict, &plan.contract.checks).class;
+        let class = catalogue::of(&verdict.checker, &plan.contract.checks).class;
         verdict.valid == Valid::No && matches!(class, Some(Class::LostWrite | Class::Anomaly))
     });
 
@@ -251,10 +251,8 @@ impl Tally {
 
         let details =
             json!({"taken": taken, "read": self.read, "owed": self.owed, "flaws": self.flaws});
-        Some(Output {
-            detections: self.flaws.iter().map(Detection::backup).collect(),
-            verdict: Verdict { details, ..verdict },
-        })
+        let detections = self.flaws.iter().map(Detection::backup).collect();
+        Some(Output::of(verdict, detections).with_details(details))
     }
 
     fn evidence(&self, taken: usize) -> String {

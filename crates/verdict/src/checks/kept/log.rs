@@ -228,6 +228,7 @@ mod tests {
     use checker::{Event, Process};
 
     use super::*;
+    use records::excuse::Excuse;
     use records::replication::{AckGuarantee, Replication};
 
     fn acknowledged(entries: &[&str]) -> History {
@@ -365,22 +366,24 @@ mod tests {
 
     #[test]
     fn strict_checks_count_until_leadership_changes() {
-        let broken = || verdict(Valid::No, "Invalid: k1 is not".into());
         let calm = [log("n1", "9@1", &["1@1"])];
         let changed = [log("n1", "9@2", &["1@1", "5@2"])];
-        let valid = |mode, logs| Losses::of(promise(mode, 5), logs).adjust(broken()).valid;
-        assert_eq!(valid(Replication::Async, &calm), Valid::No);
-        assert_eq!(valid(Replication::Async, &changed), Valid::Yes);
-        assert_eq!(valid(Replication::Async, &[]), Valid::Unknown);
-        assert_eq!(valid(Replication::Majority, &changed), Valid::No);
+        let excuse = |mode, logs| Losses::of(promise(mode, 5), logs).excuse();
+        assert_eq!(excuse(Replication::Async, &calm), None);
+        assert!(matches!(
+            excuse(Replication::Async, &changed),
+            Some(Excuse::LeaderChanged { .. })
+        ));
+        assert!(matches!(
+            excuse(Replication::Async, &[]),
+            Some(Excuse::UnknownLeaders { .. })
+        ));
+        assert_eq!(excuse(Replication::Majority, &changed), None);
         let strict = AckGuarantee {
             strict: true,
             ..promise(Replication::Async, 5)
         };
-        assert_eq!(
-            Losses::of(strict, &changed).adjust(broken()).valid,
-            Valid::No
-        );
+        assert_eq!(Losses::of(strict, &changed).excuse(), None);
         let logs = [log("n1", "9@4", &["1@1", "6@4"])];
         let kept = check(
             &acknowledged(&["7@3"]),

@@ -45,14 +45,16 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     vanished::point_out(&mut verdict, input);
 
     // Only logs that differ make it invalid without a lost write.
-    if verdict.violations.is_empty() {
-        return Some(Output::summarized(Class::Anomaly, "diverged logs", verdict));
-    }
-    let detections = Detection::lost_writes(&verdict.violations, &Kept::of(&verdict));
-    Some(Output {
-        verdict,
-        detections,
-    })
+    let detections = if verdict.violations.is_empty() {
+        vec![Detection::summarized(
+            Class::Anomaly,
+            "diverged logs",
+            &verdict.summary,
+        )]
+    } else {
+        Detection::lost_writes(&verdict.violations, &Kept::of(&verdict))
+    };
+    Some(Output::of(verdict, detections))
 }
 
 /// Joins the verdict by the final reads with that by the database's own log or journal. The worse one stands. Of two

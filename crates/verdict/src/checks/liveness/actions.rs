@@ -133,6 +133,6 @@ fn describe(evidence: &Evidence<'_>, streak: &[Try<'_>], all: &[Try<'_>]) -> Fou
     Found {
         breach,
         key: Some(format!("the action {name} does not do what it says")),
-        is_in_doubt: false,
+        doubt: None,
     }
 }

@@ -6,39 +6,64 @@ use std::ops::Range;
 use super::Evidence;
 use super::standstills::{Service, gaps, is_write, node_of};
 use records::cores::Span;
+use records::excuse::Excuse;
 use records::metrics::operations::{Answer, Sample};
 use records::observation::Observation;
+use util::clock::nanos;
 
-/// The reason for a standstill that ended before the clock had run out.
-pub(super) const RECOVERING: &str = "it was still within its time to recover";
+/// The last success before an action may come this much earlier than its start.
+const STOPS_WITHIN_NS: u64 = 1_000_000_000;
 
-/// Returns a clause if the machine or the operator took so much of a gap that the rest is within the limit.
-pub(super) fn about_time(evidence: &Evidence<'_>, gap_ns: &Range<u64>) -> Option<&'static str> {
-    let starved_ns = evidence.starved.within_ns(gap_ns.start, gap_ns.end);
-    let operated_ns = evidence.operated.within_ns(gap_ns.start, gap_ns.end);
-
+/// Returns an excuse if the machine or the operator took so much of a gap that the rest is within the limit.
+pub(super) fn about_time(evidence: &Evidence<'_>, gap_ns: &Range<u64>) -> Option<Excuse> {
     if evidence.own_time(gap_ns) > evidence.limit {
-        None
-    } else if starved_ns >= operated_ns {
-        Some("the machine was starved meanwhile")
+        return None;
+    }
+
+    // An action that only began later has not stopped the service.
+    let stopped_by = evidence.actions.iter().find(|action| {
+        let time_ns = action.time_ns();
+        time_ns.start <= gap_ns.start + STOPS_WITHIN_NS
+            && gap_ns.start < time_ns.end
+            && gap_ns.end <= time_ns.end + nanos(evidence.limit)
+    });
+    Some(match stopped_by {
+        Some(action) => Excuse::StoppedByAction {
+            action: action.name.clone(),
+        },
+        None => starved_or_operated(evidence, gap_ns),
+    })
+}
+
+/// Returns the doubt that accounts for more of a time: the machine or the operator.
+pub(super) fn starved_or_operated(evidence: &Evidence<'_>, time_ns: &Range<u64>) -> Excuse {
+    let starved_ns = evidence.starved.within_ns(time_ns.start, time_ns.end);
+    let operated_ns = evidence.operated.within_ns(time_ns.start, time_ns.end);
+
+    if starved_ns >= operated_ns {
+        Excuse::Starved {
+            duration_ns: starved_ns,
+        }
     } else {
-        Some("an operator's action ran meanwhile")
+        Excuse::DuringAction {
+            duration_ns: operated_ns,
+        }
     }
 }
 
-/// Returns a clause that says why the database may not have stood still, or not by its own fault.
+/// Returns why the database may not have stood still, or not by its own fault.
 pub(super) fn about(
     evidence: &Evidence<'_>,
     span: &Span,
     gap_ns: &Range<u64>,
     service: Service,
-) -> Option<&'static str> {
+) -> Option<Excuse> {
     if let Some(reason) = about_time(evidence, gap_ns) {
         return Some(reason);
     }
 
     if may_fetch_old_data(evidence, span, gap_ns) {
-        return Some("latency may have stretched a transfer of the old data");
+        return Some(Excuse::SlowTransfer);
     }
 
     let all = Vec::from_iter(evidence.samples.with_operations(gap_ns.start, gap_ns.end));
@@ -72,6 +97,7 @@ pub(super) fn about(
         .map(|(sample, _)| sample)
         .filter(|sample| has_timed_out(sample));
     let timeouts_ns = timeouts
+        .clone()
         .flat_map(|sample| [sample.start_ns, sample.end_ns])
         .collect();
 
@@ -95,9 +121,10 @@ pub(super) fn about(
         progress_ns.extend(changed_values_ns(evidence, gap_ns));
     }
 
+    let moments = progress_ns.len();
     let idle = gaps(evidence, gap_ns.clone(), progress_ns);
     if idle.iter().all(is_short) {
-        return Some("it showed progress, and may have been only slow");
+        return Some(Excuse::SlowProgress { moments });
     }
 
     // If reads fail too, the harness has tried one with a longer timeout. It has no such test for writes.
@@ -108,9 +135,10 @@ pub(super) fn about(
             .any(|(_, status)| status.progress() > 0)
     };
 
-    (may_write && only_writes_fail && !span.core.iter().any(has_position)).then_some(
-        "its writes timed out, and without a position in its status they may have been only slow",
-    )
+    let is_hidden = may_write && only_writes_fail && !span.core.iter().any(has_position);
+    is_hidden.then(|| Excuse::SlowWrites {
+        timeouts: timeouts.count(),
+    })
 }
 
 /// A snapshot may take a round trip for each chunk, and its receiver shows no progress before the last one.

@@ -5,9 +5,10 @@
 
 use std::ops::Range;
 
-use super::{Evidence, Found, although, from_to, seconds};
+use super::{Evidence, Found, although, doubts, from_to, seconds};
 use records::cause::Unrecovered;
 use records::cores::Span;
+use records::excuse::Excuse;
 use records::liveness::Rule;
 use records::node::NodeId;
 use records::observation::NodeStatus;
@@ -57,9 +58,9 @@ pub(super) fn stuck_nodes(evidence: &Evidence<'_>, span: &Span) -> Vec<Found> {
 
             let mut stuck = describe(evidence, span, node, &lag);
             if evidence.own_time(&lag.time_ns) <= limit {
-                stuck.doubt("the machine was starved or an operator's action ran meanwhile");
+                stuck.doubt = Some(doubts::starved_or_operated(evidence, &lag.time_ns));
             } else if evidence.timeline.terms_during(&lag.time_ns).latency {
-                stuck.doubt("latency may have stretched its transfer");
+                stuck.doubt = Some(Excuse::SlowTransfer);
             }
             found.push(stuck);
         }
@@ -154,6 +155,6 @@ fn describe(evidence: &Evidence<'_>, span: &Span, node: &str, lag: &Lag<'_>) -> 
     Found {
         breach,
         key: Some(Unrecovered::Behind.to_string()),
-        is_in_doubt: false,
+        doubt: None,
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::{Evidence, Found, although, from_to};
 use records::cores::Span;
+use records::excuse::Excuse;
 use records::liveness::Rule;
 use records::observation::ASK_EVERY;
 use util::clock::nanos;
@@ -69,10 +70,8 @@ pub(super) fn depositions(evidence: &Evidence<'_>, span: &Span) -> Vec<Found> {
 
         // On a machine that explains most losses, the others probably have the same cause.
         if !is_dense(&own) || 2 * own.len() <= all.len() {
-            let explained = all.len() - own.len();
-            found.doubt(&format!(
-                "the machine or a late node explains {explained} of them"
-            ));
+            let elections = all.len() - own.len();
+            found.doubt = Some(Excuse::LateNodes { elections });
         }
         Some(found)
     };
@@ -148,6 +147,6 @@ fn describe(evidence: &Evidence<'_>, span: &Span, burst: &[Loss]) -> Found {
     Found {
         breach,
         key: Some(KEY.into()),
-        is_in_doubt: false,
+        doubt: None,
     }
 }

@@ -1,7 +1,8 @@
 //! The checks `outages` and `calm`: a healthy core must serve clients, and it must stay calm.
 //!
 //! Each rule searches the [spans](Span) of the run for breaches. A breach is a failure if the database has promised to serve
-//! through all that happened outside the core meanwhile. Otherwise the verdict only names it.
+//! through all that happened outside the core meanwhile. Otherwise, or if the breach has another [excuse](Excuse), the verdict
+//! only names it.
 
 mod actions;
 mod doubts;
@@ -18,12 +19,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use checker::{Valid, Verdict};
 use serde_json::json;
 
-use crate::checks::{Output, StoredRun, verdict};
+use crate::checks::{Output, StoredRun};
 use crate::failures::{Detection, Records};
 use records::cores::{Duty, Period, Span, Terms, Timeline, Voters};
+use records::excuse::Excuse;
 use records::half_working;
 use records::liveness::{self, Breach, Liveness, Rule};
 use records::metrics::operations::Samples;
@@ -67,16 +68,33 @@ struct Evidence<'a> {
 struct Found {
     breach: Breach,
     key: Option<String>,
-    /// True if its words say why the database may not be to blame.
-    is_in_doubt: bool,
+    /// Why the database may not be to blame, even if it has promised to keep the rule.
+    doubt: Option<Excuse>,
 }
 
 impl Found {
-    /// Makes it no failure, for a reason that does not blame the database.
-    fn doubt(&mut self, reason: &str) {
-        self.breach.is_promised = false;
-        self.breach.words += &format!("; but {reason}");
-        self.is_in_doubt = true;
+    fn excuse(&self) -> Option<Excuse> {
+        if self.breach.is_promised {
+            self.doubt.clone()
+        } else {
+            Some(Excuse::NotPromised)
+        }
+    }
+
+    /// Returns a lower number if it gives the run a worse verdict.
+    fn rank(&self) -> usize {
+        self.excuse().map_or(0, |excuse| excuse.verdict().rank())
+    }
+
+    /// Returns the breach as the run's files have it.
+    fn stored(&self) -> Breach {
+        let mut breach = self.breach.clone();
+        breach.excuse = self.excuse();
+        breach.is_promised = breach.excuse.is_none();
+        breach
+            .words
+            .extend(self.doubt.iter().map(|doubt| format!("; but {doubt}")));
+        breach
     }
 }
 
@@ -86,9 +104,9 @@ pub(super) fn outages(run: &StoredRun, records: Records<'_>) -> Option<Output> {
     let evidence = Evidence::of(run, &periods)?;
 
     let mut found = evidence.whole_standstills();
-    if let Some(fewest) = lacks_clients(run) {
-        for found in found.iter_mut().filter(|found| !found.is_in_doubt) {
-            found.doubt(&format!("the check needs --concurrency {fewest} or more"));
+    if let Some(needed) = lacks_clients(run) {
+        for found in &mut found {
+            found.doubt.get_or_insert(Excuse::TooFewClients { needed });
         }
     }
 
@@ -114,11 +132,11 @@ pub(super) fn outages(run: &StoredRun, records: Records<'_>) -> Option<Output> {
             if !kinds.is_empty() {
                 summary += &format!("; it served through {}", kinds.join(", "));
             }
-            verdict(Valid::Yes, summary).into()
+            Output::passed(summary)
         }
     };
 
-    let details = &mut output.verdict.details;
+    let details = &mut output.details;
     details["limit_ns"] = json!(nanos(evidence.limit));
     details[liveness::FIELD]["served_through"] = json!(served_through);
     Some(output)
@@ -128,18 +146,6 @@ pub(super) fn outages(run: &StoredRun, records: Records<'_>) -> Option<Output> {
 fn lacks_clients(run: &StoredRun) -> Option<usize> {
     let fewest = 2 * usize::from(run.plan.layout().serving()) - 1;
     (run.plan.stimulus.concurrency < fewest).then_some(fewest)
-}
-
-/// Returns that number if only the lack of clients keeps a standstill from being a failure.
-pub(super) fn clients_wanted(run: &StoredRun) -> Option<usize> {
-    let fewest = lacks_clients(run)?;
-    let periods = periods(run);
-    let found = Evidence::of(run, &periods)?.whole_standstills();
-
-    found
-        .iter()
-        .any(|found| found.breach.is_promised)
-        .then_some(fewest)
 }
 
 /// Checks that every healthy core kept its leader, that its nodes caught up, and that actions worked in it. Returns `None`
@@ -163,10 +169,10 @@ fn periods(run: &StoredRun) -> Vec<Period> {
     run.observations.iter().filter_map(period).collect()
 }
 
-/// Keeps one breach of a rule at a time. The promised ones come first, and among them the longest.
+/// Keeps one breach of a rule at a time. The gravest ones come first, and among them the longest.
 fn distinct(mut found: Vec<Found>) -> Vec<Found> {
     // The rules find the breaches with the fewest faults first, and the sort is stable.
-    found.sort_by_key(|found| !found.breach.is_promised);
+    found.sort_by_key(Found::rank);
 
     let mut kept: Vec<Found> = Vec::new();
     for next in found {
@@ -178,51 +184,54 @@ fn distinct(mut found: Vec<Found>) -> Vec<Found> {
         }
     }
 
-    kept.sort_by_key(|found| Reverse((found.breach.is_promised, found.breach.length_ns())));
+    kept.sort_by_key(|found| (found.rank(), Reverse(found.breach.length_ns())));
     kept
 }
 
-/// Makes the verdict on some breaches. `None` if there are none.
-fn judge(mut found: Vec<Found>, limit: &str, records: Records<'_>) -> Option<Output> {
+/// Turns breaches into failures, the gravest first. `None` if there are none.
+fn judge(found: Vec<Found>, limit: &str, records: Records<'_>) -> Option<Output> {
     let more = match found.len().checked_sub(1)? {
         0 => String::new(),
         count => format!(" (and in {})", counted(count, "other period")),
     };
 
-    // One breach of each key is enough for its failure.
-    let mut keys = BTreeSet::new();
+    // One breach of each key is enough for its failure, and one for its excuse.
+    let mut seen = BTreeSet::new();
     let mut detections = Vec::new();
-    for Found { breach, key, .. } in found.iter().filter(|found| found.breach.is_promised) {
-        if keys.insert(key) {
-            let summary = format!("{}{limit}", breach.words);
-            detections.push(Detection::breach(breach, key.as_deref(), &summary, records));
-        }
+    for found in found
+        .iter()
+        .filter(|found| seen.insert((found.key.clone(), found.rank())))
+    {
+        let summary = format!("{}{limit}", found.breach.words);
+        let mut detection =
+            Detection::breach(&found.breach, found.key.as_deref(), &summary, records);
+        detection.excuse_with(found.excuse());
+        detections.push(detection);
     }
 
-    let reason = if found[0].is_in_doubt {
-        ""
-    } else {
-        ", because serves_through in [promises] does not cover it"
-    };
-
-    found.truncate(MOST_BREACHES);
-    let breaches = Vec::from_iter(found.into_iter().map(|found| found.breach));
+    let breaches: Vec<Breach> = found
+        .iter()
+        .take(MOST_BREACHES)
+        .map(Found::stored)
+        .collect();
     let worst = breaches[0].clone();
+    let words = &worst.words;
     let mut details = json!({ liveness::FIELD: Liveness { breaches, ..Liveness::default() } });
 
-    let verdict = if worst.is_promised {
-        details["from_ns"] = json!(worst.from_ns);
-        details["to_ns"] = json!(worst.to_ns);
-        details["connected"] = json!(worst.core);
-        verdict(Valid::No, format!("{}{limit}{more}", worst.words))
-    } else {
-        let summary = format!("{}{more}; this is no failure{reason}", worst.words);
-        verdict(Valid::Yes, summary)
+    let summary = match &worst.excuse {
+        None => {
+            details["from_ns"] = json!(worst.from_ns);
+            details["to_ns"] = json!(worst.to_ns);
+            details["connected"] = json!(worst.core);
+            format!("{words}{limit}{more}")
+        }
+        Some(excuse @ Excuse::NotPromised) => {
+            format!("{words}{more}; this is no failure, because {excuse}")
+        }
+        Some(excuse) if excuse.is_doubt() => format!("{words}{more}{limit}"),
+        Some(_) => format!("{words}{more}; this is no failure"),
     };
-    Some(Output {
-        verdict: Verdict { details, ..verdict },
-        detections,
-    })
+    Some(Output::failed(summary, detections).with_details(details))
 }
 
 impl<'a> Evidence<'a> {
@@ -340,6 +349,7 @@ impl<'a> Evidence<'a> {
                 .promised
                 .as_ref()
                 .is_some_and(|promised| promised.include(&terms)),
+            excuse: None,
             under: terms.kinds,
             words: describe(&under),
         }

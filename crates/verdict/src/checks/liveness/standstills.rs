@@ -4,7 +4,7 @@
 //! - With `--links packets`, no service is owed after a cut for as long as the cut lasted, at most 120 s. TCP may wait that
 //!   long.
 //! - The promise `serves_with` can demand more nodes than a majority. Replication modes other than `majority` demand all.
-//! - A standstill with a [doubt](super::doubts) is reported, but is no failure.
+//! - A standstill with a [doubt](super::doubts) is no failure. Most doubts make the run unknown.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,6 +13,7 @@ use checker::Operation;
 
 use super::{Evidence, Found, although, doubts, from_to, seconds};
 use records::cores::{Span, Terms};
+use records::excuse::Excuse;
 use records::half_working::{self, HalfWorking};
 use records::liveness::Rule;
 use records::metrics::operations::{KEEP_ALIVE, Sample, only_reads};
@@ -328,19 +329,12 @@ fn describe(
         )
     });
 
-    let doubt = (gap_ns.start < owed_ns)
-        .then_some(doubts::RECOVERING)
-        .or_else(|| doubts::about(evidence, span, &gap_ns, service));
-
-    let mut found = Found {
-        breach,
-        key,
-        is_in_doubt: false,
+    let doubt = if gap_ns.start < owed_ns {
+        Some(Excuse::TimeToRecover { until_ns: owed_ns })
+    } else {
+        doubts::about(evidence, span, &gap_ns, service)
     };
-    if let Some(reason) = doubt {
-        found.doubt(reason);
-    }
-    found
+    Found { breach, key, doubt }
 }
 
 /// Returns true if a node answered in each third of a gap. A dead leader may answer once more as it comes back.

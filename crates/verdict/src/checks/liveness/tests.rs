@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use checker::{Event, History, Kind, Process};
+use checker::{Event, History, Kind, Process, Valid};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -77,6 +77,23 @@ fn writes_end(kind: Kind) -> Outcomes {
             Kind::Ok
         }
     })
+}
+
+fn outputs(run: &StoredRun) -> Vec<Output> {
+    let records = Records::of(Path::new(""), run);
+    [outages(run, records), calm(run, records)]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+/// Asserts the result of the first check that speaks about a run, and the excuse of its gravest breach.
+macro_rules! assert_excused {
+    ($run:expr, $valid:ident, $excuse:pat) => {
+        let output = outputs(&$run).remove(0);
+        let found = (output.verdict().valid, output.detections()[0].excuse());
+        assert!(matches!(found, (Valid::$valid, Some($excuse))), "{found:?}");
+    };
 }
 
 impl Story {
@@ -217,37 +234,17 @@ impl Story {
         }
     }
 
-    /// Returns the results of both checks, each as `ok: SUMMARY` or `XX: SUMMARY`.
+    /// Returns the results of both checks, each as `ok: SUMMARY`, `??: SUMMARY` or `XX: SUMMARY`.
     fn said(&self) -> String {
-        let run = self.run();
-        let records = Records::of(Path::new(""), &run);
-
-        let line = |output: Output| {
-            assert_eq!(
-                output.detections.is_empty(),
-                output.verdict.valid == Valid::Yes
-            );
-            let mark = if output.detections.is_empty() {
-                "ok"
-            } else {
-                "XX"
+        let line = |output: &Output| {
+            let mark = match output.verdict().valid {
+                Valid::Yes => "ok",
+                Valid::Unknown => "??",
+                Valid::No => "XX",
             };
-            format!("{mark}: {}\n", output.verdict.summary)
+            format!("{mark}: {}\n", output.summary)
         };
-        [outages(&run, records), calm(&run, records)]
-            .into_iter()
-            .flatten()
-            .map(line)
-            .collect()
-    }
-
-    #[track_caller]
-    fn expect_doubt(&self, doubt: &str) {
-        let said = self.said();
-        assert!(
-            said.starts_with("ok") && said.contains(&format!("; but {doubt}")),
-            "{said}"
-        );
+        outputs(&self.run()).iter().map(line).collect()
     }
 
     #[track_caller]
@@ -300,18 +297,18 @@ fn a_starved_machine_and_a_slow_database_are_no_outage() {
     });
     starved.expect("XX: the cluster stood still");
     starved.asked_every = 3;
-    starved.expect_doubt("the machine was starved");
+    assert_excused!(starved.run(), Unknown, Excuse::Starved { .. });
 
     let mut replicates = Story::stuck_under(OneWayCut);
     replicates.position = Story::calm().position;
-    replicates.expect_doubt("it showed progress");
+    assert_excused!(replicates.run(), Unknown, Excuse::SlowProgress { .. });
 
     let mut beside_full_disk = Story::stuck_under(HalfWorking::FullDisk);
     beside_full_disk.serves_through = Some(vec![HalfWorking::FullDisk]);
     beside_full_disk.position = Story::calm().position;
     beside_full_disk.expect("XX: the cluster stood still");
     beside_full_disk.leader = |_| ("n2", 1);
-    beside_full_disk.expect_doubt("it showed progress");
+    assert_excused!(beside_full_disk.run(), Unknown, Excuse::SlowProgress { .. });
 
     let mut turns_most_away = Story::stuck_under(OneWayCut);
     turns_most_away.position = Story::calm().position;
@@ -321,7 +318,7 @@ fn a_starved_machine_and_a_slow_database_are_no_outage() {
         Kind::Fail if at % 40 == 0 => Kind::Info,
         outcome => outcome,
     });
-    turns_most_away.expect_doubt("it showed progress");
+    assert_excused!(turns_most_away.run(), Unknown, Excuse::SlowProgress { .. });
 
     let mut answers_late = Story::stuck_under(OneWayCut);
     answers_late
@@ -330,13 +327,13 @@ fn a_starved_machine_and_a_slow_database_are_no_outage() {
             time_ns: at * TENTH,
             duration_ns: 30 * TENTH,
         }));
-    answers_late.expect_doubt("it showed progress");
+    assert_excused!(answers_late.run(), Unknown, Excuse::SlowProgress { .. });
 
     let mut has_no_position = Story::stuck_under(OneWayCut);
     has_no_position.position = |_, _| 0;
     has_no_position.expect("XX: the cluster stood still");
     has_no_position.outcome = writes_end(Kind::Info);
-    has_no_position.expect_doubt("its writes timed out");
+    assert_excused!(has_no_position.run(), Unknown, Excuse::SlowWrites { .. });
 
     answers_late.outcome = writes_end(Kind::Fail);
     answers_late.expect("XX: the cluster stood still");
@@ -351,7 +348,7 @@ fn a_new_core_has_time_to_recover_until_it_has_caught_up() {
     story.expect("XX: the cluster stood still for 19.9 s");
 
     story.position = |at, node| if node == "n3" { 1 } else { at.min(200) + 1 };
-    story.expect_doubt("it was still within its time to recover");
+    assert_excused!(story.run(), Yes, Excuse::TimeToRecover { .. });
 }
 
 #[test]
@@ -369,13 +366,13 @@ fn a_node_that_lags_gets_time_to_fetch_old_data() {
     story.position = |at, node| if node == "n3" && at < 400 { 1 } else { 200 };
 
     story.preload = old_keys(300_000);
-    story.expect_doubt("it was still within its time to recover");
+    assert_excused!(story.run(), Yes, Excuse::TimeToRecover { .. });
 
     story.preload = old_keys(1000);
     story.expect("XX: the cluster stood still");
 
     story.periods[1].has_latency = true;
-    story.expect_doubt("latency may have stretched a transfer of the old data");
+    assert_excused!(story.run(), Unknown, Excuse::SlowTransfer);
 
     story.position = |_, _| 200;
     story.expect("XX: the cluster stood still");
@@ -387,7 +384,7 @@ fn a_growing_log_is_progress_only_while_it_lacks_the_backlog_of_a_new_leader() {
     story.leader = |at| if at < 200 { ("n1", 1) } else { ("n2", 2) };
 
     story.unapplied = |at, node| if node == "n2" { 200 + at } else { at };
-    story.expect_doubt("it showed progress");
+    assert_excused!(story.run(), Unknown, Excuse::SlowProgress { .. });
 
     // The follower has the backlog after 2 s, and still nothing is committed.
     story.unapplied = |at, node| if node == "n2" { 20 + at } else { at };
@@ -505,17 +502,18 @@ fn a_leader_must_stay_unless_the_machine_is_to_blame() {
     story.serves_through = None;
     story.expect("ok: the core lost its leader 11 times");
 
+    story.serves_through = Some(Vec::new());
     story.others.extend((1..12).map(|loss| Observation::Stall {
         time_ns: (50 * loss - 1) * TENTH,
         duration_ns: 2 * TENTH,
     }));
-    story.expect_doubt("the machine or a late node explains 11 of them");
+    assert_excused!(story.run(), Unknown, Excuse::LateNodes { elections: 11 });
 
     story.others = vec![Observation::Overload {
         time_ns: END * TENTH,
         duration_ns: END * TENTH,
     }];
-    story.expect_doubt("the machine or a late node explains 11 of them");
+    assert_excused!(story.run(), Unknown, Excuse::LateNodes { elections: 11 });
 }
 
 #[test]
@@ -626,11 +624,11 @@ fn service_is_measured_for_each_node_key_and_kind() {
         story.expect("XX: a part of the service stood still");
         assert!(story.said().contains(words), "{}", story.said());
 
-        story.serves_through = None;
-        story.expect("ok: a part of the service stood still");
-
         story.delay_ns = TENTH / 2;
-        story.expect_doubt("the errors came late");
+        assert_excused!(story.run(), Unknown, Excuse::SlowErrors { .. });
+
+        story.serves_through = None;
+        assert_excused!(story.run(), Yes, Excuse::NotPromised);
     }
 }
 
@@ -662,11 +660,11 @@ fn a_node_may_refuse_while_it_recovers_lacks_a_vote_or_misses_the_leader() {
         .extend([period(150, &NODES[..2], None), period(200, &NODES, None)]);
     restarted.expect("XX: a part");
     restarted.recovery = 150;
-    restarted.expect_doubt(doubts::RECOVERING);
+    assert_excused!(restarted.run(), Yes, Excuse::TimeToRecover { .. });
 
     let mut behind = refusing();
     behind.position = |at, node| if node == "n3" { at / 2 } else { at };
-    behind.expect_doubt("the node was catching up");
+    assert_excused!(behind.run(), Unknown, Excuse::CatchingUp { .. });
 
     let mut learner = refusing();
     let voters = vec!["n1".to_owned(), "n2".to_owned()];
@@ -717,7 +715,7 @@ fn a_standstill_soon_after_a_restart_is_named() {
     story.position = |_, _| 0;
     story.recovery = 600;
 
-    story.expect_doubt(doubts::RECOVERING);
+    assert_excused!(story.run(), Yes, Excuse::TimeToRecover { .. });
 }
 
 #[test]
@@ -734,15 +732,46 @@ fn a_leader_that_answers_only_at_the_end_has_not_stayed() {
 
 #[test]
 fn a_standstill_with_too_few_clients_leaves_the_promise_unjudged() {
-    let unmet = |story: Story, clients| {
+    let with_clients = |story: Story, clients| {
         let mut run = story.run();
         run.plan.stimulus.concurrency = clients;
-        crate::checks::obligations::Coverage::of(&run)
-            .obligations
-            .len()
+        run
     };
 
-    assert_eq!(unmet(Story::stuck_under(OneWayCut), 4), 1);
-    assert_eq!(unmet(Story::stuck_under(OneWayCut), 5), 0);
-    assert_eq!(unmet(Story::calm(), 4), 0);
+    assert_excused!(
+        with_clients(Story::stuck_under(OneWayCut), 4),
+        Unknown,
+        Excuse::TooFewClients { needed: 5 }
+    );
+    let enough = outputs(&with_clients(Story::stuck_under(OneWayCut), 5));
+    assert_eq!(enough[0].verdict().valid, Valid::No);
+    assert!(outputs(&with_clients(Story::calm(), 4)).is_empty());
+}
+
+#[test]
+fn only_an_action_during_which_the_service_stopped_leaves_the_run_valid() {
+    let with_action = |from: u64, to: u64| {
+        let mut story = Story::stuck_under(OneWayCut);
+        story.others.push(Observation::Action(ActionRun {
+            time_ns: to * TENTH,
+            duration_ns: (to - from) * TENTH,
+            name: "defragment".into(),
+            node: "n2".into(),
+            successor: None,
+            outcome: ActionOutcome::Worked,
+        }));
+        story
+    };
+
+    assert_excused!(
+        with_action(200, 350).run(),
+        Yes,
+        Excuse::StoppedByAction { .. }
+    );
+    assert_excused!(
+        with_action(250, 400).run(),
+        Unknown,
+        Excuse::DuringAction { .. }
+    );
+    with_action(200, 250).expect("XX: the cluster stood still");
 }

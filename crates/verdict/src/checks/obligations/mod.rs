@@ -14,11 +14,14 @@ mod tests;
 
 use checker::{Valid, Verdict};
 
-use crate::checks::{Input, assertions, catalogue, plain, run_end, run_verdict, verdict};
+use crate::checks::{Input, assertions, catalogue, plain, run_end, verdict};
+use crate::failures::RunFailure;
 use records::calls::Prefix;
+use records::excuse::Excused;
 use records::load::StoredRun;
 use records::obligations::{Answer, Obligation, Shortfall, Subject, Unmet};
 use records::plan::Plan;
+use records::record::gravest;
 use util::exit::RunVerdict;
 
 pub(super) use clients::details;
@@ -114,51 +117,67 @@ fn records(input: &Input<'_>) -> Obligation {
     }
 }
 
-/// Makes the verdict from the answers and the results of the checks. Adds the reasons of unmet obligations to these results.
+/// Answers whether each check has decided. A doubt counts also beside a failure, because that may be a known one.
+pub(super) fn of_checks(
+    run: &StoredRun,
+    verdicts: &[Verdict],
+    excused: &[Excused],
+) -> Vec<Obligation> {
+    let results = verdicts.iter().map(|verdict| {
+        of_check(
+            run,
+            &verdict.checker,
+            verdict.valid,
+            plain(&verdict.summary),
+        )
+    });
+
+    let doubts = excused
+        .iter()
+        .filter(|excused| excused.excuse.is_doubt())
+        .map(
+            |Excused {
+                 check,
+                 symptom,
+                 excuse,
+             }| {
+                let reason = format!("{}; but {excuse}", symptom.title());
+                of_check(run, check, Valid::Unknown, &reason)
+            },
+        );
+    results.chain(doubts).flatten().collect()
+}
+
+/// Makes the verdict of a run, from the failures that have no excuse and the answers to its obligations.
 pub(super) fn decide(
     run: &StoredRun,
-    mut answers: Vec<Obligation>,
-    verdicts: &mut Vec<Verdict>,
+    failures: &[RunFailure],
+    answers: Vec<Obligation>,
 ) -> Decision {
-    answers.extend(verdicts.iter().filter_map(|verdict| of_check(run, verdict)));
-    let cast = run
-        .ending
-        .as_ref()
-        .map_or(&[][..], |ending| &ending.commands);
+    let ending = run.ending.as_ref();
+    let cast = ending.map_or(&[][..], |ending| &ending.commands);
     let mut obligations = resolve(required(&run.plan, cast), answers);
 
-    let is_failed_recovery = |verdict: &Verdict| {
-        verdict.checker == catalogue::RECOVERY.name && verdict.valid == Valid::No
-    };
-    let is_cut_short = run
-        .ending
-        .as_ref()
-        .is_some_and(|ending| ending.recovery_cut_short);
-    if verdicts.iter().any(is_failed_recovery) {
+    let is_of_recovery =
+        |failure: &RunFailure| failure.checks().contains(&catalogue::RECOVERY.name);
+    if failures.iter().any(is_of_recovery) {
         attribute(&mut obligations, &run.plan, Shortfall::Failure);
-    } else if is_cut_short {
+    } else if ending.is_some_and(|ending| ending.recovery_cut_short) {
         attribute(&mut obligations, &run.plan, Shortfall::Interrupted);
     }
 
-    let unmet = Vec::from_iter(obligations.iter().filter_map(Obligation::unmet));
-    let failures = Vec::from_iter(
-        verdicts
-            .iter()
-            .filter(|verdict| verdict.valid == Valid::No)
-            .map(|verdict| run_verdict(verdict, &run.plan)),
-    );
-    let (valid, mut verdict) = if !failures.is_empty() {
-        (Valid::No, RunVerdict::worst(failures))
-    } else if !unmet.is_empty() {
-        (Valid::Unknown, RunVerdict::Unknown)
-    } else {
-        (Valid::Yes, RunVerdict::Valid)
+    let has_evidence = obligations
+        .iter()
+        .all(|obligation| obligation.unmet().is_none());
+    let (valid, mut verdict) = match gravest(failures) {
+        Some(verdict) => (Valid::No, verdict),
+        None if has_evidence => (Valid::Yes, RunVerdict::Valid),
+        None => (Valid::Unknown, RunVerdict::Unknown),
     };
     if run_end::interrupted(run).is_some() && verdict != RunVerdict::Invalid {
         verdict = RunVerdict::Unknown;
     }
 
-    show(&unmet, verdicts);
     Decision {
         valid,
         verdict,
@@ -189,29 +208,27 @@ fn resolve(mut subjects: Vec<Subject>, answers: Vec<Obligation>) -> Vec<Obligati
 }
 
 /// Turns the result of a check into an answer. A check that found a failure has decided, too.
-fn of_check(run: &StoredRun, verdict: &Verdict) -> Option<Obligation> {
-    let row = catalogue::named(&verdict.checker).name;
-    let is_own = run.plan.contract.checks.contains(&verdict.checker);
+fn of_check(run: &StoredRun, name: &str, valid: Valid, summary: &str) -> Option<Obligation> {
+    let row = catalogue::of(name, &run.plan.contract.checks).name;
+    let is_own = row == catalogue::OWN.name;
     let subject = match row {
-        _ if is_own => Subject::Check(verdict.checker.clone()),
+        _ if is_own => Subject::Check(name.into()),
         _ if row == catalogue::RECOVERY.name => Subject::Recovery,
         _ if row == catalogue::COMMANDS.name => Subject::Calls,
         _ => Subject::Check(catalogue::name_beside(row, &run.plan.contract.checks)),
     };
 
-    let summary = plain(&verdict.summary);
-    if verdict.valid != Valid::Unknown {
+    if valid != Valid::Unknown {
         // The other subjects need more than the absence of a failure.
         return matches!(subject, Subject::Check(_)).then(|| subject.met(summary));
     }
 
-    let is_skipped = |ending: &records::run_end::RunEnd| {
-        ending.interrupted && !ending.checks.contains_key(&verdict.checker)
-    };
+    let is_skipped =
+        |ending: &records::run_end::RunEnd| ending.interrupted && !ending.checks.contains_key(name);
     let own_result = run
         .ending
         .as_ref()
-        .and_then(|ending| ending.checks.get(verdict.checker.as_str()));
+        .and_then(|ending| ending.checks.get(name));
     let needs_nodes = own_result.is_some_and(|result| result.needs_nodes);
 
     let shortfall = if is_own && run.ending.as_ref().is_some_and(is_skipped) {
@@ -242,9 +259,11 @@ fn attribute(obligations: &mut [Obligation], plan: &Plan, cause: Shortfall) {
 }
 
 /// Puts the reasons into the results of the checks, where the terminal, the report and JUnit files show them.
-fn show(unmet: &[Unmet], verdicts: &mut Vec<Verdict>) {
+pub(super) fn show(obligations: &[Obligation], verdicts: &mut Vec<Verdict>) {
+    let unmet: Vec<Unmet> = obligations.iter().filter_map(Obligation::unmet).collect();
+
     let mut others = Vec::new();
-    for unmet in unmet {
+    for unmet in &unmet {
         let name = match &unmet.subject {
             Subject::Drivers | Subject::Calls | Subject::Command(_) => catalogue::COMMANDS.name,
             Subject::Recovery => catalogue::RECOVERY.name,

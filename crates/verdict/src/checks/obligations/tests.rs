@@ -5,7 +5,9 @@ use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
+use crate::failures::{Class, Symptom};
 use crate::fixture;
+use records::excuse::Excuse;
 use records::run_end::RunEnd;
 
 fn run() -> StoredRun {
@@ -56,8 +58,10 @@ fn a_run_is_valid_only_if_each_obligation_has_evidence_and_no_objection() {
         let has_failed = rng.random_bool(0.2);
         let mut verdicts = vec![result("recovery", Valid::Yes)];
         verdicts.extend(has_failed.then(|| result("kept", Valid::No)));
+        let failures = has_failed.then(|| RunFailure::example(Class::LostWrite, ""));
 
-        let decision = decide(&run, answers, &mut verdicts);
+        let decision = decide(&run, failures.as_slice(), answers);
+        show(&decision.obligations, &mut verdicts);
 
         let expected = match (has_failed, lacking.len()) {
             (true, _) => RunVerdict::Invalid,
@@ -90,7 +94,11 @@ fn only_a_failed_recovery_excuses_the_checks_that_need_a_cluster() {
     let forgivable = |failed: &str| {
         let mut verdicts = vec![result(failed, Valid::No)];
         verdicts.extend(["kept", "ledger", "assertions"].map(|name| result(name, Valid::Unknown)));
-        let obligations = decide(&run(), Vec::new(), &mut verdicts).obligations;
+        let mut failure = RunFailure::example(Class::NoRecovery, "");
+        failure.reports[0].check = failed.into();
+
+        let answers = of_checks(&run(), &verdicts, &[]);
+        let obligations = decide(&run(), &[failure], answers).obligations;
         let unmet = obligations.iter().filter_map(Obligation::unmet);
         Vec::from_iter(
             unmet
@@ -111,4 +119,23 @@ fn only_a_failed_recovery_excuses_the_checks_that_need_a_cluster() {
             Subject::Check("kept".into()),
         ]
     );
+}
+
+#[test]
+fn a_doubt_beside_a_failure_stays_unmet_and_a_promise_does_not() {
+    let unmet = |excuse| {
+        let excused = Excused {
+            check: "outages".into(),
+            symptom: Symptom::only(Class::Outage),
+            excuse,
+        };
+        let answers = of_checks(&run(), &[result("outages", Valid::No)], &[excused]);
+        answers
+            .iter()
+            .find_map(Obligation::unmet)
+            .map(|unmet| unmet.shortfall)
+    };
+
+    assert_eq!(unmet(Excuse::SlowTransfer), Some(Shortfall::Chance));
+    assert_eq!(unmet(Excuse::NotPromised), None);
 }

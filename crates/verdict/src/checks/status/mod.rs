@@ -7,9 +7,9 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checker::{NO_EVENT, Valid, Violation};
+use checker::{NO_EVENT, Violation};
 
-use crate::checks::{Input, Output, verdict};
+use crate::checks::{Input, Output};
 use crate::failures::{Class, Detection};
 use records::load::StoredRun;
 use records::not_tested::NotTested;
@@ -40,10 +40,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
             results.statuses,
             names.join(", ")
         );
-        return input
-            .gap
-            .is_none()
-            .then(|| verdict(Valid::Yes, summary).into());
+        return input.gap.is_none().then(|| Output::passed(summary));
     };
 
     let mut summary = format!("a status breaks {first_rule}: {}", first.what);
@@ -55,16 +52,11 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         summary += &format!("; also broken: {}", later.join(", "));
     }
 
-    let mut output = Output::from(verdict(Valid::No, summary));
-    for (rule, breach) in &broken {
-        let violation = violation(*rule, breach);
-        let detection = Detection::named(Class::Invariant, &violation)
-            .seen(Some(breach.sample.node.into()), Some(breach.sample.time_ns));
-
-        output.detections.push(detection);
-        output.verdict.violations.push(violation);
-    }
-    Some(output)
+    let detections = broken.iter().map(|(rule, breach)| {
+        Detection::named(Class::Invariant, &violation(*rule, breach))
+            .seen(Some(breach.sample.node.into()), Some(breach.sample.time_ns))
+    });
+    Some(Output::failed(summary, detections.collect()))
 }
 
 /// Names the promised invariants that no status could have broken.

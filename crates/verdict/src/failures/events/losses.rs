@@ -71,13 +71,13 @@ pub(super) fn join(detections: &mut [Detection], run: Records<'_>) {
         };
 
         if is_explained {
+            detection.report.follows = *loss > most_direct;
+
             // Earlier releases knew only the restart of all nodes, and users have entries for what they said.
             if has_forgotten && !only_across_restarts {
-                detection.report.former_symptom = Some(detection.symptom.clone());
+                detection.keep_symptom_as_alias();
             }
-
             detection.symptom = Symptom::only(Class::LostWrite);
-            detection.report.follows = *loss > most_direct;
         }
     }
 }

@@ -14,7 +14,7 @@ use checker::AnomalyKind;
 use checker::isolation::Model;
 
 use crate::failures::detection::Source;
-use crate::failures::{Class, Detection, KeyPattern, Records, Report, Symptom, anomalies};
+use crate::failures::{Alias, Class, Detection, KeyPattern, Records, Report, Symptom, anomalies};
 use records::failure::keys::{IN_PLACE, with_cause};
 
 /// Most occurrences of a failure that keep their lines. No entry with a pattern excuses a further one.
@@ -105,12 +105,8 @@ fn name_services(detections: &mut [Detection], run: Records<'_>) {
             .filter(|detection| detection.node == node)
         {
             detection.symptom.service = Some(name.into());
-            let report = &mut detection.report;
-            for former in report
-                .former_symptom
-                .iter_mut()
-                .chain(&mut report.probed_symptom)
-            {
+            let aliases = detection.report.aliases.iter_mut();
+            for former in aliases.filter_map(Alias::symptom_mut) {
                 former.service = Some(name.into());
             }
         }
@@ -137,7 +133,7 @@ fn name_cycles(detections: &mut [Detection], run: Records<'_>) {
         .iter_mut()
         .filter(|detection| detection.symptom == unnamed)
     {
-        detection.report.former_symptom = Some(unnamed.clone());
+        detection.keep_symptom_as_alias();
         detection.symptom = Symptom::new(Class::Anomaly, cycle);
     }
 }

@@ -313,10 +313,10 @@ fn an_entry_without_a_place_matches_every_place_and_a_pasted_one_only_its_own() 
     assert!(!pasted(&at("export")).excuses(&at("replay")));
     assert_eq!(at("export")[0].symptom.key, "page N is torn, in export");
     assert_eq!(
-        at("export")[0].former_symptom(),
+        at("export")[0].unplaced_symptom(),
         Some(&Symptom::new(Class::Crash, "page N is torn"))
     );
-    assert_eq!(RUN.down()[0].former_symptom(), None);
+    assert_eq!(RUN.down()[0].unplaced_symptom(), None);
 
     for fields in [
         "class = 'crash'\nwhat = 'page N is torn'",
@@ -352,7 +352,7 @@ fn an_entry_for_a_routine_line_still_matches_but_none_for_a_survived_line() {
     }
 
     let survived = after("no cache", "error");
-    assert_eq!(survived[0].former_symptom().unwrap().key, "no cache");
+    assert_eq!(survived[0].unplaced_symptom().unwrap().key, "no cache");
     for fields in [
         "class = 'crash'\nwhat = 'no cache'",
         "check = 'nodes'\nwhat = 'no cache'",

@@ -33,7 +33,9 @@ fn two_lines_are_two_findings_only_within_one_build() {
     let at = |line: &str, build: &str| {
         let mut record = failed(Class::Crash, "killed, in main");
         let report = &mut record.failures[0].reports[0];
-        report.probed_symptom = Some(released().failures[0].symptom.clone());
+        report.aliases = vec![crate::failures::Alias::Placed(
+            released().failures[0].symptom.clone(),
+        )];
         report.site = Some(Site {
             source: Some(SourceLine {
                 line: line.into(),

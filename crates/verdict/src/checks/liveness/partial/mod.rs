@@ -16,6 +16,7 @@ use self::stretches::{Kind, Part, Stretch, Try};
 use super::standstills::{gaps, is_write, node_of, owed_from};
 use super::{Evidence, Found, although, doubts, from_to, seconds};
 use records::cores::{Period, Span};
+use records::excuse::Excuse;
 use records::half_working::HalfWorking;
 use records::liveness::Rule;
 use records::metrics::operations::KEEP_ALIVE;
@@ -296,8 +297,8 @@ impl<'e, 'a> Core<'e, 'a> {
         has_service == [true; 3] && chance <= MOST_CHANCE
     }
 
-    /// Returns a clause that says why the database may not be to blame.
-    fn doubt(&self, part: Part<'a>, time_ns: &Range<u64>) -> Option<&'static str> {
+    /// Returns why the database may not be to blame.
+    fn doubt(&self, part: Part<'a>, time_ns: &Range<u64>) -> Option<Excuse> {
         let evidence = self.evidence;
         let own = || self.tries(time_ns).filter(|next| part.contains(next.part));
         if let Some(reason) = doubts::about_time(evidence, time_ns) {
@@ -305,25 +306,28 @@ impl<'e, 'a> Core<'e, 'a> {
         }
 
         let prompt_ns = PROMPT_NS.min(nanos(evidence.run.plan.limits().operation()) / 2);
-        let waits = own()
+        let waits: Vec<Range<u64>> = own()
             .map(|next| next.time_ns)
-            .filter(|wait| wait.end - wait.start > prompt_ns);
+            .filter(|wait| wait.end - wait.start > prompt_ns)
+            .collect();
+        let errors = waits.len();
         let waiting_ns = waits
+            .into_iter()
             .flat_map(|wait| wait.step_by(PROMPT_NS as usize))
             .collect();
         if gaps(evidence, time_ns.clone(), waiting_ns).is_empty() {
-            return Some("the errors came late, so it may have been only slow");
+            return Some(Excuse::SlowErrors { errors });
         }
 
         let mut kinds = own().filter_map(|next| next.part.kind);
         if kinds.all(|kind| CONTENDED.contains(&kind.verb)) {
-            return Some("these operations may have lost to those of other clients");
+            return Some(Excuse::Contention);
         }
 
-        let is_behind = part
+        let node = part
             .node
-            .is_some_and(|node| self.is_catching_up(node, time_ns));
-        is_behind.then_some("the node was catching up")
+            .filter(|node| self.is_catching_up(node, time_ns))?;
+        Some(Excuse::CatchingUp { node: node.into() })
     }
 
     /// Returns true if a node got further in a time, but in its middle still lacked what another had at its start.
@@ -382,17 +386,16 @@ impl<'e, 'a> Core<'e, 'a> {
             None => "operations",
         };
         let any_key = if part.key.is_some() { " on a key" } else { "" };
-        let mut found = Found {
+
+        let doubt = if time_ns.start < owed_ns {
+            Some(Excuse::TimeToRecover { until_ns: owed_ns })
+        } else {
+            self.doubt(part, time_ns)
+        };
+        Found {
             breach,
             key: Some(format!("{any_node} refuses {any_kind}{any_key}")),
-            is_in_doubt: false,
-        };
-
-        if time_ns.start < owed_ns {
-            found.doubt(doubts::RECOVERING);
-        } else if let Some(reason) = self.doubt(part, time_ns) {
-            found.doubt(reason);
+            doubt,
         }
-        found
     }
 }
