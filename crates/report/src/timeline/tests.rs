@@ -113,7 +113,7 @@ fn a_lost_write_comes_before_other_violations_with_time_node_and_fault() {
     assert!(lines[3].contains("was cut off"), "{lines:#?}");
     let checks: Vec<&String> = lines.iter().filter(|l| l.starts_with("XX")).collect();
     assert!(checks[0].starts_with("XX later check"), "{lines:#?}");
-    assert!(lines.iter().any(|line| line.starts_with("stale read at 1")));
+    assert_eq!(checks[1..], ["XX linearizable: the same failure"]);
     contains(&render(&run), &[&headline]);
 }
 

@@ -14,7 +14,7 @@ use records::injection::Injection;
 /// Words with which a store says that it has found bytes other than those it wrote.
 static DAMAGE: LazyLock<Regex> = LazyLock::new(|| {
     wording::ascii(
-        r"(?i)checksum|\bcrc|corrupt|damage|bit.?rot|\btorn\b|truncated|malformed|quarantin|(?:bad|invalid|wrong) magic|(?:hash|digest) mismatch",
+        r"(?i)checksum|\bcrc|corrupt|damage|bit[ _-]?rot|\btorn\b|truncated|malformed|quarantin|(?:bad|invalid|wrong) magic|(?:hash|digest) mismatch",
     )
 });
 
