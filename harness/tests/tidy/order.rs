@@ -63,7 +63,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         folder: "crates/verdict/src",
         prefix: "crate::",
-        order: &["failures", "checks", "findings", "accounts"],
+        order: &["record", "failures", "checks", "findings", "accounts"],
     },
     Layers {
         folder: "checker/src",
