@@ -101,7 +101,12 @@ fn code(text: &str) -> String {
         rest = behind[end_of_item(behind)..].to_owned();
     }
     code.push_str(&rest);
-    let imports: Vec<String> = code.split("use ").skip(1).flat_map(imports).collect();
+
+    let keywords = code.match_indices("use ");
+    let imports: Vec<String> = keywords
+        .filter(|(at, _)| !code[..*at].ends_with(char::is_alphanumeric))
+        .flat_map(|(at, keyword)| imports(&code[at + keyword.len()..]))
+        .collect();
     code + "\n" + &imports.join("\n")
 }
 
