@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 pub enum Missing {
     /// The kernel refuses to trace it.
     Refused,
+    /// Its process has a sanitizer for leaks, or uses ptrace itself.
+    TracesItself,
     /// It did not stop in time.
     NotStopped,
     /// It has ended.
@@ -28,6 +30,7 @@ impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Missing::Refused => "ptrace was refused",
+            Missing::TracesItself => "the program has a sanitizer or uses ptrace itself",
             Missing::NotStopped => "the thread did not leave the kernel",
             Missing::Ended => "the thread has ended",
             Missing::UnknownCode => "the thread runs code that is in no file",

@@ -29,7 +29,7 @@ pub(super) fn take(stacks: &Stacks, thread: u32, obstacle: &Arc<OnceLock<Missing
             let frames = stack.frames.iter().take(MOST_FRAMES);
             slot.get_or_init(|| frames.map(stack_frame).collect());
         }
-        Err(missing @ Missing::Refused) => {
+        Err(missing @ (Missing::Refused | Missing::TracesItself)) => {
             obstacle.get_or_init(|| missing);
         }
         Err(_) => {}

@@ -60,6 +60,7 @@ pub mod container;
 pub mod coverage;
 pub mod descriptors;
 pub mod disk;
+mod executable;
 pub mod failpoint;
 mod functions;
 pub mod isolation;

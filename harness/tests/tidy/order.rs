@@ -38,6 +38,7 @@ const LAYERS: &[Layers] = &[
             "symbols",
             "coverage",
             "functions",
+            "executable",
             "stacks",
             "failpoint",
         ],

@@ -71,12 +71,17 @@ impl Refusals {
         }
 
         let began = Instant::now();
-        while !self.sees_all() && began.elapsed() < TRACED_WITHIN {
+        while !self.is_ready() && began.elapsed() < TRACED_WITHIN {
             tokio::time::sleep(LOOK).await;
         }
     }
 
     fn sees_all(&self) -> bool {
+        let spares_none = |tracer: &Failpoint| tracer.spared().is_none();
+        self.is_ready() && lock(&self.tracers).iter().all(spares_none)
+    }
+
+    fn is_ready(&self) -> bool {
         lock(&self.tracers)
             .iter()
             .all(|tracer| tracer.is_set() == Ok(true))

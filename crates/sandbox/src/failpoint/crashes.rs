@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
 
-use super::executable::Executable;
 use super::signals;
+use crate::executable::Executable;
 use crate::stacks::{self, Process};
 use crate::trace::{self, Stop};
 use crate::util::sync::lock;
@@ -43,7 +43,7 @@ impl Crashes {
     pub(super) fn observe(&self, thread: Pid, stop: Stop) {
         match stop {
             Stop::Signal(signal) if signals::is_own_crash(thread, signal) => {
-                if Executable::of(thread).is_none_or(|program| program.is_spared) {
+                if Executable::of(thread).is_none_or(|program| program.reports_crashes) {
                     return;
                 }
 

@@ -10,7 +10,6 @@
 mod breakpoints;
 mod calls;
 mod crashes;
-mod executable;
 mod loader;
 mod process;
 mod signals;
@@ -216,6 +215,7 @@ struct Progress {
     is_set: AtomicBool,
     has_functions: AtomicBool,
     has_ended: AtomicBool,
+    spared: OnceLock<String>,
     error: OnceLock<String>,
 }
 
@@ -256,6 +256,11 @@ impl Failpoint {
     /// Returns false if no program so far can reach anything in the scope.
     pub fn has_functions(&self) -> bool {
         self.progress.has_functions.load(Relaxed)
+    }
+
+    /// Returns the name of the first process that it has left alone, because that has a sanitizer for leaks or uses ptrace itself.
+    pub fn spared(&self) -> Option<&str> {
+        self.progress.spared.get().map(String::as_str)
     }
 
     /// Begins to remove all breakpoints, and to let all threads go. Returns true when that is done. A thread that

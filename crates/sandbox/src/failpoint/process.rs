@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use nix::unistd::Pid;
 
 use super::breakpoints::CodeId;
-use super::executable::Executable;
 use super::signals::OnTrap;
 use super::{Role, calls};
+use crate::executable::{self, Executable};
 use crate::processor::Registers;
 use crate::trace::{self, Memory};
 
@@ -44,6 +44,8 @@ pub(super) struct Process {
     pub(super) memory: Memory,
     /// `None` if a failpoint has seized it.
     pub(super) tree: Option<Tree>,
+    /// False if it must be let go at once.
+    pub(super) may_be_traced: bool,
     /// True if it is traced also without a failpoint.
     pub(super) stays: bool,
     /// Code that has got the breakpoints of coverage, here or in the parent.
@@ -82,6 +84,8 @@ impl Process {
         let mut process = Process {
             memory: Memory::of(thread.as_raw())?,
             tree: None,
+            may_be_traced: parent
+                .map_or_else(|| executable::may_trace(thread), |its| its.may_be_traced),
             stays: false,
             measured: BTreeSet::new(),
             next_look: now + FIRST_LOOK,

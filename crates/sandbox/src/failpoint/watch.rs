@@ -13,9 +13,9 @@ use nix::errno::Errno;
 use nix::sys::ptrace;
 use nix::unistd::Pid;
 
-use super::executable::Executable;
 use super::tracer::{IDLE, LAST_STOP, Task, processes_below};
 use super::{Failpoints, signals};
+use crate::executable::{self, Executable};
 use crate::process::Gate;
 use crate::process::gate::Waiting;
 use crate::process::state::threads;
@@ -180,11 +180,11 @@ impl Watcher {
         found
     }
 
-    /// Notes the program of a process. Returns true if it may be traced.
+    /// Notes the program of a process. Returns true if the watch must trace it.
     fn is_wanted(&self, process: Pid) -> bool {
         Executable::of(process).is_some_and(|program| {
             lock(&self.host.programs).extend(program.digest);
-            !program.is_spared
+            !program.reports_crashes && executable::may_trace(process)
         })
     }
 
@@ -271,7 +271,7 @@ impl Watcher {
             _ => Resume::Freely,
         };
         // This fails only if the thread was killed, which its next stop reports.
-        let _ = trace::resume(thread, stop, how);
+        let _ = trace::go_on(thread, stop, how);
     }
 
     fn let_all_go(&mut self, turn: &Turn<'_>) {

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use super::inlining::BlindSpots;
 use super::symbol::{Language, Symbol, without_type_arguments};
 use super::{inlining, sources};
 use crate::coverage::{Function, IN_FILE, OR, Program};
 use crate::symbols::go;
 
 /// Also gives each own symbol the index of its function.
-pub(super) fn program(symbols: &mut [Symbol<'_>]) -> Program {
+pub(super) fn program(symbols: &mut [Symbol<'_>], blind_spots: BlindSpots) -> Program {
     let unwatched = unwatched(symbols);
     let run_by_loader = inlining::run_by_loader(symbols);
 
@@ -24,7 +25,7 @@ pub(super) fn program(symbols: &mut [Symbol<'_>]) -> Program {
             .find(|symbol| !symbol.is_fragment)
             .unwrap_or(&copies[0]);
         functions.push(Function {
-            is_certain: inlining::is_certain(&copies)
+            is_certain: inlining::is_certain(&copies, blind_spots)
                 && !main
                     .plain_names()
                     .iter()

@@ -30,6 +30,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::coverage::{Hits, Program};
 use crate::symbols::{self, Elf, dwarf, go};
+use inlining::BlindSpots;
 
 pub use catalog::Catalog;
 pub use own::{ByName, OwnCode};
@@ -92,7 +93,7 @@ impl Binary {
         let cache = ReadCache::new(file);
         let elf = Elf::parse(&cache).ok()?;
         let go_table = go::Table::of(&elf);
-        let mut symbols = symbol::all(&elf, go_table.as_ref(), name)?;
+        let mut symbols = symbol::all(&elf, go_table.as_ref(), name);
 
         let mut program = Program::default();
         if let Some(reading) = reading {
@@ -116,13 +117,18 @@ impl Binary {
             reading.own_code.apply(&mut symbols, name);
 
             if reading.is_for_coverage {
-                program = listing::program(&mut symbols);
+                let blind_spots = BlindSpots::of(&elf, &symbols);
+                program = listing::program(&mut symbols, blind_spots);
                 program.inlined = inlined;
                 program.unmatched = reading.own_code.unmatched(&symbols, name);
 
+                let other_code = (symbol::code_sections(&elf).into_iter())
+                    .filter(|section| section.name != ".text")
+                    .map(|section| section.code);
                 let contents = CONTENTS
                     .split(' ')
-                    .filter_map(|section| elf.section_by_name(section)?.data().ok());
+                    .filter_map(|section| elf.section_by_name(section)?.data().ok())
+                    .chain(other_code);
                 program.build = format!(
                     "{:08x}{:x}-{:08x}",
                     crc32c::crc32c_append(contents.fold(0, crc32c::crc32c_append), name.as_bytes()),

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::rc::Rc;
 
-use object::{Object as _, ObjectSection as _, ObjectSymbol as _, ReadRef, SymbolKind};
+use object::{
+    Object as _, ObjectSection as _, ObjectSymbol as _, ReadRef, SectionKind, SymbolKind,
+};
 
 use super::uses::Use;
 use super::{HEAD, address, runtimes};
@@ -106,16 +108,45 @@ pub(super) fn without_type_arguments(name: &str) -> String {
     plain
 }
 
+/// A section with functions.
+pub(super) struct CodeSection<'a> {
+    pub(super) name: &'a str,
+    address: u64,
+    offset: u64,
+    pub(super) code: &'a [u8],
+}
+
+impl CodeSection<'_> {
+    fn has(&self, address: u64) -> bool {
+        address.wrapping_sub(self.address) < self.code.len() as u64
+    }
+}
+
+/// Returns all executable sections, such as `.text` and `.text.hot`, except those that the linker writes.
+pub(super) fn code_sections<'a, R: ReadRef<'a>>(elf: &Elf<'a, R>) -> Vec<CodeSection<'a>> {
+    let is_of_linker =
+        |name: &str| name.starts_with(".plt") || [".iplt", ".init", ".fini"].contains(&name);
+
+    elf.sections()
+        .filter(|section| section.kind() == SectionKind::Text)
+        .filter_map(|section| {
+            Some(CodeSection {
+                name: section.name().ok().filter(|name| !is_of_linker(name))?,
+                address: section.address(),
+                offset: section.file_range()?.0,
+                code: section.data().ok()?,
+            })
+        })
+        .collect()
+}
+
 /// Returns the symbols of a file in their order.
 pub(super) fn all<'a, 'file: 'a, R: ReadRef<'file>>(
     elf: &Elf<'file, R>,
     go_table: Option<&'a go::Table>,
     file_name: &str,
-) -> Option<Vec<Symbol<'a>>> {
-    let text = elf.section_by_name(".text")?;
-    let (text_offset, _) = text.file_range()?;
-    let text_at = text.address();
-    let mut code = text.data().ok()?;
+) -> Vec<Symbol<'a>> {
+    let mut sections = code_sections(elf);
 
     let mut starts = BTreeMap::<u64, Symbol<'a>>::new();
     for piece in unwind::pieces(elf).unwrap_or_default() {
@@ -140,13 +171,13 @@ pub(super) fn all<'a, 'file: 'a, R: ReadRef<'file>>(
     let is_left_out = runtimes::left_out_of(file_name, go::is_go(elf));
     let mut all = Vec::new();
     for (address, mut symbol) in starts.into_iter().rev() {
-        let within = address.wrapping_sub(text_at);
-        if within >= code.len() as u64 {
+        let Some(section) = sections.iter_mut().find(|section| section.has(address)) else {
             continue;
-        }
-        (code, symbol.code) = code.split_at(within as usize);
+        };
+        let within = address - section.address;
+        (section.code, symbol.code) = section.code.split_at(within as usize);
         symbol.address = address;
-        symbol.offset = text_offset + within;
+        symbol.offset = section.offset + within;
         symbol.head = (symbol.code.first_chunk().copied()).filter(|head| {
             address.is_multiple_of(ALIGNMENT as u64) && !begins_with_breakpoint(head)
         });
@@ -166,7 +197,7 @@ pub(super) fn all<'a, 'file: 'a, R: ReadRef<'file>>(
     }
 
     all.reverse();
-    Some(all)
+    all
 }
 
 fn mark_resolvers_and_units<'a, 'file: 'a, R: ReadRef<'file>>(

@@ -24,7 +24,10 @@ fn listed_with(own_code: &OwnCode, flags: &str, sources: &[&str]) -> Program {
         compiler.arg(name);
     }
     assert!(compiler.current_dir(&directory).status().unwrap().success());
+    read_program(own_code, &directory)
+}
 
+fn read_program(own_code: &OwnCode, directory: &tempfile::TempDir) -> Program {
     let file = File::open(directory.path().join("db")).unwrap();
     let reading = Reading {
         own_code,
@@ -136,4 +139,68 @@ fn a_rule_may_match_a_function_a_part_or_the_file() {
 
     let program = listed_with(&own_code, "-g", &["void save(void) { WORK }"]);
     assert_eq!(program.unmatched, [Rule::Own("typo".into())]);
+}
+
+#[test]
+fn functions_of_all_executable_sections_are_listed() {
+    let source = r#"
+        void serve(void) { WORK puts("ready"); }
+        __attribute__((section("hot_code"))) void commit(void) { WORK sink = 1; }"#;
+    let program = listed("-g", &[source]);
+
+    let names: Vec<_> = (program.functions.iter())
+        .map(|function| function.name.as_str())
+        .collect();
+    assert_eq!(names, ["commit", "serve"]);
+    assert!(named(&program, "commit").is_certain);
+
+    let changed = listed("-g", &[&source.replace('1', "2")]);
+    assert_ne!(program.build, changed.build);
+}
+
+/// Builds a program whose first file has `recover`, and the code of `append` from a header. Returns whether both are certain.
+fn are_certain_after(script: &str) -> [bool; 2] {
+    let directory = tempfile::tempdir().unwrap();
+    let header = format!("{PRELUDE} inline void append(void) {{ WORK }}");
+    let first = r#"#include "log.h"
+        volatile int sink; extern inline void append(void); void serve(void);
+        __attribute__((used)) void recover(void) { WORK puts("again"); }
+        int main(void) { serve(); }"#;
+    let second = r#"#include "log.h"
+        __attribute__((flatten, noinline)) void serve(void) { CALL; }"#;
+    for (name, text) in [("log.h", &*header), ("a.c", first), ("b.c", second)] {
+        fs::write(directory.path().join(name), text).unwrap();
+    }
+
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", script]).current_dir(&directory);
+    assert!(shell.status().unwrap().success(), "{script}");
+
+    let program = read_program(&OwnCode::default(), &directory);
+    ["append", "recover"].map(|name| named(&program, name).is_certain)
+}
+
+#[test]
+fn a_function_of_a_header_is_uncertain_if_code_without_records_may_have_it() {
+    let linked_with =
+        |flags: &str| are_certain_after(&format!("cc -O2 {flags} -c b.c; cc -O2 -g a.c b.o -o db"));
+
+    assert_eq!(linked_with("-g -DCALL=sink++"), [true, true]);
+    for flags in ["-g", "-g1", "-g0", "-g -gsplit-dwarf"] {
+        let flags = format!("{flags} '-DCALL=append()'");
+        assert_eq!(linked_with(&flags), [false, true], "{flags}");
+    }
+
+    let with_library =
+        "cc -O2 -g '-DCALL=append()' -shared -fPIC b.c -o libb.so; cc -O2 -g a.c ./libb.so -o db";
+    assert_eq!(are_certain_after(with_library), [false, true]);
+}
+
+#[test]
+fn any_function_is_uncertain_if_the_linker_may_inline_it_into_code_without_records() {
+    let script = "cc -O2 -flto '-DCALL=void recover(void); recover()' -c b.c
+        cc -O2 -g -flto -c a.c
+        cc -O2 -flto -rdynamic a.o b.o -o db";
+
+    assert!(!are_certain_after(script)[1]);
 }

@@ -20,7 +20,11 @@ pub(super) struct Hold {
 
 impl Hold {
     /// Asks a thread to stop before it runs any more of its own code.
-    pub(super) fn interrupt(thread: Pid) -> Result<Hold, Missing> {
+    pub(super) fn interrupt(thread: Pid, may_trace: bool) -> Result<Hold, Missing> {
+        if !may_trace {
+            return Err(Missing::TracesItself);
+        }
+
         let is_borrowed = ptrace::seize(thread, Options::empty()).is_err();
         // Only its tracer can interrupt a thread.
         match ptrace::interrupt(thread) {
@@ -51,7 +55,7 @@ impl Drop for Hold {
             && let Some(stop) = trace::try_wait(self.thread)
         {
             // This fails only if the thread was killed.
-            let _ = trace::resume(self.thread, stop, Resume::Untraced);
+            let _ = trace::go_on(self.thread, stop, Resume::Untraced);
         }
     }
 }

@@ -23,6 +23,7 @@ pub use base::stacks::Missing;
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
+use crate::executable;
 use crate::process::{ProcessTree, descendants, state};
 use crate::trace::{self, Turns};
 use crate::util::sync::lock;
@@ -175,7 +176,8 @@ impl Stacks {
         let (interrupted, is_interrupted) = mpsc::sync_channel(0);
         let stacks = self.clone();
         let job = move || {
-            let hold = Hold::interrupt(Pid::from_raw(thread as i32));
+            let id = Pid::from_raw(thread as i32);
+            let hold = Hold::interrupt(id, executable::may_trace(id));
             // If the disk has answered already, the thread may be anywhere.
             let is_in_time = interrupted.send(()).is_ok();
             if let Ok(hold) = &hold {
@@ -246,9 +248,14 @@ fn take_all(
     deadline: Instant,
     sender: &mpsc::Sender<Result<Stack, Missing>>,
 ) {
+    let mut may_trace = BTreeMap::new();
+    for (process, thread) in targets {
+        (may_trace.entry(process)).or_insert_with(|| executable::may_trace(*thread));
+    }
+
     // All stop together, so that the stacks show one moment.
     let holds: Vec<_> = (targets.iter())
-        .map(|(_, thread)| Hold::interrupt(*thread))
+        .map(|(process, thread)| Hold::interrupt(*thread, may_trace[process]))
         .collect();
     let patience = STOPS_WITHIN.min(deadline.saturating_duration_since(Instant::now()) / 2);
     let until = Instant::now() + patience;

@@ -223,7 +223,7 @@ fn a_thread_that_never_stopped_is_free_for_the_next_tracer() {
     for run in [Turns::run_alone, Turns::run_and_release].repeat(200) {
         let (sender, outcome) = mpsc::channel();
         let job = move || {
-            let hold = Hold::interrupt(thread);
+            let hold = Hold::interrupt(thread, true);
             let _ = sender.send(hold.and_then(|hold| hold.registers()).err());
         };
         run(&turns, Box::new(job));

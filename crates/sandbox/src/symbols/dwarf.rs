@@ -24,6 +24,8 @@ type Declaration<'a> = (&'a [u8], Option<&'a str>, Option<u64>);
 struct Entry<'a> {
     /// Offset of the entry that has its other attributes.
     completes: Option<usize>,
+    /// Offset of its compilation unit.
+    unit: usize,
     name: Option<&'a [u8]>,
     line: Option<u64>,
     file: Option<Rc<str>>,
@@ -36,6 +38,8 @@ struct Entries<'a> {
     starts: Vec<(u64, usize)>,
     /// Offsets of inlined functions, each with that of the function which has the copy.
     inlined: HashSet<(usize, Option<usize>)>,
+    /// Names of the files that were given to the compiler, without their directories.
+    compiled: HashSet<String>,
 }
 
 /// Describes the functions by their addresses, and returns the digests of all inlined ones. `None` if the information is
@@ -69,9 +73,17 @@ pub(crate) fn origins<'a, R: ReadRef<'a>>(
         .collect();
     let origins = entries.starts.iter().filter_map(|(address, offset)| {
         let declaration = entries.declaration(*offset)?;
+        let file = entries.chain(*offset).find_map(|entry| entry.file.clone());
+        let unit = entries.by_offset.get(offset)?.unit;
+
+        // With `-gline-tables-only`, Clang records only the name of an inlined function.
+        let by_name = (declaration.0, None, None);
         let origin = Origin {
-            file: entries.chain(*offset).find_map(|entry| entry.file.clone()),
-            is_inlined: inlined.contains(&declaration),
+            is_inlined: inlined.contains(&declaration) || inlined.contains(&by_name),
+            is_in_header: (file.as_deref())
+                .is_none_or(|file| !entries.compiled.contains(file_name(file))),
+            is_from_other_unit: entries.chain(*offset).any(|entry| entry.unit != unit),
+            file,
             declaration: Some(digest(&declaration)),
         };
         Some((*address, origin))
@@ -112,6 +124,10 @@ fn section<'a, R: ReadRef<'a>>(
 impl<'a> Entries<'a> {
     fn read(&mut self, unit: UnitRef<'_, Bytes<'a>>) -> Option<()> {
         let base = unit.header.debug_info_offset()?.0;
+        if let Some(name) = unit.name {
+            (self.compiled).insert(file_name(&name.to_string_lossy()).into());
+        }
+
         let mut files = HashMap::new();
         // The functions that contain the next entry, with their depths.
         let mut around: Vec<(isize, usize)> = Vec::new();
@@ -131,7 +147,10 @@ impl<'a> Entries<'a> {
                 continue;
             }
 
-            let mut entry = Entry::default();
+            let mut entry = Entry {
+                unit: base,
+                ..Entry::default()
+            };
             for specification in form.attributes() {
                 let attribute = raw.read_attribute(*specification).ok()?;
                 match attribute.name() {

@@ -224,6 +224,8 @@ impl Table {
             let origin = Origin {
                 file: self.text(files + first.0).map(Into::into),
                 declaration: None,
+                is_in_header: false,
+                is_from_other_unit: false,
                 is_inlined: beginnings[&first] > 1
                     || lines
                         .iter()

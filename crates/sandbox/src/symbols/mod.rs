@@ -21,6 +21,10 @@ pub(crate) struct Origin {
     pub(crate) file: Option<Rc<str>>,
     /// True if another function has a copy of it.
     pub(crate) is_inlined: bool,
+    /// True if a file defines it that other files include.
+    pub(crate) is_in_header: bool,
+    /// True if its code is in another compilation unit than its declaration.
+    pub(crate) is_from_other_unit: bool,
     /// A digest of the names that debug information has for it and for its file.
     pub(crate) declaration: Option<u32>,
 }

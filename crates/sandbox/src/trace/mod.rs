@@ -2,9 +2,13 @@
 //!
 //! A thread can have only one tracer. A clock traces it for a moment, and a failpoint or coverage for as long as it has breakpoints.
 //! At other times the watch for crashes may trace it. Either of the two then does the clock's jobs: see [`Turns`].
+//!
+//! A program must not notice a tracer. So failpoints, coverage and stacks ask `executable::may_trace` first, and end each stop with [`go_on`].
 // nix cannot pass on real-time signals.
 #![allow(unsafe_code)]
 
+mod blocking;
+mod hiding;
 mod memory;
 pub(crate) mod tracee;
 mod turns;
@@ -13,6 +17,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::Read as _;
+use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
 
 use nix::errno::Errno;
 use nix::sys::ptrace::{self, Options};
@@ -100,8 +105,14 @@ pub(crate) enum Resume {
     Untraced,
 }
 
-/// Lets a thread go on from a stop, with the signal that it was about to get. Fails if it was killed meanwhile.
-pub(crate) fn resume(thread: Pid, from: Stop, how: Resume) -> Result<(), Errno> {
+/// Lets a thread go on from a stop, and continues a system call that only tracing has ended. Unless the thread goes on untraced, its
+/// next stop must come from [`Turn::next`]. Fails if it was killed meanwhile.
+pub(crate) fn go_on(thread: Pid, from: Stop, how: Resume) -> Result<(), Errno> {
+    resume(thread, from, hiding::prepare(thread, from, how))
+}
+
+/// Lets a thread go on as it stands, with the signal that it was about to get. Fails if it was killed meanwhile.
+fn resume(thread: Pid, from: Stop, how: Resume) -> Result<(), Errno> {
     let request = match how {
         Resume::Freely => libc::PTRACE_CONT,
         Resume::ToCall => libc::PTRACE_SYSCALL,
@@ -161,6 +172,27 @@ pub(crate) fn proc_file(thread: Pid, name: &str) -> String {
             .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into()),
         Err(_) => String::new(),
     }
+}
+
+/// Returns a set of signals in the status of a thread, such as `SigPnd:`. Signal 1 is the lowest bit.
+fn signals(status: &str, set: &str) -> u64 {
+    let mask = status.lines().find_map(|line| line.strip_prefix(set));
+    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    mask.unwrap_or_default()
+}
+
+/// Returns a copy of a descriptor of a thread. Linux 5.6 is the first that can do that.
+fn duplicate(thread: Pid, descriptor: i32) -> Option<OwnedFd> {
+    let own = |result: libc::c_long| {
+        // SAFETY: the kernel has just created this descriptor, and nothing else owns it.
+        (result >= 0).then(|| unsafe { OwnedFd::from_raw_fd(result as i32) })
+    };
+    let process = relative(thread, "Tgid:")?.as_raw();
+
+    // SAFETY: a system call without pointers.
+    let process = own(unsafe { libc::syscall(libc::SYS_pidfd_open, process, 0) })?;
+    // SAFETY: the same.
+    own(unsafe { libc::syscall(libc::SYS_pidfd_getfd, process.as_raw_fd(), descriptor, 0) })
 }
 
 pub(crate) fn has_ended(thread: Pid) -> bool {

@@ -169,6 +169,12 @@ impl Turn<'_> {
 
     /// Returns the next stop. Fails with EINTR after a job or a tick, and with ECHILD if no thread is traced.
     pub(crate) fn next(&self) -> Result<(Pid, Stop), Errno> {
+        let (thread, stop) = self.wait()?;
+        super::hiding::stopped(thread, stop);
+        Ok((thread, stop))
+    }
+
+    fn wait(&self) -> Result<(Pid, Stop), Errno> {
         if let Some(stop) = DEFERRED.with_borrow_mut(|all| all.pop_front()) {
             return Ok(stop);
         }

@@ -315,6 +315,13 @@ impl Play {
         let armed = lock(&self.armed);
         let has_none = |one: &Failpoint| one.is_set() == Ok(true) && !one.has_functions();
         let is_blank = !armed.is_empty() && armed.values().all(has_none);
+        if is_blank && let Some(program) = armed.values().find_map(Failpoint::spared) {
+            fault.failed(format!(
+                "{program} gets no failpoints, because it has a sanitizer for leaks or uses ptrace itself: test a build without that"
+            ));
+            return Ok(None);
+        }
+
         // A node that is just starting shows no functions yet, so earlier failpoints count too.
         let matches_nothing = |pattern: &Pattern| {
             let reached = cluster.behaviour().functions();

@@ -244,10 +244,21 @@ fn a_user_chooses_the_own_code_of_coverage_and_failpoints() {
 }
 
 #[test]
-fn a_program_that_traces_is_not_measured_but_has_failpoints() {
+fn a_program_that_traces_has_no_coverage_failpoints_or_stacks() {
     let source = format!("long ptrace(); void *tracer = ptrace; {}", WAITING.1);
     let host = measured(&[(WAITING.0, &source)], "", OwnCode::default());
-    host.stops("first", ["first", "second"]);
+
+    let failpoint = host.failpoints.arm(Scope::Program, Arc::new(|_| true));
+    let failpoint = failpoint.unwrap();
+    failpoint.follow(&host.tree);
+    host.until(|| failpoint.is_set().unwrap());
+    assert_eq!(failpoint.spared(), Some("server"));
+    assert!(!failpoint.has_functions());
+
+    let stacks = host.failpoints.stacks();
+    let processes = stacks.of_tree(&host.tree, Duration::from_secs(30));
+    let missing = processes[1].threads[0].stack.as_ref().unwrap_err();
+    assert_eq!(*missing, crate::stacks::Missing::TracesItself);
 
     let server = descendants::of(host.tree.keeper().unwrap())[1].pid;
     let tracer = crate::trace::relative(Pid::from_raw(server as i32), "TracerPid:");

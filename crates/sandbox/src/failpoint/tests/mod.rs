@@ -2,6 +2,8 @@
 #![allow(unsafe_code)]
 
 mod coverage;
+#[cfg(target_arch = "x86_64")]
+mod hiding;
 
 use std::fs;
 use std::hint::black_box;
@@ -426,6 +428,24 @@ fn process_1_can_crash_while_a_thread_is_held() {
             sleep(MOMENT);
         }
     }
+}
+
+#[test]
+fn a_failpoint_lets_a_process_go_that_becomes_a_program_which_traces() {
+    let host = compiled(
+        r#"sh -c 'until [ -e go ]; do echo >>first; sleep 0.01; done; exec "$0"'"#,
+        r#"#include <sys/ptrace.h>
+        void *tracer = ptrace;
+        int main(void) { if (system("grep -q 'TracerPid:.0$' /proc/$PPID/status")) abort(); for (;;) count("second"); }"#,
+    );
+    let failpoint = host.failpoints.arm(Scope::Program, Arc::new(|_| false));
+    let failpoint = failpoint.unwrap();
+    failpoint.follow(&host.tree);
+    host.until(|| failpoint.is_set().unwrap());
+
+    fs::write(host.directory.path().join("go"), "").unwrap();
+    host.counts_on("second");
+    assert_eq!(failpoint.spared(), Some("server"));
 }
 
 #[test]

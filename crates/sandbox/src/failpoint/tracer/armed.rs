@@ -69,7 +69,8 @@ impl Armed {
     }
 
     pub(super) fn follows(&self, process: &Process) -> bool {
-        (process.tree).is_none_or(|tree| self.keepers.contains_key(&tree.keeper))
+        process.may_be_traced
+            && (process.tree).is_none_or(|tree| self.keepers.contains_key(&tree.keeper))
     }
 }
 

@@ -5,9 +5,9 @@ use nix::unistd::Pid;
 
 use super::Tracer;
 use crate::coverage::Reason;
+use crate::executable::{self, Executable};
 use crate::failpoint::Role;
 use crate::failpoint::breakpoints::{Files, program_of};
-use crate::failpoint::executable::{self, Executable};
 use crate::failpoint::loader::{self, Loader};
 use crate::failpoint::process::Tree;
 use crate::functions::runtimes;
@@ -64,7 +64,7 @@ impl Tracer<'_> {
             return self.miss(id, tree.role, Reason::NoPtrace);
         };
         process.tree = Some(tree);
-        process.stays = true;
+        process.stays = process.may_be_traced;
         process.watched = None;
 
         let Some(program) = Executable::of(id) else {
@@ -76,6 +76,9 @@ impl Tracer<'_> {
         let path = program_of(id);
         let name = file_name(&path);
         if runtimes::is_wrapper(name) || executable::is_harness(id) {
+            if !process.may_be_traced {
+                self.miss(id, tree.role, Reason::TracesItself);
+            }
             return;
         }
 
@@ -92,7 +95,7 @@ impl Tracer<'_> {
         let problem = if program.is_virtual_machine {
             Some(Reason::VirtualMachine)
         } else {
-            program.traces.then_some(Reason::TracesItself)
+            (!process.may_be_traced).then_some(Reason::TracesItself)
         };
         if let Some(reason) = problem.filter(|_| is_tested) {
             catalog.add_gap(name, reason);
@@ -100,7 +103,7 @@ impl Tracer<'_> {
 
         // A launcher in Go may start the program under test.
         let is_needed = problem.is_none() && (is_tested || tree.role == Role::Tested);
-        process.stays = is_needed || !program.is_spared;
+        process.stays = process.may_be_traced && (is_needed || !program.reports_crashes);
         let is_measured = is_tested && problem.is_none() && !is_loader;
         let may_load_own_code =
             process.stays && (catalog.names_own_code() || !program.is_virtual_machine);

@@ -26,6 +26,7 @@ use super::process::{Change, FIRST_LOOK, FIRST_SEARCH, Process, Tree};
 use super::signals::{self, OnTrap};
 use super::{Failpoints, REMEDY, Role, Scope, calls};
 use crate::coverage::Reason;
+use crate::executable;
 use crate::process::descendants;
 use crate::process::gate::Waiting;
 use crate::process::state::{has_signal, threads};
@@ -252,13 +253,25 @@ impl<'a> Tracer<'a> {
         };
 
         for (keeper, is_whole) in armed.keepers.iter_mut().filter(|(_, is_whole)| !**is_whole) {
+            let progress = &armed.progress;
+            let may_trace = |process: &Pid| {
+                let is_allowed = executable::may_trace(*process);
+                if !is_allowed {
+                    progress.spared.get_or_init(|| trace::name_of(*process));
+                }
+                is_allowed
+            };
+
             // A large program takes long to read, and traced threads would wait for that.
-            for process in processes_below(*keeper).filter(|id| !self.processes.contains_key(id)) {
+            let new = processes_below(*keeper).filter(|id| !self.processes.contains_key(id));
+            for process in new.filter(may_trace) {
                 self.breakpoints.survey(process, &armed.scope);
             }
 
             *is_whole = true;
-            let all = processes_below(*keeper).flat_map(|process| threads(process.as_raw() as u32));
+            let all = processes_below(*keeper)
+                .filter(may_trace)
+                .flat_map(|process| threads(process.as_raw() as u32));
             for thread in all
                 .map(|id| Pid::from_raw(id as i32))
                 .filter(|thread| !self.threads.contains_key(thread))
@@ -348,7 +361,8 @@ impl<'a> Tracer<'a> {
             .processes
             .values()
             .any(|process| armed.follows(process));
-        armed.progress.is_set.fetch_or(has_process, Relaxed);
+        let has_spared = armed.progress.spared.get().is_some();
+        (armed.progress.is_set).fetch_or(has_process || has_spared, Relaxed);
     }
 
     /// Looks now and then whether a measured process has got an action for SIGTRAP, or has lost its rights.
@@ -392,11 +406,16 @@ impl<'a> Tracer<'a> {
             return id;
         };
         process.parent = parent;
+        if let Some(armed) = &self.armed
+            && !process.may_be_traced
+        {
+            armed.progress.spared.get_or_init(|| trace::name_of(id));
+        }
 
         // It is the first process of its tree, or its parent has ended.
         if let Some(tree) = parent.and_then(|keeper| self.trees.get(&keeper)) {
             process.tree = Some(*tree);
-            process.stays = true;
+            process.stays = process.may_be_traced;
             process.watched = None;
         }
 
@@ -565,7 +584,7 @@ impl<'a> Tracer<'a> {
             _ if stops_at_calls || self.loading.contains_key(&thread) => Resume::ToCall,
             _ => Resume::Freely,
         };
-        let _ = trace::resume(thread, stop, how);
+        let _ = trace::go_on(thread, stop, how);
     }
 
     /// Removes the breakpoint that a thread has hit, and puts the thread before it. `None` if the trap is the program's own.
@@ -713,7 +732,7 @@ impl<'a> Tracer<'a> {
         } else {
             Resume::Untraced
         };
-        if trace::resume(thread, stop, how).is_ok() && !stays {
+        if trace::go_on(thread, stop, how).is_ok() && !stays {
             self.detached(thread);
         }
         self.last_stop = Instant::now();

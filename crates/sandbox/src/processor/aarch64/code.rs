@@ -28,6 +28,9 @@ pub(crate) fn begins_with_breakpoint(code: &[u8]) -> bool {
     first.is_some_and(|instruction| instruction & 0xffe0_001f == 0xd420_0000)
 }
 
+/// The calls that wait for epoll, with a timeout in milliseconds.
+pub(crate) const EPOLL_WAITS: &[libc::c_long] = &[libc::SYS_epoll_pwait];
+
 /// Calls on paths that newer processors, such as this one, have only in their forms with `at`.
 pub(crate) const OLD_FILE_CALLS: &[(libc::c_long, &str)] = &[];
 

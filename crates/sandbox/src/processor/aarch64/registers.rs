@@ -161,6 +161,16 @@ impl Registers {
         }
     }
 
+    /// Returns the call that the thread has just finished, if the registers still have all its arguments. They never do, because
+    /// the result replaces the first.
+    pub(crate) fn ended_call(&self) -> Option<CallSite> {
+        None
+    }
+
+    pub(crate) fn set_result(&mut self, result: i64) {
+        self.raw[0] = result as u64;
+    }
+
     /// Replaces the call that the thread is about to enter.
     pub(crate) fn set_call(&mut self, number: libc::c_long) {
         self.in_call = number as i32;

@@ -27,6 +27,9 @@ pub(crate) fn begins_with_breakpoint(code: &[u8]) -> bool {
     code.starts_with(BREAKPOINT)
 }
 
+/// The calls that wait for epoll, with a timeout in milliseconds.
+pub(crate) const EPOLL_WAITS: &[libc::c_long] = &[libc::SYS_epoll_wait, libc::SYS_epoll_pwait];
+
 /// Calls on paths that newer processors have only in their forms with `at`.
 pub(crate) const OLD_FILE_CALLS: &[(libc::c_long, &str)] = &[
     (libc::SYS_open, "open"),

@@ -53,6 +53,19 @@ impl Registers {
         (number >= 0).then(|| CallSite::before(self.raw.rip, number))
     }
 
+    /// Returns the call that the thread has just finished, if the registers still have all its arguments.
+    pub(crate) fn ended_call(&self) -> Option<CallSite> {
+        if self.is_64_bit() && !self.is_unfinished() {
+            self.call()
+        } else {
+            None
+        }
+    }
+
+    pub(crate) fn set_result(&mut self, result: i64) {
+        self.raw.rax = result as u64;
+    }
+
     /// Replaces the call that the thread is about to enter.
     pub(crate) fn set_call(&mut self, number: libc::c_long) {
         self.raw.orig_rax = number as u64;

@@ -1,4 +1,4 @@
-//! Facts that a watch needs about the program of a process.
+//! Facts that tracers need about the program of a process, and the rule for which processes may be traced.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
@@ -10,12 +10,17 @@ use nix::unistd::Pid;
 use object::{Object as _, ObjectSection as _, ReadCache};
 
 use crate::functions::runtimes;
-use crate::symbols::{self, Elf, file_name, go};
+use crate::symbols::{self, Elf, Mapping, file_name, go};
 use crate::trace;
 use crate::util::sync::lock;
 
-/// Dynamic symbols of programs that trace, as LeakSanitizer does at the exit. A thread can have only one tracer.
-const TRACING: [&str; 4] = ["ptrace", "__asan_init", "__hwasan_init", "__lsan_init"];
+/// Dynamic symbols of the sanitizers that trace their own process at its exit, to find leaks.
+const LEAK_SANITIZERS: [&str; 3] = ["__asan_init", "__hwasan_init", "__lsan_init"];
+/// Beginnings of the names of their libraries.
+const LEAK_LIBRARIES: &str =
+    "libasan libhwasan liblsan libclang_rt.asan libclang_rt.hwasan libclang_rt.lsan";
+/// Dynamic symbols of the sanitizers that do not.
+const OTHER_SANITIZERS: [&str; 2] = ["__tsan_init", "__msan_init"];
 /// `node::Start`, by which Node.js differs from other programs of its name.
 const NODE_JS: &str = "_ZN4node5StartEiPPc";
 /// A small program in one of these directories is a tool that scripts call now and then.
@@ -23,17 +28,16 @@ const TOOLS: [&str; 4] = ["/bin", "/sbin", "/usr/bin", "/usr/sbin"];
 const LARGEST_TOOL_BYTES: u64 = 2 << 20;
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Executable {
-    /// True if a tracer would break it, or would slow it down although it reports its crashes itself.
-    pub(super) is_spared: bool,
-    /// True if a tracer would break it.
-    pub(super) traces: bool,
-    pub(super) is_virtual_machine: bool,
-    pub(super) is_go: bool,
+pub(crate) struct Executable {
+    /// True if it reports its crashes itself, so that a watch would only slow it down.
+    pub(crate) reports_crashes: bool,
+    traces: bool,
+    pub(crate) is_virtual_machine: bool,
+    pub(crate) is_go: bool,
     /// True if it is large, or listens on a socket.
-    pub(super) is_like_server: bool,
+    pub(crate) is_like_server: bool,
     /// Digest of its build. `None` for a tool.
-    pub(super) digest: Option<u32>,
+    pub(crate) digest: Option<u32>,
 }
 
 type Identity = (u64, u64, i64, i64);
@@ -44,7 +48,7 @@ fn identity(file: &Metadata) -> Identity {
 
 impl Executable {
     /// Returns `None` if the thread has ended, or if the harness may not look into it.
-    pub(super) fn of(thread: Pid) -> Option<Executable> {
+    pub(crate) fn of(thread: Pid) -> Option<Executable> {
         static KNOWN: Mutex<BTreeMap<Identity, Executable>> = Mutex::new(BTreeMap::new());
 
         let link = format!("/proc/{thread}/exe");
@@ -52,13 +56,15 @@ impl Executable {
         let metadata = file.metadata().ok()?;
 
         let known = lock(&KNOWN).get(&identity(&metadata)).copied();
-        let mut program = known.or_else(|| read(&file, &metadata, &fs::read_link(link).ok()?))?;
+        let program = known.or_else(|| read(&file, &metadata, &fs::read_link(link).ok()?))?;
         lock(&KNOWN).insert(identity(&metadata), program);
-
-        program.traces |= preloads_sanitizer(thread);
-        program.is_spared |= program.traces;
         Some(program)
     }
+}
+
+/// Returns false if a tracer could break a process. A thread can have only one tracer, so one that uses ptrace itself must have none.
+pub(crate) fn may_trace(thread: Pid) -> bool {
+    !Executable::of(thread).is_some_and(|program| program.traces || loads_leak_sanitizer(thread))
 }
 
 fn read(file: &File, metadata: &Metadata, path: &Path) -> Option<Executable> {
@@ -79,7 +85,9 @@ fn read(file: &File, metadata: &Metadata, path: &Path) -> Option<Executable> {
     };
     // A sanitizer that is linked statically starts from this section. Hardly anything else does.
     let may_have_sanitizer = section(".preinit_array").is_some_and(|entries| !entries.is_empty());
-    let traces = imports(&TRACING) || may_have_sanitizer;
+    let has_other_sanitizer = imports(&OTHER_SANITIZERS);
+    let traces = imports(&LEAK_SANITIZERS)
+        || !has_other_sanitizer && (may_have_sanitizer || imports(&["ptrace"]));
 
     let is_small = metadata.len() <= LARGEST_TOOL_BYTES;
     let is_tool = is_small && TOOLS.iter().any(|directory| path.starts_with(directory));
@@ -88,7 +96,7 @@ fn read(file: &File, metadata: &Metadata, path: &Path) -> Option<Executable> {
     let is_go = go::is_go(&elf);
 
     Some(Executable {
-        is_spared: traces || is_go || runtimes::uses_signals(name),
+        reports_crashes: has_other_sanitizer || is_go || runtimes::uses_signals(name),
         traces,
         is_go,
         is_virtual_machine: runtimes::is_virtual_machine(name)
@@ -100,16 +108,26 @@ fn read(file: &File, metadata: &Metadata, path: &Path) -> Option<Executable> {
 }
 
 /// Returns true for a process that has executed nothing yet, and for the runtime of a container.
-pub(super) fn is_harness(process: Pid) -> bool {
+pub(crate) fn is_harness(process: Pid) -> bool {
     let program = |link: String| fs::metadata(link).ok().map(|file| identity(&file));
     program(format!("/proc/{process}/exe")) == program("/proc/self/exe".into())
 }
 
-fn preloads_sanitizer(thread: Pid) -> bool {
+/// Before the loader has run, only the environment tells. Later only the mappings do, because servers overwrite their environment
+/// with a title.
+fn loads_leak_sanitizer(thread: Pid) -> bool {
     let variables = trace::proc_file(thread, "environ");
-    let mut preloads = variables
-        .split('\0')
-        .filter(|variable| variable.starts_with("LD_PRELOAD="));
+    let preloaded = (variables.split('\0'))
+        .filter_map(|variable| variable.strip_prefix("LD_PRELOAD="))
+        .flat_map(|libraries| libraries.split([' ', ':']));
 
-    preloads.any(|libraries| libraries.contains("asan") || libraries.contains("lsan"))
+    let maps = trace::proc_file(thread, "maps");
+    let mapped = (maps.lines().filter_map(Mapping::parse))
+        .filter(|mapping| mapping.is_code)
+        .map(|mapping| mapping.path);
+
+    preloaded.chain(mapped).map(file_name).any(|library| {
+        let mut beginnings = LEAK_LIBRARIES.split(' ');
+        beginnings.any(|beginning| library.starts_with(beginning))
+    })
 }
