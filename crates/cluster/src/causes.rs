@@ -6,7 +6,6 @@ use std::time::Instant;
 use nix::sys::signal::Signal;
 
 use crate::deployment::Witness;
-use crate::log_marks::LogMarks;
 use crate::log_search::{self, Answer, Log, Question, Reach, Span};
 use crate::programs::End;
 use crate::{Crash, Diagnosis};
@@ -44,9 +43,16 @@ impl Diagnosis<'_> {
     /// Notes that a program starts now. Older lines of its log explain nothing that follows.
     pub(super) fn mark_start(self, node: NodeId, program: Option<&str>) {
         let log = self.log_of(node, program);
-        let marks = LogMarks::starting_at(length(&log));
+        let begin = length(&log);
         let mut all = lock(&self.0.log_marks);
-        all.entry(node).or_default().insert(log, marks);
+        (all.entry(node).or_default().entry(log).or_default()).start_at(begin);
+    }
+
+    /// Returns the offsets in a log at which its program has started.
+    pub(super) fn starts_in(self, log: &Path) -> Vec<u64> {
+        let all = lock(&self.0.log_marks);
+        let marks = all.values().find_map(|marks| marks.get(log));
+        marks.map(|marks| marks.starts.clone()).unwrap_or_default()
     }
 
     /// Notes the end of a probe of the node.

@@ -232,7 +232,10 @@ impl<'a> DiskControl<'a> {
         node: NodeId,
         change: impl FnOnce(&Path) -> std::io::Result<()>,
     ) -> std::io::Result<()> {
-        match self.0.disks.of.get(&node) {
+        let disk = self.0.disks.of.get(&node);
+        let _no_command_starts = self.0.addresses.tools().end_with(node, disk)?;
+
+        match disk {
             Some(disk) => disk.clear_shared().and_then(|()| disk.start_over(change)),
             None => change(&self.0.addresses.node_folder(node)),
         }
@@ -248,7 +251,12 @@ impl<'a> DiskControl<'a> {
         if !milder.keeps_unsynced {
             self.0.record_harm(owner, node, Harm::PowerLoss);
         }
-        let Some(disk) = self.0.disks.of.get(&node) else {
+
+        let disk = self.0.disks.of.get(&node);
+        let _no_command_starts = (self.0.addresses.tools().end_with(node, disk))
+            .map_err(|error| format!("cannot kill a command on {node}: {error}"))?;
+
+        let Some(disk) = disk else {
             return Ok(());
         };
         if milder.keeps_unsynced {

@@ -1,4 +1,4 @@
-//! Collects the lines of all nodes' logs and of the actions' output that fail a run by themselves.
+//! Collects the lines of all nodes' logs and of the commands' output that fail a run by themselves.
 
 use crate::Diagnosis;
 use crate::log_search::{self, Log, Place};
@@ -19,8 +19,10 @@ impl Diagnosis<'_> {
 
         let mut causes: Vec<Cause> = Vec::new();
         for file in logs::Log::all(folder) {
+            let owner = file.source.owner();
+            let owner = owner.strip_prefix("hooks-").unwrap_or(owner);
             let mut nodes = self.0.programs.keys();
-            let Some(&node) = nodes.find(|node| node.to_string() == file.source.owner()) else {
+            let Some(&node) = nodes.find(|node| node.to_string() == owner) else {
                 continue;
             };
 
@@ -49,17 +51,27 @@ impl Diagnosis<'_> {
             );
         }
 
-        let operator = self.0.protocols().operator;
-        for output in operator
-            .iter()
-            .flat_map(|operator| operator.forbidden_output())
-        {
-            let time_ns = nanos(output.began.saturating_duration_since(self.0.began()));
-            let node = output.node.to_string();
+        self.add_reports_of_commands(&mut causes);
+        causes
+    }
 
-            // A server often logs the error that it sends. Only the action's copy names the action.
+    /// Adds what commands have printed or died of, unless `causes` has that already.
+    pub fn add_reports_of_commands(self, causes: &mut Vec<Cause>) {
+        for report in self.0.addresses.tools().reports() {
+            let is_added =
+                |line: &LogLine| line.log == report.line.log && line.offset == report.line.offset;
+            if causes.iter().flat_map(|cause| &cause.line).any(is_added) {
+                continue;
+            }
+
+            let time_ns = nanos(report.began.saturating_duration_since(self.0.began()));
+            let node = (report.node).map_or(logs::NO_NODE.into(), |node| node.to_string());
+
+            // A server often logs the error that it sends. Only the command's copy names the command.
             let is_same = |line: &LogLine| {
-                line.log != output.line.log && output.line.text.contains(&line.message)
+                line.log != report.line.log
+                    && line.sign == Sign::Pattern
+                    && report.line.text.contains(&line.message)
             };
             let is_copy = |cause: &mut Cause| {
                 cause.node == node
@@ -71,7 +83,7 @@ impl Diagnosis<'_> {
                 .next()
                 .and_then(|cause| cause.line);
 
-            let mut line = output.line;
+            let mut line = report.line;
             line.message = copy.map_or(line.message, |logged| logged.message);
             causes.push(Cause {
                 kind: Kind::ForbiddenLine,
@@ -83,12 +95,15 @@ impl Diagnosis<'_> {
                 line: Some(line),
                 former: None,
                 probed: None,
-                site: Site::default(),
+                site: Site {
+                    functions: report.place.functions,
+                    source: None,
+                    is_uncertain: report.place.is_uncertain,
+                },
             });
         }
 
         causes.sort_by_key(|cause| cause.time_ns);
-        causes
     }
 
     /// Returns true if an exit code only repeats that the log has a race, which fails the run anyway.

@@ -24,6 +24,7 @@ mod leaders;
 mod links;
 mod log_marks;
 pub mod log_search;
+mod long_logs;
 pub mod membership;
 pub mod monitor;
 pub mod network;
@@ -42,6 +43,7 @@ mod sites;
 mod stacks;
 pub mod storage;
 pub mod suite;
+pub mod tools;
 pub mod transfers;
 mod voters;
 pub mod white_box;
@@ -114,6 +116,7 @@ pub struct Cluster {
     crashes: Mutex<Vec<Crash>>,
     /// Marks in the logs of each node that has started.
     log_marks: Mutex<BTreeMap<NodeId, BTreeMap<PathBuf, LogMarks>>>,
+    long_logs: Mutex<long_logs::LongLogs>,
     /// True if crashed nodes start again.
     restarts: bool,
 
@@ -325,6 +328,7 @@ impl Cluster {
             disks,
             observations,
             crashes: Mutex::default(),
+            long_logs: Mutex::default(),
             log_marks: Mutex::default(),
             restarts: false,
 
@@ -469,7 +473,12 @@ impl Cluster {
                 let mut member = self.member(node);
                 self.processes().notice_end(node, &mut member);
                 member.down_by.retain(|owner| *owner == SUPERVISOR);
-                member.may_end_by.retain(|owner| *owner == SUPERVISOR);
+                for owner in member
+                    .may_end_by
+                    .extract_if(.., |owner| *owner != SUPERVISOR)
+                {
+                    self.addresses.tools().set_impaired(owner, node, false);
+                }
                 member.flags.clear();
                 member.goes_on();
                 for tree in member.trees() {

@@ -16,18 +16,22 @@ pub(super) struct LogMarks {
     span: Span,
     /// Length after each of the last probes, the oldest first.
     lengths: VecDeque<(Instant, u64)>,
+    /// Length at each start so far.
+    pub(super) starts: Vec<u64>,
 }
 
 impl LogMarks {
-    /// Creates the marks of a program that starts when its log has this length.
-    pub(super) fn starting_at(begin: u64) -> LogMarks {
-        LogMarks {
-            span: Span {
-                begin,
-                ..Span::default()
-            },
-            lengths: VecDeque::new(),
-        }
+    /// Notes that the program starts when its log has this length.
+    pub(super) fn start_at(&mut self, begin: u64) {
+        self.span = Span {
+            begin,
+            ..Span::default()
+        };
+        self.lengths.clear();
+
+        // The log may have been emptied.
+        self.starts.retain(|earlier| *earlier < begin);
+        self.starts.push(begin);
     }
 
     /// Notes the length of the log after a probe.
@@ -67,7 +71,8 @@ mod tests {
     fn a_line_is_survived_only_if_a_probe_began_after_it_and_was_answered() {
         let began = Instant::now();
         let at = |second: u64| began + Duration::from_secs(second);
-        let mut marks = LogMarks::starting_at(100);
+        let mut marks = LogMarks::default();
+        marks.start_at(100);
         for second in 1..=20 {
             marks.probed(at(second), 100 + second, second <= 10);
         }

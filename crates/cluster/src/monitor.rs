@@ -1,6 +1,10 @@
 //! Monitors that watch the nodes from outside. They ask for the status, read the logs and notice
 //! when a process ends.
 
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,10 +14,13 @@ use records::node::NodeId;
 use records::observation::ASK_EVERY;
 use records::observation::Observation;
 use records::plan::TimeLimits;
-use util::whole_lines::WholeLines;
 
 /// Interval at which the harness reads new lines of the nodes' logs.
 pub const READ_EVERY: Duration = Duration::from_millis(25);
+/// Most bytes of a log that are read in that interval. Of a flood, the harness sees only the newest lines.
+const MOST_NEW_BYTES: u64 = 256 << 10;
+/// Interval at which the harness looks for logs that are too long.
+const TRIM_EVERY: Duration = Duration::from_millis(200);
 
 /// Asks one node for its status until the run ends.
 pub async fn ask(cluster: Arc<Cluster>, node: NodeId, limits: TimeLimits) {
@@ -48,9 +55,11 @@ pub async fn ask(cluster: Arc<Cluster>, node: NodeId, limits: TimeLimits) {
 
 /// Reads new lines of one node's log until the run ends.
 pub async fn read(cluster: Arc<Cluster>, node: NodeId) {
-    let mut log = WholeLines::of(cluster.diagnosis().log(node));
+    let log = cluster.diagnosis().log(node);
+    let mut offset = 0;
     loop {
-        while let Some(line) = log.line() {
+        let lines = new_lines(&log, &mut offset).unwrap_or_default();
+        for line in lines.split_inclusive(|byte| *byte == b'\n') {
             cluster.behaviour().printed(node, line);
             if let Some(observation) = parse(node, &String::from_utf8_lossy(line), cluster.now_ns())
             {
@@ -59,6 +68,32 @@ pub async fn read(cluster: Arc<Cluster>, node: NodeId) {
             }
         }
         tick(READ_EVERY).await;
+    }
+}
+
+/// Returns the whole lines from `offset` on, and moves that behind them.
+fn new_lines(log: &Path, offset: &mut u64) -> io::Result<Vec<u8>> {
+    let length = log.metadata()?.len();
+    let start = (*offset).clamp(length.saturating_sub(MOST_NEW_BYTES), length);
+    let mut bytes = vec![0; (length - start) as usize];
+    if !bytes.is_empty() {
+        File::open(log)?.read_exact_at(&mut bytes, start)?;
+    }
+
+    let last_break = bytes.iter().rposition(|byte| *byte == b'\n');
+    bytes.truncate(last_break.map_or(0, |at| at + 1));
+    *offset = start + bytes.len() as u64;
+    Ok(bytes)
+}
+
+/// Keeps all logs within their limit until the run ends.
+pub async fn trim_logs(cluster: Arc<Cluster>) {
+    loop {
+        let trimmed = cluster.clone();
+        let step = tokio::task::spawn_blocking(move || trimmed.diagnosis().trim_logs());
+        if !step.await.unwrap_or_default() {
+            tick(TRIM_EVERY).await;
+        }
     }
 }
 

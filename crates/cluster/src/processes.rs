@@ -367,6 +367,7 @@ impl ProcessControl<'_> {
             let mut member = self.0.member(node);
             self.notice_end(node, &mut member);
             member.may_end_by.remove(&owner);
+            self.0.addresses.tools().set_impaired(owner, node, false);
             member.down_by.remove(&owner);
         }
         self.start(node)
@@ -402,6 +403,7 @@ impl ProcessControl<'_> {
         let mut member = self.0.member(node);
         self.notice_end(node, &mut member);
         member.may_end_by.insert(owner);
+        self.0.addresses.tools().set_impaired(owner, node, true);
     }
 
     /// Returns true from [`Self::may_end`] to [`Self::revive`], even if the node has ended.

@@ -39,6 +39,14 @@ pub struct Cause {
     pub site: Site,
 }
 
+impl Cause {
+    /// Returns all lines that it refers to.
+    pub fn lines_mut(&mut self) -> impl Iterator<Item = &mut LogLine> {
+        let others = self.former.iter_mut().chain(&mut self.probed);
+        (self.line.iter_mut()).chain(others.flat_map(|other| &mut other.line))
+    }
+}
+
 /// Where in its code a program has failed, by its log or by the stack of its dying thread.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -141,7 +149,7 @@ pub enum Kind {
     FailedStart,
     /// The cluster did not recover after the last heal.
     FailedRecovery,
-    /// The node logged the report of a sanitizer, or a line of `[log] never`.
+    /// The node or a command printed the report of a sanitizer, or a line of `[log] never`. Or a fatal signal ended a command.
     ForbiddenLine,
 }
 
@@ -240,6 +248,7 @@ impl fmt::Display for Cause {
             }
             (Some(exit), Some(line)) => write!(f, "{node} {exit}: {line}")?,
             (Some(exit), None) => write!(f, "{node} {exit}, and its log names no cause")?,
+            (None, Some(line)) if node == logs::NO_NODE => write!(f, "{line}")?,
             (None, Some(line)) if line.log == logs::OF_ACTIONS => write!(f, "on {node}, {line}")?,
             (None, Some(line)) if self.kind == Kind::ForbiddenLine => {
                 write!(f, "{node} logged: {line}")?

@@ -1,6 +1,6 @@
 //! Logs of a run's programs (`nodes/*.log`), and the times of their lines (`nodes/*.log.times`).
 //!
-//! Programs write their logs themselves, and the harness never changes them. Beside each log it
+//! Programs write their logs themselves, and the harness only drops the middle of a very long one. Beside each log it
 //! notes how long the log was at which time.
 
 use std::fmt;
@@ -12,8 +12,10 @@ use serde::{Deserialize, Serialize};
 
 /// Folder of the logs in a run's folder.
 const FOLDER: &str = "nodes";
-/// Log of the operator's actions in a run's folder.
+/// Log of the operator's actions in a run's folder, and of all that commands print which fails the run.
 pub const OF_ACTIONS: &str = "nodes/actions.log";
+/// Stands for the node of a command that runs on none.
+pub const NO_NODE: &str = "clients";
 const LOG: &str = ".log";
 const STAMPS: &str = ".log.times";
 

@@ -93,6 +93,11 @@ pub enum NotTested {
         /// The reason as a clause.
         reason: String,
     },
+    /// A program printed faster than the harness could search, so some lines were dropped unseen.
+    Log {
+        /// Path of the log in the run's directory.
+        name: String,
+    },
     /// No call of a command ended by itself.
     Command {
         /// Its file name.
@@ -242,6 +247,11 @@ impl NotTested {
                 "a false condition ",
                 format!("'{form}'"),
                 "none was refused in a run",
+            ),
+            NotTested::Log { name } => (
+                "some lines of ",
+                name.clone(),
+                "it grew too fast to be searched: make the program quieter",
             ),
             NotTested::Backups { reason } => ("", "backups".into(), reason),
             NotTested::Command { name, reason } => {

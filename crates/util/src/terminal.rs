@@ -1,6 +1,42 @@
-//! The terminal's width and colours.
+//! The terminal's width, colours and control sequences.
 
+use std::borrow::Cow;
 use std::io::IsTerminal;
+use std::sync::LazyLock;
+
+use regex::bytes::Regex;
+
+use crate::pattern::compile;
+
+/// What a terminal obeys and does not show, by ECMA-48 and ECMA-35.
+const CONTROLS: [&str; 5] = [
+    // Control sequences, as for colours.
+    r"(?:\x1b\[|\xc2\x9b)[0-?]*[ -/]*[@-~]",
+    // Control strings, as for titles and links.
+    r"\x1b[\]PX^_][^\x07\x1b\n]*(?:\x07|\x1b\\)",
+    // Other escape sequences, as for character sets.
+    r"\x1b[ -/]*[0-~]",
+    // The bell, and the shifts between character sets.
+    r"[\x07\x0e\x0f]",
+    // A character that the next one overwrites.
+    r"[ -~]?\x08",
+];
+
+/// Returns text without the sequences that control a terminal. One that moves to the first column becomes a carriage return.
+pub fn without_controls(text: &[u8]) -> Cow<'_, [u8]> {
+    static ANY: LazyLock<Regex> =
+        LazyLock::new(|| compile(&CONTROLS.join("|")).expect("the tests use the expression"));
+
+    let is_control = |byte: &u8| matches!(byte, 0x07 | 0x08 | 0x0e | 0x0f | 0x1b | 0x9b);
+    if !text.iter().any(is_control) {
+        return text.into();
+    }
+
+    ANY.replace_all(text, |found: &regex::bytes::Captures<'_>| match &found[0] {
+        b"\x1b[G" | b"\x1b[0G" | b"\x1b[1G" => "\r",
+        _ => "",
+    })
+}
 
 /// Returns the width in columns of the terminal on standard error. `None` if it is not a terminal.
 pub fn width() -> Option<usize> {
@@ -43,4 +79,23 @@ pub enum Colour {
     Bad,
     /// Yellow, for unknown.
     Doubtful,
+}
+
+#[test]
+fn control_sequences_go_and_text_stays() {
+    for (printed, shown) in [
+        (
+            "\x1b[38:5:1mred\x1b(B\x1b[m, \x1b[?25l\x1b[1 qok\x0f",
+            "red, ok",
+        ),
+        (
+            "\x1b]8;;file:///a\x1b\\link\x1b]8;;\x07 \x1b7x\x1b8",
+            "link x",
+        ),
+        ("B\x08Bo\x08old, |\x08/\x08done", "Bold, done"),
+        ("10%\x1b[2K\x1b[1Gdone", "10%\rdone"),
+        ("\u{9b}31mgröße ›\tě\x1b", "größe ›\tě\x1b"),
+    ] {
+        assert_eq!(without_controls(printed.as_bytes()), shown.as_bytes());
+    }
 }

@@ -93,6 +93,29 @@ pub async fn record(
     message = NodeNames::new(cluster.addresses().layout()).in_summary(&verdict);
     let mut verdicts = vec![verdict];
 
+    // A setup command or a loader may have reported a bug.
+    let mut reports = Vec::new();
+    cluster.diagnosis().add_reports_of_commands(&mut reports);
+    if !reports.is_empty() {
+        let summary = cause::explained("a command reported a bug".into(), &reports);
+        message = format!("{message}; {summary}");
+        if valid == Valid::Unknown {
+            run_verdict = Class::Logged.verdict();
+            valid = Valid::No;
+        }
+
+        let logged =
+            (reports.iter()).filter_map(|report| Detection::forbidden_line(report, folder));
+        detections.extend(logged.map(|detection| detection.by(catalogue::LOG_LINES.name)));
+        verdicts.push(Verdict {
+            checker: catalogue::LOG_LINES.name.into(),
+            valid: Valid::No,
+            summary,
+            violations: Vec::new(),
+            details: json!({ "causes": reports }),
+        });
+    }
+
     // A server may break an assertion and then end.
     let found = cluster
         .sdk()

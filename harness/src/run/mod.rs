@@ -343,6 +343,7 @@ fn run_in_sandbox(
         recorded.integrity = phases::integrity::run(&cluster, newest);
 
         let mut ending = recorded.flatten();
+        cluster.diagnosis().close_logs(ending.causes.iter_mut().chain(&mut ending.forbidden_lines));
         ending.machine.failed_kill = cluster.processes().failed_kill();
         let write = |ending: &mut RunEnd| {
             ending.files = run_end::sizes(folder, plan.stimulus.nodes);
@@ -354,6 +355,7 @@ fn run_in_sandbox(
             if let Some(checks) = calls::checks::Checks::of(&cluster, plan, progress).filter(|_| ending.has_all_calls()) {
                 write(&mut ending)?;
                 ending.checks.extend(checks.run_after_nodes());
+                cluster.diagnosis().add_reports_of_commands(&mut ending.forbidden_lines);
             }
             sdk.finish()?;
         }

@@ -86,6 +86,7 @@ fn watch_cluster(cluster: &Arc<Cluster>, limits: TimeLimits) -> Vec<tokio::task:
         watchers.push(tokio::spawn(monitor::ask(cluster.clone(), node, limits)));
         watchers.push(tokio::spawn(monitor::read(cluster.clone(), node)));
     }
+    watchers.push(tokio::spawn(monitor::trim_logs(cluster.clone())));
     watchers.push(tokio::spawn(watch_own_disks(cluster.clone())));
     watchers
 }

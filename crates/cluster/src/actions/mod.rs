@@ -6,7 +6,7 @@ mod refusals;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use regex::bytes::{Regex, RegexBuilder};
 use serde::de::Error as _;
@@ -15,7 +15,6 @@ use tokio::sync::Semaphore;
 
 use crate::deployment::{BoxFuture, Members};
 use crate::network::headers::Headers;
-use records::cause::LogLine;
 use records::layout::Service;
 use records::node::NodeId;
 use util::values;
@@ -255,17 +254,6 @@ pub struct Scope {
     pub backup: Option<u32>,
 }
 
-/// Line of `[log] never` that an action has printed.
-#[derive(Clone, Debug)]
-pub struct ForbiddenOutput {
-    /// Node that the call ran on.
-    pub node: NodeId,
-    /// Beginning of the call.
-    pub began: Instant,
-    /// The line, with the name of the action.
-    pub line: LogLine,
-}
-
 /// Means by which the harness does the actions of a database.
 pub trait Operator: Send + Sync {
     /// Returns the actions.
@@ -281,10 +269,6 @@ pub trait Operator: Send + Sync {
         scope: &Scope,
         within: Duration,
     ) -> BoxFuture<'static, Result<String, String>>;
-    /// Returns the lines of `[log] never` that calls have printed.
-    fn forbidden_output(&self) -> Vec<ForbiddenOutput> {
-        Vec::new()
-    }
     /// Sets flags that the command of `scope.node` gets from now on.
     ///
     /// # Errors

@@ -117,7 +117,7 @@ impl<'a> Candidates<'a> {
 
     /// Takes note of the next line.
     pub(super) fn read(&mut self, offset: u64, line: &[u8]) {
-        let line = &*signs::without_colours(line);
+        let line = &*util::terminal::without_controls(line);
         if line.is_empty() {
             return;
         }

@@ -3,14 +3,121 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::log_search::{Lines, Log, Place, Reach, Span, quote_with_place, signs};
+use crate::log_search::{Lines, Log, Patterns, Place, Reach, Span, quote_with_place, signs};
 use records::cause::{LogLine, Sign};
+use util::pattern::Pattern;
 use util::spelling::joins_digits;
+use util::terminal::without_controls;
 
 /// Most kinds of lines of one log for each pattern, and for the sanitizers.
 const MOST: usize = 100;
 /// Most lines of one kind. An ID in each line must not use up the room of other kinds.
 const MOST_OF_A_KIND: usize = 10;
+
+/// Why a line or an end fails a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Rule {
+    Sanitizer,
+    /// The pattern of `[log] never` with this index.
+    Never(usize),
+    /// A fatal signal has ended a command.
+    Signal,
+}
+
+impl Rule {
+    /// Judges a line of a node or of a command. It has no control sequences.
+    pub(super) fn of(line: &[u8], patterns: &Patterns) -> Option<Rule> {
+        if signs::is_sanitizers_report(line) && !patterns.is_harmless(line) {
+            return Some(Rule::Sanitizer);
+        }
+
+        let matches = |pattern: &Pattern| shown(line).any(|part| pattern.is_match(part));
+        patterns.never.iter().position(matches).map(Rule::Never)
+    }
+
+    /// Returns the part of a line that the user has marked as its key.
+    pub(super) fn key(self, line: &[u8], patterns: &Patterns) -> Option<String> {
+        let Rule::Never(index) = self else {
+            return None;
+        };
+        shown(line).find_map(|part| patterns.never[index].group(part, "key"))
+    }
+
+    pub(crate) fn sign(self) -> Sign {
+        match self {
+            Rule::Sanitizer | Rule::Signal => Sign::Panic,
+            Rule::Never(_) => Sign::Pattern,
+        }
+    }
+}
+
+/// Returns the texts that a terminal shows one after the other in the same line.
+fn shown(line: &[u8]) -> impl Iterator<Item = &[u8]> {
+    line.split(|byte| *byte == b'\r')
+}
+
+/// The letters of a message, its functions, and its line of source.
+type Kind = (String, Vec<String>, Option<String>);
+
+/// The kinds of forbidden lines that one log or one command has shown.
+#[derive(Debug, Default)]
+pub(crate) struct Kinds(BTreeMap<Rule, BTreeMap<Kind, Variants>>);
+
+impl Kinds {
+    fn is_full(&self, rule: Rule) -> bool {
+        self.0.get(&rule).is_some_and(|kinds| kinds.len() >= MOST)
+    }
+
+    /// Returns true if a line is new, and there is room for it.
+    pub(crate) fn add(&mut self, rule: Rule, message: &str, place: &Place) -> bool {
+        if self.is_full(rule) {
+            return false;
+        }
+
+        let kind = (
+            shape(message),
+            place.functions.clone(),
+            place.source.clone(),
+        );
+        // The names in a sanitizer's report are those of threads.
+        let named = if rule == Rule::Sanitizer { "" } else { message };
+        let kinds = self.0.entry(rule).or_default();
+        kinds.entry(kind).or_default().add(named)
+    }
+}
+
+/// Chooses the lines that must stay in the middle of a long log, because a later search asks for them.
+#[derive(Default)]
+pub(crate) struct Notable {
+    kinds: Kinds,
+    reports: usize,
+    clues: BTreeSet<String>,
+}
+
+impl Notable {
+    /// Returns true for the first forbidden line of each kind, and for the first line of each clue.
+    pub(crate) fn is_new(&mut self, line: &[u8], patterns: &Patterns) -> bool {
+        let mut is_new = false;
+        for (name, pattern) in &patterns.clues {
+            is_new |= pattern.is_match(line) && self.clues.insert(name.clone());
+        }
+
+        let line = &*without_controls(line);
+        match Rule::of(line, patterns) {
+            None => is_new,
+            // Only their traces tell reports apart.
+            Some(Rule::Sanitizer) => {
+                self.reports += 1;
+                is_new || self.reports <= MOST
+            }
+            Some(rule) => {
+                let whole = || String::from_utf8_lossy(line).into();
+                let message = rule.key(line, patterns).unwrap_or_else(whole);
+                self.kinds.add(rule, &message, &Place::default()) || is_new
+            }
+        }
+    }
+}
 
 /// Returns the first of each kind in these parts of a log. O(bytes).
 ///
@@ -23,33 +130,26 @@ pub fn forbidden_lines(log: Log<'_>, parts: &[Range<u64>]) -> Vec<(LogLine, Plac
 
     let mut found = Vec::new();
     let mut shapes: BTreeMap<_, Variants> = BTreeMap::new();
-    let mut kinds: BTreeMap<Option<usize>, BTreeMap<_, Variants>> = BTreeMap::new();
+    let mut kinds = Kinds::default();
     while let number = lines.passed + 1
         && let Some((offset, raw)) = lines.next()
     {
-        let raw = &*signs::without_colours(raw);
-        let is_report = signs::is_sanitizers_report(raw) && !log.patterns.is_harmless(raw);
-        let rule = log
-            .patterns
-            .never
-            .iter()
-            .position(|pattern| !is_report && pattern.is_match(raw));
-        if !is_report && rule.is_none() || !parts.iter().any(|part| part.contains(&offset)) {
+        let raw = &*without_controls(raw);
+        let Some(rule) = Rule::of(raw, log.patterns) else {
+            lines.skip_repeats(end);
+            continue;
+        };
+        if kinds.is_full(rule) || !parts.iter().any(|part| part.contains(&offset)) {
             continue;
         }
 
         // A server may repeat its line for each request. Only a trace can tell two such lines apart.
-        let key = rule.and_then(|rule| log.patterns.never[rule].group(raw, "key"));
-        let kinds = kinds.entry(rule).or_default();
-        if kinds.len() >= MOST {
-            continue;
-        }
-
+        let key = rule.key(raw, log.patterns);
         let whole = String::from_utf8_lossy(raw);
         let text = key.as_deref().unwrap_or(&whole);
         let is_repeat = !shapes.entry((rule, shape(text))).or_default().add(text);
         if is_repeat
-            && !is_report
+            && rule != Rule::Sanitizer
             && found
                 .iter()
                 .all(|(line, _): &(LogLine, _)| line.sign != Sign::Pattern || line.place.is_empty())
@@ -57,30 +157,19 @@ pub fn forbidden_lines(log: Log<'_>, parts: &[Range<u64>]) -> Vec<(LogLine, Plac
             continue;
         }
 
-        let sign = if is_report {
-            Sign::Panic
-        } else {
-            Sign::Pattern
-        };
         let span = Span {
             end,
             ..Span::default()
         };
-        let Some((mut line, place)) = quote_with_place(log, span, Reach::Quick, offset, sign)
+        let Some((mut line, place)) =
+            quote_with_place(log, span, Reach::Quick, offset, rule.sign())
         else {
             continue;
         };
         line.number = number;
         line.message = key.unwrap_or(line.message);
 
-        let kind = (
-            shape(&line.message),
-            line.place.clone(),
-            place.source.clone(),
-        );
-        // The names in a sanitizer's report are those of threads.
-        let named = if is_report { "" } else { &line.message };
-        if kinds.entry(kind).or_default().add(named) {
+        if kinds.add(rule, &line.message, &place) {
             found.push((line, place));
         }
     }
@@ -88,7 +177,7 @@ pub fn forbidden_lines(log: Log<'_>, parts: &[Range<u64>]) -> Vec<(LogLine, Plac
 }
 
 /// The names with digits that each line of one kind had.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Variants(BTreeSet<Vec<String>>);
 
 impl Variants {

@@ -243,7 +243,7 @@ pub(super) fn after_survivable(log: Log<'_>, span: Span, line: &LogLine) -> Opti
     let mut end = span.end;
     let mut count = 0;
     while let Some((offset, raw)) = lines.next() {
-        let raw = &*signs::without_colours(raw);
+        let raw = &*util::terminal::without_controls(raw);
         if TOTAL.is_match(raw) {
             end = offset;
             break;

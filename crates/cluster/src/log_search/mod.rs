@@ -4,6 +4,7 @@
 //! looks like a cause, then chooses one that the program did not survive, and quotes it.
 
 mod choice;
+mod command_search;
 mod forbidden;
 mod former_place;
 mod last_words;
@@ -15,7 +16,7 @@ mod signs;
 mod tests;
 
 use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
+use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom};
 use std::path::Path;
 
 use nix::sys::signal::Signal;
@@ -28,10 +29,16 @@ use util::pattern::Pattern;
 pub use crate::log_search::forbidden::forbidden_lines;
 pub use crate::log_search::of_command::take_place;
 pub use crate::log_search::place::Place;
-pub use crate::log_search::signs::{Patterns, without_colours};
+pub use crate::log_search::signs::Patterns;
+pub(crate) use command_search::{CommandSearch, Found};
+pub(crate) use forbidden::{Kinds, Notable, Rule};
 
 /// Number of bytes of a line that count. JSON lines with a stack trace are long.
 const LONGEST_LINE: u64 = 64 << 10;
+/// A program that prints more than this after one start mostly repeats itself.
+const FLOOD_BYTES: u64 = 128 << 20;
+/// What a search then reads at each place, so that the run ends in time.
+const REACH_IN_FLOOD: u64 = 2 << 20;
 
 /// Part of a log that one start of a program printed, with the signs that the program lived. All
 /// numbers are offsets in bytes.
@@ -308,7 +315,11 @@ fn tail(log: Log<'_>, begin: u64, end: u64) -> Vec<String> {
 fn read(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Option<Candidates<'_>> {
     let mut lines = Lines::open(log.path, span.end).ok()?;
     let mut candidates = Candidates::new(log, span, question);
-    let reach = reach.bytes();
+    let reach = if span.end.saturating_sub(span.begin) > FLOOD_BYTES {
+        reach.bytes().min(REACH_IN_FLOOD)
+    } else {
+        reach.bytes()
+    };
     let places = [
         span.begin,
         span.recent.max(span.begin),
@@ -345,7 +356,7 @@ fn quote_at(log: Log<'_>, span: Span, reach: Reach, offset: u64, sign: Sign) -> 
 
     let number = match reach {
         Reach::Quick => 0,
-        Reach::Full => lines_before(log.path, offset).ok()? + 1,
+        Reach::Full => line_number(log.path, offset).ok()?,
     };
     let name = log.path.strip_prefix(log.folder).unwrap_or(log.path);
     Some(LogLine {
@@ -389,6 +400,7 @@ pub fn find_line(log: &Path, span: Span, patterns: &[Pattern]) -> Option<u64> {
         if patterns.iter().any(|pattern| pattern.is_match(line)) {
             return Some(offset);
         }
+        lines.skip_repeats(span.end);
     }
     None
 }
@@ -410,7 +422,7 @@ pub fn last_lines(log: &Path, span: Span, most: usize) -> Vec<String> {
 }
 
 /// Reader of a log that needs little memory, however long a line is.
-struct Lines {
+pub(crate) struct Lines {
     file: BufReader<File>,
     offset: u64,
     end: u64,
@@ -420,7 +432,7 @@ struct Lines {
 }
 
 impl Lines {
-    fn open(log: &Path, end: u64) -> io::Result<Lines> {
+    pub(crate) fn open(log: &Path, end: u64) -> io::Result<Lines> {
         Ok(Lines {
             file: BufReader::with_capacity(LONGEST_LINE as usize, File::open(log)?),
             offset: 0,
@@ -430,7 +442,11 @@ impl Lines {
         })
     }
 
-    fn go_to(&mut self, offset: u64) -> io::Result<()> {
+    pub(crate) fn offset(&self) -> u64 {
+        self.offset
+    }
+
+    pub(crate) fn go_to(&mut self, offset: u64) -> io::Result<()> {
         self.offset = self.file.seek(SeekFrom::Start(offset))?;
         Ok(())
     }
@@ -440,24 +456,94 @@ impl Lines {
         std::iter::from_fn(|| Some(signs::plain(self.next()?.1)))
     }
 
-    /// Returns the next line with its offset. A very long one comes in pieces.
-    fn next(&mut self) -> Option<(u64, &[u8])> {
+    /// Returns the next line with its offset. A very long one comes in pieces. After a carriage return, as behind a progress bar, a
+    /// terminal shows a new line too.
+    pub(crate) fn next(&mut self) -> Option<(u64, &[u8])> {
+        self.skip_zeros()?;
         let offset = self.offset;
         let most = self.end.saturating_sub(offset).min(LONGEST_LINE);
+
         self.line.clear();
-        let mut rest = (&mut self.file).take(most);
-        let read = rest.read_until(b'\n', &mut self.line).ok()?;
-        self.offset += read as u64;
+        while (self.line.len() as u64) < most && !self.is_at_end_of_line() {
+            let room = (most - self.line.len() as u64) as usize;
+            let buffer = self.file.fill_buf().ok()?;
+            let buffer = &buffer[..buffer.len().min(room)];
+            if buffer.is_empty() {
+                break;
+            }
+
+            let end = memchr::memchr2(b'\n', b'\r', buffer);
+            let length = end.map_or(buffer.len(), |at| at + 1);
+            self.line.extend_from_slice(&buffer[..length]);
+            self.file.consume(length);
+        }
+
+        self.offset += self.line.len() as u64;
         self.passed += u64::from(self.line.ends_with(b"\n"));
-        (read > 0).then_some((offset, self.line.trim_ascii_end()))
+        let start = self.line.iter().take_while(|byte| **byte == b'\r').count();
+        (!self.line.is_empty()).then_some((offset, self.line[start..].trim_ascii_end()))
+    }
+
+    /// A carriage return ends no line that is still empty, or that a line feed ends anyway.
+    fn is_at_end_of_line(&mut self) -> bool {
+        match self.line.last() {
+            Some(b'\r') => {
+                let next = self.file.fill_buf().unwrap_or_default().first();
+                !matches!(next, Some(b'\r' | b'\n')) && self.line.iter().any(|byte| *byte != b'\r')
+            }
+            last => last == Some(&b'\n'),
+        }
+    }
+
+    /// Passes the lines that only repeat the last one, as far as they begin before `until`.
+    pub(crate) fn skip_repeats(&mut self, until: u64) {
+        let length = self.line.len();
+
+        while self.line.ends_with(b"\n")
+            && self.offset < until
+            && self.file.buffer().starts_with(&self.line)
+        {
+            self.file.consume(length);
+            self.offset += length as u64;
+            self.passed += 1;
+        }
+    }
+
+    /// Passes the hole that stands for dropped lines.
+    fn skip_zeros(&mut self) -> Option<()> {
+        loop {
+            let buffer = self.file.fill_buf().ok()?;
+            let zeros = buffer.iter().take_while(|byte| **byte == 0).count();
+            if zeros == 0 {
+                return Some(());
+            }
+
+            let has_only_zeros = zeros == buffer.len();
+            self.file.consume(zeros);
+            self.offset += zeros as u64;
+            if has_only_zeros {
+                let data = rustix::fs::SeekFrom::Data(self.offset);
+                self.offset = rustix::fs::seek(self.file.get_ref(), data).ok()?;
+            }
+        }
     }
 }
 
-fn lines_before(log: &Path, offset: u64) -> io::Result<u64> {
-    let mut before = BufReader::new(File::open(log)?.take(offset));
-    let mut count = 0;
-    while before.skip_until(b'\n')? > 0 {
-        count += 1;
+/// Returns the number of the line with this offset, from 1.
+pub(crate) fn line_number(log: &Path, offset: u64) -> io::Result<u64> {
+    let mut lines = Lines::open(log, offset)?;
+    let mut number = 1;
+
+    while lines.skip_zeros().is_some() && lines.offset < offset {
+        let buffer = lines.file.fill_buf()?;
+        let length = buffer.len().min((offset - lines.offset) as usize);
+        if length == 0 {
+            break;
+        }
+
+        number += memchr::memchr_iter(b'\n', &buffer[..length]).count() as u64;
+        lines.file.consume(length);
+        lines.offset += length as u64;
     }
-    Ok(count)
+    Ok(number)
 }

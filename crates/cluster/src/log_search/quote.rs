@@ -93,7 +93,7 @@ fn cut_to(text: &str, most: usize) -> String {
 }
 
 /// Returns what follows the level of a line.
-fn message(line: &str) -> &str {
+pub(super) fn message(line: &str) -> &str {
     let end = signs::level(line.as_bytes()).map_or(0, |(_, end)| end);
     match line[end..].trim_start_matches([']', ':', ' ', '\t', '"']) {
         "" => line,

@@ -1,11 +1,11 @@
 //! Meaning of a single line of a log: its level, and whether it looks like the cause of a failure.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use regex::bytes::Regex;
 use serde::Deserialize;
+use util::terminal::without_controls;
 
 use records::cause::Sign;
 use util::pattern::{Pattern, compile};
@@ -22,7 +22,7 @@ pub struct Patterns {
     pub needs_restart: Vec<Pattern>,
     /// Named patterns. A known entry can require that a node has logged them.
     pub clues: BTreeMap<String, Pattern>,
-    /// Lines that fail the run, also if an action prints them. The group `key` marks the part that identifies the failure.
+    /// Lines that fail the run, also if a command prints them. The group `key` marks the part that identifies the failure.
     pub never: Vec<Pattern>,
     /// `false` does not trace the nodes, as a debugger or a set-user-ID program needs. That also turns coverage off.
     pub crash_stacks: Option<bool>,
@@ -164,8 +164,6 @@ static ENDING: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Frames of a C or C++ stack trace. Their functions have names such as `failed`.
 static FRAME: LazyLock<Regex> = LazyLock::new(|| any(&[r"^#\d+ +0x[0-9a-f]+ "]));
-
-static COLOUR: LazyLock<Regex> = LazyLock::new(|| any(&[r"\x1b\[[0-9;]*[A-Za-z]"]));
 
 /// First line of a Python traceback.
 pub(super) const TRACEBACK: &str = "Traceback (most recent call last):";
@@ -357,15 +355,7 @@ fn routine(line: &[u8], otherwise: Meaning) -> Meaning {
     }
 }
 
-/// Removes the escape codes of colours.
-pub fn without_colours(line: &[u8]) -> Cow<'_, [u8]> {
-    match line.contains(&0x1b) {
-        true => COLOUR.replace_all(line, &b""[..]),
-        false => line.into(),
-    }
-}
-
 /// Returns a line as text without colours.
 pub(super) fn plain(line: &[u8]) -> String {
-    String::from_utf8_lossy(&without_colours(line)).into_owned()
+    String::from_utf8_lossy(&without_controls(line)).into_owned()
 }

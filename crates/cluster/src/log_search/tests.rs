@@ -747,3 +747,19 @@ fn a_forbidden_line_hides_no_other_that_a_known_entry_could_tell_from_it() {
     let flood = String::from_iter((0..500).map(|id| format!("mismatch in r{id}\n")));
     assert_eq!(found(&(flood + "mismatch of the index\n")), 11);
 }
+
+#[test]
+fn a_forbidden_line_is_found_behind_a_progress_bar() {
+    let patterns: &Patterns = &toml::from_str("never = ['^page is torn$']").unwrap();
+
+    for text in [
+        "ready\r\n10%\r20%\rpage is torn\r\n",
+        "ready\n\r\x1b[1mpage\x1b(B\x1b[m is torn\r30%\n",
+    ] {
+        let found = forbidden_in(text, patterns);
+        let lines: Vec<_> = (found.iter())
+            .map(|(line, _)| (line.text.as_str(), line.number))
+            .collect();
+        assert_eq!(lines, [("page is torn", 2)], "{text:?}");
+    }
+}

@@ -14,6 +14,7 @@ use sandbox::process::Gate;
 use crate::network::http_ports::HttpRoute;
 use crate::os::environment::{self, Variables};
 use crate::os::{orphans, temporary};
+use crate::tools::Tools;
 use records::layout::Layout;
 use records::node::{CLIENTS, NodeId};
 use util::exit::{self, Error};
@@ -51,7 +52,8 @@ pub struct RunAddresses {
     /// Number of the backup that this cluster restores.
     restored_backup: Option<u32>,
     /// Measures the coverage of tools, which may be the program under test.
-    tools: Arc<OnceLock<Watch>>,
+    watch_of_tools: Arc<OnceLock<Watch>>,
+    tools: Arc<Tools>,
     _marks: Vec<TcpListener>,
 }
 
@@ -76,7 +78,8 @@ impl RunAddresses {
                 prepared: None,
                 temporary: None,
                 restored_backup: None,
-                tools: Arc::default(),
+                watch_of_tools: Arc::default(),
+                tools: Arc::new(Tools::new(folder)),
                 _marks: Vec::new(),
             });
         }
@@ -99,7 +102,8 @@ impl RunAddresses {
                     prepared: None,
                     temporary: None,
                     restored_backup: None,
-                    tools: Arc::default(),
+                    watch_of_tools: Arc::default(),
+                    tools: Arc::new(Tools::new(folder)),
                     _marks: marks,
                 });
             }
@@ -121,7 +125,8 @@ impl RunAddresses {
             prepared: self.prepared.clone(),
             temporary: self.temporary.clone(),
             restored_backup: Some(backup),
-            tools: self.tools.clone(),
+            watch_of_tools: self.watch_of_tools.clone(),
+            tools: Arc::new(Tools::new(folder)),
             _marks: Vec::new(),
             ..*self
         }
@@ -222,8 +227,13 @@ impl RunAddresses {
         command
     }
 
+    /// Returns the commands that the run calls beside its nodes.
+    pub fn tools(&self) -> &Arc<Tools> {
+        &self.tools
+    }
+
     pub(crate) fn measure_tools(&self, watch: Watch) {
-        self.tools.get_or_init(|| watch);
+        self.watch_of_tools.get_or_init(|| watch);
     }
 
     /// Returns the gate for a tool, if the run measures coverage.
@@ -232,7 +242,7 @@ impl RunAddresses {
         if sandbox::container::is_runtime(command) {
             return None;
         }
-        self.tools.get()?.gate(Role::Guest).ok()
+        self.watch_of_tools.get()?.gate(Role::Guest).ok()
     }
 
     /// Returns the variables that the user adds to the run.

@@ -30,6 +30,7 @@ use super::overlay::{self, UPPER, WORK};
 use super::replaced::Copies;
 use super::rules::Rules;
 use super::saving::PendingCopies;
+use super::sessions::Sessions;
 use super::shared::Share;
 use super::steps::{Begun, DiskCall, Hook, Learned, Step};
 use super::trap::{Passage, Trap};
@@ -137,6 +138,7 @@ pub(super) struct Files {
     pub(super) calls: Mutex<CallLog>,
     /// Set if calls get their stacks.
     pub(super) tracer: OnceLock<Tracer>,
+    pub(super) sessions: Sessions,
     /// True if the node is a container.
     pub(super) has_container: AtomicBool,
     /// Source of the root of this node's container.
@@ -175,6 +177,7 @@ impl Files {
             traps: Mutex::default(),
             calls: Mutex::default(),
             tracer: OnceLock::new(),
+            sessions: Sessions::default(),
             has_container: AtomicBool::new(false),
             container: overlay::root_source(folder),
             written: Mutex::default(),
@@ -239,8 +242,10 @@ impl Files {
         !self.users.is_empty()
     }
 
-    /// Returns the container of a thread, if this is a shared disk.
+    /// Notes that a thread uses the disk. Returns its container, if this is a shared disk.
     pub(super) fn author(&self, thread: u32) -> Author {
+        self.sessions.note(thread);
+
         let container = self
             .is_shared()
             .then(|| overlay::root_source_of(thread))??;

@@ -24,6 +24,7 @@ mod ranges;
 mod replaced;
 mod rules;
 mod saving;
+mod sessions;
 mod shared;
 mod steps;
 mod sync_counts;

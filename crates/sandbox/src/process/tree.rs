@@ -202,6 +202,16 @@ impl ProcessTree {
         lookout.finds(&self.processes(), self.keeper.pid())
     }
 
+    /// Returns the session of the first process, and those of all that live.
+    pub fn sessions(&self) -> Vec<u32> {
+        let session = |process: &Descendant| {
+            let session = nix::unistd::getsid(Some(Pid::from_raw(process.pid as i32)));
+            Some(session.ok()?.as_raw() as u32)
+        };
+        let processes = self.processes();
+        (processes.iter().filter_map(session).chain([self.first])).collect()
+    }
+
     /// Returns true if a process has a TCP socket with this local port.
     pub fn has_port(&self, port: u16) -> bool {
         let has_it = |process: &Descendant| super::servers::has_port(process.pid, port);

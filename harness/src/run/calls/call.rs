@@ -13,6 +13,7 @@ use cluster::Cluster;
 use cluster::guests::Guest;
 use cluster::os::environment::ask_for_backtraces;
 use cluster::sdk::{InboxId, Sdk, Writer};
+use cluster::tools::Tool;
 use records::node::NodeId;
 
 /// Time in which a node ends if a call has died of its end. The kernel kills the guests of a container first.
@@ -86,17 +87,21 @@ impl Call {
     pub(super) fn start(
         cluster: &Cluster,
         mut command: Command,
-        number: u64,
+        name: &str,
         writer: &Writer<'_>,
     ) -> io::Result<Option<Call>> {
         let sdk = cluster.sdk().ok_or(io::ErrorKind::Unsupported)?.clone();
         let (label, _) = writer.call.unwrap_or_default();
-        let output = Output::create(cluster.addresses().folder(), number, label)?;
+        let tool = Tool {
+            name: format!("the command {name}"),
+            node: writer.node,
+        };
+        let output = Output::create(cluster.addresses(), tool, label)?;
         ask_for_backtraces(&mut command);
         let (node, inbox) = (writer.node, sdk.equip(&mut command, writer)?);
         let guest = cluster
             .processes()
-            .host(node, command, Some(label), &output.path);
+            .host(node, command, Some(label), output.path());
         if !matches!(guest, Ok(Some(_))) {
             sdk.close(inbox);
         }

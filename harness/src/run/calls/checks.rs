@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use checker::Valid;
-use sandbox::process::{ProcessTree, Surroundings};
+use sandbox::process::{Exit, ProcessTree, Surroundings};
 
 use super::LOOK_EVERY;
 use super::output::Output;
@@ -19,6 +19,7 @@ use cluster::actions::On;
 use cluster::network::addresses::RunAddresses;
 use cluster::sdk::{Sdk, Writer};
 use cluster::suite::Suite;
+use cluster::tools::Tool;
 use records::calls::CheckResult;
 use records::node::NodeId;
 use records::plan::Plan;
@@ -151,7 +152,18 @@ impl<'a> Checks<'a> {
         let (command, limit) = self.suite.check(name, node)?;
         let limit = self.plan.limits().command.unwrap_or(limit);
 
-        let result = execute(name, command, limit, self.sdk, self.cluster.addresses());
+        let tool = Tool {
+            name: format!("the check {name}"),
+            node: self.suite.nodes_of_check(name).map(|_| node),
+        };
+        let result = execute(
+            name,
+            tool,
+            command,
+            limit,
+            self.sdk,
+            self.cluster.addresses(),
+        );
         Some(result.unwrap_or_else(|error| undecided("did not start", error.to_string())))
     }
 }
@@ -168,13 +180,15 @@ fn undecided(ended: &str, output: String) -> CheckResult {
 
 fn execute(
     name: &str,
+    tool: Tool,
     mut command: Command,
     limit: Duration,
     sdk: Option<&Sdk>,
     addresses: &RunAddresses,
 ) -> io::Result<CheckResult> {
     let label = format!("check {name}");
-    let mut output = Output::create(addresses.folder(), 0, &label)?;
+    let mut output = Output::create(addresses, tool, &label)?;
+    let is_in_container = sandbox::container::is_runtime(&command);
 
     // A check may share its code with the commands, and so report through an SDK.
     if let Some(sdk) = sdk {
@@ -191,7 +205,7 @@ fn execute(
         gate: addresses.gate_for_tool(&command),
         ..Surroundings::default()
     };
-    let tree = ProcessTree::spawn(surroundings, command, &output.path)?;
+    let tree = ProcessTree::spawn(surroundings, command, output.path())?;
     while tree.exit_of_first().is_none() && began.elapsed() < limit {
         std::thread::sleep(LOOK_EVERY);
         output.read();
@@ -205,12 +219,18 @@ fn execute(
     };
     let limit = humantime::format_duration(limit);
     let late = format!("did not end within {limit} (--command-timeout) and was killed");
-    let ended = exit.map_or(late, |exit| exit.status_only());
-    let output = output.finish((valid != Valid::Yes).then_some(&ended));
+    let ended = exit.as_ref().map_or(late, Exit::status_only);
+    let last_lines = output.finish((valid != Valid::Yes).then_some(&ended));
+
+    match exit {
+        Some(_) if valid == Valid::No => output.searched.failed(),
+        Some(exit) => output.searched.exited(exit.status, is_in_container),
+        None => {}
+    }
     Ok(CheckResult {
         valid,
         ended,
-        output,
+        output: last_lines,
         needs_nodes: false,
         node: None,
     })

@@ -1,15 +1,14 @@
 //! Copies the output of calls into one log, line by line and within limits.
-//!
-//! Each call writes to a pipe. A file could fill the disk, and `> /dev/stderr` would empty it.
 
-use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
-use std::path::{Path, PathBuf};
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::path::Path;
 
 use sandbox::process::last_lines;
 
 use cluster::log_search;
+use cluster::network::addresses::RunAddresses;
+use cluster::tools::{self, Tool};
 use records::calls;
 use util::excerpt::excerpt;
 
@@ -19,14 +18,11 @@ const PER_CALL: usize = 1 << 20;
 const PER_RUN: u64 = 256 << 20;
 /// Bytes at the end of an output that are always at hand. Longer lines are divided.
 const END: usize = 16 << 10;
-/// Capacity of a pipe.
-const PIECE: u64 = 64 << 10;
 
 /// Output of one call.
 pub(super) struct Output {
-    /// The named pipe.
-    pub(super) path: PathBuf,
-    pipe: File,
+    /// The pipe, whose lines are searched.
+    pub(super) searched: tools::Output,
     log: File,
     label: String,
     /// Bytes that it may still add to the log.
@@ -39,30 +35,19 @@ pub(super) struct Output {
 }
 
 impl Output {
-    /// Creates the pipe of the call with this number. `label` begins each of its lines in the log.
-    pub(super) fn create(run: &Path, number: u64, label: &str) -> io::Result<Output> {
+    /// Creates the pipe of a call. `label` begins each of its lines in the log.
+    pub(super) fn create(addresses: &RunAddresses, tool: Tool, label: &str) -> io::Result<Output> {
         let log = File::options()
             .create(true)
             .append(true)
-            .open(run.join(calls::LOG))?;
+            .open(addresses.folder().join(calls::LOG))?;
         let room = if log.metadata()?.len() < PER_RUN {
             PER_CALL
         } else {
             0
         };
-        let path = run.join(format!("nodes/call-{number}.pipe"));
-        nix::unistd::mkfifo(&path, nix::sys::stat::Mode::S_IRWXU)?;
-        // A call that runs as another user opens it again as `/dev/stderr`.
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o622))?;
-        // With both ends here, no other `open` of the pipe waits.
-        let pipe = File::options()
-            .read(true)
-            .write(true)
-            .custom_flags(libc::O_NONBLOCK)
-            .open(&path)?;
         Ok(Output {
-            path,
-            pipe,
+            searched: tools::Output::with_pipe(addresses.tools(), tool)?,
             log,
             label: excerpt(label, 300),
             room,
@@ -72,11 +57,13 @@ impl Output {
         })
     }
 
+    pub(super) fn path(&self) -> &Path {
+        self.searched.path()
+    }
+
     /// Takes what is in the pipe.
     pub(super) fn read(&mut self) {
-        let mut new = Vec::new();
-        // The read ends with an error when the pipe is empty.
-        let _ = (&self.pipe).take(PIECE).read_to_end(&mut new);
+        let mut new = self.searched.read();
         self.end.extend_from_slice(&new);
         self.end.drain(..self.end.len().saturating_sub(END));
         if self.room == 0 || new.is_empty() {
@@ -139,11 +126,5 @@ impl Output {
             self.write(&format!("[{problem}]"));
         }
         last
-    }
-}
-
-impl Drop for Output {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.path);
     }
 }

@@ -286,7 +286,7 @@ impl<'a> Runner<'a> {
             let mut command = self.suite.call(Path::new(&python), node);
             command.args(["-c", DECLARE]).arg(directory);
             command.args(self.has_image(node).then_some("/opt/antithesis/catalog"));
-            if let Ok(Some(mut call)) = self.spawn(command, node, ("catalog", 0)) {
+            if let Ok(Some(mut call)) = self.spawn("catalog", command, node, ("catalog", 0)) {
                 while call.lingers()
                     && call.began.elapsed() < self.suite.ends_within()
                     && !self.is_stopped()
@@ -368,6 +368,7 @@ impl<'a> Runner<'a> {
 
     fn spawn(
         &self,
+        name: &str,
         command: Command,
         node: Option<NodeId>,
         call: (&str, u64),
@@ -377,7 +378,7 @@ impl<'a> Runner<'a> {
             has_image: self.has_image(node),
             call: Some(call),
         };
-        Call::start(self.cluster, command, self.last_number, &writer)
+        Call::start(self.cluster, command, name, &writer)
     }
 
     /// Returns true if the test must tolerate the death of such a call, because the end of the run may kill it too.
@@ -405,7 +406,8 @@ impl<'a> Runner<'a> {
             format!("{} #{number}", command.name),
             mixed(seed.wrapping_add(*calls), ""),
         );
-        match self.spawn(self.suite.call(&command.path, node), node, (&label, seed)) {
+        let program = self.suite.call(&command.path, node);
+        match self.spawn(&command.name, program, node, (&label, seed)) {
             Ok(Some(call)) => {
                 call.guest.set_expendable(self.is_expendable(role));
                 let slot = (0..=self.running.len()).find(|slot| !self.running.contains_key(slot));
@@ -486,6 +488,9 @@ impl<'a> Runner<'a> {
         };
         let (kind, problem) = ending.outcome();
         let output = running.call.output.finish(problem.as_deref());
+        if kind == Kind::Fail {
+            running.call.output.searched.failed();
+        }
         self.record(
             slot,
             &running,

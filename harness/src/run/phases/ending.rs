@@ -99,7 +99,8 @@ impl PhaseRecords {
 
         let failed = self.failed_recovery();
         let causes = failed.iter().flat_map(|failed| &failed.causes);
-        let not_tested = commands.not_tested.iter().chain(&self.not_tested);
+        let not_tested =
+            (commands.not_tested.iter().chain(&self.not_tested)).chain(&logs.unsearched);
 
         RunEnd {
             interrupted: self.is_interrupted,

@@ -4,6 +4,7 @@ use cluster::Cluster;
 use cluster::recovery::FailedRecovery;
 use records::cause::{Cause, Unrecovered};
 use records::node::NodeId;
+use records::not_tested::NotTested;
 use records::run_end::Clue;
 use records::stacks::Occasion;
 
@@ -12,6 +13,8 @@ use records::stacks::Occasion;
 pub(in crate::run) struct Logs {
     pub(in crate::run) crashes: Crashes,
     pub(in crate::run) forbidden_lines: Vec<Cause>,
+    /// Logs that grew too fast to be searched.
+    pub(in crate::run) unsearched: Vec<NotTested>,
     pub(in crate::run) clues: Vec<Clue>,
     /// Nodes that started with a damaged file and did not notice, each with the file.
     pub(in crate::run) unnoticed_damage: Vec<String>,
@@ -43,6 +46,7 @@ pub(in crate::run) async fn run(cluster: &Cluster, failed: Option<&FailedRecover
     cluster.processes().end_for_good();
 
     Logs {
+        unsearched: cluster.diagnosis().finish_trimming(),
         crashes: Crashes::so_far(cluster),
         forbidden_lines: cluster.diagnosis().forbidden_lines(),
         clues: cluster.diagnosis().clues(),

@@ -4,17 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use images::{Image, Name};
 use sandbox::container::Entry;
 use sandbox::isolation;
 use sandbox::links::LinkBackend;
-use sandbox::process::last_lines;
 use tracing::debug;
 
-use super::action_log::ActionLog;
 use super::config::{Config, Node};
 use super::install::Search;
 use super::programs::Program;
@@ -26,6 +24,7 @@ use crate::databases::server_user::ServerUser;
 use crate::network::addresses::RunAddresses;
 use crate::os::debug_log;
 use crate::os::environment::{BACKTRACES, ask_for_backtraces};
+use crate::tools::{Output, Tool};
 use records::backups;
 use records::node::{CLIENTS, NodeId};
 use util::exit::{self, Error};
@@ -59,7 +58,6 @@ pub struct Commands {
     /// What an upgrade or an action has changed in the start of each node.
     changed: Mutex<BTreeMap<NodeId, Changed>>,
     pub(super) redraw: Redraw,
-    pub(super) action_log: Mutex<ActionLog>,
 }
 
 /// Changes of the start of one node.
@@ -91,6 +89,8 @@ impl Commands {
             Some(user) => user.folder_of_nodes(&addresses, &[&folder, &binary])?,
             None => addresses.folder().join("nodes"),
         };
+        addresses.tools().set_up(&config.log, &nodes);
+
         // The system files of an installed Ordeal are in the home of root. Their programs need nothing there.
         let enters = users.values().all(|user| user.enters(&folder));
         let mut commands = Commands {
@@ -105,7 +105,6 @@ impl Commands {
             refused_sysctls: BTreeSet::new(),
             changed: Mutex::default(),
             redraw: Redraw::default(),
-            action_log: Mutex::default(),
         };
         commands.volumes = (commands.place_volumes(&folder))
             .map_err(|problem| Error::new(exit::DAMAGED, problem))?;
@@ -592,21 +591,26 @@ impl Commands {
         let Some((program, arguments)) = command.split_first() else {
             return Ok(());
         };
-        let mut filled = self.tool(program, arguments, node, entry);
+        let filled = self.tool(program, arguments, node, entry);
         let name = self.host_name(node);
         debug!("{node} command: {}", debug_log::command_line(&filled));
-        let problem =
-            match isolation::as_host(name.as_deref(), || filled.stdin(Stdio::null()).output()) {
-                Ok(output) if output.status.success() => {
-                    debug!("{node} command: {program} succeeded");
-                    return Ok(());
-                }
-                Ok(output) => {
-                    let last = last_lines(&[output.stdout, output.stderr].concat(), LINES);
-                    format!("ended with {}: {}", output.status, last.join("; "))
-                }
-                Err(error) => format!("cannot start: {error}"),
-            };
+
+        let tool = Tool {
+            name: "a setup command".into(),
+            node: Some(node),
+        };
+        let mut output = Output::new(self.addresses.tools(), tool);
+        let problem = match isolation::as_host(name.as_deref(), || output.wait_for(filled)) {
+            Ok(status) if status.success() => {
+                debug!("{node} command: {program} succeeded");
+                return Ok(());
+            }
+            Ok(status) => {
+                let last = output.finish().last_lines(LINES);
+                format!("ended with {status}: {}", last.join("; "))
+            }
+            Err(error) => format!("cannot start: {error}"),
+        };
         debug!("{node} command: {program} {problem}");
         Err(format!("'{}' {problem}", command.join(" ")))
     }

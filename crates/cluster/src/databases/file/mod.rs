@@ -1,6 +1,5 @@
 //! Databases that a system file describes, so that they need no change of the harness.
 
-mod action_log;
 mod actions;
 mod advertised;
 mod backup;

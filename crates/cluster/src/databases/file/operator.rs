@@ -1,39 +1,31 @@
-//! Calls of operator actions: their placeholders, and how commands and requests run within a time limit.
+//! Calls of operator actions: their placeholders, and how commands and requests are made.
 
 use std::cell::RefCell;
-use std::fs::File;
-use std::io::Read as _;
-use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use reqwest::Method;
 use sandbox::container::Entry;
-use sandbox::process::{ProcessTree, Surroundings, last_lines};
+use sandbox::process::{Surroundings, last_lines};
 use tracing::debug;
 
-use super::action_log::EndedCall;
 use super::commands::Commands;
 use super::template;
-use crate::actions::{Actions, Call, ForbiddenOutput, Operator, Scope};
+use crate::actions::{Actions, Call, Operator, Scope};
 use crate::databases::http::http_from;
 use crate::deployment::BoxFuture;
+use crate::tools::{End, Output, Printed, Tool};
 use records::node::NodeId;
-use util::sync::lock;
+use util::terminal::without_controls;
 
-/// Largest output of a call, in bytes.
-const MOST_OUTPUT: u64 = 1 << 20;
 /// Number of last lines of a failed call that a message quotes.
 const LINES: usize = 3;
 /// Length of the longest call or output that a message quotes, in characters.
 const QUOTED: usize = 300;
-/// Time between two looks at a command.
-const LOOK: Duration = Duration::from_millis(10);
 
 /// Output of a call, and why it failed if it did.
-type Ended = (Vec<u8>, Option<String>);
+type Ended = (Printed, Option<String>);
 
 impl Commands {
     /// Returns the value of a placeholder of an action.
@@ -83,10 +75,24 @@ impl Commands {
             .collect()
     }
 
-    fn output(&self) -> Output {
-        static CALLS: AtomicU64 = AtomicU64::new(0);
-        let name = format!("nodes/action-{}.out", CALLS.fetch_add(1, Relaxed));
-        Output(self.addresses.folder().join(name))
+    /// Runs a command of the file to its end. `name` names it in a sentence, such as `the action scrub`.
+    pub(super) fn run(
+        &self,
+        name: &str,
+        command: Command,
+        node: NodeId,
+        host: Surroundings,
+        within: Duration,
+    ) -> impl Future<Output = (End, Printed)> + use<> {
+        let tool = Tool {
+            name: name.into(),
+            node: Some(node),
+        };
+        let host = Surroundings {
+            gate: self.addresses.gate_for_tool(&command),
+            ..host
+        };
+        (self.addresses.tools().clone()).run(tool, command, host, within)
     }
 
     /// Runs a command of the file on the host of a node.
@@ -95,6 +101,7 @@ impl Commands {
     /// It fails, or takes too long. The text has the command and its last lines.
     pub async fn run_on(
         &self,
+        name: &str,
         words: &[String],
         node: NodeId,
         host: Surroundings,
@@ -104,16 +111,12 @@ impl Commands {
             return Ok(());
         };
         let command = self.tool(program, arguments, node, Entry::Join);
-        let host = Surroundings {
-            gate: self.addresses.gate_for_tool(&command),
-            ..host
-        };
-        let (output, problem) = run(command, host, self.output(), within).await;
-        problem.map_or(Ok(()), |problem| {
+        let (end, printed) = self.run(name, command, node, host, within).await;
+        end.problem(within).map_or(Ok(()), |problem| {
             Err(format!(
                 "'{}' {problem}: {}",
                 words.join(" "),
-                last_lines(&output, LINES).join("; ")
+                printed.last_lines(LINES).join("; ")
             ))
         })
     }
@@ -121,6 +124,7 @@ impl Commands {
     /// Fills the placeholders of a call. Returns its text, and a future that makes it.
     fn begin(
         &self,
+        name: &str,
         call: &Call,
         scope: &Scope,
         within: Duration,
@@ -131,11 +135,15 @@ impl Commands {
             command.args(&arguments);
             let host = Surroundings {
                 host_name: self.host_name(scope.node),
-                gate: self.addresses.gate_for_tool(&command),
                 ..Surroundings::default()
             };
             let text = format!("{program} {}", arguments.join(" "));
-            return Ok((text, Box::pin(run(command, host, self.output(), within))));
+            let call = self.run(name, command, scope.node, host, within);
+            let ended = async move {
+                let (end, printed) = call.await;
+                (printed, end.problem(within))
+            };
+            return Ok((text, Box::pin(ended)));
         }
         let line = self.fill_in_scope(call.request.as_deref().unwrap_or_default(), scope)?;
         let (method, path) = line.split_once(' ').ok_or("the request has no path")?;
@@ -155,9 +163,15 @@ impl Commands {
         let headers = call
             .headers
             .filled(|text| self.fill_in_scope(text, scope))?;
+
+        let tool = Tool {
+            name: name.into(),
+            node: Some(scope.node),
+        };
+        let output = Output::new(self.addresses.tools(), tool);
         Ok((
             line.clone(),
-            Box::pin(send(request.headers(headers), within)),
+            Box::pin(send(request.headers(headers), output, within)),
         ))
     }
 }
@@ -174,15 +188,15 @@ impl Operator for Arc<Commands> {
         scope: &Scope,
         within: Duration,
     ) -> BoxFuture<'static, Result<String, String>> {
-        let (begun, pattern) = (self.begin(call, scope, within), call.pattern.clone());
-        let commands = self.clone();
-        let name = name.to_owned();
+        let begun = self.begin(&format!("the action {name}"), call, scope, within);
+        let pattern = call.pattern.clone();
+        let tools = self.addresses.tools().clone();
         let node = scope.node;
-        let began = Instant::now();
 
         Box::pin(async move {
             let (text, ended) = begun?;
-            let (output, mut problem) = ended.await;
+            let (printed, mut problem) = ended.await;
+            let output = printed.bytes();
             let mut wanted = &output[..];
             if let (Some(pattern), None) = (&pattern, &problem) {
                 match pattern
@@ -195,7 +209,7 @@ impl Operator for Arc<Commands> {
             }
             let (how, lines) = (
                 problem.as_deref().unwrap_or("succeeded"),
-                last_lines(wanted, LINES),
+                last_lines(&without_controls(wanted), LINES),
             );
             let colon = if lines.is_empty() { "" } else { ": " };
             let said = format!(
@@ -204,29 +218,13 @@ impl Operator for Arc<Commands> {
                 cut(&lines.join("; "))
             );
             debug!("action: {said}");
-
-            let call = EndedCall {
-                action: &name,
-                node,
-                began,
-                summary: &said,
-                output: &output,
-            };
-            lock(&commands.action_log).add(
-                &call,
-                &commands.config.log.never,
-                commands.addresses.folder(),
-            );
+            tools.note(&said);
 
             match problem {
                 Some(_) => Err(said),
                 None => Ok(String::from_utf8_lossy(wanted).trim().to_owned()),
             }
         })
-    }
-
-    fn forbidden_output(&self) -> Vec<ForbiddenOutput> {
-        lock(&self.action_log).forbidden()
     }
 
     fn start_with(&self, flags: &[String], scope: &Scope) -> Result<(), String> {
@@ -253,54 +251,11 @@ fn late(within: Duration) -> String {
     format!("did not end within {}", humantime::format_duration(within))
 }
 
-const TOO_MUCH: &str = "gave more than 1 MiB of output";
-
-/// File that takes the output of a command. A pipe would stay open while any of its processes lives.
-struct Output(PathBuf);
-
-impl Drop for Output {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.0);
-    }
-}
-
-/// Runs a command until its last process has ended.
-async fn run(command: Command, host: Surroundings, output: Output, within: Duration) -> Ended {
-    let end = Instant::now() + within;
-    let tree = match ProcessTree::spawn(host, command, &output.0) {
-        Ok(tree) => tree,
-        Err(error) => return (Vec::new(), Some(error.to_string())),
-    };
-    let problem = loop {
-        let exit = tree.exit();
-        if std::fs::metadata(&output.0).is_ok_and(|file| file.len() > MOST_OUTPUT) {
-            break Some(TOO_MUCH.into());
-        }
-        match exit {
-            Ok(Some(exit)) => break (!exit.status.success()).then(|| exit.status_only()),
-            Ok(None) if Instant::now() < end => tokio::time::sleep(LOOK).await,
-            Ok(None) => break Some(format!("{} and was killed", late(within))),
-            Err(error) => break Some(error.to_string()),
-        }
-    };
-    drop(tree);
-
-    // A tool that finds much damage prints much, so the beginning of too long an output still counts.
-    let mut printed = Vec::new();
-    let read =
-        File::open(&output.0).and_then(|file| file.take(MOST_OUTPUT).read_to_end(&mut printed));
-    (read.map(|_| printed).unwrap_or_default(), problem)
-}
-
-async fn send(request: reqwest::RequestBuilder, within: Duration) -> Ended {
-    let mut body = Vec::new();
+async fn send(request: reqwest::RequestBuilder, mut body: Output, within: Duration) -> Ended {
     let answered = async {
         let mut answer = request.send().await?;
         while let Some(chunk) = answer.chunk().await? {
-            body.extend_from_slice(&chunk);
-            if body.len() as u64 > MOST_OUTPUT {
-                return Ok(Some(TOO_MUCH.into()));
-            }
+            body.add(&chunk);
         }
         let status = answer.status();
         Ok((!status.is_success()).then(|| format!("got status {}", status.as_u16())))
@@ -311,5 +266,5 @@ async fn send(request: reqwest::RequestBuilder, within: Duration) -> Ended {
             false => "got no answer".into(),
         })
     });
-    (body, problem)
+    (body.finish(), problem)
 }

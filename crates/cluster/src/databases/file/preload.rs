@@ -2,24 +2,21 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Seek as _, Write as _};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use sandbox::container::Entry;
-use sandbox::process::{Process, last_lines};
+use sandbox::process::Process;
 use serde::Deserialize;
 
 use super::check::{self, Mistake, mistake};
 use super::commands::Commands;
 use super::config::Config;
+use crate::tools::{Output, Tool};
 use records::node::NodeId;
 use records::old_data::DataSet;
 use util::time::Time;
 
 const USUAL_TIMEOUT: Duration = Duration::from_secs(300);
-/// Time between two looks at the command.
-const LOOK: Duration = Duration::from_millis(10);
-/// Largest output of the command, in bytes.
-const MOST_OUTPUT: u64 = 64 << 20;
 /// Number of last lines of a failed command that a message quotes.
 const LINES: usize = 3;
 
@@ -56,31 +53,30 @@ impl PreloadTable {
         data: DataSet,
     ) -> Result<(), String> {
         let cannot = |error: io::Error| format!("preload.command: {error}");
-        let log = commands.addresses.folder().join("nodes/preload.out");
+        let tool = Tool {
+            name: "preload.command".into(),
+            node: Some(node),
+        };
+        let mut output = Output::with_pipe(commands.addresses.tools(), tool).map_err(cannot)?;
 
         let mut command = commands.tool(&self.command[0], &self.command[1..], node, Entry::Join);
         command.stdin(input(commands, data).map_err(cannot)?);
-        let process = Process::spawn_with_input(command, Some(&log)).map_err(cannot)?;
+        let is_in_container = sandbox::container::is_runtime(&command);
+        let process = Process::spawn_with_input(command, Some(output.path())).map_err(cannot)?;
 
-        let end = Instant::now() + self.timeout.map_or(USUAL_TIMEOUT, |time| time.0);
-        let exit = loop {
-            if let Some(exit) = process.wait(Duration::ZERO).map_err(cannot)? {
-                break exit;
-            }
-            if Instant::now() > end {
-                return Err("preload.command did not end in time: raise preload.timeout, or load fewer keys".into());
-            }
-            if log.metadata().is_ok_and(|log| log.len() > MOST_OUTPUT) {
-                return Err("preload.command printed more than 64 MiB: make it quiet".into());
-            }
-            tokio::time::sleep(LOOK).await;
-        };
+        let within = self.timeout.map_or(USUAL_TIMEOUT, |time| time.0);
+        let exit = output.follow(within, || process.exit()).await;
+        let exit = exit.map_err(cannot)?.ok_or(
+            "preload.command did not end in time: raise preload.timeout, or load fewer keys",
+        )?;
+
+        output.exited(exit.status, is_in_container);
         if exit.status.success() {
             return Ok(());
         }
 
         let mut problem = vec![format!("preload.command {}", exit.status_only())];
-        problem.extend(last_lines(&fs::read(log).unwrap_or_default(), LINES));
+        problem.extend(output.finish().last_lines(LINES));
         Err(problem.join("; "))
     }
 }

@@ -29,20 +29,15 @@ pub const ERROR_WORDS: [&str; 8] = [
 /// Returns a line as plain text. It drops the terminal's escape sequences and blanks at the end.
 /// Other control characters and invalid UTF-8 become U+FFFD.
 pub fn plain(bytes: &[u8]) -> String {
-    let text = String::from_utf8_lossy(bytes);
+    let bytes = util::terminal::without_controls(bytes);
+    let text = String::from_utf8_lossy(&bytes);
     let text = text.trim_end();
     if text.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
         return text.into();
     }
     let mut out = String::with_capacity(text.len());
-    let mut letters = text.chars().peekable();
-    while let Some(letter) = letters.next() {
+    for letter in text.chars() {
         match letter {
-            // ECMA-48, 5.4: parameters and intermediate bytes, then one final byte.
-            '\x1b' if letters.next_if_eq(&'[').is_some() => {
-                while letters.next_if(|next| (' '..='?').contains(next)).is_some() {}
-                letters.next_if(|next| ('@'..='~').contains(next));
-            }
             '\t' => out.push(letter),
             '\r' => out.push(' '),
             // These change the direction of text, so they could disguise a line.

@@ -82,8 +82,13 @@ impl Cluster {
 
         for command in &self.commands.described(node).after_start {
             let run = || {
-                self.commands
-                    .run_on(command, node, hosts.host(node), self.limits.start())
+                self.commands.run_on(
+                    "a command of after_start",
+                    command,
+                    node,
+                    hosts.host(node),
+                    self.limits.start(),
+                )
             };
             while let Err(problem) = run().await {
                 debug!("{node} after_start: {problem}");

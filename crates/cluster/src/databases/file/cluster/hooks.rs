@@ -12,6 +12,7 @@ use super::Cluster;
 use super::order::LOOK;
 use crate::databases::file::image_fields::Hook;
 use crate::guests::Guest;
+use crate::tools::{Output, Tool};
 use records::node::NodeId;
 
 /// Starts of one node.
@@ -117,6 +118,14 @@ impl Cluster {
     ) -> Result<(), Unfinished> {
         let guest = self.start_hook(hosts, node, hook).await?;
         let began = Instant::now();
+
+        // Its daemons may print for the whole run, so its log is searched with those of its node.
+        let tool = Tool {
+            name: "a post_start hook".into(),
+            node: Some(node),
+        };
+        let mut output = Output::new(self.commands.addresses.tools(), tool);
+
         let exit = loop {
             tokio::time::sleep(LOOK).await;
             if let Some(exit) = guest.tree.exit_of_first() {
@@ -135,6 +144,7 @@ impl Cluster {
         if exit.status.success() {
             return Ok(());
         }
+        output.exited(exit.status, true);
 
         // The end of a container kills its hooks before the runtime ends.
         tokio::time::sleep(10 * LOOK).await;

@@ -151,7 +151,10 @@ impl Cluster {
         let within = service
             .ready_timeout
             .map_or(self.limits.start(), |time| time.0);
-        let done = self.commands.run_on(command, node, host, within).await;
+        let done = self
+            .commands
+            .run_on("the health check", command, node, host, within)
+            .await;
         probe.is_ready.store(done.is_ok(), Relaxed);
         *lock(&probe.not_ready) = done.clone().err().map(|problem| (Instant::now(), problem));
         done.map_err(Step::Ready)

@@ -1,18 +1,15 @@
 //! Runs the command `restore` in a cluster that was made for a backup.
 
-use std::io;
-use std::time::Instant;
-
 use sandbox::container::Entry;
-use sandbox::process::{ProcessTree, Surroundings, last_lines};
+use sandbox::process::Surroundings;
 use workloads::allowances::When;
 
 use super::Cluster;
-use super::order::LOOK;
 use crate::backups::{Archive, BACKUP, Backups};
 use crate::databases::file::backup::Destination;
 use crate::databases::file::template;
 use crate::deployment::BoxFuture;
+use crate::tools::End;
 use records::backups::Outcome;
 use records::node::NodeId;
 
@@ -20,8 +17,6 @@ use records::node::NodeId;
 const NO_PROGRAM: [i32; 2] = [126, 127];
 /// Number of last lines of a failed command that are recorded.
 const LINES: usize = 5;
-/// Largest output, in bytes.
-const MOST_OUTPUT: u64 = 16 << 20;
 
 impl Cluster {
     /// Restores the backup into the files of a node, if it belongs there.
@@ -67,42 +62,35 @@ impl Cluster {
         );
 
         let undecided = |why: String| Outcome::Undecided(format!("backup.restore {why}"));
-        let cannot_run = |error: io::Error| undecided(format!("cannot run: {error}"));
         let host = Surroundings {
             host_name: commands.host_name(node),
-            gate: commands.addresses.gate_for_tool(&command),
             ..Surroundings::default()
         };
-        let log = commands
-            .addresses
-            .folder()
-            .join(format!("nodes/restore-{node}.log"));
-        let tree = ProcessTree::spawn(host, command, &log).map_err(cannot_run)?;
-
         let timeout = commands.config.actions[BACKUP].timeout;
-        let began = Instant::now();
-        let exit = loop {
-            tokio::time::sleep(LOOK).await;
-            if log.metadata().is_ok_and(|file| file.len() > MOST_OUTPUT) {
-                return Err(undecided(
-                    "gave more than 16 MiB of output: make it quieter".into(),
-                ));
-            }
-            if let Some(exit) = tree.exit().map_err(cannot_run)? {
-                break exit;
-            }
-            if began.elapsed() > timeout {
+        let (end, printed) = (commands.run("backup.restore", command, node, host, timeout)).await;
+
+        // Ignore an error: the log only helps people.
+        let log = format!("nodes/restore-{node}.log");
+        let _ = std::fs::write(commands.addresses.folder().join(log), printed.bytes());
+
+        let exit = match end {
+            End::Exited(exit) => exit,
+            End::Late { .. } => {
                 let timeout = humantime::format_duration(timeout);
                 return Err(undecided(format!(
                     "did not end within {timeout}: raise backup.timeout"
                 )));
+            }
+            other => {
+                let problem = other.problem(timeout).unwrap_or_default();
+                return Err(undecided(format!("cannot run: {problem}")));
             }
         };
         if exit.status.success() {
             return Ok(());
         }
 
-        let lines = last_lines(&std::fs::read(&log).unwrap_or_default(), LINES);
+        let lines = printed.last_lines(LINES);
         if exit.code().is_some_and(|code| NO_PROGRAM.contains(&code)) {
             return Err(undecided(format!(
                 "cannot run a program: {}",
