@@ -216,7 +216,7 @@ fn a_valid_run_says_its_headline_once() {
     let page = page(&run);
     let (_, header) = page.split_once("<h1>").unwrap();
     let (header, _) = header.split_once("</header>").unwrap();
-    assert!(header.starts_with("<strong>Valid:</strong> no check found a failure in "));
+    assert!(header.starts_with("<strong>Valid:</strong> no check found a failure"));
     assert_eq!(header.matches("keys are linearizable").count(), 1);
 }
 

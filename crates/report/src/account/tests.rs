@@ -1,6 +1,6 @@
 //! Tests of the facts that an account has, on made-up runs.
 
-use checker::{AnomalyKind, Involved, Verdict, Violation};
+use checker::{AnomalyKind, Involved, Valid, Verdict, Violation};
 use serde_json::{Value, json};
 
 use crate::account::words;

@@ -223,7 +223,7 @@ fn sentence(data: &Data<'_>) -> String {
     summary.trim_end_matches('.').into()
 }
 
-/// Counts the checks of a run without a failure.
+/// Sums up the checks of a run without a failure.
 fn tally(data: &Data<'_>) -> String {
     let checks = data.run.verdicts.iter();
     let open: Vec<&str> = checks
@@ -231,13 +231,9 @@ fn tally(data: &Data<'_>) -> String {
         .map(|check| check.checker.as_str())
         .collect();
 
-    match (&open[..], data.counts.total()) {
-        ([], 0) => "no check found a failure".into(),
-        ([], operations) => format!(
-            "no check found a failure in {}",
-            units::counted(operations, "operation")
-        ),
-        ([only], _) => format!("the check {only} did not pass"),
+    match &open[..] {
+        [] => "no check found a failure".into(),
+        [only] => format!("the check {only} did not pass"),
         _ => format!("the checks {} did not pass", open.join(", ")),
     }
 }

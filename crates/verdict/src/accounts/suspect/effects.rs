@@ -52,7 +52,13 @@ pub(super) fn measured<'a>(run: &'a Run, windows: &[Window<'a>]) -> Vec<Effect<'
         // The heal measures the effect. A scenario that misses its goal has none, but its steps have acted.
         let counts_harms = facts.is_scenario || injection.healed_ns.is_none();
         let has_harmed = counts_harms && !records.harms.is_empty();
-        if !injection.has_acted() && !has_harmed {
+
+        // An upgrade or a repair that fails has no effect either, but it may have restarted its node.
+        let has_restarted = injection.is_by_operator()
+            && process_changes.iter().any(|(at_ns, node, _)| {
+                window.meets(*at_ns, *at_ns) && injection.targets.iter().any(|own| own == node)
+            });
+        if !injection.has_acted() && !has_harmed && !has_restarted {
             continue;
         }
 

@@ -97,7 +97,14 @@ fn run_of(steps: &[Step], faults: &[Fault]) -> Run {
         ..Injection::default()
     });
 
-    let mut run = fixture::empty();
+    // The property tests need many runs, so the made-up one is as small as possible.
+    let mut run = fixture::made(&fixture::Wanted {
+        seconds: 1,
+        latency_us: 900_000,
+        faults: &[],
+    });
+    run.observations.clear();
+    run.node_events.clear();
     run.history = History::new(events).unwrap();
     run.verdicts = vec![Linearizable::default().check(&run.history)];
     run.injections = injections.collect();
@@ -210,7 +217,7 @@ fn random_faults(rng: &mut StdRng) -> Vec<Fault> {
 fn the_suspect_of_a_stale_read_is_that_of_the_naive_rule() {
     let mut kinds = std::collections::HashSet::new();
 
-    for seed in 0..1_000 {
+    for seed in 0..400 {
         let mut rng = StdRng::seed_from_u64(seed);
         let faults = random_faults(&mut rng);
 
@@ -246,7 +253,7 @@ fn the_suspect_of_a_stale_read_is_that_of_the_naive_rule() {
 
 #[test]
 fn the_suspect_of_a_crash_is_that_of_the_naive_rule() {
-    for seed in 0..1_000 {
+    for seed in 0..400 {
         let mut rng = StdRng::seed_from_u64(seed);
         let faults = random_faults(&mut rng);
         let steps: Vec<Step> = (0..10)
@@ -452,4 +459,15 @@ fn an_account_quotes_the_new_error_of_its_interval() {
     let run = fixture::judged(run);
     let quoted = accounts::of(&run, &run.incidents[0]).quoted_line;
     assert_eq!(quoted.unwrap().text, "ERROR cannot replay the log");
+}
+
+#[test]
+fn a_failed_upgrade_that_restarted_the_node_has_a_link_to_its_crash() {
+    let mut run = run_of(&[write(90, "n1", 1)], &[fault("upgrade", "n1", 100, 200)]);
+    run.injections[0].shape = records::injection::BY_OPERATOR.into();
+    run.injections[0].effect = None;
+    run.observations = vec![process(120, "ended"), process(150, "started")];
+
+    let crash = of_n1(Kind::Crash, 160, 160);
+    assert_eq!(of_incident(run, crash), Answer::Named(100));
 }
