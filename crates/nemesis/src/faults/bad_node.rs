@@ -21,12 +21,21 @@ impl Drop for BadNode<'_> {
     /// would seem to do so without a cause.
     fn drop(&mut self) {
         let (cluster, id, node) = (self.cluster, self.fault.id, self.node);
+        let has_given_up = !cluster.processes().is_running(node);
+
         // The next start reports a node that cannot be killed, or whose file stays damaged.
         let _ = cluster.processes().kill(id, node);
         cluster.disks().of(node).want(id, None);
         cluster.disks().of(node).arm(id, None);
         if let Some(damaged) = &self.damaged {
-            let restore = |folder: &Path| damage::restore(folder, damaged);
+            let restore = |folder: &Path| {
+                damage::restore(folder, damaged);
+
+                // A node that went on may have removed the file in its usual work.
+                if has_given_up {
+                    let _ = damage::put_back(folder, damaged);
+                }
+            };
             on_disk(|| cluster.disks().edit_files(node, restore));
         }
     }

@@ -2,10 +2,11 @@
 
 use std::fmt;
 use std::fs::{self, File, Metadata, OpenOptions};
-use std::io;
+use std::io::{self, Seek as _};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use glob::Pattern;
@@ -22,6 +23,8 @@ const AROUND: u64 = 16;
 const BLOCK: u64 = 512;
 /// Most bytes that a file loses at its end. They stay in memory until the heal.
 const LONGEST_CUT: u64 = 64 << 20;
+/// Words in the paths to which stores move damaged files.
+const SET_ASIDE: [&str; 5] = ["quarantine", "corrupt", "broken", "damaged", "lost"];
 
 /// A file in the node's folder, and the position of a byte.
 pub(super) type Place = (PathBuf, u64);
@@ -47,6 +50,8 @@ impl FileId {
 pub(super) struct Damaged {
     pub(super) place: Place,
     file: FileId,
+    /// Keeps its content within reach, wherever the node puts it.
+    content: Arc<File>,
     damage: Damage,
     /// The bytes before.
     was: Vec<u8>,
@@ -282,6 +287,7 @@ fn apply(
         damage,
         was,
         around: surroundings(&file, offset..end)?,
+        content: Arc::new(file),
     })
 }
 
@@ -301,22 +307,38 @@ pub(super) fn restore(folder: &Path, damaged: &Damaged) -> bool {
     let renamed = files.iter().find(|(_, metadata)| is_damaged_file(metadata));
     let is_renamed_restored = renamed.is_some_and(|(name, _)| {
         let renamed = folder.join(name);
-        damaged.undo_in(&renamed) && take_back(&renamed, &path).is_ok()
+        let is_aside = is_set_aside(name, &damaged.place.0);
+        damaged.undo_in(&renamed) && (!is_aside || put_back(folder, damaged).is_ok())
     });
 
     is_copy_restored || is_renamed_restored
 }
 
-/// Copies a file back if its node has set it aside with a suffix such as `.broken`. The node may never start without it.
-fn take_back(renamed: &Path, path: &Path) -> io::Result<()> {
-    let prefix = format!("{}.", path.display());
-    if path.exists() || !renamed.to_string_lossy().starts_with(&prefix) {
+/// Returns true if the new path of a file says that its node has set it aside, and not recycled or archived it.
+fn is_set_aside(new: &Path, old: &Path) -> bool {
+    let new = new.to_string_lossy().to_lowercase();
+    let old = old.to_string_lossy().to_lowercase();
+    let is_new_word = |word: &&str| new.contains(word) && !old.contains(word);
+
+    new.starts_with(&format!("{old}.")) || SET_ASIDE.iter().any(is_new_word)
+}
+
+/// Creates a damaged file again without its damage, if it is gone. The node may never start without it.
+pub(super) fn put_back(folder: &Path, damaged: &Damaged) -> io::Result<()> {
+    let path = folder.join(&damaged.place.0);
+    if path.exists() {
         return Ok(());
     }
 
     // The disk would not notice a rename below it.
-    let metadata = renamed.metadata()?;
-    fs::copy(renamed, path)?;
+    let mut content = &*damaged.content;
+    let metadata = content.metadata()?;
+    let mut copy = File::create(&path)?;
+    content.rewind()?;
+    io::copy(&mut content, &mut copy)?;
+    copy.set_permissions(metadata.permissions())?;
+
+    damaged.undo_in(&path);
     chown(path, Some(metadata.uid()), Some(metadata.gid()))
 }
 
@@ -406,6 +428,7 @@ mod tests {
         for (new_name, expected) in [
             ("1.snap.broken", Some("data")),
             ("1.snap.bad.7", Some("data")),
+            ("Corrupt-1.snap", Some("data")),
             ("2.snap", None),
         ] {
             let folder = tempfile::tempdir().unwrap();
@@ -418,6 +441,18 @@ mod tests {
             assert_eq!(fs::read_to_string(&file).ok().as_deref(), expected);
             assert_eq!(fs::read(folder.path().join(new_name)).unwrap(), b"data");
         }
+    }
+
+    #[test]
+    fn a_deleted_file_can_be_put_back_without_its_damage() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("snapshot");
+        fs::write(&file, "data").unwrap();
+        let flipped = flip(folder.path(), &("snapshot".into(), 2), 0).unwrap();
+
+        fs::remove_file(&file).unwrap();
+        put_back(folder.path(), &flipped).unwrap();
+        assert_eq!(fs::read(&file).unwrap(), b"data");
     }
 
     #[test]
