@@ -1,6 +1,6 @@
 //! The entries that a night offers for the file of known failures. Each is as narrow as the evidence allows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::failures::{Entry, Offer, RunFailure};
 use crate::findings::control::Control;
@@ -50,23 +50,28 @@ impl<'a> Summary<'a> {
 
     /// Returns the entries that have excused several of tonight's findings.
     pub fn broad_entries(&self) -> Vec<BroadEntry<'a>> {
-        let excused = |entry: &'a Entry| {
-            let is_own = |failure: &&RunFailure| {
-                (self.known.entry(failure)).is_some_and(|own| std::ptr::eq(own, entry))
-            };
-            let seen = self
-                .findings
-                .iter()
-                .copied()
-                .filter(|finding| finding.is_seen());
-            Vec::from_iter(
-                seen.filter_map(|finding| Some((finding, finding.failures().find(is_own)?))),
-            )
-        };
+        // The addresses of the entries have the order of their file.
+        let mut excused = BTreeMap::new();
+        for &finding in self.findings.iter().filter(|finding| finding.is_seen()) {
+            for failure in finding.failures() {
+                let Some(entry) = self.known.entry(failure) else {
+                    continue;
+                };
+
+                let (_, findings) = excused
+                    .entry(std::ptr::from_ref(entry))
+                    .or_insert((entry, Vec::<(&Finding, &RunFailure)>::new()));
+                if findings
+                    .last()
+                    .is_none_or(|(last, _)| last.id != finding.id)
+                {
+                    findings.push((finding, failure));
+                }
+            }
+        }
 
         let mut broad = Vec::new();
-        for entry in &self.known.entries {
-            let findings = excused(entry);
+        for (entry, findings) in excused.into_values() {
             let symptoms =
                 BTreeSet::from_iter(findings.iter().map(|(finding, _)| finding.symptom()));
 

@@ -257,11 +257,7 @@ pub fn crash(calls: &str) -> CrashCalls {
 }
 
 /// Does all follow-ups of a night, one after another.
-pub fn follow_up(
-    night: &mut Night,
-    known: &Known,
-    mut run: impl FnMut(&Stimulus) -> Record,
-) {
+pub fn follow_up(night: &mut Night, known: &Known, mut run: impl FnMut(&Stimulus) -> Record) {
     for _ in 0..2000 {
         let agenda = Agenda {
             night,

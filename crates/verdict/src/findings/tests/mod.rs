@@ -10,7 +10,9 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::scripted::{Database, examined, failed, follow_up, next_night, stimulus, traced, valid, with_unsynced};
+use super::scripted::{
+    Database, examined, failed, follow_up, next_night, stimulus, traced, valid, with_unsynced,
+};
 use super::*;
 use crate::failures::{Class, Known};
 use crate::findings::scripted;
