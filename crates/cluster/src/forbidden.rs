@@ -1,11 +1,13 @@
 //! Collects the lines of all nodes' logs and of the commands' output that fail a run by themselves.
 
+use std::ops::Range;
+
 use crate::Diagnosis;
 use crate::log_search::{self, Log, Place};
 use crate::programs::End;
 use records::cause::{Cause, Kind, LogLine, Sign, Site};
-use records::logs;
 use records::node::NodeId;
+use records::{faults, load, logs};
 use util::clock::nanos;
 
 /// ThreadSanitizer and Go's race detector turn the code of a clean exit into this one, if they have reported anything.
@@ -16,6 +18,14 @@ impl Diagnosis<'_> {
     pub fn forbidden_lines(self) -> Vec<Cause> {
         let patterns = &self.0.profile().log_patterns;
         let folder = self.0.addresses.folder();
+
+        // Without these files, no line gets the excuse of damage either.
+        let injections = load::injections(folder).unwrap_or_default();
+        let has_damage = injections
+            .iter()
+            .any(|injection| faults::may_have_damaged(injection, None));
+        let observations = has_damage.then(|| load::observations(folder).ok());
+        let observations = observations.flatten().unwrap_or_default();
 
         let mut causes: Vec<Cause> = Vec::new();
         for file in logs::Log::all(folder) {
@@ -44,11 +54,23 @@ impl Diagnosis<'_> {
                 probed: None,
                 site: self.site(node, place),
             };
-            causes.extend(
-                log_search::forbidden_lines(log, &self.own_parts(&file.path))
-                    .into_iter()
-                    .map(cause),
-            );
+
+            // A search keeps only the first line of each kind. One that damage excuses must not hide the same line later.
+            let damaged = faults::damaged_files(&node.to_string(), &injections, &observations);
+            let moments_ns = damaged
+                .iter()
+                .flat_map(|file| [file.time_ns.start, file.time_ns.end]);
+            let cuts: Vec<u64> = moments_ns
+                .map(|time_ns| length_at(&file, time_ns))
+                .collect();
+
+            for parts in alternate(&self.own_parts(&file.path), cuts) {
+                causes.extend(
+                    log_search::forbidden_lines(log, &parts)
+                        .into_iter()
+                        .map(cause),
+                );
+            }
         }
 
         self.add_reports_of_commands(&mut causes);
@@ -122,5 +144,39 @@ impl Diagnosis<'_> {
         };
         let lines = log_search::forbidden_lines(log, std::slice::from_ref(&(span.begin..span.end)));
         lines.iter().any(|(line, _)| line.sign == Sign::Panic)
+    }
+}
+
+/// Returns the length of a log just before a moment.
+fn length_at(log: &logs::Log, time_ns: u64) -> u64 {
+    let earlier = log.stamps().take_while(|stamp| stamp.time_ns < time_ns);
+    earlier.last().map_or(0, |stamp| stamp.bytes)
+}
+
+/// Cuts the parts of a log at some offsets. Returns the pieces that follow an even number of cuts, and the others.
+fn alternate(parts: &[Range<u64>], mut cuts: Vec<u64>) -> [Vec<Range<u64>>; 2] {
+    cuts.extend([0, u64::MAX]);
+    cuts.sort_unstable();
+
+    let mut pieces = [Vec::new(), Vec::new()];
+    for (number, between) in cuts.windows(2).enumerate() {
+        let clipped = parts
+            .iter()
+            .map(|part| part.start.max(between[0])..part.end.min(between[1]));
+        pieces[number % 2].extend(clipped.filter(|piece| !piece.is_empty()));
+    }
+    pieces
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_node_printed_during_damage_is_searched_apart() {
+        let [healthy, damaged] = alternate(&[0..40, 50..100], vec![30, 60, 80, 90]);
+
+        assert_eq!(healthy, [0..30, 60..80, 90..100]);
+        assert_eq!(damaged, [30..40, 50..60, 80..90]);
     }
 }

@@ -153,6 +153,9 @@ pub enum Kind {
     ForbiddenLine,
 }
 
+/// Follows the names of the silent nodes. Known entries have these words in their patterns.
+pub const DID_NOT_ANSWER: &str = "did not answer";
+
 /// What kept a group of nodes from recovering.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Obstacle {

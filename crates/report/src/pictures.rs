@@ -59,8 +59,8 @@ fn name(title: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use verdict::fixture;
     use super::*;
+    use verdict::fixture;
 
     #[test]
     fn pictures_have_names_of_their_own_and_all_that_they_refer_to() {

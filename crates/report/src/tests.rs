@@ -6,11 +6,11 @@ use checker::{Event, History};
 use serde_json::json;
 
 use crate::{Run, render, units};
-use verdict::fixture;
 use records::evidence;
 use records::observation::Observation;
 use verdict::checks::whitebox;
 use verdict::failures::{self, Records};
+use verdict::fixture;
 
 /// Panics if elements are not closed in the right order, or if two elements have the same `id`.
 fn well_formed(page: &str) {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-pub use verdict::record::{read, verdict};
 use crate::scheduler::Outcome;
 use crate::series::{Job, reproducer};
 use records::obligations::{Shortfall, Subject, Unmet};
@@ -11,6 +10,7 @@ use util::exit::RunVerdict;
 use util::secrets;
 use verdict::checks::{self, catalogue};
 use verdict::failures::{Class, RunFailure};
+pub use verdict::record::{read, verdict};
 
 /// Time after the recovery from which last commands that a limit interrupts count as hung.
 const HUNG_AFTER: Duration = Duration::from_secs(10);

@@ -143,6 +143,9 @@ pub trait Probes: Sync {
     /// words "waits for".
     fn waits_for(&self, node: NodeId) -> String;
 
+    /// Returns the error with which a node without a status has answered its last probe. `None` if it has not answered.
+    fn refusal(&self, node: NodeId) -> Option<String>;
+
     /// Lets the next status of each node depend on its health check again. Otherwise one success lasts until a restart.
     fn forget_readiness(&self);
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::Cluster;
 use crate::deployment::Reports;
-use records::cause::{Cause, Kind, Obstacle, Unrecovered};
+use records::cause::{Cause, DID_NOT_ANSWER, Kind, Obstacle, Unrecovered};
 use records::layout::Group;
 use records::node::NodeId;
 use records::observation::NodeStatus;
@@ -88,7 +88,9 @@ pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Proble
             let reports = cluster.reports_of(group.nodes[0]);
             let goal = goals.entry(group.name.clone()).or_default();
             let behind = || goal.behind(&fresh).filter(|_| reports == Reports::Position);
-            let mut problem = missing(&group.nodes, &fresh, reports).or_else(behind)?;
+            let mut problem = refusals(cluster, &group.nodes, &fresh)
+                .or_else(|| missing(&group.nodes, &fresh, reports))
+                .or_else(behind)?;
             if cluster.addresses().layout().has_several() {
                 problem.words = format!("in {}, {}", group.name, problem.words);
             }
@@ -151,6 +153,31 @@ fn leader(statuses: &[(NodeId, NodeStatus)]) -> Option<&(NodeId, NodeStatus)> {
     claims.max_by_key(|(_, s)| s.term)
 }
 
+/// Describes the nodes without a status, if each of them answers its probes with an error. Beside a silent node, the others
+/// may only complain about that one.
+fn refusals(
+    cluster: &Cluster,
+    nodes: &[NodeId],
+    statuses: &[(NodeId, NodeStatus)],
+) -> Option<Problem> {
+    let probes = cluster.protocols().probes?;
+    let lacks_status = |node: &&NodeId| statuses.iter().all(|(known, _)| known != *node);
+
+    let mut names = Vec::new();
+    let mut obstacles = Vec::new();
+    for &node in nodes.iter().filter(lacks_status) {
+        names.push(node.to_string());
+        obstacles.push(Obstacle {
+            state: Unrecovered::Refuses,
+            node: Some(node.to_string()),
+            error: Some(probes.refusal(node)?),
+        });
+    }
+
+    let words = format!("{} answered only with errors", names.join(", "));
+    (!names.is_empty()).then_some(Problem { obstacles, words })
+}
+
 /// Describes the first thing that is missing for a recovered cluster. `None` if nothing is.
 pub fn missing(
     nodes: &[NodeId],
@@ -163,7 +190,7 @@ pub fn missing(
         .map(ToString::to_string)
         .collect();
     if !silent.is_empty() {
-        let words = format!("{} did not answer", silent.join(", "));
+        let words = format!("{} {DID_NOT_ANSWER}", silent.join(", "));
         return Some(Problem::new(Unrecovered::Silent, &silent[0], words));
     }
     if reports == Reports::Nothing {

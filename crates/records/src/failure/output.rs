@@ -30,6 +30,13 @@ static CONNECTION_ERROR: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
+/// Words of clients for a server that went away.
+static LOST_SERVER: LazyLock<Regex> = LazyLock::new(|| {
+    ascii(
+        r"(?i)connect|\beconn|\bepipe|broken ?pipe|socket|\beof|end of stream|empty reply|incomplete ?read|no (?:answer|reply|response|route)|h[au]ng ?up|reset by peer|(?:server|peer|stream|channel|transfer) (?:has |is |was )?(?:closed|down|gone)|unavailable|unreachable|network|transport|link failure|fetch failed|sending request|bad gateway|timed? ?out|deadline",
+    )
+});
+
 /// Errors that the command has survived.
 static SURVIVED: LazyLock<Regex> = LazyLock::new(|| {
     ascii(r"(?i)\b(?:retrying|will retry|trying again|ignor(?:ed|ing)|warn(?:ing)?)\b")
@@ -144,6 +151,11 @@ pub fn is_connection_error(cause: &str) -> bool {
     cause
         .split("; ")
         .all(|message| CONNECTION_ERROR.is_match(message))
+}
+
+/// Returns true if an error may only mean that its client has lost the server.
+pub fn has_lost_server(error: &str) -> bool {
+    LOST_SERVER.is_match(error)
 }
 
 /// Returns the cause in the details of an assertion, which are JSON that may be cut off. It may be empty.

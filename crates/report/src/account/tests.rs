@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 
 use crate::account::words;
 use crate::render;
-use verdict::fixture;
 use records::account::{Account, Blame, Held, Kind, Outcome, Role};
 use records::observation::Observation;
 use verdict::accounts;
+use verdict::fixture;
 use verdict::fixture::register::{SECOND, account_of, run_of, vanished_key};
 
 #[test]

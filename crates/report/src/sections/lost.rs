@@ -90,8 +90,8 @@ mod tests {
     use checker::{Valid, Verdict};
     use serde_json::json;
 
-    use verdict::fixture;
     use super::*;
+    use verdict::fixture;
 
     #[test]
     fn every_lost_write_is_told_by_key_and_index_and_escaped() {

@@ -9,12 +9,12 @@ use regex::Regex;
 use serde_json::json;
 
 use super::*;
-use verdict::fixture::register::{account_of, vanished_key};
 use crate::{bug_report, render};
-use verdict::fixture;
 use records::account::{Cut, Kind, Role};
 use records::observation::Observation;
 use verdict::failures::{Class, Symptom};
+use verdict::fixture;
+use verdict::fixture::register::{account_of, vanished_key};
 
 #[test]
 fn a_lost_append_shows_its_key_its_neighbours_and_the_first_read_without_it() {

@@ -10,8 +10,8 @@ use serde_json::json;
 
 use crate::tests::{contains, page};
 use crate::{Run, render, terminal, units};
-use verdict::fixture;
 use records::logs::Log;
+use verdict::fixture;
 
 const MS: u64 = 1_000_000;
 

@@ -10,6 +10,7 @@ use records::excuse::Excuse;
 use records::failure::wording;
 use records::faults;
 use records::injection::Injection;
+use records::logs;
 
 /// Words with which a store says that it has found bytes other than those it wrote.
 static DAMAGE: LazyLock<Regex> = LazyLock::new(|| {
@@ -41,17 +42,19 @@ pub(super) fn damage_behind(cause: &Cause, run: Records<'_>) -> Option<Excuse> {
         .iter()
         .find(|file| file.time_ns.contains(&cause.time_ns))?;
 
+    // Of a command's lines only the first of each kind is on record, so it may have printed this one at other times too.
+    let is_dated = line.log != logs::OF_ACTIONS;
+    let is_about_damage = DAMAGE.is_match(&line.text) || names_file(&line.text, file.kind);
+
     let fault = file.fault.into();
-    Some(
-        if DAMAGE.is_match(&line.text) || names_file(&line.text, file.kind) {
-            Excuse::ReportedDamage {
-                fault,
-                file: file.kind.into(),
-            }
-        } else {
-            Excuse::PossibleDamage { fault }
-        },
-    )
+    Some(if is_dated && is_about_damage {
+        Excuse::ReportedDamage {
+            fault,
+            file: file.kind.into(),
+        }
+    } else {
+        Excuse::PossibleDamage { fault }
+    })
 }
 
 /// Returns true if a word of a line is the name of a file of this kind.

@@ -7,6 +7,7 @@ mod reads;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use base::disk::DiskModel;
 use checker::isolation::Model;
 use checker::{AnomalyKind, Valid};
 use serde_json::json;
@@ -45,22 +46,29 @@ struct WrongKeys<'a> {
     by_kind: BTreeMap<&'static str, usize>,
     sentences: Vec<String>,
     detections: Vec<Detection>,
+    has_durable: bool,
 }
 
 impl<'a> WrongKeys<'a> {
     /// Counts a key once. Returns true if it is among the first of its kind, which get a sentence.
-    fn count(&mut self, key: &'a str, kind: AnomalyKind) -> bool {
+    fn count(&mut self, key: &'a str, kind: AnomalyKind, was_durable: bool) -> bool {
         if !self.names.insert(key) {
             return false;
         }
 
         let of_kind = self.by_kind.entry(kind.name()).or_default();
         *of_kind += 1;
-        *of_kind <= EXPLAINED
+
+        // A known entry may excuse the other keys, but not this one.
+        let is_first_durable = was_durable && !self.has_durable;
+        self.has_durable |= was_durable;
+        *of_kind <= EXPLAINED || is_first_durable
     }
 
     fn add_at_end(&mut self, key: &'a OldKey, kind: AnomalyKind, data: &Loaded<'_>) {
-        if !self.count(&key.key, kind) {
+        let was_durable =
+            data.is_durable && key.change.is_none() && kind == AnomalyKind::AcknowledgedWriteLost;
+        if !self.count(&key.key, kind, was_durable) {
             return;
         }
         let change = key.change.filter(|change| change.acknowledged_ns.is_some());
@@ -81,12 +89,17 @@ impl<'a> WrongKeys<'a> {
             detection = detection.first_read(&read.node, read.ended_ns);
         }
 
+        if was_durable {
+            detection = detection.of_durable_write();
+        }
         self.detections.push(detection);
         self.sentences.push(sentence);
     }
 
     fn add_read(&mut self, read: &'a SuspectRead, kind: AnomalyKind, data: &Loaded<'_>) {
-        if !self.count(&read.key, kind) {
+        let was_durable =
+            data.is_durable && read.change.is_none() && kind == AnomalyKind::AcknowledgedWriteLost;
+        if !self.count(&read.key, kind, was_durable) {
             return;
         }
         let written_ns = reads::owed_change(read).map_or(data.at_ns, |change| change.began_ns);
@@ -114,6 +127,9 @@ impl<'a> WrongKeys<'a> {
             detection = detection.spanning(written_ns..=read.ended_ns);
         }
 
+        if was_durable {
+            detection = detection.of_durable_write();
+        }
         self.detections.push(detection);
         self.sentences.push(sentence);
     }
@@ -126,6 +142,8 @@ struct Loaded<'a> {
     sample: &'a [OldKey],
     reads: &'a Reads,
     has_partial_writes: bool,
+    /// True if Ordeal has made the nodes' files durable after the loading.
+    is_durable: bool,
 }
 
 pub(super) fn check(input: &Input<'_>) -> Option<Output> {
@@ -148,6 +166,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
             sample,
             reads,
             has_partial_writes: input.allowances.partial_writes,
+            is_durable: input.run.plan.disk_model() != DiskModel::Posix,
         },
         None => return unknown(NOT_READ.into()),
     };
@@ -599,6 +618,7 @@ mod tests {
                 sample,
                 reads: &reads,
                 has_partial_writes: false,
+                is_durable: true,
             };
             let leeway = Leeway {
                 may_lose: &|_| false,

@@ -12,7 +12,7 @@ use crate::failures::anomalies::Loss;
 use crate::failures::{Alias, Class, Records, Report, Symptom, incidents, legacy, output, wording};
 use records::account::{self, Incident};
 use records::assertions::Counterexample;
-use records::cause::{Cause, End, Kind, LogLine, Obstacle, Sign, Site, Status};
+use records::cause::{Cause, End, Kind, LogLine, Obstacle, Sign, Site, Status, Unrecovered};
 use records::details::Kept;
 use records::excuse::{Excuse, Excused};
 use records::failure::keys::{IN_PLACE, anomaly_symptom, call_key, obstacle_key, with_cause};
@@ -23,6 +23,7 @@ use records::liveness::{Breach, Rule};
 const LONGEST_LINE: usize = 2000;
 /// An acknowledgement may reach its client this long after its node has lost power.
 const ARRIVES_WITHIN_NS: u64 = 1_000_000_000;
+const AFTER_ALL_FAULTS_NS: u64 = u64::MAX;
 
 /// A failure as one check sees it. Other checks may see the same event.
 #[derive(Clone, Debug)]
@@ -341,6 +342,13 @@ impl Detection {
         detection
     }
 
+    /// Notes that the lost write was durable before the first fault. No power loss has taken it, whatever files it damaged.
+    #[must_use]
+    pub(crate) fn of_durable_write(mut self) -> Detection {
+        self.lost_within_ns = vec![AFTER_ALL_FAULTS_NS..=AFTER_ALL_FAULTS_NS];
+        self
+    }
+
     /// Describes a violation whose name is its key.
     pub fn named(class: Class, violation: &Violation) -> Detection {
         let symptom = Symptom::new(class, &violation.anomaly);
@@ -561,6 +569,10 @@ impl Detection {
             detection.source = Source::Recovery;
             let aliases = &mut detection.report.aliases;
             aliases.extend(former.clone().map(Alias::Survived));
+            if obstacle.state == Unrecovered::Refuses {
+                let silent = Symptom::new(Class::NoRecovery, Unrecovered::Silent.to_string());
+                aliases.push(Alias::Placed(silent));
+            }
             detection
         };
         obstacles.iter().map(describe).map(with_incident).collect()

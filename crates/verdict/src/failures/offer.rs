@@ -5,7 +5,8 @@ use std::fmt;
 
 use checker::terminal;
 
-use crate::failures::{Class, Entry, KeyPattern, Needs, RunFailure};
+use crate::failures::{Class, Entry, KeyPattern, Needs, Report, RunFailure};
+use records::cause::{DID_NOT_ANSWER, Unrecovered};
 use records::culprits;
 
 /// An entry that makes a failure known.
@@ -94,7 +95,7 @@ impl fmt::Display for Offer<'_> {
             ("unless", list(&self.unless)),
             ("files", list(&files)),
             ("clues", clues),
-            ("line", line.map(quoted)),
+            ("line", line.or(words_of_silence(failure)).map(quoted)),
             (
                 "reason",
                 Some(quoted(self.replaces.map_or("", |entry| &entry.reason))),
@@ -116,10 +117,30 @@ impl fmt::Display for Offer<'_> {
     }
 }
 
+/// Returns a `line` for a silent node. Its key alone also matches a node that answers with errors, which once had that key.
+fn words_of_silence(failure: &RunFailure) -> Option<&'static str> {
+    let has_words = |report: &Report| {
+        report
+            .lines
+            .iter()
+            .any(|line| line.contains(DID_NOT_ANSWER))
+    };
+    let is_silent = failure.symptom.key == Unrecovered::Silent.to_string();
+
+    (is_silent && failure.direct_reports().all(has_words)).then_some(DID_NOT_ANSWER)
+}
+
 fn quotes_cause(failure: &RunFailure) -> bool {
     let class = failure.symptom.class;
     if class == Class::Backup {
         return failure.symptom.key.contains(": ");
+    }
+    if failure
+        .symptom
+        .key
+        .starts_with(&Unrecovered::Refuses.to_string())
+    {
+        return true;
     }
     !class.is_deadline() && !matches!(class, Class::LostWrite | Class::Anomaly | Class::Damage)
 }

@@ -16,13 +16,6 @@ const ENDS_WITHIN_NS: u64 = 2_000_000_000;
 /// A server that drops a request over its crash may answer others for this long.
 const DIES_WITHIN_NS: u64 = 500_000_000;
 
-/// Words of clients for a server that went away. No key depends on them, so the list may grow.
-static LOST_SERVER: LazyLock<Regex> = LazyLock::new(|| {
-    wording::ascii(
-        r"(?i)connect|\beconn|\bepipe|broken ?pipe|socket|\beof|end of stream|empty reply|incomplete ?read|no (?:answer|reply|response|route)|h[au]ng ?up|reset by peer|(?:server|peer|stream|channel|transfer) (?:has |is |was )?(?:closed|down|gone)|unavailable|unreachable|network|transport|link failure|fetch failed|sending request|bad gateway|timed? ?out|deadline",
-    )
-});
-
 /// Words for data that a call has read and found wrong. A file can have an unexpected EOF too.
 static WRONG_DATA: LazyLock<Regex> = LazyLock::new(|| {
     wording::ascii(
@@ -40,7 +33,7 @@ pub(super) fn explains(crash: &Detection, call: &Detection, cause: &str, run: Re
 
     // A check may read files, and a driver may have found wrong data. But a driver with no error of its own has lost its server.
     let is_driver = Prefix::of(&call.report.what).is_some_and(Prefix::drives);
-    let has_lost_server = LOST_SERVER.is_match(cause) || is_driver && cause.is_empty();
+    let has_lost_server = output::has_lost_server(cause) || is_driver && cause.is_empty();
     let has_wrong_data = WRONG_DATA.is_match(cause) && !output::is_connection_error(cause);
     if !has_lost_server || has_wrong_data {
         return false;

@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 use serde_json::{Value, json};
 
 use super::*;
+use records::cause::{Obstacle, Unrecovered};
 use records::host_facts::BUILD;
 use records::plan::Plan;
 use records::run_end::RunEnd;
@@ -384,10 +385,7 @@ fn an_entry_names_a_damaged_file_by_its_pattern_or_its_name() {
 
 #[test]
 fn each_page_of_a_finding_has_an_entry_for_the_script_that_measures_it() {
-    let pages = sources()
-        .join("docs/results/findings")
-        .read_dir()
-        .unwrap();
+    let pages = sources().join("docs/results/findings").read_dir().unwrap();
     let texts: Vec<String> = pages
         .map(|page| std::fs::read_to_string(page.unwrap().path()).unwrap())
         .collect();
@@ -448,4 +446,76 @@ fn a_journal_of_any_release_gives_the_same_symptom() {
         failure.symptom
     );
     assert!(serde_json::from_value::<RunFailure>(json!({"symptom": 7})).is_err());
+}
+
+/// Returns the failure of a node that is silent, or that answers its probes with an error.
+fn unrecovered(error: Option<&str>) -> Vec<RunFailure> {
+    let (state, words) = match error {
+        Some(_) => (Unrecovered::Refuses, "n1 answered only with errors"),
+        None => (Unrecovered::Silent, "n1 did not answer"),
+    };
+    let ending = RunEnd {
+        not_recovered: Some(words.into()),
+        obstacles: vec![Obstacle {
+            state,
+            node: Some("n1".into()),
+            error: error.map(String::from),
+        }],
+        ..RunEnd::default()
+    };
+
+    crate::checks::failures_of_nodes(Records {
+        directory: Path::new(""),
+        plan: &PLAN,
+        ending: Some(&ending),
+        injections: &[],
+        observations: &[],
+    })
+}
+
+#[test]
+fn an_entry_for_a_node_that_does_not_recover_excuses_only_its_own_error() {
+    let errors = [
+        None,
+        Some("the file is damaged"),
+        Some("the store is read-only"),
+    ];
+
+    for known in errors {
+        for seen in errors {
+            let is_excused = pasted(&unrecovered(known)).excuses(&unrecovered(seen));
+            assert_eq!(is_excused, known == seen, "{known:?} and {seen:?}");
+        }
+
+        let released = entry("class = 'no-recovery'\nwhat = 'a node does not answer'");
+        assert!(released.excuses(&unrecovered(known)));
+    }
+}
+
+#[test]
+fn an_entry_with_files_excuses_no_loss_of_durable_data() {
+    let lost = json!({"pages": 1, "names": 0, "files": [], "unlisted": 0, "damaged": ["log"]});
+    let loss = json!({"kind": "power-loss", "time_ns": 9, "fault": 0, "node": "n1", "lost": lost});
+    let run = Records {
+        directory: Path::new(""),
+        plan: &PLAN,
+        ending: None,
+        injections: &[],
+        observations: &[serde_json::from_value(loss).unwrap()],
+    };
+    let key = || Detection::old_key(checker::AnomalyKind::AcknowledgedWriteLost, "k", 5, "gone");
+    let is_excused = |fields, detections| {
+        entry(fields).excuses(&from_detections(detections, run, &History::default()))
+    };
+
+    let with_files = "class = 'lost-write'\nfiles = ['log']";
+    assert!(is_excused(with_files, vec![key()]));
+    assert!(!is_excused(
+        with_files,
+        vec![key(), key().of_durable_write()]
+    ));
+    assert!(is_excused(
+        "class = 'lost-write'",
+        vec![key().of_durable_write()]
+    ));
 }

@@ -265,6 +265,11 @@ impl Probes for Cluster {
         }
     }
 
+    fn refusal(&self, node: NodeId) -> Option<String> {
+        let step = lock(&self.probes.get(&node)?.step);
+        step.as_ref()?.refusal().map(String::from)
+    }
+
     fn forget_readiness(&self) {
         for probe in self.probes.values() {
             probe.is_ready.store(false, Relaxed);

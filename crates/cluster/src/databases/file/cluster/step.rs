@@ -3,8 +3,10 @@
 use std::fmt;
 use std::io::ErrorKind;
 
+use crate::databases::file::child::Silence;
 use crate::databases::file::services::Stage;
 use crate::deployment::Error;
+use records::failure::output::has_lost_server;
 use records::node::NodeId;
 
 /// Length of the longest error that a message quotes, in characters.
@@ -33,6 +35,18 @@ pub(super) enum Step {
     Probe(&'static str, Error),
     /// The node names its role.
     Role(String),
+}
+
+impl Step {
+    /// Returns the error of a probe, if the node itself has answered with it.
+    pub(super) fn refusal(&self) -> Option<&str> {
+        let Step::Probe(_, Error::Definite(error) | Error::Indefinite(error)) = self else {
+            return None;
+        };
+
+        let is_silent = error.is_empty() || has_lost_server(error) || Silence::is_in(error);
+        (!is_silent).then_some(error)
+    }
 }
 
 /// Names the step so that it can follow "waits for".
@@ -70,6 +84,32 @@ impl fmt::Display for Step {
                 let (head, tail) = (&letters[..LONGEST / 4], &letters[LONGEST / 4 + over..]);
                 write!(f, "{step}: {}…{}", text(head), text(tail))
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_error_of_the_node_itself_is_a_refusal() {
+        let is_refusal = |error: String| {
+            Step::Probe("read", Error::Indefinite(error))
+                .refusal()
+                .is_some()
+        };
+
+        assert!(is_refusal("the file is damaged".into()) && is_refusal("status 500".into()));
+        assert!(!is_refusal("Connection refused (os error 111)".into()));
+        for silence in [
+            Silence::Starting,
+            Silence::Down,
+            Silence::Busy,
+            Silence::Ended,
+            Silence::Timeout,
+        ] {
+            assert!(!is_refusal(silence.to_string()), "{silence}");
         }
     }
 }
