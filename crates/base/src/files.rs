@@ -1,12 +1,13 @@
 //! Copies and removes whole folders.
 
+use std::io::{Read as _, Seek as _};
 use std::os::unix::fs::{MetadataExt as _, lchown, symlink};
 use std::path::Path;
 use std::{fs, io};
 
 use rustix::fs::{
-    AtFlags, CWD, FileType, Mode, Timespec, Timestamps, XattrFlags, lgetxattr, lsetxattr, mknodat,
-    utimensat,
+    AtFlags, CWD, FileType, Mode, SeekFrom, Timespec, Timestamps, XattrFlags, lgetxattr, lsetxattr, mknodat,
+    seek, utimensat,
 };
 
 /// Copies all in a folder, with owners and modes, to a folder that may be new.
@@ -52,7 +53,7 @@ pub fn copy(
     } else if found.is_symlink() {
         symlink(fs::read_link(old)?, new)?;
     } else if found.is_file() {
-        fs::copy(old, new)?;
+        copy_content(old, new, found.len())?;
     } else {
         mknodat(
             CWD,
@@ -80,6 +81,27 @@ pub fn copy(
     }
 }
 
+/// Copies the data of a file, and leaves its holes. A preallocated log is mostly one.
+fn copy_content(old: &Path, new: &Path, length: u64) -> io::Result<()> {
+    let mut from = fs::File::open(old)?;
+    let mut to = fs::File::create(new)?;
+    to.set_len(length)?;
+
+    let mut offset = 0;
+    while offset < length {
+        let start = match seek(&from, SeekFrom::Data(offset)) {
+            Err(rustix::io::Errno::NXIO) => break,
+            start => start?,
+        };
+        offset = seek(&from, SeekFrom::Hole(start))?;
+
+        from.seek(io::SeekFrom::Start(start))?;
+        to.seek(io::SeekFrom::Start(start))?;
+        io::copy(&mut (&from).take(offset - start), &mut to)?;
+    }
+    Ok(())
+}
+
 /// Changes the owner of a file, unless this user namespace lacks the new one.
 ///
 /// # Errors
@@ -105,4 +127,21 @@ pub fn remove(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
+}
+
+#[test]
+fn a_copy_has_the_same_bytes_and_keeps_the_holes() {
+    use std::os::unix::fs::FileExt as _;
+
+    let directory = tempfile::tempdir().unwrap();
+    let [old, new] = ["old", "new"].map(|name| directory.path().join(name));
+    let file = fs::File::create(&old).unwrap();
+    file.set_len(8 << 20).unwrap();
+    file.write_all_at(b"head", 0).unwrap();
+    file.write_all_at(b"middle", (4 << 20) + 7).unwrap();
+
+    copy(&old, &new, &mut |_, _| Ok(true)).unwrap();
+
+    assert!(fs::read(&old).unwrap() == fs::read(&new).unwrap());
+    assert!(new.metadata().unwrap().blocks() <= old.metadata().unwrap().blocks());
 }

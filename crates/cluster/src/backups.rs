@@ -11,7 +11,8 @@ use std::time::Instant;
 use workloads::allowances::When;
 
 use crate::deployment::BoxFuture;
-use records::backups::{Backup, Outcome};
+use records::backups::Backup;
+use records::copies::Outcome;
 use records::node::NodeId;
 use util::clock::nanos;
 use util::files;
@@ -54,6 +55,10 @@ struct State {
     taken: usize,
     /// Backups with their bytes, in the order of [`rank`].
     kept: Vec<(Backup, u64)>,
+    /// The newest try, if it has not succeeded.
+    failed: Option<Backup>,
+    /// Its error, if the recovered cluster could take no backup either.
+    lasting_error: Option<String>,
 }
 
 /// A backup in progress. Its directory is deleted unless it succeeds.
@@ -91,6 +96,7 @@ impl Archive {
             began_ns,
             ended_ns: began_ns,
         };
+        state.failed = Some(backup.clone());
         Ok(Attempt {
             archive: self,
             run_began,
@@ -101,6 +107,22 @@ impl Archive {
     /// Returns the number of backups that reported success.
     pub fn taken(&self) -> usize {
         lock(&self.state).taken
+    }
+
+    /// Returns true if the newest try has not succeeded.
+    pub fn has_last_failed(&self) -> bool {
+        lock(&self.state).failed.is_some()
+    }
+
+    /// Notes that the recovered cluster takes no backup either.
+    pub fn note_broken(&self, error: String) {
+        lock(&self.state).lasting_error = Some(error);
+    }
+
+    /// Returns the last try of such a cluster, and its error.
+    pub fn broken(&self) -> Option<(Backup, String)> {
+        let state = lock(&self.state);
+        state.failed.clone().zip(state.lasting_error.clone())
     }
 
     /// Returns those that are still there, in the order in which to restore them.
@@ -116,6 +138,7 @@ impl Archive {
         let bytes = disk_use(&self.path(backup.number));
         let mut state = lock(&self.state);
         state.taken += 1;
+        state.failed.take_if(|failed| failed.number <= backup.number);
         state.kept.push((backup, bytes));
         rank(&mut state.kept);
 

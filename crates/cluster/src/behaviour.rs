@@ -45,6 +45,11 @@ impl Behaviour {
         count(&self.earlier) + count(&lock(&self.seen).kinds)
     }
 
+    /// Returns the number of crash states of each kind on which earlier episodes have started.
+    pub(crate) fn tried_states(&self) -> BTreeMap<String, u32> {
+        self.earlier.states.clone()
+    }
+
     /// Returns how often a kind of file was damaged in one way, in this run and in earlier episodes.
     pub fn damage_to(&self, key: &str) -> u32 {
         let count = |kinds: &Kinds| kinds.damage.get(key).copied().unwrap_or(0);

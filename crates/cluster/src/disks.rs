@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use sandbox::disk::{Disk, DiskModel, Loss, Lost, Rule, StepKind, Syncs, Trouble, pattern};
+use sandbox::disk::{DiskHandle, Disk, DiskModel, Loss, Lost, Rule, StepKind, Syncs, Trouble, pattern};
 use sandbox::isolation;
 use sandbox::shim::Shim;
 
@@ -217,6 +217,7 @@ impl<'a> DiskControl<'a> {
     /// Changes files of a node, which has been killed, with a function that gets their folder. Other faults may act
     /// on the same disk. They cannot refuse these changes, delay them or take them back.
     pub fn edit_files<T>(self, node: NodeId, change: impl FnOnce(&Path) -> T) -> T {
+        self.0.stop_saving_states();
         match self.0.disks.of.get(&node) {
             Some(disk) => disk.edit(change),
             None => change(&self.0.addresses.node_folder(node)),
@@ -232,6 +233,7 @@ impl<'a> DiskControl<'a> {
         node: NodeId,
         change: impl FnOnce(&Path) -> std::io::Result<()>,
     ) -> std::io::Result<()> {
+        self.0.stop_saving_states();
         let disk = self.0.disks.of.get(&node);
         let _no_command_starts = self.0.addresses.tools().end_with(node, disk)?;
 
@@ -268,12 +270,7 @@ impl<'a> DiskControl<'a> {
                 .map_err(|error| error.to_string());
         }
         let spared = self.spare_housekeeping(owner, node).unwrap_or_default();
-        if milder.spared != Spared::Nothing {
-            disk.spare(|path| milder.spared.has(&pattern(path)));
-        }
-        if milder.spared_names != Spared::Nothing {
-            disk.spare_names(|path| milder.spared_names.has(&pattern(path)));
-        }
+        spare(&disk.handle(), milder);
         let loss = milder.never_tears.then_some(Loss::All).or(loss);
 
         let draw = self.0.disks.seed ^ self.0.disks.losses.fetch_add(1, Relaxed);
@@ -429,5 +426,15 @@ impl<'a> DiskControl<'a> {
     /// Removes all faults of all disks.
     pub(super) fn heal(self) {
         self.0.disks.of.values().for_each(Disk::heal);
+    }
+}
+
+/// Makes durable what an experiment keeps from power losses.
+pub(crate) fn spare(disk: &DiskHandle, milder: &MilderCrashes) {
+    if milder.spared != Spared::Nothing {
+        disk.spare(|path| milder.spared.has(&pattern(path)));
+    }
+    if milder.spared_names != Spared::Nothing {
+        disk.spare_names(|path| milder.spared_names.has(&pattern(path)));
     }
 }

@@ -9,8 +9,10 @@ pub mod behaviour;
 mod callers;
 mod causes;
 pub mod clocks;
+pub mod copies;
 pub mod cores;
 pub mod coverage;
+pub mod crash_states;
 mod crashes;
 pub mod databases;
 pub mod deployment;
@@ -41,6 +43,7 @@ pub mod serving;
 mod silence;
 mod sites;
 mod stacks;
+pub mod start_script;
 pub mod storage;
 pub mod suite;
 pub mod tools;
@@ -54,7 +57,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
 use sandbox::links::Links;
@@ -138,6 +141,7 @@ pub struct Cluster {
     serving: Serving,
     cores: cores::Cores,
     voters: Mutex<voters::Knowledge>,
+    saver: OnceLock<Arc<crash_states::Saver>>,
 }
 
 /// Declares the parts of a cluster. Each offers only its own methods, so a function that takes one acts on no other.
@@ -271,7 +275,7 @@ impl Cluster {
     }
 
     /// Creates another cluster on the links of this one, whose nodes must have ended for good.
-    pub fn successor(
+    fn successor(
         &self,
         addresses: Arc<RunAddresses>,
         deployment: Arc<dyn Deployment>,
@@ -347,6 +351,7 @@ impl Cluster {
             serving: Serving::default(),
             cores: Default::default(),
             voters: Mutex::default(),
+            saver: OnceLock::new(),
         })
     }
 

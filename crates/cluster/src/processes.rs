@@ -440,6 +440,9 @@ impl ProcessControl<'_> {
 
     /// Sets flags that are added to the node's command at every start from now on.
     pub fn add_flags(self, node: NodeId, flags: Vec<String>) {
+        if !flags.is_empty() {
+            self.0.stop_saving_states();
+        }
         self.0.member(node).flags = flags;
     }
 

@@ -6,6 +6,7 @@ pub mod backoff;
 pub mod budget;
 mod cores;
 mod ending;
+pub mod crash_states;
 pub mod faults;
 mod lane;
 mod moments;

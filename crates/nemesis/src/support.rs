@@ -63,7 +63,8 @@ pub fn needs_disks(plan: &Plan, system: &dyn Database) -> bool {
     let by_disk = |fault| way_on(fault, system.capabilities()).is_some_and(is_by_disk);
     let preloads = system.capabilities().has(Capability::Preload);
 
-    faults_of(plan).any(by_disk)
+    plan.stimulus.crash_states
+        || faults_of(plan).any(by_disk)
         || plan
             .named_by("kind")
             .any(|kind| healthy_core::names_disk(kind, preloads))
@@ -76,9 +77,9 @@ pub fn disks_lose_power(plan: &Plan, system: &dyn Database) -> bool {
     faults_of(plan).any(|fault| fault.power == Power::Lost) || by_kill && needs_disks(plan, system)
 }
 
-/// Returns whether a fault of the run loses unsynced writes if a kill means a power loss.
+/// Returns whether a fault or a crash state loses unsynced writes if a kill means a power loss.
 pub fn kills(plan: &Plan) -> bool {
-    faults_of(plan).any(|fault| fault.power == Power::AsKill)
+    plan.stimulus.crash_states || faults_of(plan).any(|fault| fault.power == Power::AsKill)
 }
 
 /// Returns the crashes that the run must be able to simulate. Power losses cost time, so only a fault brings them.

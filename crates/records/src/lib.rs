@@ -13,7 +13,9 @@ pub mod calls;
 pub mod campaign;
 pub mod cause;
 pub mod client_load;
+pub mod copies;
 pub mod cores;
+pub mod crash_states;
 pub mod culprits;
 pub mod damage;
 pub mod details;
@@ -128,6 +130,8 @@ pub const SLO: &str = "slo.json";
 pub const ENDING: &str = "ending.json";
 /// File with the results of the restores of backups.
 pub const BACKUPS: &str = "backups.json";
+/// The crash states, and what became of their copies.
+pub const CRASH_STATES: &str = "crash-states.json";
 /// Copy of the system file, if the run has one.
 pub const SYSTEM: &str = "system.toml";
 /// Copy of the Compose file.

@@ -93,6 +93,11 @@ pub enum NotTested {
         /// The reason as a clause.
         reason: String,
     },
+    /// No copy started on a crash state.
+    CrashStates {
+        /// The reason as a clause.
+        reason: String,
+    },
     /// A program printed faster than the harness could search, so some lines were dropped unseen.
     Log {
         /// Path of the log in the run's directory.
@@ -254,6 +259,7 @@ impl NotTested {
                 "it grew too fast to be searched: make the program quieter",
             ),
             NotTested::Backups { reason } => ("", "backups".into(), reason),
+            NotTested::CrashStates { reason } => ("", "crash states".into(), reason),
             NotTested::Command { name, reason } => {
                 let reason = match reason {
                     Omission::NoTurn => "never got a turn",

@@ -192,6 +192,7 @@ pub fn sizes(folder: &Path, nodes: u16) -> BTreeMap<String, u64> {
         crate::SLO,
         crate::ASSERTIONS,
         crate::BACKUPS,
+        crate::CRASH_STATES,
     ];
     (records.into_iter().map(String::from))
         .chain((1..=nodes).map(evidence::name))

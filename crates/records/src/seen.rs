@@ -19,6 +19,9 @@ pub struct Kinds {
     pub steps: BTreeSet<String>,
     /// Number of crashes at each kind of step.
     pub crashes: BTreeMap<String, u32>,
+    /// Number of crash states of each kind on which a node or a copy has started.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub states: BTreeMap<String, u32>,
     /// Number of damaged files, by damage and kind: `flip: wal-*`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub damage: BTreeMap<String, u32>,
@@ -77,6 +80,9 @@ impl Kinds {
         }
         for (key, count) in other.damage {
             *self.damage.entry(key).or_default() += count;
+        }
+        for (kind, count) in other.states {
+            *self.states.entry(kind).or_default() += count;
         }
         for (step, count) in other.crashes {
             *self.crashes.entry(step).or_default() += count;

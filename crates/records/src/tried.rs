@@ -23,6 +23,9 @@ pub struct Tried {
     pub functions: BTreeMap<String, u32>,
     /// Number of crashes at each kind of disk step.
     pub disk_steps: BTreeMap<String, u32>,
+    /// Number of crash states of each kind on which a node or a copy has started.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub crash_states: BTreeMap<String, u32>,
     /// Number of damaged files, by damage and kind: `flip: wal-*`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub damage: BTreeMap<String, u32>,
@@ -77,6 +80,7 @@ impl Tried {
                 .map(|(name, function)| (name.clone(), function.holds))
                 .collect(),
             disk_steps: seen.crashes.clone(),
+            crash_states: seen.states.clone(),
             damage: seen.damage.clone(),
             requests: seen.requests.clone(),
         }
@@ -104,6 +108,7 @@ impl Tried {
             (&mut self.faults, &other.faults),
             (&mut self.functions, &other.functions),
             (&mut self.disk_steps, &other.disk_steps),
+            (&mut self.crash_states, &other.crash_states),
             (&mut self.damage, &other.damage),
             (&mut self.requests, &other.requests),
         ] {
@@ -124,6 +129,7 @@ impl Tried {
             &mut self.faults,
             &mut self.functions,
             &mut self.disk_steps,
+            &mut self.crash_states,
             &mut self.damage,
             &mut self.requests,
         ] {

@@ -198,6 +198,9 @@ pub struct Figures {
     /// Disk space of the largest data directory at the end, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_bytes: Option<u64>,
+    /// Counts of the crash states, if a copy has started on one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash_states: Option<crate::crash_states::Counts>,
     /// Figures for each kind of fault.
     pub faults: Vec<FaultFigures>,
 }

@@ -30,6 +30,7 @@ fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<RunVerdict, 
         .replay
         .as_ref()
         .filter(|_| !in_all_modes && !given.has("repeat"))
+        && options.failed_state.is_none()
         && let Some(finding) = morning::directory::read(replayed)?
     {
         return verify::run(finding, &options, &ci);

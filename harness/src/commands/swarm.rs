@@ -248,7 +248,10 @@ fn conclude(
         note += &format!(", and had {}", counted(leader_changes, "leader change"));
     }
     episodes.observer.progress.detail(&note);
-    stdout::paragraph(&state);
+    match IdleFaults::missing_basics(&morning.idle).filter(|_| verdict == RunVerdict::Valid) {
+        Some(missing) => stdout::paragraph(&format!("{state}; but {missing}")),
+        None => stdout::paragraph(&state),
+    }
     print_gaps(&summary);
     print_idle(&morning.idle, has_page);
 

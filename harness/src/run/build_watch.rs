@@ -13,10 +13,12 @@ use std::time::{Duration, SystemTime};
 
 use crate::run::images;
 use crate::run::options::RunOptions;
+use cluster::databases;
 use cluster::deployment::Deployment;
 use cluster::os::program_files;
 use records::build::{self, Build};
 use records::node::NodeId;
+use records::plan::Target;
 use records::{campaign, cannot_write};
 use util::digest;
 use util::exit::Error;
@@ -110,6 +112,16 @@ impl BuildWatch {
         let path = directory.join(build::FILE);
         records::write_json(&path, &self.build).map_err(|error| cannot_write(&path, &error))
     }
+}
+
+/// Returns a digest of the program under test, its system file, and the files that these name.
+pub(super) fn digest_of_program(target: &Target) -> u32 {
+    let installed = || databases::named(&target.system).ok()?.executable().path;
+
+    let mut named = BTreeSet::from_iter(target.binary.clone().or_else(installed));
+    named.extend(databases::file::path_in(&target.system).map(PathBuf::from));
+    named.extend(mentioned_by(&named));
+    digest_of_all(&named)
 }
 
 /// Returns the user's commands with the helpers beside them, and the programs of the user's checks.

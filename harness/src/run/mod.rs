@@ -1,11 +1,11 @@
 //! One run, phase by phase: build, start, inject faults, heal, wait, read, judge, report.
 
 mod after_heals;
-mod backups;
 pub mod binaries;
 pub mod build_watch;
 mod calls;
 pub mod conclude;
+mod copies;
 mod early_stop;
 pub mod failed_start;
 mod final_reads;
@@ -59,6 +59,8 @@ use cluster::os::orphans;
 use cluster::os::processor;
 use cluster::os::temporary::TemporaryDirectories;
 use cluster::sdk::Sdk;
+use copies::Copies;
+pub use copies::crash_states::failed::FailedState;
 use known_deadline::KnownDeadline;
 use nemesis::support;
 use old_data::OldKeys;
@@ -233,6 +235,10 @@ fn run_in_sandbox(
         ));
         let began = Instant::now();
         let addresses = RunAddresses::allocate(plan.stimulus.nodes, folder, plan.target.links)?.with_layout(plan.layout());
+        let addresses = match &options.failed_state {
+            Some(state) => addresses.moved_to(state.place())?,
+            None => addresses,
+        };
         let earlier = options.earlier.clone().unwrap_or_default();
         let addresses = addresses.with_variables(options.variables.clone()).with_prepared(earlier.prepared);
         let addresses = addresses.with_temporary(temporary.as_ref().map(TemporaryDirectories::path));
@@ -314,13 +320,18 @@ fn run_in_sandbox(
         for node in plan.layout().nodes_where(|one| is_named && one.is_tested && !one.once) {
             cluster.processes().expect(node, &binaries.system, database.executable().path.as_deref());
         }
+        let testbed = Testbed { plan, cluster: &cluster, directory: folder, progress, stop: &stop };
+        let copies = Copies::new(testbed, options, database, binaries);
+        if let Some(state) = &options.failed_state {
+            return panics::forbid(copies.replay(state)).await;
+        }
+
         let results_disk = free_space::Watch::start(folder);
         let stamper = log_stamps::Stamper::start(folder, cluster.began(), plan)?;
         let mut old_keys = OldKeys::of(plan, &cluster);
         if let Some(old_keys) = &mut old_keys {
             old_keys.loads_within = earlier.loads_within;
         }
-        let testbed = Testbed { plan, cluster: &cluster, directory: folder, progress, stop: &stop };
         let phases = Phases { testbed, upgrade, known_deadline, old_keys };
         let build = BuildWatch::start(options, &binaries.system, &**cluster.deployment(), folder);
         let ended = panics::forbid(phases.run(for_clients.handle())).await;
@@ -330,9 +341,13 @@ fn run_in_sandbox(
         let (mut recorded, error) = ended?;
         build_result?;
         observations.check()?;
-        if options.earlier.is_some() || plan.stimulus.load.measures_peak || support::sets_traps(plan) || support::needs(plan, Capability::Tracing) {
+        let is_watched = options.earlier.is_some() || plan.stimulus.load.measures_peak || support::sets_traps(plan) || support::needs(plan, Capability::Tracing);
+        let write_seen = || {
             let path = folder.join(seen::FILE);
-            records::write_json(&path, &cluster.seen()).map_err(|error| records::cannot_write(&path, &error))?;
+            records::write_json(&path, &cluster.seen()).map_err(|error| records::cannot_write(&path, &error))
+        };
+        if is_watched {
+            write_seen()?;
         }
 
         let mut environment = host_info::facts(tested_version());
@@ -365,9 +380,12 @@ fn run_in_sandbox(
             records::write_json(&path, &found).map_err(|error| records::cannot_write(&path, &error))?;
         }
         if error.is_none() {
-            let restores = backups::Restores { options, database, binaries, original: &cluster, progress, stop: &stop };
-            panics::forbid(restores.run(&mut ending)).await?;
+            panics::forbid(copies.restore_backups(&mut ending)).await?;
+            panics::forbid(copies.start_on_crash_states(&mut ending)).await?;
             write(&mut ending)?;
+            if is_watched && plan.stimulus.crash_states {
+                write_seen()?;
+            }
         }
         error.map_or(Ok(()), Err)
     });
@@ -386,7 +404,7 @@ fn run_in_sandbox(
     progress.say("checking");
     // Keep the runtime until the run is judged, because it handles interrupts.
     let verdict = verdict::checks::judge_folder(folder, verdict::checks::USUAL_BUDGET)
-        .inspect(|judged| backups::discard(folder, &judged.file))
+        .inspect(|judged| copies::backups::discard(folder, &judged.file))
         .and_then(|judged| conclude::announce(judged, folder, progress))
         .and_then(|verdict| keep::apply(folder, options.keep, verdict).map(|()| verdict));
     if live.is_some() {

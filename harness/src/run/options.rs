@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use sandbox::isolation::Wanted;
 
+use crate::run::FailedState;
 use crate::run::progress::{Progress, Style};
 use crate::run::repeat_command::RepeatCommand;
 use crate::run::sought::Sought;
@@ -63,6 +64,8 @@ pub struct RunOptions {
     pub sought: Option<Sought>,
     /// Directory in which the runs of a series note the functions that they reach. `None` if coverage is off.
     pub coverage: Option<PathBuf>,
+    /// The state on which a replay starts a copy, in place of a test.
+    pub failed_state: Option<FailedState>,
 }
 
 impl RunOptions {

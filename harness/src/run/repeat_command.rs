@@ -90,6 +90,7 @@ impl RepeatCommand {
             cadence,
             interval,
             most_down,
+            crash_states,
             restart_crashed,
             redrawn,
             stop_on_violation,
@@ -148,6 +149,7 @@ impl RepeatCommand {
             MaxDown::All | MaxDown::Minority => {}
         }
         flags.extend(stop_on_violation.then_some(" --stop-on-violation"));
+        flags.extend(crash_states.then_some(" --crash-states"));
         flags.extend(restart_crashed.then_some(" --restart-crashed"));
         if !redrawn.is_empty() {
             flags += &format!(" --vary-at-restart={}", quoted(redrawn.join(",").as_ref()));

@@ -93,6 +93,7 @@ pub async fn run(
         }
         let client = borrowed.as_mut().unwrap_or(&mut own);
         debug!("worker {worker} request to {}: {:?}", client.node(), job.op);
+        let watched = cluster.saver().and_then(|saver| Some((saver, saver.watch(&job.op)?)));
         let asked = Instant::now();
         // The client's own deadline may be longer than this one. Without a reply by
         // now, the outcome is unknown.
@@ -115,6 +116,9 @@ pub async fn run(
         }
         let mut ending = ending(&job.op, result);
         if ending.kind == Kind::Ok {
+            if let Some((saver, write)) = &watched {
+                saver.acknowledged(write);
+            }
             cluster.serving().succeed();
             ending.revision = client.revision();
             if let Some(node) = node.filter(|_| job.op.may_change()) {

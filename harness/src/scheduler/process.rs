@@ -15,6 +15,7 @@ use sandbox::isolation::Wanted;
 use sandbox::process::Process;
 use serde::{Deserialize, Serialize};
 
+use crate::run::FailedState;
 use crate::run;
 use crate::run::options::{OutputOptions, RunOptions};
 use crate::run::progress::Style;
@@ -50,6 +51,7 @@ struct Handed {
     known: String,
     sought: Option<Sought>,
     coverage: Option<OsString>,
+    failed_state: Option<FailedState>,
     is_verbose: bool,
     /// Name of this program in advice and in commands.
     program: String,
@@ -80,6 +82,7 @@ pub fn start(
         known: options.known.text.clone(),
         sought: options.sought.clone(),
         coverage: options.coverage.as_ref().map(Into::into),
+        failed_state: options.failed_state.clone(),
         is_verbose: debug_log::is_on(),
         program: program::name().into(),
     };
@@ -137,6 +140,7 @@ pub fn execute() -> Result<RunVerdict, Error> {
         known: Known::from_text(handed.known),
         sought: handed.sought,
         coverage: handed.coverage.map(Into::into),
+        failed_state: handed.failed_state,
     };
     options.hide_secrets();
     run::run(&options).map(|(verdict, _)| verdict)

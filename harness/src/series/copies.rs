@@ -7,8 +7,10 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use records::campaign::{BUG_REPORT, FINDING, PICTURE, SCHEDULE};
-use records::cannot_write;
+use records::{cannot_write, crash_states};
 use util::exit::Error;
+use util::files;
+use util::sparse_files::disk_use;
 use verdict::findings::{Night, State, words};
 
 /// Small files that a replay or a bug report needs.
@@ -47,7 +49,7 @@ struct SharedFile {
 /// # Errors
 /// Exit code 73 if a file cannot be deleted.
 pub(super) fn thin(out: &Path, night: &Night, room: u64) -> Result<u64, Error> {
-    let mut files = files(out, night);
+    let mut files = all_files(out, night);
     files.sort_by_key(|file| (file.worth, Reverse(file.bytes)));
 
     let mut bytes: u64 = files.iter().map(|file| file.bytes).sum();
@@ -57,14 +59,14 @@ pub(super) fn thin(out: &Path, night: &Night, room: u64) -> Result<u64, Error> {
         }
 
         for path in &file.paths {
-            fs::remove_file(path).map_err(|error| cannot_write(path, &error))?;
+            files::remove(path).map_err(|error| cannot_write(path, &error))?;
         }
         bytes -= file.bytes;
     }
     Ok(bytes)
 }
 
-fn files(out: &Path, night: &Night) -> Vec<SharedFile> {
+fn all_files(out: &Path, night: &Night) -> Vec<SharedFile> {
     let entries = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
     let mut by_inode = BTreeMap::<u64, SharedFile>::new();
 
@@ -75,6 +77,17 @@ fn files(out: &Path, night: &Night) -> Vec<SharedFile> {
 
         let finding = night.finding(&directory.file_name().to_string_lossy());
         let is_current = finding.is_some_and(|finding| finding.state() != State::Gone);
+
+        // A part of a state is of no use.
+        let states = directory.path().join(crash_states::DIRECTORY);
+        if let Ok(metadata) = states.symlink_metadata() {
+            let whole = SharedFile {
+                bytes: disk_use(&states),
+                paths: vec![states],
+                worth: if is_current { Worth::Report } else { Worth::Obsolete },
+            };
+            by_inode.insert(metadata.ino(), whole);
+        }
 
         for entry in places.flat_map(entries) {
             let Some(metadata) = entry.metadata().ok().filter(fs::Metadata::is_file) else {

@@ -77,6 +77,11 @@ pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Error> {
     }
 
     let verdict: Option<VerdictFile> = records::read_json(&directory.join(records::VERDICT)).ok();
+
+    // States cost time in each repeat.
+    let mut failures = verdict.iter().flat_map(|verdict| &verdict.failures);
+    exact.stimulus.crash_states &= failures.any(|failure| failure.circumstances.crash_state.is_some());
+
     Ok(Reproducer {
         plan: exact,
         by_roles: by_roles(directory, plan, &injections),

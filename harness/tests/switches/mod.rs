@@ -2,6 +2,7 @@
 
 mod causes;
 pub mod coverage;
+mod crash_states;
 mod descriptors;
 mod findings;
 mod old_data;

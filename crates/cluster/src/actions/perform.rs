@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use crate::actions::OF_MEMBERS;
 use crate::actions::{Action, Call, Effect, Operator, Restart, Scope, TRANSFER_LEADER};
 use crate::backups::BACKUP;
 use crate::behaviour::Cue;
@@ -76,6 +77,11 @@ impl<'a> ActionControl<'a> {
     ) -> BoxFuture<'static, Result<Scope, String>> {
         let (deployment, name) = (self.0.deployment.clone(), name.to_owned());
         let action = self.find(&name).map(|(_, action)| action.clone());
+        let changes_cluster = |action: &Action| !action.is_plain() || action.ends_target || action.effect == Some(Effect::Members);
+        if OF_MEMBERS.contains(&name.as_str()) || action.as_ref().is_ok_and(changes_cluster) {
+            self.0.stop_saving_states();
+        }
+
         let failures = self.0.pending.failures.clone();
         let lengths = self.0.pending.lengths.clone();
 

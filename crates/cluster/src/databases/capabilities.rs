@@ -61,6 +61,8 @@ pub struct Capabilities {
     pub actions: Actions,
     /// True if its system file has the table `[backup]`.
     pub has_backups: bool,
+    /// Why no copy can start on its crash states, as a clause.
+    pub problem_with_states: Option<&'static str>,
     /// Names of the user's own checks.
     pub checks: Vec<String>,
     /// The user's own commands, after [`super::Database::with_roles`].
@@ -102,6 +104,7 @@ impl Default for Capabilities {
             recovers_within: recovery::BOUND,
             actions: Actions::new(),
             has_backups: false,
+            problem_with_states: Some("they need a system file"),
             checks: Vec::new(),
             templates: Vec::new(),
             upgrades: false,

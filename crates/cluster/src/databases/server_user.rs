@@ -70,7 +70,7 @@ impl ServerUser {
         addresses: &RunAddresses,
         programs: &[&Path],
     ) -> Result<PathBuf, Error> {
-        let nodes = addresses.folder().join("nodes");
+        let nodes = addresses.visible_nodes().to_path_buf();
         if self.enters(&nodes) {
             return Ok(nodes);
         }

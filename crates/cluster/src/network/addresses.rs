@@ -8,13 +8,16 @@ use std::sync::{Arc, OnceLock};
 
 use rand::RngExt as _;
 use sandbox::failpoint::{Role, Watch};
+use sandbox::isolation;
 use sandbox::links::{LinkBackend, packets};
 use sandbox::process::Gate;
 
+use crate::copies::Origin;
 use crate::network::http_ports::HttpRoute;
 use crate::os::environment::{self, Variables};
 use crate::os::{orphans, temporary};
 use crate::tools::Tools;
+use records::crash_states::Place;
 use records::layout::Layout;
 use records::node::{CLIENTS, NodeId};
 use util::exit::{self, Error};
@@ -49,8 +52,10 @@ pub struct RunAddresses {
     prepared: Option<PathBuf>,
     /// Directory with the temporary directories of the programs.
     temporary: Option<PathBuf>,
-    /// Number of the backup that this cluster restores.
-    restored_backup: Option<u32>,
+    /// `None` for the run's own cluster.
+    origin: Option<Origin>,
+    /// The directory in which programs find the data of the nodes.
+    visible_nodes: PathBuf,
     /// Measures the coverage of tools, which may be the program under test.
     watch_of_tools: Arc<OnceLock<Watch>>,
     tools: Arc<Tools>,
@@ -77,7 +82,8 @@ impl RunAddresses {
                 variables: Variables::default(),
                 prepared: None,
                 temporary: None,
-                restored_backup: None,
+                origin: None,
+visible_nodes: folder.join("nodes"),
                 watch_of_tools: Arc::default(),
                 tools: Arc::new(Tools::new(folder)),
                 _marks: Vec::new(),
@@ -86,10 +92,7 @@ impl RunAddresses {
         for _ in 0..1000 {
             let subnet = [64 + rand::random::<u8>() % 64, rand::random::<u8>()];
             let port = rand::rng().random_range(PORTS) / PORTS_OF_A_RUN * PORTS_OF_A_RUN;
-            // This binds all ports of the run at one address. So it also detects a program that
-            // listens at one of these ports on every address.
-            let bind = |port| TcpListener::bind(SocketAddr::new(address(subnet, MARK), port));
-            if let Ok(marks) = (port..port + PORTS_OF_A_RUN).map(bind).collect() {
+            if let Ok(marks) = reserve(subnet, port) {
                 return Ok(RunAddresses {
                     subnet,
                     way,
@@ -101,7 +104,8 @@ impl RunAddresses {
                     variables: Variables::default(),
                     prepared: None,
                     temporary: None,
-                    restored_backup: None,
+                    origin: None,
+visible_nodes: folder.join("nodes"),
                     watch_of_tools: Arc::default(),
                     tools: Arc::new(Tools::new(folder)),
                     _marks: marks,
@@ -114,8 +118,11 @@ impl RunAddresses {
         ))
     }
 
-    /// Returns the same addresses for a cluster in `folder` that restores a backup. No fault reaches its clients.
-    pub fn for_restore(&self, folder: &Path, backup: u32) -> RunAddresses {
+    /// Returns the same addresses for a copy in `folder`. No fault reaches its clients.
+    pub(crate) fn for_copy(&self, folder: &Path, origin: Origin) -> RunAddresses {
+        // In the sandbox its data covers that of the first cluster.
+        let shown_in = if isolation::entered() { &self.folder } else { folder };
+
         RunAddresses {
             layout: self.layout.clone(),
             folder: folder.into(),
@@ -124,7 +131,8 @@ impl RunAddresses {
             variables: self.variables.clone(),
             prepared: self.prepared.clone(),
             temporary: self.temporary.clone(),
-            restored_backup: Some(backup),
+            origin: Some(origin),
+visible_nodes: shown_in.join("nodes"),
             watch_of_tools: self.watch_of_tools.clone(),
             tools: Arc::new(Tools::new(folder)),
             _marks: Vec::new(),
@@ -132,9 +140,34 @@ impl RunAddresses {
         }
     }
 
-    /// Returns the number of that backup. `None` for the run's own cluster.
-    pub(crate) fn restored_backup(&self) -> Option<u32> {
-        self.restored_backup
+    /// Returns the files on which a copy starts. `None` for the run's own cluster.
+    pub(crate) fn origin(&self) -> Option<Origin> {
+        self.origin
+    }
+
+    /// Returns the directory in which programs find the data of the nodes.
+    pub(crate) fn visible_nodes(&self) -> &Path {
+        &self.visible_nodes
+    }
+
+    /// Returns the subnet and the first port.
+    pub(crate) fn place(&self) -> ([u8; 2], u16) {
+        (self.subnet, self.port)
+    }
+
+    /// Takes the addresses of an earlier run, which its files may name.
+    ///
+    /// # Errors
+    /// Exit code 69 if they are in use.
+    pub fn moved_to(mut self, place: &Place) -> Result<RunAddresses, Error> {
+        if self.way != LinkBackend::Packets {
+            self._marks = reserve(place.subnet, place.port).map_err(|error| {
+                let text = format!("the addresses of the saved state are not free ({error}): wait until the other replay has ended");
+                Error::new(exit::UNAVAILABLE, text)
+            })?;
+            (self.subnet, self.port) = (place.subnet, place.port);
+        }
+        Ok(self)
     }
 
     /// Divides the nodes into services.
@@ -355,6 +388,12 @@ impl RunAddresses {
             self.port + 1 + to.0,
         )
     }
+}
+
+/// Binds all ports of a run at one address. So it also detects a program that listens at one of them on every address.
+fn reserve(subnet: [u8; 2], first: u16) -> std::io::Result<Vec<TcpListener>> {
+    let bind = |port| TcpListener::bind(SocketAddr::new(address(subnet, MARK), port));
+    (first..first.saturating_add(PORTS_OF_A_RUN)).map(bind).collect()
 }
 
 fn address(subnet: [u8; 2], host: u8) -> IpAddr {

@@ -71,7 +71,7 @@ impl Versions {
 }
 
 /// Returns the plain files below a directory, each with its relative path and its length.
-pub(super) fn files_below(root: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
+pub(crate) fn files_below(root: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
     let mut files = Vec::new();
     let mut directories = vec![PathBuf::new()];
 

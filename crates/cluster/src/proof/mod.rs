@@ -4,9 +4,7 @@
 //! left them, so each directory is one that the disk model allows.
 
 mod damage;
-mod script;
 
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -19,12 +17,12 @@ use sandbox::process::{Pipes, ProcessTree};
 use crate::log_search::{Reach, Span};
 use crate::programs::End;
 use crate::{Cluster, Crash};
-use damage::{Versions, files_below};
+use damage::Versions;
+pub(crate) use damage::files_below;
 use records::cause::{Kind, LogLine};
 use records::inspection::{self, Damage, LARGEST_PROOF_MIB, NoProof, Proof};
 use records::node::NodeId;
 use util::files::{copy_all, remove};
-use util::secrets;
 
 /// Longest wait for the first start to fail.
 const FIRST_FAILS_WITHIN: Duration = Duration::from_secs(30);
@@ -34,9 +32,6 @@ const PATIENCE: u32 = 3;
 const BUDGET: Duration = Duration::from_secs(60);
 /// Time between two looks at a process.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// Largest file that may be a configuration.
-const LARGEST_SETTINGS_BYTES: u64 = 1 << 20;
-
 /// The files of a node after a power loss. Dropping it deletes them.
 pub(super) struct Snapshot {
     directory: PathBuf,
@@ -247,50 +242,8 @@ impl Starts<'_> {
         fs::create_dir_all(&data)?;
         self.lay_out(&data, kept)?;
 
-        let addresses = &self.cluster.addresses;
-        let secrets = secrets::current();
-        let address = addresses.client(self.crash.node).ip();
-        let data_path = self.snapshot.data_path.as_str();
-
-        let mut settings = Vec::new();
-        for (path, length) in files_below(&data)? {
-            // Asterisks in place of a secret would be further damage.
-            let content = fs::read(data.join(&path))?;
-            let text = String::from_utf8_lossy(&content);
-            if secrets.masked(&text) != text {
-                return Err(NoProof::HasSecret);
-            }
-
-            let is_intact = kept.iter().all(|damage| Path::new(&damage.path) != path);
-            if is_intact
-                && length <= LARGEST_SETTINGS_BYTES
-                && !text.contains(['\0', char::REPLACEMENT_CHARACTER])
-                && (text.contains(data_path) || text.contains(&address.to_string()))
-            {
-                settings.push(path);
-            }
-        }
-
-        let common = addresses.command("");
-        let command = self.command();
-        let owner = fs::metadata(self.cluster.disks().of(self.crash.node).below())?.uid();
-        let start = script::Start {
-            command: &command,
-            input: self
-                .cluster
-                .protocols()
-                .library
-                .and_then(|library| library.first_input(self.crash.node, self.crash.program())),
-            common_variables: common.get_envs().map(|(name, _)| name).collect(),
-            data: data_path,
-            address,
-            settings,
-            avoids_root: owner != fs::metadata(directory)?.uid(),
-        };
-
         let script = directory.join(inspection::SCRIPT);
-        fs::write(&script, secrets.masked(&start.script()).as_bytes())?;
-        fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
+        self.cluster.write_script_of(self.crash.node, self.crash.program(), None, &data, &script)?;
         Ok(self.script_fails(&script)?)
     }
 

@@ -18,7 +18,7 @@ use crate::faults::Parse as _;
 use crate::faults::{self, Fault, KILL, POWER_LOSS};
 use cluster::recipe::{Theme, one};
 use records::fault_spec::Chosen;
-use records::faults::Family;
+use records::faults::{BASIC, Family};
 use records::plan::{FaultSpec, Plan};
 use records::verdict::FaultFigures;
 
@@ -123,6 +123,12 @@ impl Swarm {
         })
     }
 
+    /// Returns the basic faults that can act and still await their first attempt. They come before all others.
+    pub(super) fn untried_basics(&self) -> Vec<&str> {
+        let kinds = self.kinds_of(Theme::Breadth);
+        kinds.filter(|name| BASIC.contains(name) && self.effects.is_untried(name)).collect()
+    }
+
     pub(super) fn has_untried_kinds(&self) -> bool {
         self.kinds_of(Theme::Breadth)
             .any(|name| self.effects.is_untried(name))
@@ -144,6 +150,13 @@ impl Swarm {
         let view = self.view_of(plan);
         let mut ranked: Vec<_> = self.kinds_of(theme).map(FaultSpec::plain).collect();
         ranked.retain(|spec| spec.can_aim(&view));
+
+        let basics = self.untried_basics();
+        let is_basic = |spec: &FaultSpec| basics.contains(&spec.fault.as_str());
+        if self.measures() && theme == Theme::Breadth && ranked.iter().any(is_basic) {
+            ranked.retain(is_basic);
+        }
+
         ranked.shuffle(rng);
         ranked.sort_by_key(|spec| {
             let name = &spec.fault;

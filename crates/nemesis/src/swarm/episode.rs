@@ -79,10 +79,14 @@ impl Swarm {
         }
     }
 
+    fn usual_size(&self) -> u16 {
+        let of_cluster = self.sizes.iter().find(|size| **size > 2);
+        *of_cluster.unwrap_or(&self.sizes[0])
+    }
+
     /// Plans the first episode, which measures the database: it takes its leader, and restarts a node.
     pub(super) fn survey(&self, plan: &mut Plan) -> Load {
-        let size = self.sizes.iter().find(|size| **size > 2);
-        plan.stimulus.resize(*size.unwrap_or(&self.sizes[0]));
+        plan.stimulus.resize(self.usual_size());
         let failover = plan.limits().failover().max(GUESSED);
         let view = self.view_of(plan);
         let mut scenario = FaultSpec::plain(LINK_SCENARIO.name)
@@ -143,6 +147,10 @@ impl Swarm {
         }
         let failover = self.fit_limits(plan, rng);
         plan.stimulus.resize(self.size(recipe, rng));
+        if self.measures() && plan.layout().size() == 1 && !self.untried_basics().is_empty() {
+            // A partition needs a cluster.
+            plan.stimulus.resize(self.usual_size());
+        }
         if self.measures() {
             let mut length = match theme {
                 Theme::Scenarios | Theme::Members | Theme::Cores => {

@@ -85,6 +85,8 @@ pub struct Swarm {
     pub varied: Varied,
     /// What the clients can do beyond their verbs.
     pub features: Features,
+    /// True if its episodes save crash states.
+    pub saves_states: bool,
     /// True if voters can become learners.
     pub demotes: bool,
     /// Usual length of an episode. `None` fits it to the profile.
@@ -252,6 +254,11 @@ impl Swarm {
             base.stimulus.time,
             &mut plan,
         );
+
+        plan.stimulus.crash_states = false;
+        if self.saves_states && crate::crash_states::obstacle(&plan).is_none() {
+            crate::crash_states::add_to(&mut plan, &self.features);
+        }
 
         // A crashed node shows what it has lost only when it serves clients again.
         plan.stimulus.restart_crashed = true;

@@ -59,6 +59,7 @@ impl Swarm {
 
         Some(match self.white_box {
             Some(white_box) => self.recipe_in_turn(&white_box.recipes(), seed),
+            None if !self.untried_basics().is_empty() => usual(Theme::Breadth),
             None if !self.next_actions().is_empty() => usual(Theme::Actions),
             None => usual(self.furthest_behind(seed, base)),
         })

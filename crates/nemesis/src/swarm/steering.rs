@@ -32,6 +32,7 @@ impl Swarm {
 
         let kinds = &mut self.earlier.kinds;
         kinds.crashes.clone_from(&tried.disk_steps);
+        kinds.states.clone_from(&tried.crash_states);
         kinds.damage.clone_from(&tried.damage);
         kinds.requests.clone_from(&tried.requests);
         for (name, holds) in &tried.functions {

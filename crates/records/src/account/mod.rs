@@ -180,6 +180,8 @@ pub enum Blame {
     BeforeAnyFault,
     /// An experiment has failed without them. No file has this.
     Cleared,
+    /// It showed in a copy, so the crash of that saved state comes before any fault.
+    CrashState,
     /// Nothing tells when the incident happened.
     #[default]
     Unknown,

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize, Serializer};
 
+use crate::crash_states::CrashState;
 use crate::account::Account;
 use crate::cause::Site;
 use crate::culprits;
@@ -116,6 +117,9 @@ pub struct Circumstances {
     /// For single lost writes, the files that were damaged between the write and its loss, if these differ from `damaged_files`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub damaged_since_writes: BTreeSet<Vec<String>>,
+    /// The saved state on which a copy has shown the failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crash_state: Option<Box<CrashState>>,
 }
 
 impl Circumstances {

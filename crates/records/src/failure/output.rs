@@ -189,6 +189,11 @@ pub fn cause_in_details(details: &str) -> String {
     Vec::from_iter(messages.into_iter().take(MOST_MESSAGES)).join("; ")
 }
 
+/// Returns true if a line reports an error.
+pub fn is_error(line: &str) -> bool {
+    ERROR.is_match(line)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -118,3 +118,6 @@ impl Plan {
             .chain(replayed)
     }
 }
+
+/// The faults with which a swarm begins, because they find the most.
+pub const BASIC: [&str; 4] = ["power-loss", "kill", "partition", "pause"];

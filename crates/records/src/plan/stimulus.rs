@@ -70,6 +70,8 @@ pub struct Stimulus {
     /// Patterns of the files whose calls get their stacks. Only a run that inspects a finding has a list.
     pub traced_files: Option<Vec<String>>,
 
+    /// True if the run saves crash states, and starts copies on them.
+    pub crash_states: bool,
     /// True if nodes that end by themselves start again.
     pub restart_crashed: bool,
     /// True if the run ends as soon as a violation is certain.

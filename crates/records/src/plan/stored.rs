@@ -92,6 +92,8 @@ pub(super) struct StoredPlan {
     #[serde(default, skip_serializing_if = "is_default")]
     restart_crashed: bool,
     #[serde(default, skip_serializing_if = "is_default")]
+    crash_states: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
     redrawn: Vec<String>,
     #[serde(default, skip_serializing_if = "is_default")]
     upgrade_to: Option<PathBuf>,
@@ -236,6 +238,7 @@ impl From<Plan> for StoredPlan {
             milder,
             traced_files,
             restart_crashed,
+            crash_states,
             stop_on_violation,
             stop_on_evidence,
         } = plan.stimulus;
@@ -314,6 +317,7 @@ impl From<Plan> for StoredPlan {
             stop_on_violation,
             stop_on_evidence,
             restart_crashed,
+            crash_states,
             redrawn,
             upgrade_to,
             binary,
@@ -446,6 +450,7 @@ impl From<StoredPlan> for Plan {
                     never_tears: stored.never_tears,
                     disk_model: drawn.disk_model_in_place_of.map(|_| stored.disk_model),
                 },
+                crash_states: stored.crash_states,
                 restart_crashed: stored.restart_crashed,
                 stop_on_violation: stored.stop_on_violation,
                 stop_on_evidence: stored.stop_on_evidence,

@@ -108,6 +108,7 @@ pub fn headline(incident: &Incident) -> String {
 fn blame(incident: &Incident) -> String {
     let fault = match &incident.blame {
         Blame::Unknown | Blame::Cleared => return String::new(),
+        Blame::CrashState => return ", in a copy on the crash state of that instant".into(),
         Blame::NoFaults => return ", without any fault".into(),
         Blame::BeforeAnyFault => return ", before any fault".into(),
         Blame::Several(_) | Blame::Unlinked(_) => {
@@ -471,7 +472,7 @@ pub fn faults(account: &Account) -> Vec<String> {
             moment(next.from_ns),
             next.words
         )],
-        (Blame::Cleared | Blame::Unknown, _) => Vec::new(),
+        (Blame::Cleared | Blame::CrashState | Blame::Unknown, _) => Vec::new(),
         _ => {
             // The accounts of earlier releases have no interval.
             let began_ns = incident.began_ns().unwrap_or(0);

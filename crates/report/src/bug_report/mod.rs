@@ -1,6 +1,7 @@
 //! A finding as a bug report in Markdown, for the makers of the database. They need not know Ordeal.
 
 mod commands;
+mod crash_state;
 mod observed;
 mod setup;
 #[cfg(test)]
@@ -13,6 +14,7 @@ use crate::{cause, story};
 use records::PLOTS;
 use records::account::Account;
 use records::campaign::PICTURE;
+use records::crash_states::CrashState;
 use records::faults;
 use records::plan::Spared;
 use util::markdown::{block, cell, code};
@@ -68,6 +70,7 @@ pub fn bug_report(finding: &Finding) -> String {
         with_limit_of_disk(opening),
         format!("**Expected:** {}\n", expectation(failure)),
         unsurvivable(failure),
+        saved_state(failure.circumstances.crash_state.as_deref()),
         command(finding),
         other_errors(finding),
         answer,
@@ -82,6 +85,11 @@ pub fn bug_report(finding: &Finding) -> String {
     ])
 }
 
+fn saved_state(state: Option<&CrashState>) -> String {
+    let body = state.map(crash_state::markdown).unwrap_or_default();
+    section("The files that show it", &body)
+}
+
 /// Says that the counts of a finding include other errors. Empty if they cannot.
 fn other_errors(finding: &Finding) -> String {
     let errors = finding.other_errors(code);
@@ -94,9 +102,12 @@ fn other_errors(finding: &Finding) -> String {
 pub(super) fn of_run(
     system: &str,
     account: &Account,
-    symptom: Option<&Symptom>,
+    failure: Option<&RunFailure>,
     command: &str,
 ) -> String {
+    let symptom = failure.map(|failure| &failure.symptom);
+    let state = failure.and_then(|failure| failure.circumstances.crash_state.as_deref());
+
     paragraphs([
         with_limit_of_disk(opening(
             system,
@@ -105,6 +116,7 @@ pub(super) fn of_run(
             &format!("{PLOTS}/{PICTURE}"),
         )),
         block("sh", command),
+        saved_state(state),
         section(SUSPECTED, &observed::suspects(account)),
         details(&[
             ("Steps", setup::steps_of_run(account)),

@@ -2,7 +2,7 @@
 
 use maud::{Markup, Render, html};
 
-use crate::campaign::{CampaignPage, tally, work};
+use crate::campaign::{CampaignPage, IdleFaults, tally, work};
 use crate::story;
 use util::counts::counted;
 use util::excerpt::excerpt;
@@ -68,7 +68,12 @@ impl<'a> Header<'a> {
             finding.state() == State::Open && finding.entry(summary.known).is_none()
         });
         let runs = counted(summary.runs.len(), "run");
+        let missing = IdleFaults::missing_basics(page.idle);
         match open.count() {
+            0 if missing.is_some() => {
+                let reason = format!("no new failure in {runs}, but {}", missing.unwrap_or_default());
+                header("unknown", "too early to tell", reason)
+            }
             0 if summary.findings.iter().any(|finding| finding.is_seen()) => header(
                 "valid",
                 "nothing new",

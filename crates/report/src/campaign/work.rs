@@ -1,5 +1,7 @@
 //! The work behind a night's result. "Nothing found" is worth only as much as that.
 
+use std::collections::BTreeSet;
+
 use crate::units::{bytes, count, counted};
 use records::record::Record;
 use records::verdict::Figures;
@@ -17,6 +19,7 @@ pub fn work(runs: &[&Record]) -> Option<String> {
 
     let served: u64 = all.iter().map(|run| run.ok + run.mismatches).sum();
     let mut parts = vec![counted(served, "successful operation"), faults(&all)];
+    parts.extend(crash_states(&all));
     parts.extend(load(&all));
 
     Some(parts.join(", ") + &data(&all).unwrap_or_default())
@@ -37,6 +40,15 @@ fn data(all: &[&Figures]) -> Option<String> {
             )
         });
     Some(format!("; the data of a node grew to {largest}, and {old}"))
+}
+
+/// Returns `None` if no run has started on one.
+fn crash_states(all: &[&Figures]) -> Option<String> {
+    let counts = || all.iter().filter_map(|run| run.crash_states.as_ref());
+    let started: usize = counts().map(|counts| counts.started).sum();
+    let kinds: BTreeSet<&u32> = counts().flat_map(|counts| &counts.kinds).collect();
+
+    (started > 0).then(|| format!("{} of {}", counted(started, "crash state"), counted(kinds.len(), "kind")))
 }
 
 fn faults(all: &[&Figures]) -> String {

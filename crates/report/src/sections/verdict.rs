@@ -80,7 +80,7 @@ fn of_failure(data: &Data<'_>, account: &Account) -> Markup {
         }
         details.more {
             summary { "Bug report as Markdown" }
-            (story::to_copy(&bug_report::of_run(&plan.target.system, account, symptom, &command)))
+            (story::to_copy(&bug_report::of_run(&plan.target.system, account, failure, &command)))
         }
         h2 { "The whole run" }
         p.note { (facts(data).join(" · ")) }

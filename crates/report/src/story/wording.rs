@@ -57,6 +57,11 @@ pub fn headline(account: &Account, symptom: Option<&Symptom>, most: usize) -> St
         Kind::OwnTest(_) => reason(incident).unwrap_or_else(|| name + &on_node),
         Kind::Crash | Kind::Logged | Kind::FailedStart => with_line(name),
         Kind::NoRecovery => with_line(format!("{} did not recover", node.unwrap_or("the cluster"))),
+        Kind::Other if incident.blame == Blame::CrashState => match symptom {
+            Some(symptom) if symptom.class == Class::LostWrite => "a crash loses an acknowledged write".into(),
+            Some(symptom) => format!("after a crash, {}", symptom.key),
+            None => "a copy fails after a crash".into(),
+        },
         Kind::Other => from_summary(incident, symptom, most),
     };
     clipped(&headline, most)
@@ -217,6 +222,7 @@ pub(crate) fn suspect(account: &Account) -> Option<String> {
     let fault = match &incident.blame {
         Blame::Fault { fault, .. } => fault,
         Blame::NoFaults => return Some("None: no fault acted in this run.".into()),
+        Blame::CrashState => return Some("The crash of the saved state.".into()),
         Blame::Cleared => return Some("None: it also happens without faults.".into()),
         Blame::BeforeAnyFault => return Some("None: it happened before any fault.".into()),
         Blame::Several(_) => return Some(format!("Unknown: {}.", words::no_suspect(incident)?)),

@@ -90,6 +90,21 @@ impl DiskHandle {
     pub fn durability(&self, value: &WatchedValue) -> Durability {
         value.durability(&self.0.with_shared())
     }
+
+    /// Makes the chosen files durable: their data, all their names, and the directories above them. A file goes by the last
+    /// name that it had, as in [`Lost::damaged`].
+    pub fn spare(&self, is_chosen: impl Fn(&Path) -> bool) {
+        for (disk, author) in self.0.with_shared() {
+            disk.names_as(author).spare(&is_chosen);
+        }
+    }
+
+    /// Does the same for their names alone, as a sync of their directories would. Their data stay at risk.
+    pub fn spare_names(&self, is_chosen: impl Fn(&Path) -> bool) {
+        for (disk, author) in self.0.with_shared() {
+            disk.names_as(author).spare_names(&is_chosen);
+        }
+    }
 }
 
 impl Disk {
@@ -180,21 +195,6 @@ impl Disk {
             .iter()
             .flat_map(|(disk, author)| disk.names_as(*author).settle_where(&is_chosen))
             .collect()
-    }
-
-    /// Makes the chosen files durable: their data, all their names, and the directories above them. A file goes by the last
-    /// name that it had, as in [`Lost::damaged`].
-    pub fn spare(&self, is_chosen: impl Fn(&Path) -> bool) {
-        for (disk, author) in self.files.with_shared() {
-            disk.names_as(author).spare(&is_chosen);
-        }
-    }
-
-    /// Does the same for their names alone, as a sync of their directories would. Their data stay at risk.
-    pub fn spare_names(&self, is_chosen: impl Fn(&Path) -> bool) {
-        for (disk, author) in self.files.with_shared() {
-            disk.names_as(author).spare_names(&is_chosen);
-        }
     }
 
     /// Lets the next power loss copy each file to this directory before it takes its data, if the model would also have

@@ -12,6 +12,7 @@
 //!
 //! When one of the first three is killed, the kernel kills the next one too.
 
+mod cover;
 pub mod ids;
 mod names;
 pub(crate) mod namespaces;
@@ -30,6 +31,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::isolation::relay::Relay;
 
+pub use crate::isolation::cover::Cover;
 pub use crate::isolation::names::{as_host, use_hosts};
 pub use crate::isolation::namespaces::{loopback, mount};
 pub use crate::isolation::overlay::overlay;

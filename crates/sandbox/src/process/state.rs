@@ -39,6 +39,14 @@ pub(super) fn state(pid: u32) -> State {
     all
 }
 
+/// Returns true if a thread of a process runs, or waits for a CPU or a disk.
+pub(super) fn is_busy(pid: u32) -> bool {
+    threads(pid).any(|thread| {
+        let stat = fs::read(format!("/proc/{pid}/task/{thread}/stat")).unwrap_or_default();
+        matches!(letter(&String::from_utf8_lossy(&stat)), Some('R' | 'D'))
+    })
+}
+
 /// Sends SIGSTOP to each thread of a process. The kernel gives a signal for the whole process to one
 /// thread. If that one waits for a stalled disk, the others would run on. SIGCONT cancels all these signals.
 #[allow(unsafe_code)]

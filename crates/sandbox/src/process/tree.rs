@@ -212,6 +212,12 @@ impl ProcessTree {
         (processes.iter().filter_map(session).chain([self.first])).collect()
     }
 
+    /// Returns true if a thread has work to do.
+    pub fn is_busy(&self) -> bool {
+        let is_busy = |process: &Descendant| super::state::is_busy(process.pid);
+        self.processes().iter().any(is_busy)
+    }
+
     /// Returns true if a process has a TCP socket with this local port.
     pub fn has_port(&self, port: u16) -> bool {
         let has_it = |process: &Descendant| super::servers::has_port(process.pid, port);

@@ -1,7 +1,7 @@
 //! Catalogue of all checks. A row has a check's name, the class of its failures, the files that it needs, and its function.
 
 use crate::checks::{
-    Input, Output, assertions, backup, calls, clients, convergence, faults, forbidden_lines, kept,
+    Input, Output, assertions, backup, calls, clients, convergence, crash_states, faults, forbidden_lines, kept,
     liveness, machine, old_data, promises, revisions, rollback, run_end, slo, status, upgrade,
 };
 use crate::failures::Class;
@@ -115,7 +115,8 @@ checks! {
     FILES = "files", Some(Class::Damage), [ENDING], |on| run_end::files(on.run.ending.as_ref()?);
     /// Checks that restored backups start, and have the earlier writes in whole transactions.
     BACKUP = "backup", Some(Class::Backup), [HISTORY, INJECTIONS, OBSERVATIONS, BACKUPS, ENDING], backup::check;
-
+    /// Checks that copies start on saved crash states, and have the writes that were acknowledged before.
+    CRASH_STATES = "crash-states", Some(Class::LostWrite), [HISTORY, INJECTIONS, OBSERVATIONS, CRASH_STATES, ENDING], crash_states::check;
     /// Checks that clients got the service that `--slo` demands.
     SERVICE_LEVEL = "service-level", Some(Class::ServiceLevel), [SLO, HISTORY, INJECTIONS, ENDING], slo::check;
     /// Checks that the harness itself had enough file descriptors and disk space, and that its kills acted.
@@ -164,6 +165,7 @@ pub(super) fn is_unknown_by_chance(name: &str) -> bool {
         UPGRADE,
         AVAILABILITY,
         BACKUP,
+        CRASH_STATES,
         SERVICE_LEVEL,
         INTERRUPTED,
     ]

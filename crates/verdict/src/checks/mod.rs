@@ -1,8 +1,10 @@
 //! Judges a run folder: reads it, runs all checks, decides its verdict and writes `verdict.json`.
 
 pub mod assertions;
-pub mod backup;
+mod backup;
 pub mod catalogue;
+pub mod copies;
+mod crash_states;
 mod obligations;
 mod run_end;
 pub mod slo;
@@ -148,6 +150,7 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
         let is_loaded = matches!(ending.old_data, Some(OldData::Loaded { .. }));
         let preload = recorded.plan.stimulus.load.preload.filter(|_| is_loaded);
         figures.old_keys = preload.map(|preload| preload.keys);
+        figures.crash_states = crash_states::counts(folder);
         figures.data_bytes = ending.data_bytes;
     }
 

@@ -1,7 +1,8 @@
 //! The failures of backups.
 
 use crate::failures::{Class, Detection, output, wording};
-use records::backups::{Flaw, FlawKind};
+use records::backups::Flaw;
+use records::copies::FlawKind;
 use records::failure::keys::with_cause;
 
 impl Detection {

@@ -13,6 +13,7 @@ use crate::failures::{Alias, Class, Records, Report, Symptom, incidents, legacy,
 use records::account::{self, Incident};
 use records::assertions::Counterexample;
 use records::cause::{Cause, End, Kind, LogLine, Obstacle, Sign, Site, Status, Unrecovered};
+use records::crash_states::CrashState;
 use records::details::Kept;
 use records::excuse::{Excuse, Excused};
 use records::failure::keys::{IN_PLACE, anomaly_symptom, call_key, obstacle_key, with_cause};
@@ -44,6 +45,8 @@ pub struct Detection {
     /// The times in which its writes were lost.
     pub(super) lost_within_ns: Vec<RangeInclusive<u64>>,
     pub(super) excuse: Option<Excuse>,
+    /// The saved state on which a copy has shown it.
+    pub(super) crash_state: Option<Box<CrashState>>,
 }
 
 /// What can tie a detection to those of other checks.
@@ -93,6 +96,7 @@ impl Detection {
             is_repeat: false,
             lost_within_ns: Vec::new(),
             excuse: None,
+            crash_state: None,
         }
     }
 
@@ -501,6 +505,7 @@ impl Detection {
         };
 
         Some(Detection {
+            crash_state: None,
             symptom,
             report,
             incident: incidents::of_cause(cause),

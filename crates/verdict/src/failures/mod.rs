@@ -8,6 +8,7 @@
 
 mod backup;
 mod circumstances;
+mod crash_state;
 mod detection;
 mod entry;
 mod events;
@@ -150,6 +151,9 @@ pub(crate) fn make(
             account: None,
         };
         circumstances::narrow_to_failure(&mut failure, &own, run);
+        for state in own.iter().filter_map(|own| own.crash_state.as_deref()) {
+            crash_state::add_crash(&mut failure.circumstances, state);
+        }
         failures.push(with_names(failure, &names));
     }
     (failures, incidents)

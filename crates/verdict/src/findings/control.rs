@@ -77,6 +77,9 @@ impl Control {
             }
             _ => return None,
         }
+
+        // A saved state is a crash too.
+        changed.crash_states &= !matches!(self, Control::NoFaults | Control::NoCrash);
         (changed != *original).then_some(changed)
     }
 

@@ -100,6 +100,11 @@ impl Given {
         self.0.clone()
     }
 
+    /// Returns true if a flag changes the target or the contract of a finding.
+    pub fn changes_finding(&self) -> bool {
+        WITH_FINDING.iter().any(|flag| self.has(flag))
+    }
+
     /// Refuses flags that `--replay` would ignore.
     ///
     /// # Errors
@@ -280,6 +285,7 @@ fn of_faults(args: &RunArgs, plan: &Plan, system: &dyn Database) -> Vec<Idle> {
     let is_scheduled = !plan.stimulus.schedule.is_empty();
     add("episode", "only --nemesis swarm has episodes", false);
     add("jobs", "only --nemesis swarm has episodes", false);
+    add("no-crash-states", "only a swarm has them without a flag", false);
     add(
         "no-coverage",
         "only swarms and campaigns measure coverage",

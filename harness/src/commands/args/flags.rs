@@ -135,6 +135,12 @@ pub struct RunArgs {
     /// ext4 (with its default options) or posix (only a sync of its directory makes a name durable).
     #[arg(long, value_name = "FS", default_value = "journaled", hide_short_help = true, help_heading = FAULTS)]
     pub disk_model: String,
+    /// Save what a kill or a power loss would leave at rare disk steps and at early replies, and start copies on that.
+    #[arg(long, help_heading = FAULTS)]
+    pub crash_states: bool,
+    /// Leave crash states out of a swarm.
+    #[arg(long, conflicts_with = "crash_states", hide_short_help = true, help_heading = FAULTS)]
+    pub no_crash_states: bool,
     /// Start nodes that end by themselves again after a moment, as a service manager does. The run still fails.
     #[arg(long, hide_short_help = true, help_heading = FAULTS)]
     pub restart_crashed: bool,

@@ -25,6 +25,7 @@ use clap_complete::Shell;
 use sandbox::isolation::Wanted;
 use sandbox::links::LinkBackend;
 
+use crate::run::FailedState;
 use crate::commands::check_system::CheckSystemArgs;
 use crate::commands::stored_runs;
 use crate::run;
@@ -35,7 +36,7 @@ use cluster::databases;
 use cluster::os::build;
 use cluster::os::debug_log;
 use cluster::os::environment::Variables;
-use nemesis::support;
+use nemesis::{crash_states, support};
 use nemesis::swarm::Swarm;
 use records::keep::Keep;
 use records::layout::FaultClass;
@@ -243,6 +244,7 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
         notes,
         warnings,
         swarm,
+        failed_state,
     } = match args.replay.clone() {
         Some(run) => replay::plan(&run, &mut args, given, &variables, sandbox)?,
         None => fresh_plan(&mut args, given, sandbox, in_all_modes)?,
@@ -294,6 +296,7 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
         known: Default::default(),
         sought: None,
         coverage: None,
+        failed_state,
     };
 
     options.hide_secrets();
@@ -306,6 +309,7 @@ struct Planned {
     notes: Vec<String>,
     warnings: Vec<String>,
     swarm: Option<Swarm>,
+    failed_state: Option<FailedState>,
 }
 
 /// Plans a run that repeats no other. Fits the defaults in `args` to the database.
@@ -348,12 +352,18 @@ fn fresh_plan(
     let swarm = swarm::of(args, given, &plan, system, sandbox, in_all_modes)?;
     let idle = effect::idle(given, args, &plan, system, (in_all_modes, swarm.is_some()))?;
 
-    let remarks = system.remarks();
+    let mut remarks = system.remarks();
+    if swarm.as_ref().is_some_and(Swarm::measures) && !args.no_crash_states {
+        let problem = crash_states::problem_with(system, sandbox).or_else(|| crash_states::obstacle(&plan));
+        remarks.warnings.extend(problem.map(|problem| format!("the swarm leaves out crash states: {problem}")));
+    }
+
     Ok(Planned {
         plan,
         notes: [remarks.notes, idle].concat(),
         warnings: remarks.warnings,
         swarm,
+        failed_state: None,
     })
 }
 

@@ -15,7 +15,7 @@ use cluster::databases::{Database, STORE};
 use nemesis::faults::Move;
 use nemesis::faults::Parse as _;
 use nemesis::support::{self, Unsupported};
-use nemesis::{faults, schedule};
+use nemesis::{crash_states, faults, schedule};
 use records::faults::names::is_reserved;
 use records::plan::{
     Cadence, Contract, CrashModel, FaultSpec, MaxDown, Origin, Plan, Stimulus, Target,
@@ -64,6 +64,13 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
     if system.capabilities().has_backups && plan.stimulus.nemesis.iter().any(|name| name == BACKUP)
     {
         plan.stimulus.load.lasting_writes |= plan.why_no_lasting_writes().is_none();
+    }
+
+    if args.crash_states {
+        if let Some(problem) = crash_states::problem_with(system, sandbox).or_else(|| crash_states::obstacle(&plan)) {
+            return Err(unavailable(format!("{} can have no crash states here: {problem}; drop --crash-states", args.system)));
+        }
+        crash_states::add_to(&mut plan, &system.capabilities().features);
     }
     Ok(plan)
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use sandbox::isolation::Wanted;
 
+use crate::run::FailedState;
 use super::{Given, Planned, RunArgs, calls, environment, load, plan};
 use crate::commands::morning::directory;
 use crate::series::{self, Misfit};
@@ -31,6 +32,11 @@ pub(super) fn plan(
     variables: &Variables,
     sandbox: Wanted,
 ) -> Result<Planned, Error> {
+    let mut notes = Vec::new();
+    let failed_state = failed_state(directory, args, given, &mut notes)?;
+    let records = failed_state.as_ref().map(FailedState::records);
+    let directory = records.as_deref().unwrap_or(directory);
+
     let finding = directory::read(directory)?;
     let mut earlier = match &finding {
         Some(finding) => of_finding(finding, directory, args, given)?,
@@ -39,7 +45,7 @@ pub(super) fn plan(
     given.check_replay(&earlier, finding.is_some())?;
     environment::check_replay(variables, &earlier)?;
 
-    let mut notes = Vec::from_iter(other_binary(&earlier.target, &mut args.binary));
+    notes.extend(other_binary(&earlier.target, &mut args.binary));
     earlier.target.binary = args.binary.as_deref().map(images::absolute);
 
     if finding.is_some() {
@@ -67,7 +73,31 @@ pub(super) fn plan(
         notes,
         warnings: Vec::new(),
         swarm: None,
+        failed_state,
     })
+}
+
+/// Returns the saved state on which to start. A fix cannot mend files that the old program has left, so another program
+/// gets the whole test, unless the user has named the state itself.
+fn failed_state(directory: &Path, args: &mut RunArgs, given: &Given, notes: &mut Vec<String>) -> Result<Option<FailedState>, Error> {
+    let Some(state) = FailedState::find(directory)? else {
+        return Ok(None);
+    };
+    let is_named = state.is(directory);
+    if !is_named && (given.has("repeat") || given.changes_finding()) {
+        return Ok(None);
+    }
+
+    let earlier: Plan = records::read_json(&state.records().join(records::PLAN))?;
+    let mut target = earlier.target.clone();
+    target.binary = args.binary.clone().or(earlier.target.binary.filter(|binary| binary.exists()));
+
+    if !is_named && !state.is_of(&target) {
+        notes.push("the program or its system file has changed, so the test runs again, and not only its saved crash state".into());
+        return Ok(None);
+    }
+    args.binary = target.binary;
+    Ok(Some(state))
 }
 
 fn refusal(directory: &Path, misfit: Misfit) -> Error {

@@ -5,6 +5,7 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
+use records::crash_states;
 use crate::commands::morning::write;
 use nemesis::portable;
 use records::calls::SCRIPTS;
@@ -148,7 +149,7 @@ pub(super) fn has_copy(directory: &Path, run: &Path) -> bool {
     plan(directory).is_some_and(|copied| Some(copied) == plan(run))
 }
 
-/// Replaces all in the directory but its proof by a run's own files, scripts and logs. The nodes' data may hold anything, and stays out.
+/// Replaces all in the directory but its proof by a run's own files, scripts, logs and failed states. Other data may hold anything, and stays out.
 ///
 /// `twin` is the directory of another finding of this run. They share its files, so that a large log takes its space once.
 pub(super) fn copy_run(run: &Path, directory: &Path, twin: Option<&Path>) -> Result<(), Error> {
@@ -184,9 +185,21 @@ pub(super) fn copy_run(run: &Path, directory: &Path, twin: Option<&Path>) -> Res
                 }
             }
         }
+        copy_states(run, directory)?;
         copy_scripts(&run.join(SCRIPTS), &directory.join(SCRIPTS))
     };
     copy().map_err(|error| cannot_write(directory, &error))
+}
+
+/// Copies the failed crash states of a run. One whose files have a secret got no script, and stays out.
+fn copy_states(run: &Path, directory: &Path) -> io::Result<()> {
+    for state in fs::read_dir(run.join(crash_states::DIRECTORY)).into_iter().flatten().flatten() {
+        if state.path().join(crash_states::script("n1")).exists() {
+            let copy = directory.join(crash_states::DIRECTORY).join(state.file_name());
+            files::copy_all(&state.path(), &copy)?;
+        }
+    }
+    Ok(())
 }
 
 fn copy_scripts(from: &Path, to: &Path) -> io::Result<()> {

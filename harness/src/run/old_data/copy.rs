@@ -190,7 +190,7 @@ impl<'a> SharedCopy<'a> {
 }
 
 /// Replaces a text in all small text files below a directory. Other files have lengths and checksums.
-fn replace_in_texts(directory: &Path, old: &str, new: &str) -> io::Result<()> {
+pub(in crate::run) fn replace_in_texts(directory: &Path, old: &str, new: &str) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         let found = path.symlink_metadata()?;

@@ -1,4 +1,4 @@
-//! Reads old keys at the end of a run, and in a second cluster that starts on its files.
+//! Reads old keys at the end of a run.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -22,37 +22,6 @@ use crate::run::final_reads;
 
 /// Most unacknowledged changes on which the nodes are compared.
 const MOST_UNDECIDED: usize = 1000;
-
-/// Asks `nodes` of any cluster for the old keys that the run with this plan and record has never changed, for about `within`.
-/// A missing key gets `wait` to turn up. `None` if the run has no old data.
-///
-/// Each such key must have its loaded value in all files that were saved after the loading.
-#[allow(dead_code, reason = "no second cluster calls it yet")]
-pub(in crate::run) async fn read_untouched(
-    cluster: &Cluster,
-    nodes: &[NodeId],
-    plan: &Plan,
-    record: &OldData,
-    within: Duration,
-    wait: Duration,
-) -> Option<Answers> {
-    let OldData::Loaded { reads, .. } = record else {
-        return None;
-    };
-    let data = DataSet::new(plan.stimulus.load.preload?, &plan.stimulus.workload);
-    let order = Order::new(data.preload.keys, plan.stimulus.seed);
-
-    let question = Question {
-        keys: reads.owed - reads.turns,
-        key_at: &|index| data.untouched(order.number(order::untouched(index, reads.turns))),
-        chosen: BTreeSet::new(),
-        within,
-        patience: Patience::of(cluster, plan, wait),
-        must_answer: &[],
-    };
-    let mut readers = Reader::at(cluster, plan, nodes).await;
-    Some(ask(&mut readers, &question).await)
-}
 
 impl OldKeys<'_> {
     /// Asks every node for the keys that it owes. A missing write gets `wait` to turn up. Returns why the cluster has not

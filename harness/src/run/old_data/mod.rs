@@ -21,6 +21,7 @@ use smol_str::SmolStr;
 use workloads::allowances::When;
 use workloads::{Op, Reply};
 
+pub(super) use copy::replace_in_texts;
 use crate::run::progress::Progress;
 use cluster::deployment::{self, Client};
 use cluster::{Cluster, recovery};
@@ -36,9 +37,6 @@ use suspects::{Suspect, Suspects};
 use util::counts::counted;
 use util::exit::{Error, RunVerdict};
 use util::sync::lock;
-
-#[allow(unused_imports, reason = "no second cluster calls it yet")]
-pub(super) use end::read_untouched;
 
 /// Time that a reading of all keys gets outside a swarm, however quick their loading was.
 const LEAST_READING: Duration = Duration::from_secs(10);

@@ -24,6 +24,7 @@ use workloads::ledger::Ledger;
 
 use crate::run::calls::Calls;
 use crate::run::calls::checks::Checks;
+use crate::run::copies::backups;
 use crate::run::known_deadline::KnownDeadline;
 use crate::run::not_tested;
 use crate::run::old_data::OldKeys;
@@ -38,6 +39,7 @@ use faults::{Faults, Injected};
 use nemesis::Nemesis;
 use nemesis::operator::Upgrade;
 use reads::Reads;
+use records::not_tested::NotTested;
 use records::plan::Plan;
 use util::exit::{self, Error, RunVerdict};
 use verdict::failures::Class;
@@ -108,6 +110,8 @@ impl Phases<'_> {
         let mut supervisor = JoinSet::new();
         startup::run(testbed, &mut supervisor, self.old_keys.as_ref()).await?;
 
+        let unsaved = plan.stimulus.crash_states.then(|| tokio::task::block_in_place(|| cluster.save_crash_states(plan)));
+
         let ledger = Ledger::allowing(&plan.promised().allowances());
         let clients = Clients::start(testbed, ledger, for_clients).await?;
         let calls = Calls::begin(plan, cluster, (progress, stop), clients.call_events()).await;
@@ -121,6 +125,9 @@ impl Phases<'_> {
         let nemesis = injected.nemesis.clone();
         let mut recorded = self.recover_and_read(injected, &clients, &calls).await;
 
+        if recorded.has_recovered() && !recorded.main.is_decided && !stop.by_user() {
+            backups::take_after_heal(cluster).await;
+        }
         if let Some(checks) = Checks::of(cluster, plan, progress) {
             let serves = recorded.has_recovered() && !recorded.main.is_decided;
             recorded.checks = tokio::task::block_in_place(|| checks.run_while_nodes_serve(serves));
@@ -128,9 +135,13 @@ impl Phases<'_> {
         recorded.old_data = self.old_keys.as_ref().and_then(OldKeys::record);
 
         // The last commands follow the final reads, because they may destroy the data.
+        cluster.stop_saving_states();
         recorded.commands = calls.finish(recorded.has_recovered()).await;
         let commands = &recorded.commands.chosen;
         recorded.not_tested = not_tested::of(plan, cluster, &nemesis.injections(), commands);
+        if let Some(Err(reason)) = unsaved {
+            recorded.not_tested.push(NotTested::CrashStates { reason });
+        }
 
         let recorder = clients.finish().await?;
         supervisor.shutdown().await;

@@ -81,10 +81,25 @@ pub(super) fn of(file: &Arc<File>) -> Capabilities {
         varied: super::settings::varied(&file.config.vary),
         actions: file.config.actions.clone(),
         has_backups: config.backup.is_some(),
+        problem_with_states: problem_with_states(config),
         checks: config.checks.keys().cloned().collect(),
         upgrades: true,
         promises: file.config.promises.clone(),
         ..Capabilities::default()
+    }
+}
+
+fn problem_with_states(config: &super::Config) -> Option<&'static str> {
+    if config.services.iter().any(|service| service.image.is_some()) {
+        Some("copies do not start on the files of containers")
+    } else if config.services.iter().any(|service| service.once) {
+        Some("a copy would repeat the services that run once")
+    } else if config.actions.values().any(|action| action.when.is_some()) {
+        Some("the cluster may need a repair after a crash of all nodes")
+    } else if config.places.mentions("{shared}") {
+        Some("the directory {shared} is on no node's disk")
+    } else {
+        None
     }
 }
 

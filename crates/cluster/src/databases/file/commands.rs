@@ -13,6 +13,7 @@ use sandbox::isolation;
 use sandbox::links::LinkBackend;
 use tracing::debug;
 
+use crate::copies::Origin;
 use super::config::{Config, Node};
 use super::install::Search;
 use super::programs::Program;
@@ -87,7 +88,7 @@ impl Commands {
         }
         let nodes = match users.values().next() {
             Some(user) => user.folder_of_nodes(&addresses, &[&folder, &binary])?,
-            None => addresses.folder().join("nodes"),
+            None => addresses.visible_nodes().into(),
         };
         addresses.tools().set_up(&config.log, &nodes);
 
@@ -145,9 +146,20 @@ impl Commands {
         format!("{}/{}/{number}", self.nodes.display(), backups::DIRECTORY)
     }
 
-    /// Returns true if the cluster was made to restore a backup.
+    /// Returns the number of the backup that the cluster was made for.
+    pub(super) fn restored_backup(&self) -> Option<u32> {
+        match self.addresses.origin()? {
+            Origin::Backup(number) => Some(number),
+            Origin::DataDirectories => None,
+        }
+    }
+
     pub(super) fn is_restore(&self) -> bool {
-        self.addresses.restored_backup().is_some()
+        self.restored_backup().is_some()
+    }
+
+    pub(super) fn is_copy(&self) -> bool {
+        self.addresses.origin().is_some()
     }
 
     /// Returns the image that a node runs now, if it has one.
@@ -513,6 +525,10 @@ impl Commands {
                 &self.hosts(),
             )?;
         }
+        if self.addresses.origin() == Some(Origin::DataDirectories) {
+            return Ok(());
+        }
+
         for (name, program) in &self.described(node).programs {
             // It may not write to the node's folder.
             if program.user.is_some() {

@@ -604,8 +604,8 @@ impl Database for Described {
         commands.try_kernel_settings()?;
         let commands = Arc::new(commands);
         let suite = suite::OwnSuite::new(&self.file, commands.clone(), &templates)?;
-        // A restored cluster keeps the names of the first one.
-        if !commands.is_restore() {
+        // A copy keeps the names of the first cluster.
+        if !commands.is_copy() {
             commands.publish_names()?;
         }
         commands.create_shared()?;

@@ -36,6 +36,7 @@ fn swarm() -> Swarm {
             ..Features::default()
         },
         templates: Vec::new(),
+        saves_states: false,
         demotes: true,
         episode: Some(Duration::from_secs(12)),
         jobs: Some(1),

@@ -29,7 +29,7 @@ fn a_spared_file_keeps_its_data_its_rename_and_its_directory_and_the_others_are_
                 return;
             };
             let wanted = pattern(spared.as_ref());
-            disk.spare(|path| pattern(path) == wanted);
+            disk.handle().spare(|path| pattern(path) == wanted);
             let lost = disk.lose_power(Loss::All, 1).unwrap();
 
             for file in files {
@@ -49,7 +49,7 @@ fn a_spared_name_survives_without_its_data() {
         let Some((folder, disk)) = changed(model) else {
             return;
         };
-        disk.spare_names(|path| path.ends_with("log-7"));
+        disk.handle().spare_names(|path| path.ends_with("log-7"));
         disk.lose_power(Loss::All, 1).unwrap();
 
         let text = |file| fs::read_to_string(folder.path().join("n1").join(file)).unwrap();

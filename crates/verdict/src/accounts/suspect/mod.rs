@@ -50,6 +50,9 @@ impl<'a> Search<'a> {
 
     /// Gives an incident its interval, and its relation to the faults.
     pub(super) fn explain(&self, incident: &mut Incident) {
+        if incident.blame == Blame::CrashState {
+            return;
+        }
         let interval = self.intervals.of(incident, &self.effects);
 
         incident.interval_ns = interval

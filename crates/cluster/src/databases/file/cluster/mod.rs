@@ -39,7 +39,8 @@ use crate::databases::file::suite::OwnSuite;
 use crate::databases::file::{ClientProgram, template};
 use crate::databases::http::http_from;
 use crate::deployment::{BoxFuture, Client, Error, Library as _, Probes as _, Reports};
-use records::backups::{self, Outcome};
+use records::backups;
+use records::copies::Outcome;
 use records::client_load::ClientLoad;
 use records::node::NodeId;
 use records::observation::NodeStatus;
@@ -402,7 +403,7 @@ impl Cluster {
         // On a shared store, these commits would compete with those of the workload.
         let write = write.filter(|_| !self.commands.config.client.in_node);
         // A dump has this key too, and its insert would fail.
-        let write = write.filter(|_| !self.commands.is_restore());
+        let write = write.filter(|_| !self.commands.is_copy());
         for op in [Op::Read { key: PROBE.into() }].into_iter().chain(write) {
             let result = client.invoke(&op).await;
             self.note(client);

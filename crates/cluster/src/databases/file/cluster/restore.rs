@@ -10,13 +10,13 @@ use crate::databases::file::backup::Destination;
 use crate::databases::file::template;
 use crate::deployment::BoxFuture;
 use crate::tools::End;
-use records::backups::Outcome;
+use records::copies::Outcome;
 use records::node::NodeId;
 
 /// Exit codes with which a shell says that it cannot run a program.
 const NO_PROGRAM: [i32; 2] = [126, 127];
 /// Number of last lines of a failed command that are recorded.
-const LINES: usize = 5;
+const LINES: usize = 20;
 
 impl Cluster {
     /// Restores the backup into the files of a node, if it belongs there.
@@ -46,7 +46,7 @@ impl Cluster {
             .config
             .backup
             .as_ref()
-            .zip(commands.addresses.restored_backup())
+            .zip(commands.restored_backup())
         else {
             return Ok(());
         };
@@ -74,11 +74,14 @@ impl Cluster {
         let _ = std::fs::write(commands.addresses.folder().join(log), printed.bytes());
 
         let exit = match end {
-            End::Exited(exit) => exit,
-            End::Late { .. } => {
+            // A script may leave a helper behind, such as an agent for keys.
+            End::Exited(exit) | End::Late { first: Some(exit) } => exit,
+            End::Late { first: None } => {
                 let timeout = humantime::format_duration(timeout);
+                let said = printed.last_lines(LINES).join("; ");
+                let said = if said.is_empty() { "it printed nothing".into() } else { format!("it printed: {said}") };
                 return Err(undecided(format!(
-                    "did not end within {timeout}: raise backup.timeout"
+                    "did not end within {timeout} (raise backup.timeout if it is only slow); {said}"
                 )));
             }
             other => {

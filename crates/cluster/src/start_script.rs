@@ -2,38 +2,116 @@
 
 use std::ffi::OsStr;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::fs;
 
-use records::inspection::DATA;
+use crate::Cluster;
+use crate::proof::files_below;
+use records::inspection::NoProof;
+use records::node::NodeId;
 use util::program::quoted_for_sh;
+use util::secrets;
+
+/// Largest file that may be a configuration.
+const LARGEST_SETTINGS_BYTES: u64 = 1 << 20;
+
+/// The program under test. A script's reader may name another.
+pub struct Binary<'a> {
+    /// The path that the nodes' commands have, which may be a copy in the run's directory.
+    pub in_run: &'a Path,
+    pub installed: &'a Path,
+}
+
+impl Cluster {
+    /// Writes a script that starts the program under test of a node on the saved files beside it, in a directory with its name.
+    ///
+    /// # Errors
+    /// As for a proof.
+    pub fn write_start_script(&self, node: NodeId, binary: &Binary<'_>, script: &Path) -> Result<(), NoProof> {
+        let program = self.programs[&node].iter().find(|program| program.is_tested).and_then(|program| program.name.as_deref());
+        let data = script.with_file_name(node.to_string());
+        self.write_script_of(node, program, Some(binary), &data, script)
+    }
+
+    /// Does that for any program, and for the directory `data` beside the script.
+    pub(crate) fn write_script_of(&self, node: NodeId, program: Option<&str>, binary: Option<&Binary<'_>>, data: &Path, script: &Path) -> Result<(), NoProof> {
+        let saved_files = self.protocols().saved_files;
+        let data_path = saved_files.and_then(|files| files.data_path(node)).ok_or(NoProof::NoCommand)?;
+        let address = self.addresses.client(node).ip();
+        let settings = settings_below(data, &[&data_path, &address.to_string()])?;
+
+        let common = self.addresses.command("");
+        let library = self.protocols().library;
+        let owner = fs::metadata(self.disks().of(node).below())?.uid();
+        let start = Start {
+            command: &self.deployment.command(node, program, &[]),
+            saved: &data.file_name().unwrap_or_default().to_string_lossy(),
+            binary,
+            input: library.and_then(|library| library.first_input(node, program)),
+            common_variables: common.get_envs().map(|(name, _)| name).collect(),
+            data: &data_path,
+            address,
+            settings,
+            avoids_root: owner != fs::metadata(self.addresses.folder())?.uid(),
+        };
+
+        fs::write(script, secrets::current().masked(&start.script()).as_bytes())?;
+        Ok(fs::set_permissions(script, fs::Permissions::from_mode(0o755))?)
+    }
+}
+
+/// Returns the text files that have one of these names. It refuses files with a secret, because a mask would be damage.
+fn settings_below(data: &Path, names: &[&str]) -> Result<Vec<PathBuf>, NoProof> {
+    let secrets = secrets::current();
+    let mut settings = Vec::new();
+
+    for (path, length) in files_below(data)? {
+        let content = fs::read(data.join(&path))?;
+        let text = String::from_utf8_lossy(&content);
+        if secrets.masked(&text) != text {
+            return Err(NoProof::HasSecret);
+        }
+
+        let is_text = length <= LARGEST_SETTINGS_BYTES && !text.contains(['\0', char::REPLACEMENT_CHARACTER]);
+        if is_text && names.iter().any(|name| text.contains(name)) {
+            settings.push(path);
+        }
+    }
+    Ok(settings)
+}
 
 /// A node's start as it was in the run.
-pub(super) struct Start<'a> {
-    pub(super) command: &'a Command,
+struct Start<'a> {
+    command: &'a Command,
+    /// Name of the directory beside the script that has the data.
+    saved: &'a str,
+    binary: Option<&'a Binary<'a>>,
     /// Line for its standard input.
-    pub(super) input: Option<String>,
+    input: Option<String>,
     /// Names of the variables that the run gives to every program. The reader's shell has its own.
-    pub(super) common_variables: Vec<&'a OsStr>,
+    common_variables: Vec<&'a OsStr>,
     /// Path of the data directory.
-    pub(super) data: &'a str,
-    pub(super) address: IpAddr,
+    data: &'a str,
+    address: IpAddr,
     /// Text files in the data directory that have that path or that address.
-    pub(super) settings: Vec<PathBuf>,
+    settings: Vec<PathBuf>,
     /// True if root has started it as another user.
-    pub(super) avoids_root: bool,
+    avoids_root: bool,
 }
 
 impl Start<'_> {
     /// Returns the script.
-    pub(super) fn script(&self) -> String {
+    fn script(&self) -> String {
+        let saved = self.saved;
         let mut script = format!(
             "#!/bin/sh\n\
-             # Starts the server on a copy of the directory `{DATA}` beside this script. That directory stays as it is.\n\
+             # Starts the server on a copy of the directory `{saved}` beside this script. That directory stays as it is.\n\
              set -e\n\
              data=$(mktemp -d)\n\
              trap 'rm -rf \"$data\"' EXIT\n\
-             cp -a \"$(dirname \"$0\")/{DATA}/.\" \"$data\"\n\
+             cp -a \"$(dirname \"$0\")/{saved}/.\" \"$data\"\n\
              cd \"$data\"\n"
         );
 
@@ -53,6 +131,10 @@ impl Start<'_> {
             );
         }
 
+        if let Some(binary) = self.binary {
+            let installed = quoted_for_sh(binary.installed.as_ref());
+            script += &format!("\n[ -n \"$BINARY\" ] || BINARY={installed}");
+        }
         script += &format!("\nset -- {}\n", self.words().join(" "));
         if self.avoids_root {
             script += "if [ \"$(id -u)\" = 0 ]; then\n  \
@@ -83,7 +165,10 @@ impl Start<'_> {
             .get_args()
             .map(|word| self.with_directory(word));
         let arguments = program.map(PathBuf::from).chain(arguments);
-        words.extend(arguments.map(|word| self.word(&word.to_string_lossy())));
+        words.extend(arguments.map(|word| match self.binary {
+            Some(binary) if word == binary.in_run => "\"$BINARY\"".into(),
+            _ => self.word(&word.to_string_lossy()),
+        }));
         words
     }
 
@@ -137,16 +222,14 @@ fn literal(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
     #[test]
     fn the_script_runs_on_a_copy_with_its_own_path_and_address() {
         let old = "/runs/it's [a] $run|*/n1";
         let proof = tempfile::tempdir().unwrap();
-        let settings = proof.path().join(DATA).join("db.conf");
-        fs::create_dir(proof.path().join(DATA)).unwrap();
+        let settings = proof.path().join("data").join("db.conf");
+        fs::create_dir(proof.path().join("data")).unwrap();
         fs::write(&settings, format!("{old}/db.conf 10.0.0.1:80 10.0.0.12")).unwrap();
 
         let mut command = Command::new("sh");
@@ -155,6 +238,8 @@ mod tests {
         command.arg("10.0.0.1,10.0.0.12").env("OWN", "$(x)");
         let start = Start {
             command: &command,
+            saved: "data",
+            binary: None,
             input: Some("it's 10.0.0.1".into()),
             common_variables: Vec::new(),
             data: old,

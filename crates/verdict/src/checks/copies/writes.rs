@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use checker::{Event, History, Kind};
 use serde_json::Value;
+use workloads::Op;
 use workloads::ledger::{self, Effect};
 
-use records::backups::Contents;
+use records::copies::Contents;
 use records::old_data::OldKey;
 use util::clock::nanos;
 
@@ -38,6 +39,8 @@ pub(super) enum Fate {
 pub(super) struct Writes {
     /// Writes by key. Those of one operation are in the order of its steps.
     pub(super) by_key: BTreeMap<String, Vec<Write>>,
+    /// The operation that reads each of those keys, unless it is an old one.
+    pub(super) reads: BTreeMap<String, Op>,
     /// Keys between which money has moved.
     pub(super) accounts: BTreeSet<String>,
     /// Earliest acknowledgement of a transfer.
@@ -47,7 +50,7 @@ pub(super) struct Writes {
 }
 
 /// Returns the two accounts of a transfer, and none for other operations.
-pub fn accounts(invocation: &Event) -> impl Iterator<Item = &str> {
+fn accounts(invocation: &Event) -> impl Iterator<Item = &str> {
     let sides = ["from", "to"]
         .into_iter()
         .filter(|_| invocation.f == "transfer");
@@ -84,8 +87,10 @@ impl Writes {
 
         for (key, effect) in ledger::writes(invocation, end) {
             // Without a reply, a conditional transaction counts with both its branches.
-            let has_branches =
-                !is_ok && ledger::read_after(invocation, key).verb() == "conditional-txn";
+            let read = ledger::read_after(invocation, key);
+            let has_branches = !is_ok && read.verb() == "conditional-txn";
+            self.reads.insert(key.into(), read);
+
             self.by_key.entry(key.into()).or_default().push(Write {
                 effect,
                 began_ns: nanos(invocation.time),
@@ -116,6 +121,13 @@ impl Writes {
         if let Some(value) = old.found.values().next().filter(|_| old.is_right()) {
             self.at_end.insert(old.key.clone(), (*value).into());
         }
+    }
+
+    /// Returns the start of the acknowledged write of a value.
+    pub(super) fn start_of(&self, key: &str, value: i64) -> Option<u64> {
+        let mut acknowledged = self.of_key(key).iter().filter(|write| write.acknowledged_ns != NEVER);
+        let write = acknowledged.find(|write| write.effect.value() == Some(value))?;
+        Some(write.began_ns)
     }
 
     pub(super) fn of_key(&self, key: &str) -> &[Write] {

@@ -1,4 +1,4 @@
-//! Compares the contents of a restored cluster with the writes of the run.
+//! Compares the contents of a copy with the writes of the run.
 
 use std::collections::HashMap;
 
@@ -6,29 +6,31 @@ use serde_json::Value;
 use workloads::ledger::Effect;
 
 use super::writes::{self, Fate, NEVER, Write, Writes};
-use records::backups::{Contents, FlawKind};
+use records::copies::{Contents, FlawKind};
 use util::counts::{count, counted};
 
-/// The demands on one backup.
+/// The demands on one copy.
 #[derive(Clone, Copy)]
-pub(super) struct Demands {
+pub struct Demands {
     /// It owes the writes that were acknowledged before this time.
     pub(super) before_ns: u64,
-    /// End of the command that took it.
+    /// The time by which its files were saved.
     pub(super) ended_ns: u64,
     /// True if it owes only those that the final reads have shown, because the cluster itself may have lost others.
     pub(super) only_survivors: bool,
     /// False if the cluster itself has had wrong values or broken transactions.
     pub(super) is_consistent: bool,
+    /// Start of one more write that it owes, because the reply had arrived before the history got it.
+    pub(super) acknowledged: Option<u64>,
 }
 
 #[derive(Default)]
 pub(super) struct Comparison {
-    /// Number of writes that the backup owes.
+    /// Number of writes that the copy owes.
     pub(super) owed: usize,
     /// True if a part of a transaction could have shown.
     pub(super) has_transactions: bool,
-    /// Each has words that follow the name of the backup.
+    /// Each has words that follow the name of the copy.
     pub(super) flaws: Vec<(FlawKind, String)>,
 }
 
@@ -56,9 +58,8 @@ pub(super) fn compare(contents: &Contents, writes: &Writes, demands: Demands) ->
         let at_end = writes::fates(writes.at_end.get(key).unwrap_or(&Value::Null), own, NEVER);
         for ((write, fate), at_end) in own.iter().zip(fates).zip(at_end) {
             let keyed = (key.as_str(), write);
-            if write.acknowledged_ns < demands.before_ns
-                && (at_end == Fate::Shown || !demands.only_survivors)
-            {
+            let is_due = write.acknowledged_ns < demands.before_ns || demands.acknowledged == Some(write.began_ns);
+            if is_due && (at_end == Fate::Shown || !demands.only_survivors) {
                 comparison.owed += 1;
                 lacked.extend((fate == Fate::Missing).then_some(keyed));
             }
@@ -78,7 +79,7 @@ pub(super) fn compare(contents: &Contents, writes: &Writes, demands: Demands) ->
     comparison
 }
 
-/// Returns the first acknowledgement of a write that a backup lacks.
+/// Returns the first acknowledgement of a write that a copy lacks.
 ///
 /// A restore may replay an archive, and so go beyond the end of its backup. But it has stopped before this write.
 fn first_missing_ns(contents: &Contents, writes: &Writes) -> u64 {

@@ -8,13 +8,13 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use super::*;
-use records::backups::Contents;
 
 const DEMANDS: Demands = Demands {
     before_ns: 25,
     ended_ns: 26,
     only_survivors: false,
     is_consistent: true,
+    acknowledged: None,
 };
 
 #[derive(Debug)]

@@ -1,0 +1,202 @@
+//! Copies: clusters that start on saved files, after the run's own nodes have ended.
+//!
+//! A copy takes over the addresses and links of the first cluster. In the sandbox its nodes also find their data at the same
+//! paths. So saved files may name any of these, and nothing leads back to the files of the first cluster.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use sandbox::isolation::{self, Cover};
+
+use crate::Cluster;
+use crate::databases::Database;
+use records::node::NodeId;
+use records::plan::Plan;
+use records::{Lines, cannot_write};
+use util::exit::Error;
+use util::files;
+
+/// Time between two looks at a node that starts alone.
+const LOOK_EVERY: Duration = Duration::from_millis(5);
+/// A node that has had nothing to do for this long waits for its peers or for clients.
+const IDLE: Duration = Duration::from_millis(40);
+
+/// The saved files on which a copy starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// The backup with this number. The nodes are set up, and the command `restore` fills them.
+    Backup(u32),
+    /// The data directories of nodes that have run.
+    DataDirectories,
+}
+
+/// All that it takes to create the copies of a run.
+pub struct Copier<'a> {
+    pub first: &'a Cluster,
+    pub database: &'a dyn Database,
+    pub plan: Plan,
+    pub binary: PathBuf,
+    pub shim: &'a Path,
+}
+
+/// A copy. Dropping it ends its nodes, and shows the first cluster's files again.
+pub struct ClusterCopy {
+    pub cluster: Arc<Cluster>,
+    _hidden: Hidden,
+}
+
+/// The data of the first cluster, out of sight.
+enum Hidden {
+    Covered { _cover: Cover },
+    /// Without a sandbox there are no mounts. Each pair has the real name of a directory, and its name meanwhile.
+    Renamed(Vec<(PathBuf, PathBuf)>),
+}
+
+impl Copier<'_> {
+    /// Returns the directory of the copy. All use the same, one after another.
+    pub fn directory(&self) -> PathBuf {
+        let run = self.first.addresses().folder();
+        run.join(records::copies::DIRECTORY).join("cluster")
+    }
+
+    /// Creates a copy, and starts no node. `fill` puts the saved files into its directory `nodes`.
+    ///
+    /// # Errors
+    /// A file cannot be written, or the database cannot be deployed.
+    pub fn create(
+        &self,
+        origin: Origin,
+        fill: impl FnOnce(&Path) -> io::Result<()>,
+    ) -> Result<ClusterCopy, Error> {
+        let directory = self.directory();
+        let nodes = directory.join("nodes");
+        let unwritable = |error| cannot_write(&directory, &error);
+
+        self.furnish(&nodes).map_err(unwritable)?;
+        fill(&nodes).map_err(unwritable)?;
+        let hidden = self.hide_first(&nodes).map_err(unwritable)?;
+
+        let addresses = Arc::new(self.first.addresses().for_copy(&directory, origin));
+        let binary = self.binary.clone();
+        let deployment = self.database.deploy(addresses.clone(), &self.plan, binary)?;
+        let observations = Arc::new(Lines::create(directory.join(records::OBSERVATIONS))?);
+        let cluster = self
+            .first
+            .successor(addresses, deployment.into(), self.shim, observations)?;
+
+        let has_files = cluster.protocols().backups.is_some_and(|backups| backups.is_in_files());
+        if let Some(saved_files) = cluster.protocols().saved_files
+            && (origin == Origin::DataDirectories || has_files)
+        {
+            saved_files.skip_setup();
+        }
+
+        Ok(ClusterCopy {
+            cluster: Arc::new(cluster),
+            _hidden: hidden,
+        })
+    }
+
+    /// Adds what the nodes need beside their data.
+    fn furnish(&self, nodes: &Path) -> io::Result<()> {
+        let run = self.first.addresses().folder();
+        fs::create_dir_all(nodes)?;
+
+        // It may have the key that unseals the data.
+        let shared = run.join("nodes/shared");
+        if shared.is_dir() {
+            files::copy_all(&shared, &nodes.join("shared"))?;
+        }
+
+        // Containers mount it.
+        let sdk = self.directory().join(records::SDK);
+        files::remove(&sdk)?;
+        std::os::unix::fs::symlink(run.join(records::SDK), sdk)
+    }
+
+    fn hide_first(&self, nodes: &Path) -> io::Result<Hidden> {
+        let addresses = self.first.addresses();
+        if isolation::entered() {
+            let cover = Cover::mount(nodes, &addresses.folder().join("nodes"))?;
+            return Ok(Hidden::Covered { _cover: cover });
+        }
+
+        let directories = addresses.nodes().map(|node| addresses.node_folder(node));
+        let names = directories.map(|real| (real.clone(), real.with_extension("hidden")));
+        let hidden = Hidden::Renamed(names.collect());
+        if let Hidden::Renamed(names) = &hidden {
+            for (real, meanwhile) in names {
+                fs::rename(real, meanwhile)?;
+            }
+        }
+        Ok(hidden)
+    }
+
+    /// Deletes the files of the last copy. Its logs move to `logs`, if that is given.
+    ///
+    /// # Errors
+    /// A file cannot be moved or deleted.
+    pub fn clear(&self, logs: Option<&Path>) -> io::Result<()> {
+        let directory = self.directory();
+
+        for entry in fs::read_dir(directory.join("nodes"))? {
+            let entry = entry?;
+            let path = entry.path();
+            let is_log = path.extension().is_some_and(|extension| extension == "log");
+
+            match logs {
+                Some(logs) if is_log => {
+                    fs::create_dir_all(logs)?;
+                    fs::rename(path, logs.join(entry.file_name()))?;
+                }
+                _ => files::remove(&path)?,
+            }
+        }
+        files::remove(&directory.join(records::OBSERVATIONS))?;
+        files::remove(&directory.join(records::MESSAGES))
+    }
+}
+
+impl ClusterCopy {
+    /// Starts one node without the others. Returns false if it ends before it has nothing more to do, or within `limit`.
+    ///
+    /// That is only a hint: a node may end because it misses its peers, and may fail only when they come.
+    pub async fn opens_alone(&self, node: NodeId, limit: Duration) -> bool {
+        let processes = self.cluster.processes();
+        if processes.start(node).is_err() {
+            return false;
+        }
+
+        let began = Instant::now();
+        let mut last_busy = began;
+        while last_busy.elapsed() < IDLE && began.elapsed() < limit {
+            tokio::time::sleep(LOOK_EVERY).await;
+            if !processes.is_running(node) {
+                return false;
+            }
+            if self.cluster.member(node).trees().any(|tree| tree.is_busy()) {
+                last_busy = Instant::now();
+            }
+        }
+        true
+    }
+}
+
+impl Drop for ClusterCopy {
+    fn drop(&mut self) {
+        self.cluster.processes().end_for_good();
+    }
+}
+
+impl Drop for Hidden {
+    fn drop(&mut self) {
+        if let Hidden::Renamed(names) = self {
+            for (real, meanwhile) in names {
+                // Ignore an error: the files are still there, and no verdict reads them.
+                let _ = fs::rename(meanwhile, real);
+            }
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Chooses the instants to save, and the order in which copies start on them.
+//!
+//! The kind of a step includes the step before it on the same disk. A write to the log is common, but one that follows the
+//! rename of a snapshot is rare, and leaves other files.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use sandbox::disk::DiskCall;
+
+use records::node::NodeId;
+
+/// Number of instants of one kind that a run saves at most.
+const FIRST_FEW: u32 = 3;
+/// Most kinds that a run tells apart.
+const MOST_KINDS: usize = 5_000;
+/// Share of the room that is free from the start. The rest comes over time, because rare steps come late.
+const AT_FIRST: f64 = 0.3;
+
+/// The place of an instant among those of its kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Rank {
+    is_reply: bool,
+    /// Number of states of its kind on which earlier runs have started.
+    tried: u32,
+    /// Number of instants of its kind that this run has saved before it.
+    earlier: u32,
+}
+
+impl Rank {
+    /// Returns the number of states of its kind that come before it.
+    pub(super) fn tries(self) -> u32 {
+        self.tried.saturating_add(self.earlier)
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+struct Count {
+    seen: u32,
+    /// Instants that had their chance, whether they were saved or not.
+    drawn: u32,
+    saved: u32,
+}
+
+#[derive(Default)]
+pub(super) struct Choice {
+    /// Number of states of each kind on which earlier runs have started.
+    tried: BTreeMap<String, u32>,
+    counts: BTreeMap<String, Count>,
+    last_steps: BTreeMap<NodeId, String>,
+    /// Number of steps that the whole run may save, and has saved.
+    room: usize,
+    used: usize,
+    /// The start and the length of the run.
+    time: Option<(Instant, Duration)>,
+    seed: u64,
+}
+
+impl Choice {
+    pub(super) fn new(tried: BTreeMap<String, u32>, room: usize, time: Duration, seed: u64) -> Choice {
+        Choice {
+            tried,
+            room,
+            time: Some((Instant::now(), time)),
+            seed,
+            ..Choice::default()
+        }
+    }
+
+    /// Notes a step on files of a pattern. Returns its kind and rank if it is to be saved.
+    pub(super) fn step(&mut self, node: NodeId, call: DiskCall, files: &str) -> Option<(String, Rank)> {
+        let step = format!("{call} {files}");
+        let kind = match self.last_steps.insert(node, step.clone()) {
+            Some(last) => format!("{step} after {last}"),
+            None => step,
+        };
+
+        // A repeat must leave room for a kind that has not come yet.
+        let is_repeat = self.counts.get(&kind).is_some_and(|count| count.saved > 0);
+        let room = self.room_now() / if is_repeat { 2 } else { 1 };
+
+        let rank = self.draw(&kind, false, self.used < room)?;
+        self.used += 1;
+        Some((kind, rank))
+    }
+
+    /// Notes a reply that came too early. Returns its rank if it is to be saved. These are few, so they need no room.
+    pub(super) fn reply(&mut self, kind: &str) -> Option<Rank> {
+        self.draw(kind, true, true)
+    }
+
+    /// Gives a chance back, because the instant had passed before the disks could save it.
+    pub(super) fn missed(&mut self, kind: &str) {
+        if let Some(count) = self.counts.get_mut(kind) {
+            count.drawn -= 1;
+            count.saved -= 1;
+        }
+    }
+
+    fn draw(&mut self, kind: &str, is_reply: bool, has_room: bool) -> Option<Rank> {
+        if self.counts.len() >= MOST_KINDS && !self.counts.contains_key(kind) {
+            return None;
+        }
+        let count = self.counts.entry(kind.into()).or_default();
+        count.seen = count.seen.saturating_add(1);
+        if count.drawn >= FIRST_FEW || !has_room {
+            return None;
+        }
+        count.drawn += 1;
+
+        // The more often a kind was tried, the less of a swarm's time it gets.
+        let tried = self.tried.get(kind).copied().unwrap_or(0);
+        let salt = u64::from(crc32c::crc32c(kind.as_bytes())) << 32 | u64::from(count.drawn);
+        if !StdRng::seed_from_u64(self.seed ^ salt).random_ratio(1, tried.saturating_add(1)) {
+            return None;
+        }
+
+        let earlier = count.saved;
+        count.saved += 1;
+        Some(Rank {
+            is_reply,
+            tried,
+            earlier,
+        })
+    }
+
+    fn room_now(&self) -> usize {
+        let Some((began, time)) = self.time else {
+            return self.room;
+        };
+        let elapsed = began.elapsed().div_duration_f64(time).min(1.0);
+        (self.room as f64 * (AT_FIRST + (1.0 - AT_FIRST) * elapsed)).ceil() as usize
+    }
+
+    /// Returns a key by which the least tried kinds come first. Among those, early replies lead, and then the rarest steps.
+    pub(super) fn order(&self, kind: &str, rank: Rank) -> (u32, bool, u32) {
+        let seen = self.counts.get(kind).map_or(0, |count| count.seen);
+        let tries = if rank.is_reply { rank.tried } else { rank.tries() };
+        (tries, !rank.is_reply, seen)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_room(room: usize) -> Choice {
+        Choice {
+            room,
+            ..Choice::default()
+        }
+    }
+
+    fn commit(choice: &mut Choice) -> Vec<(String, Rank)> {
+        let calls = [DiskCall::Write, DiskCall::Sync].into_iter();
+        calls.filter_map(|call| choice.step(NodeId(1), call, "wal")).collect()
+    }
+
+    #[test]
+    fn a_common_step_is_saved_again_after_a_rare_one_and_comes_first() {
+        let mut choice = with_room(100);
+        let mut saved: Vec<_> = (0..50).flat_map(|_| commit(&mut choice)).collect();
+        assert_eq!(saved.len(), 1 + 2 * FIRST_FEW as usize);
+        saved.remove(0);
+
+        choice.step(NodeId(1), DiskCall::Rename, "snap");
+        saved.extend(commit(&mut choice));
+
+        saved.sort_by_key(|(kind, rank)| choice.order(kind, *rank));
+        assert_eq!(saved[0].0, "write wal after rename snap");
+    }
+
+    #[test]
+    fn repeats_leave_half_of_the_room_to_new_kinds() {
+        let mut choice = with_room(8);
+        let repeated = (0..50).flat_map(|_| commit(&mut choice)).count();
+
+        let create = |number| choice.step(NodeId(2), DiskCall::Create, &format!("file-{number}"));
+        assert_eq!((repeated, (0..50).filter_map(create).count()), (4, 4));
+    }
+
+    #[test]
+    fn a_kind_that_earlier_runs_have_tried_is_saved_less_often() {
+        let saved = |tried: u32| -> usize {
+            let in_run = |seed| {
+                let mut choice = with_room(100);
+                choice.seed = seed;
+                choice.tried.insert("early".into(), tried);
+                (0..10).filter_map(|_| choice.reply("early")).count()
+            };
+            (0..100).map(in_run).sum()
+        };
+
+        assert_eq!(saved(0), 100 * FIRST_FEW as usize);
+        assert!((10..60).contains(&saved(9)), "{}", saved(9));
+    }
+
+    #[test]
+    fn a_missed_instant_costs_no_chance() {
+        let mut choice = with_room(0);
+        for _ in 0..10 {
+            assert_eq!(choice.reply("early").map(Rank::tries), Some(0));
+            choice.missed("early");
+        }
+    }
+}

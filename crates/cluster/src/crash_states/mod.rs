@@ -1,0 +1,383 @@
+//! Saves crash states while a run goes on: the files that a kill or a power loss of all nodes would leave.
+//!
+//! ```text
+//! a rare disk step ───────────────┬─► choice ─► the disks save one instant ─► copies start on it after the run
+//! a write acknowledged too early ─┘
+//! ```
+
+mod choice;
+mod replies;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use sandbox::disk::{
+    CrashKind, DiskCall, DiskHandle, Loss, SaveError, SavedState, Saving, Step, Values,
+    WantedState, WantedStates, save_states,
+};
+use tracing::debug;
+
+use crate::Cluster;
+use choice::{Choice, Rank};
+use records::crash_states::{self, Crash, CrashState, Moment, Place, Replies};
+use records::layout::Layout;
+use records::node::NodeId;
+use records::observation::Harm;
+use records::plan::{CrashModel, MilderCrashes, Plan};
+use records::promises::When;
+use util::clock::nanos;
+use util::files;
+use util::sync::lock;
+
+pub use replies::OpenWrite;
+
+/// Most bytes of all states of a run, and the share of the free space that they may take.
+const MOST_BYTES: u64 = 600_000_000;
+const SHARE_OF_FREE_SPACE: u64 = 4;
+/// Share of a run's time for which a thread may write states.
+const SHARE_OF_TIME: f64 = 0.25;
+/// Most instants that a run saves, and the fewest for which it takes the time.
+const MOST_INSTANTS: usize = 200;
+const FEWEST_INSTANTS: usize = 4;
+
+/// Saves the crash states of one run.
+pub struct Saver {
+    directory: PathBuf,
+    began: Instant,
+    layout: Layout,
+    disks: Vec<(NodeId, DiskHandle)>,
+    /// The crashes that the database must survive.
+    crashes: Vec<Crash>,
+    milder: MilderCrashes,
+    seed: u64,
+    /// `None` if the promises allow the loss of acknowledged writes.
+    values: Option<Values>,
+    value_size: usize,
+    limit_bytes: u64,
+    is_stopped: AtomicBool,
+    numbers: AtomicU32,
+    choice: Mutex<Choice>,
+    replies: Mutex<Replies>,
+    instants: Mutex<Instants>,
+}
+
+#[derive(Default)]
+struct Instants {
+    /// Those that the disks still write.
+    pending: Vec<Pending>,
+    saved: Vec<Candidate>,
+    bytes: u64,
+}
+
+struct Pending {
+    saving: Saving,
+    /// True if the instant has turned out to show nothing.
+    is_missed: bool,
+    /// One for each crash, still without what it took.
+    candidates: Vec<Candidate>,
+}
+
+/// A saved state on which no copy has started yet.
+pub struct Candidate {
+    pub state: CrashState,
+    /// Its kind, without the numbers in the names of files.
+    pub kind: String,
+    /// True if no run has started on a state of this kind.
+    pub is_new: bool,
+    rank: Rank,
+}
+
+/// All that a run has saved.
+pub struct Saved {
+    /// The least tried kinds come first.
+    pub candidates: Vec<Candidate>,
+    pub replies: Option<Replies>,
+}
+
+impl Cluster {
+    /// Saves crash states from now on. The run must have disks.
+    ///
+    /// # Errors
+    /// Returns the reason as a clause if it cannot save any.
+    pub fn save_crash_states(&self, plan: &Plan) -> Result<(), String> {
+        let mut saver = Saver::new(self, plan);
+        if saver.crashes.is_empty() {
+            return Err("the promises do not hold under kills".into());
+        }
+
+        let room = saver.room(plan.stimulus.time)?;
+        let tried = self.behaviour.tried_states();
+        saver.choice = Mutex::new(Choice::new(tried, room, plan.stimulus.time, saver.seed));
+        let saver = Arc::new(saver);
+
+        for node in self.nodes() {
+            let disk = self.disks().of(node);
+            let own = saver.clone();
+            disk.on_step(Some(Arc::new(move |step| own.after_step(node, step))));
+
+            if let Some(values) = &saver.values {
+                disk.watch_values(values);
+            }
+        }
+        self.saver.get_or_init(|| saver);
+        Ok(())
+    }
+
+    /// Returns `None` unless the run saves crash states.
+    pub fn saver(&self) -> Option<&Saver> {
+        self.saver.get().map(Arc::as_ref)
+    }
+
+    /// Returns what saved files may name of this run. `program` is the digest of what it tests.
+    pub fn place(&self, program: u32) -> Place {
+        let (subnet, port) = self.addresses.place();
+        let path_of = |node: NodeId| Some((node.to_string(), self.protocols().saved_files?.data_path(node)?));
+
+        Place {
+            subnet,
+            port,
+            data: self.nodes().into_iter().filter_map(path_of).collect(),
+            program,
+        }
+    }
+
+    /// Saves no further state. A copy could not undo what comes next, such as damage to a file or a change of members.
+    pub fn stop_saving_states(&self) {
+        if let Some(saver) = self.saver() {
+            saver.is_stopped.store(true, Relaxed);
+        }
+    }
+}
+
+impl Saver {
+    fn new(cluster: &Cluster, plan: &Plan) -> Saver {
+        let run = cluster.addresses.folder();
+        let promises = plan.promised();
+        let survives = |harm: Harm| {
+            let name = harm.to_string();
+            !promises.are_void_under(&name) && !promises.may_end_under.contains(&name)
+        };
+
+        let takes_power =
+            plan.crash_model() == CrashModel::PowerLoss && !plan.stimulus.milder.keeps_unsynced;
+        let mut crashes = Vec::new();
+        if survives(Harm::Kill) {
+            crashes.push(Crash::Kill);
+            crashes.extend((takes_power && survives(Harm::PowerLoss)).then_some(Crash::PowerLoss));
+        }
+
+        let keeps_writes = plan.promise().keeps() && promises.lost_writes == When::Never;
+        let free_bytes = nix::sys::statvfs::statvfs(run)
+            .map_or(u64::MAX, |found| found.blocks_available() * found.fragment_size());
+        let handle = |node| (node, cluster.disks().of(node).handle());
+
+        Saver {
+            directory: run.join(crash_states::DIRECTORY),
+            began: cluster.began,
+            layout: plan.layout(),
+            disks: cluster.nodes().into_iter().map(handle).collect(),
+            crashes,
+            milder: plan.stimulus.milder.clone(),
+            seed: plan.stimulus.seed,
+            values: keeps_writes.then(Values::default),
+            value_size: plan.stimulus.load.value_size,
+            limit_bytes: MOST_BYTES.min(free_bytes / SHARE_OF_FREE_SPACE),
+            is_stopped: AtomicBool::new(false),
+            numbers: AtomicU32::new(0),
+            choice: Mutex::default(),
+            replies: Mutex::default(),
+            instants: Mutex::default(),
+        }
+    }
+
+    /// Saves one state to learn what that costs. Returns the number of instants that a run of this length can afford.
+    fn room(&self, time: Duration) -> Result<usize, String> {
+        let began = Instant::now();
+        let saving = self.save(&[(0, CrashKind::Kill)], self.limit_bytes);
+        let saved = saving.wait();
+        let took = began.elapsed();
+        self.delete(0);
+
+        let bytes = saved.map_err(|error| why_not_saved(&error))?.bytes;
+        let states = self.crashes.len() as u32;
+        let by_size = self.limit_bytes / (bytes.max(1) * u64::from(states));
+        let by_time = time.mul_f64(SHARE_OF_TIME).div_duration_f64(took * states) as usize;
+
+        Ok(by_time.max(FEWEST_INSTANTS).min(by_size.max(1) as usize).min(MOST_INSTANTS))
+    }
+
+    fn after_step(&self, node: NodeId, step: &Step) {
+        if self.is_stopped.load(Relaxed) {
+            return;
+        }
+        let Some((kind, rank)) = lock(&self.choice).step(node, step.kind.call, &step.kind.files) else {
+            return;
+        };
+
+        // Only a write can be torn. After the other steps, the most is learned if all unsynced changes go.
+        let may_tear = step.kind.call == DiskCall::Write && !self.milder.never_tears;
+        let loss = if may_tear {
+            [Loss::Torn, Loss::All, Loss::Some][rank.tries() as usize % 3]
+        } else {
+            Loss::All
+        };
+        let moment = Moment::Step {
+            node: node.to_string(),
+            call: step.kind.call,
+            path: step.path.to_string_lossy().into(),
+        };
+
+        let pending = self.begin(&self.crashes, loss, moment, &kind, rank);
+        self.keep(pending);
+    }
+
+    /// Lets the disks save this instant, once for each crash.
+    fn begin(&self, crashes: &[Crash], loss: Loss, moment: Moment, kind: &str, rank: Rank) -> Pending {
+        let numbered: Vec<(u32, Crash)> = crashes
+            .iter()
+            .map(|crash| (self.numbers.fetch_add(1, Relaxed) + 1, *crash))
+            .collect();
+        let wanted: Vec<(u32, CrashKind)> = numbered
+            .iter()
+            .map(|&(number, crash)| {
+                let seed = self.seed ^ u64::from(number);
+                match crash {
+                    Crash::Kill => (number, CrashKind::Kill),
+                    Crash::PowerLoss => (number, CrashKind::PowerLoss { loss, seed }),
+                }
+            })
+            .collect();
+
+        let left_bytes = self.limit_bytes.saturating_sub(lock(&self.instants).bytes);
+        let saving = self.save(&wanted, left_bytes);
+
+        let candidate = |(number, crash)| Candidate {
+            state: CrashState {
+                number,
+                at_ns: nanos(saving.at().saturating_duration_since(self.began)),
+                crash,
+                moment: moment.clone(),
+                lost: BTreeMap::new(),
+                late_nodes: Vec::new(),
+            },
+            kind: kind.into(),
+            is_new: rank.tries() == 0,
+            rank,
+        };
+        let candidates = numbered.into_iter().map(candidate).collect();
+        Pending { saving, is_missed: false, candidates }
+    }
+
+    fn save(&self, crashes: &[(u32, CrashKind)], limit_bytes: u64) -> Saving {
+        let of_node = |(node, disk): &(NodeId, DiskHandle)| {
+            crate::disks::spare(disk, &self.milder);
+            let state = |&(number, crash): &(u32, CrashKind)| WantedState {
+                crash,
+                directory: self.path(number).join(node.to_string()),
+            };
+
+            WantedStates {
+                disk: disk.clone(),
+                states: crashes.iter().map(state).collect(),
+            }
+        };
+        save_states(self.disks.iter().map(of_node).collect(), limit_bytes)
+    }
+
+    /// Adds an instant, and collects those that are written, because each holds a log of calls.
+    fn keep(&self, pending: Pending) {
+        let mut instants = lock(&self.instants);
+        instants.pending.push(pending);
+
+        let is_written = |pending: &mut Pending| pending.saving.is_finished();
+        let written: Vec<Pending> = instants.pending.extract_if(.., is_written).collect();
+        for pending in written {
+            self.collect(pending, &mut instants);
+        }
+    }
+
+    /// Waits until an instant is written, and keeps those of its states that differ.
+    fn collect(&self, pending: Pending, instants: &mut Instants) {
+        let saved = match pending.saving.wait() {
+            Ok(saved) => saved,
+            Err(error) => {
+                // The next one would fare no better, and our own full disk is no failure of the database.
+                debug!("no further crash state is saved, because {}", why_not_saved(&error));
+                self.is_stopped.store(true, Relaxed);
+                return;
+            }
+        };
+        instants.bytes += saved.bytes;
+
+        let mut has_whole_state = false;
+        for (position, mut candidate) in pending.candidates.into_iter().enumerate() {
+            let mut is_written = true;
+            for ((node, _), disk) in self.disks.iter().zip(&saved.disks) {
+                match &disk.states[position] {
+                    SavedState::Written(lost) if lost.is_empty() => {}
+                    SavedState::Written(lost) => {
+                        candidate.state.lost.insert(node.to_string(), lost.clone());
+                    }
+                    SavedState::Mapped => is_written = false,
+                }
+            }
+
+            // A power loss that takes nothing leaves the same files as a kill.
+            let is_whole = candidate.state.lost.is_empty();
+            if is_written && !pending.is_missed && !(is_whole && has_whole_state) {
+                has_whole_state |= is_whole;
+                instants.saved.push(candidate);
+            } else {
+                self.delete(candidate.state.number);
+            }
+        }
+    }
+
+    /// Stops saving, and waits until all states are written.
+    pub fn finish(&self) -> Saved {
+        self.is_stopped.store(true, Relaxed);
+
+        let mut instants = lock(&self.instants);
+        for pending in std::mem::take(&mut instants.pending) {
+            self.collect(pending, &mut instants);
+        }
+
+        let choice = lock(&self.choice);
+        let mut candidates = std::mem::take(&mut instants.saved);
+        candidates.sort_by_key(|candidate| {
+            let is_mild = candidate.state.crash == Crash::Kill;
+            (choice.order(&candidate.kind, candidate.rank), is_mild)
+        });
+
+        Saved {
+            candidates,
+            replies: self.values.as_ref().map(|_| *lock(&self.replies)),
+        }
+    }
+
+    fn path(&self, number: u32) -> PathBuf {
+        self.directory.join(number.to_string())
+    }
+
+    fn delete(&self, number: u32) {
+        // Ignore an error: the end of the run tries again.
+        let _ = files::remove(&self.path(number));
+    }
+}
+
+fn why_not_saved(error: &SaveError) -> String {
+    format!("no state could be saved: {error}")
+}
+
+/// Copies the files of a saved state into the directory `nodes` of a copy.
+///
+/// # Errors
+/// A file cannot be copied.
+pub fn lay_out(state: &Path, nodes: &[NodeId], directory: &Path) -> std::io::Result<()> {
+    nodes.iter().map(NodeId::to_string).try_for_each(|node| {
+        files::copy(&state.join(&node), &directory.join(&node), &mut |_, _| Ok(true))
+    })
+}

@@ -1,0 +1,46 @@
+//! Decides whether a plan can have crash states, and gives it the load that they need.
+
+use sandbox::isolation::Wanted;
+
+use crate::support;
+use cluster::databases::{Database, Features};
+use records::faults::Capability;
+use records::observation::Harm;
+use records::plan::Plan;
+
+/// Size of values in a plan that has none. Plain numbers are too short to be recognized in a file.
+const VALUE_SIZE: usize = 60;
+
+/// Returns why no run of this database can have crash states here, as a clause.
+pub fn problem_with(system: &dyn Database, sandbox: Wanted) -> Option<String> {
+    let of_system = system.capabilities().problem_with_states.map(String::from);
+    of_system.or_else(|| support::problem_with_disks(sandbox))
+}
+
+/// Returns why this plan cannot have any, as a clause.
+pub fn obstacle(plan: &Plan) -> Option<String> {
+    let promises = plan.promised();
+    let kill = Harm::Kill.to_string();
+    let mut faults = plan.stimulus.nemesis.iter().chain([&kill]);
+
+    if plan.target.upgrade_to.is_some() {
+        Some("a copy has only one of the programs of an upgrade".into())
+    } else if support::needs(plan, Capability::Clocks) {
+        Some("a copy has the true time, and the run has wrong clocks".into())
+    } else if promises.may_end_under.contains(&kill) {
+        Some("the promises let a node end after a kill".into())
+    } else {
+        let void = faults.find(|fault| promises.are_void_under(fault))?;
+        Some(format!("the promises do not hold under {void}"))
+    }
+}
+
+/// Turns crash states on. Most workloads soon overwrite a write, and so hide that a state lacks it.
+pub fn add_to(plan: &mut Plan, features: &Features) {
+    plan.stimulus.crash_states = true;
+    plan.stimulus.load.lasting_writes |= plan.why_no_lasting_writes().is_none();
+
+    if plan.stimulus.load.value_size == 0 && features.pads_values {
+        plan.stimulus.load.value_size = VALUE_SIZE.min(features.max_value_size.unwrap_or(VALUE_SIZE));
+    }
+}

@@ -1,0 +1,31 @@
+//! Tells the makers of a database how to see a failure on the saved files of a crash state.
+
+use records::crash_states::{self, CrashState, Moment};
+use util::markdown::{block, cell, code};
+
+pub(super) fn markdown(state: &CrashState) -> String {
+    let files = state.files();
+    let missing_sync = state.missing_sync().map(|clause| format!(" {}.", cell(&clause)));
+    let script = crash_states::script(state.node().unwrap_or("n1"));
+
+    let mut text = format!(
+        "The directory {} has the files of each node as they would be after {}.{}\n\n\
+         This starts a node on a copy of its files, at 127.0.0.1 and without Ordeal. Set `BINARY` to the whole path of your own \
+         build. Each other node has such a script too.\n\n{}",
+        code(&files),
+        cell(&state.to_string()),
+        missing_sync.unwrap_or_default(),
+        block("sh", &format!("sh {files}/{script}")),
+    );
+
+    if let Moment::Reply { key, value, durable_on, .. } = &state.moment {
+        text += &format!(
+            "\nThen read the key {}. The write of {value} was acknowledged, and was durable on {durable_on} of the disks.\n",
+            code(key)
+        );
+    }
+    if !state.late_nodes.is_empty() {
+        text += &format!("\nThe copy started {} only after the others had elected a leader.\n", state.late_nodes.join(" and "));
+    }
+    text
+}

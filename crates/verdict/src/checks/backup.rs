@@ -1,0 +1,139 @@
+//! Checks the backups that a run has restored.
+
+use std::collections::BTreeSet;
+
+use checker::Valid;
+use serde_json::json;
+
+use crate::checks::copies::{self, Assessment, Debts};
+use crate::checks::{Input, Output, catalogue, excuses};
+use crate::failures::Detection;
+use records::backups::{Backup, BackupsFile, Flaw};
+use records::copies::FlawKind;
+use records::not_tested::NotTested;
+use util::counts::counted;
+
+/// Results of all restores.
+#[derive(Default)]
+struct Tally {
+    read: usize,
+    /// Most writes that one backup owed.
+    owed: usize,
+    has_transactions: bool,
+    /// The user's checks that a restored cluster has passed.
+    passed: BTreeSet<String>,
+    flaws: Vec<Flaw>,
+    doubt: Option<String>,
+}
+
+/// Returns no result if nothing was restored, or nothing could be compared.
+pub(super) fn check(input: &Input<'_>) -> Option<Output> {
+    if !copies::has_file(input, records::BACKUPS) {
+        return None;
+    }
+    let undecided = |why: &str| Some(Output::undecided(format!("the backups cannot be checked: {why}")));
+    if let Some(obstacle) = copies::obstacle(input) {
+        return undecided(&obstacle);
+    }
+    let file: BackupsFile = match records::read_json(&input.records.directory.join(records::BACKUPS)) {
+        Ok(file) => file,
+        Err(error) => return undecided(&error.message),
+    };
+
+    let debts = Debts::after_checks(input);
+    let mut tally = Tally::default();
+    for restore in &file.restores {
+        let demands = debts.of_backup(&restore.backup, file.may_lag);
+        tally.add(&restore.backup, debts.assess(&restore.result, demands, "was restored"));
+    }
+
+    if let Some((backup, error)) = file.broken {
+        let kind = FlawKind::NoMoreBackups;
+        let explanation = format!(
+            "a backup {}: {} had worked, but after the last heal each try on {} failed: {error}",
+            kind.words(),
+            counted(file.taken, "backup"),
+            backup.node
+        );
+        tally.flaws.push(Flaw { backup, kind, cause: Some(error), explanation });
+    }
+
+    let mut output = tally.output(file.taken)?;
+    output.excuse(|_| excuses::damage(None, &input.run.injections));
+    Some(output)
+}
+
+/// Names the backups if restores have led to no verdict. A run without any gives its own reason.
+pub(super) fn not_tested(input: &Input<'_>) -> Option<NotTested> {
+    let name = catalogue::name_beside(catalogue::BACKUP.name, &input.run.plan.contract.checks);
+    let verdict = input.verdicts.iter().find(|verdict| verdict.checker == name);
+
+    let reason = match verdict {
+        None if copies::has_file(input, records::BACKUPS) => "they started, but owed no write that a read could show",
+        Some(verdict) if verdict.valid == Valid::Unknown => "their check could not decide",
+        _ => return None,
+    };
+    Some(NotTested::Backups { reason: reason.into() })
+}
+
+impl Tally {
+    fn add(&mut self, backup: &Backup, assessment: Assessment) {
+        for problem in assessment.problems {
+            // A wrong script spoils every backup, and one example is enough.
+            if self.flaws.iter().all(|flaw| flaw.kind != problem.kind) {
+                self.flaws.push(Flaw {
+                    backup: backup.clone(),
+                    kind: problem.kind,
+                    cause: problem.cause,
+                    explanation: format!("a backup {}: {backup} {}", problem.kind.words(), problem.words),
+                });
+            }
+        }
+
+        if let Some(doubt) = assessment.doubt {
+            self.doubt = Some(format!("{backup} {doubt}"));
+        }
+        if let Some(owed) = assessment.owed {
+            self.read += 1;
+            self.owed = self.owed.max(owed);
+        }
+        self.has_transactions |= assessment.has_transactions;
+        self.passed.extend(assessment.passed);
+    }
+
+    fn output(self, taken: usize) -> Option<Output> {
+        let output = match (self.flaws.first(), &self.doubt) {
+            (Some(first), _) => {
+                // An error of the restore may name a temporary path.
+                let places = match first.kind {
+                    FlawKind::NoMoreBackups => String::new(),
+                    _ => format!(" (its files: {}; the logs of its restore: {})", first.backup.files(), first.backup.logs()),
+                };
+                let detections = self.flaws.iter().map(Detection::backup).collect();
+                Output::failed(format!("{}{places}", first.explanation), detections)
+            }
+            (None, Some(doubt)) => Output::undecided(doubt),
+            (None, None) if self.owed == 0 && !self.has_transactions => return None,
+            (None, None) => Output::passed(self.evidence(taken)),
+        };
+
+        let details = json!({"taken": taken, "read": self.read, "owed": self.owed, "flaws": self.flaws});
+        Some(output.with_details(details))
+    }
+
+    fn evidence(&self, taken: usize) -> String {
+        let writes = if self.owed == 0 {
+            "no write was due".into()
+        } else {
+            format!("none of {} is missing", counted(self.owed, "earlier write"))
+        };
+        let transactions = if self.has_transactions {
+            "transactions are whole"
+        } else {
+            "no transaction was compared"
+        };
+        let checks: String = self.passed.iter().map(|name| format!("; {name} passed")).collect();
+
+        format!("restored {} of {}: {writes}, and {transactions}{checks}", self.read, counted(taken, "backup"))
+    }
+}

@@ -1,0 +1,109 @@
+//! Checks the copies that a run has started on its crash states.
+
+use std::path::Path;
+
+use serde_json::json;
+
+use crate::checks::copies::{self, Debts};
+use crate::checks::{Input, Output};
+use crate::failures::Detection;
+use records::crash_states::{Counts, CrashState, CrashStatesFile, Replies};
+use util::counts::{count, counted};
+
+/// Returns no result if no copy has started.
+pub(super) fn check(input: &Input<'_>) -> Option<Output> {
+    if !copies::has_file(input, records::CRASH_STATES) {
+        return None;
+    }
+    let undecided = |why: &str| Some(Output::undecided(format!("the crash states cannot be checked: {why}")));
+    if let Some(obstacle) = copies::obstacle(input) {
+        return undecided(&obstacle);
+    }
+
+    let directory = input.records.directory;
+    let file: CrashStatesFile = match records::read_json(&directory.join(records::CRASH_STATES)) {
+        Ok(file) => file,
+        Err(error) => return undecided(&error.message),
+    };
+
+    let debts = Debts::after_checks(input);
+    let mut failures = Vec::new();
+    let mut doubt = None;
+    let mut most_owed = 0;
+
+    for started in &file.copies {
+        let state = &started.state;
+        let assessment = debts.assess(&started.result, debts.of_state(state), "started");
+
+        for problem in &assessment.problems {
+            let explanation = explanation(state, &problem.words);
+            let said = problem.cause.as_deref();
+            let detection = Detection::crash_state(started, problem.kind, said, &explanation, directory);
+            failures.push((explanation, detection));
+        }
+        doubt = doubt.or(assessment.doubt.map(|words| explanation(state, &words)));
+        most_owed = most_owed.max(assessment.owed.unwrap_or(0));
+    }
+
+    let details = json!({
+        "saved": file.saved,
+        "copies": file.copies.len(),
+        "opened": file.opened,
+        "kinds": file.kinds,
+        "replies": file.replies,
+    });
+    let output = match (failures.first().map(|(words, _)| words.clone()), doubt) {
+        (Some(first), _) => Output::failed(first, failures.into_iter().map(|(_, detection)| detection).collect()),
+        (None, Some(doubt)) => Output::undecided(doubt),
+        (None, None) if file.copies.is_empty() => return None,
+        (None, None) => Output::passed(evidence(&file, most_owed)),
+    };
+    Some(output.with_details(details))
+}
+
+/// Returns the figures of the states of the run in this directory.
+pub(super) fn counts(directory: &Path) -> Option<Counts> {
+    let file: CrashStatesFile = records::read_json(&directory.join(records::CRASH_STATES)).ok()?;
+    Some(file.counts())
+}
+
+fn explanation(state: &CrashState, words: &str) -> String {
+    let missing_sync = state.missing_sync().map(|clause| format!(" {clause}.")).unwrap_or_default();
+    format!("after {state}, a copy {}.{missing_sync} Its files: {}", words.trim_end_matches('.'), state.files())
+}
+
+fn evidence(file: &CrashStatesFile, most_owed: usize) -> String {
+    let started = file.copies.len() + file.opened;
+    let mut text = format!(
+        "{} of {}, of {}: {} got a whole copy",
+        count(started as u64),
+        counted(file.saved, "saved state"),
+        counted(file.kinds.len(), "kind"),
+        count(file.copies.len() as u64),
+    );
+
+    if most_owed > 0 {
+        text += &format!(", which kept up to {}", counted(most_owed, "earlier write"));
+    }
+    if file.opened > 0 {
+        text += &format!(", and one node opened {}", counted(file.opened, "other"));
+    }
+    text + "; " + &replies(file.replies)
+}
+
+fn replies(replies: Option<Replies>) -> String {
+    match replies {
+        None => "the promises allow a crash to take acknowledged writes".into(),
+        Some(Replies { measured: 0, .. }) => {
+            "whether replies wait for a sync was not measured, because no value showed in a file".into()
+        }
+        Some(Replies { measured, early: 0 }) => {
+            format!("each of {} was on a majority of disks before its reply", counted(measured, "measured write"))
+        }
+        Some(Replies { measured, early }) => format!(
+            "{} of {} seemed to come before a majority of disks had synced, but no copy has confirmed that",
+            count(early),
+            counted(measured, "acknowledgement")
+        ),
+    }
+}

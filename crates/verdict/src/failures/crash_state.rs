@@ -1,0 +1,81 @@
+//! The failures of crash states. Each has the symptom that the same bug has after a real crash, so both are one finding.
+
+use std::path::Path;
+
+use base::disk::pattern;
+
+use crate::failures::{Circumstances, Class, Detection, Symptom, output, wording};
+use records::account::Blame;
+use records::copies::FlawKind;
+use records::crash_states::{Crash, CrashState, StartedState};
+use records::failure::keys::with_cause;
+use records::observation::Harm;
+
+impl Detection {
+    /// Describes a flaw of a copy. `said` has the database's own words.
+    pub(crate) fn crash_state(
+        started: &StartedState,
+        kind: FlawKind,
+        said: Option<&str>,
+        explanation: &str,
+        directory: &Path,
+    ) -> Detection {
+        let state = &started.state;
+
+        // The times of a copy count from its own start.
+        let mut cause = started.result.cause.clone();
+        if let Some(cause) = &mut cause {
+            cause.time_ns = state.at_ns;
+        }
+        let of_node = cause.as_ref().and_then(|cause| match kind {
+            FlawKind::NoStart => Detection::cause(cause, directory),
+            FlawKind::Logged => Detection::forbidden_line(cause, directory),
+            _ => None,
+        });
+
+        let mut detection = of_node.unwrap_or_else(|| {
+            let symptom = symptom(kind, said.unwrap_or_default());
+            let mut detection = Detection::summarized(symptom.class, &symptom.key, explanation);
+            detection.report.what = kind.words().into();
+            detection.report.aliases.clear();
+            detection.symptom = symptom;
+            detection.seen(state.node().map(String::from), Some(state.at_ns))
+        });
+
+        detection.incident.explanation = Some(explanation.into());
+        detection.incident.blame = Blame::CrashState;
+        detection.crash_state = Some(Box::new(state.clone()));
+        detection
+    }
+}
+
+fn symptom(kind: FlawKind, said: &str) -> Symptom {
+    let keyed = |class, cause: String| Symptom::new(class, with_cause(&format!("a copy {}", kind.words()), &cause));
+
+    match kind {
+        FlawKind::MissingWrites | FlawKind::LostNewWrite => Symptom::only(Class::LostWrite),
+        FlawKind::UnwrittenValue | FlawKind::PartialTransaction => keyed(Class::Anomaly, String::new()),
+        FlawKind::FailedCheck => keyed(Class::Command, output::cause_in_output(said)),
+        FlawKind::Logged => keyed(Class::Logged, wording::key(said)),
+        // How a client fails to reach a node is chance.
+        _ if output::is_connection_error(said) => keyed(Class::NoRecovery, String::new()),
+        _ => keyed(Class::NoRecovery, wording::key(said)),
+    }
+}
+
+/// Adds the crash of a state to the circumstances of a failure, as if a fault had done it.
+pub(super) fn add_crash(circumstances: &mut Circumstances, state: &CrashState) {
+    let harms: &[Harm] = match state.crash {
+        Crash::Kill => &[Harm::Kill],
+        Crash::PowerLoss => &[Harm::Kill, Harm::PowerLoss],
+    };
+    circumstances.faults.extend(harms.iter().map(Harm::to_string));
+
+    let damaged = state.lost.values().flat_map(|lost| &lost.damaged);
+    for files in damaged.map(|path| pattern(path.as_ref())) {
+        if !circumstances.damaged_files.contains(&files) {
+            circumstances.damaged_files.push(files);
+        }
+    }
+    circumstances.crash_state.get_or_insert_with(|| Box::new(state.clone()));
+}

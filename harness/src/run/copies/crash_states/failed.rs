@@ -1,0 +1,184 @@
+//! The directory of a failed state: the files of the nodes, a script that starts each, and the records that a replay needs.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use crate::run::build_watch::digest_of_program;
+use crate::run::copies::Copies;
+use crate::run::old_data::replace_in_texts;
+use cluster::start_script::Binary;
+use records::crash_states::{self, CrashState, CrashStatesFile, DIRECTORY, RECORDS, StartedState};
+use records::plan::Target;
+use records::run_end::{self, RunEnd};
+use records::{cannot_write, load};
+use util::exit::{self, Error, RunVerdict};
+use util::files;
+use verdict::checks::copies::Debts;
+
+/// The records from which the writes and the promises of a run follow.
+const OF_RUN: [&str; 6] = [
+    records::PLAN,
+    records::HISTORY,
+    records::INJECTIONS,
+    records::OBSERVATIONS,
+    records::ASSERTIONS,
+    records::ENDING,
+];
+
+/// A failed state of an earlier run.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct FailedState {
+    /// A path need not be UTF-8.
+    directory: OsString,
+    file: CrashStatesFile,
+}
+
+impl FailedState {
+    /// Finds the state that a directory is, or else the first that it has kept as a run or a finding.
+    ///
+    /// # Errors
+    /// Exit code 65 if its record is damaged.
+    pub fn find(directory: &Path) -> Result<Option<FailedState>, Error> {
+        let kept = fs::read_dir(directory.join(DIRECTORY)).into_iter().flatten().flatten();
+        let mut places: Vec<PathBuf> = kept.map(|entry| entry.path()).collect();
+        places.sort();
+        places.insert(0, directory.into());
+
+        let record = |place: &Path| place.join(RECORDS).join(records::CRASH_STATES);
+        let Some(directory) = places.into_iter().find(|place| record(place).exists()) else {
+            return Ok(None);
+        };
+
+        let file: CrashStatesFile = records::read_json(&record(&directory))?;
+        if file.format != crash_states::FORMAT || file.copies.len() != 1 {
+            let text = format!("{} is no crash state of this release: run its test again", directory.display());
+            return Err(Error::new(exit::DAMAGED, text));
+        }
+
+        // A link such as `latest` soon leads to the replay itself.
+        let directory = directory.canonicalize().unwrap_or(directory).into();
+        Ok(Some(FailedState { directory, file }))
+    }
+
+    /// Returns the directory with the plan and the history of its run.
+    pub fn records(&self) -> PathBuf {
+        Path::new(&self.directory).join(RECORDS)
+    }
+
+    /// Returns true if this path names the state itself.
+    pub fn is(&self, path: &Path) -> bool {
+        path.canonicalize().is_ok_and(|path| path == self.directory)
+    }
+
+    /// Returns true if this target has the program that has left the state.
+    pub fn is_of(&self, target: &Target) -> bool {
+        digest_of_program(target) == self.file.place.program
+    }
+
+    pub(in crate::run) fn place(&self) -> &crash_states::Place {
+        &self.file.place
+    }
+}
+
+/// Deletes all states of a run but these. An error only leaves files behind.
+pub(super) fn discard_others(run: &Path, kept: &[CrashState]) {
+    let directory = run.join(DIRECTORY);
+
+    for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {
+        if kept.iter().all(|state| run.join(state.files()) != entry.path()) {
+            let _ = files::remove(&entry.path());
+        }
+    }
+    // It fails unless the directory is empty.
+    let _ = fs::remove_dir(directory);
+}
+
+fn copy_records(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+
+    let mut present = OF_RUN.iter().filter(|name| from.join(name).exists());
+    present.try_for_each(|name| records::copy_masked(&from.join(name), &to.join(name)))
+}
+
+impl Copies<'_> {
+/// Adds the scripts and the records to a failed state. Without them it still shows the failure, so an error ends nothing.
+pub(super) fn complete(&self, state: &CrashState, file: &CrashStatesFile) {
+    let cluster = self.first.cluster;
+    let run = cluster.addresses().folder();
+    let directory = run.join(state.files());
+
+    let installed = self.first.plan.target.binary.clone().or(self.copier.database.executable().path);
+    let binary = Binary {
+        in_run: &self.copier.binary,
+        installed: installed.as_ref().unwrap_or(&self.copier.binary),
+    };
+
+    // The script of the first node comes last: it shows that no file of any node has a secret.
+    let _ = cluster.nodes().into_iter().rev().try_for_each(|node| {
+        let script = directory.join(crash_states::script(&node.to_string()));
+        cluster.write_start_script(node, &binary, &script)
+    });
+
+    let mut own = file.clone();
+    own.copies.retain(|started| started.state.number == state.number);
+    let records = directory.join(RECORDS);
+    let _ = copy_records(run, &records).and_then(|()| records::write_json(&records.join(records::CRASH_STATES), &own));
+}
+
+    /// Makes this run a replay of a failed state: it takes over the records of the earlier run, and starts only that copy.
+    ///
+    /// # Errors
+    /// A file cannot be read or written, or the user interrupts the run.
+    pub(in crate::run) async fn replay(&self, earlier: &FailedState) -> Result<(), Error> {
+        let directory = self.first.directory;
+        let cluster = self.first.cluster;
+        let state = earlier.file.copies[0].state.clone();
+        let unwritable = |error: io::Error| cannot_write(directory, &error);
+
+        copy_records(&earlier.records(), directory).map_err(unwritable)?;
+        records::begin(directory, self.first.plan)?;
+
+        let saved = directory.join(state.files());
+        fs::create_dir_all(&saved).map_err(unwritable)?;
+        cluster::crash_states::lay_out(earlier.directory.as_ref(), &cluster.nodes(), &saved).map_err(unwritable)?;
+
+        let place = self.place();
+        for (node, path) in &place.data {
+            if let Some(old) = earlier.file.place.data.get(node).filter(|old| *old != path) {
+                replace_in_texts(&saved.join(node), old, path).map_err(unwritable)?;
+            }
+        }
+
+        let run = self.read_run()?;
+        let debts = Debts::of(&run);
+        self.first.progress.say(&format!("starting on the files of {state}"));
+        let Some(result) = self.start_on(&state, &debts).await else {
+            return Err(Error::new(RunVerdict::Unknown, "interrupted before the copy had a result"));
+        };
+
+        let has_failed = debts.has_flaw(&result, debts.of_state(&state));
+        let file = CrashStatesFile {
+            saved: 1,
+            opened: 0,
+            kinds: [state.to_string()].into(),
+            place,
+            copies: vec![StartedState { state: state.clone(), result }],
+            ..earlier.file.clone()
+        };
+        records::write_json(&directory.join(records::CRASH_STATES), &file).map_err(unwritable)?;
+
+        let mut ending: RunEnd = load::ending(directory)?.unwrap_or_default();
+        ending.files = run_end::sizes(directory, self.first.plan.stimulus.nodes);
+        records::write_json(&directory.join(records::ENDING), &ending).map_err(unwritable)?;
+
+        if has_failed {
+            self.complete(&state, &file);
+        } else {
+            discard_others(directory, &[]);
+        }
+        Ok(())
+    }
+}

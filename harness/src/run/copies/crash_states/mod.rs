@@ -1,0 +1,230 @@
+//! Starts on the crash states of a run, the least tried kinds first, for as long as its time allows.
+//!
+//! A whole copy takes seconds. So most states are only opened by the node that took the step. If that node ends, the state
+//! gets a copy too, and only that decides.
+
+pub mod failed;
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use super::{Copies, Order};
+use crate::run::build_watch::digest_of_program;
+use cluster::copies::Origin;
+use cluster::crash_states::{Candidate, lay_out};
+use records::copies::CopyResult;
+use records::crash_states::{self, CrashState, CrashStatesFile, Moment, StartedState};
+use records::node::NodeId;
+use records::not_tested::NotTested;
+use records::run_end::RunEnd;
+use util::counts::counted;
+use util::exit::Error;
+use util::files;
+use verdict::checks::copies::Debts;
+
+/// Shortest time for the whole copies of a single run. They get half of the run's time if that is more.
+const LEAST_TIME: Duration = Duration::from_secs(10);
+/// Shares of an episode's time for whole copies, and for states that one node opens.
+const SHARE_FOR_COPIES: f64 = 0.15;
+const SHARE_FOR_OPENING: f64 = 0.1;
+/// Share for opening states of kinds that no run has tried. Most bugs are there, and few episodes have any.
+const SHARE_FOR_NEW_KINDS: f64 = 0.6;
+/// Number of the newest keys to read.
+const SAMPLE: usize = 60;
+/// Most failed states that a run keeps.
+const MOST_FAILED: usize = 3;
+/// A node that has ended alone this many times although its copy worked needs its peers.
+const MOST_FALSE_HINTS: usize = 2;
+
+/// The work on the states of one run.
+struct Examination<'a> {
+    copies: &'a Copies<'a>,
+    debts: Debts<'a>,
+    file: CrashStatesFile,
+    failed: Vec<CrashState>,
+    is_interrupted: bool,
+}
+
+impl Copies<'_> {
+    /// Examines the states that the run has saved, or notes in `ending` why it does not.
+    ///
+    /// # Errors
+    /// The run cannot be read, or the result cannot be written.
+    pub(in crate::run) async fn start_on_crash_states(&self, ending: &mut RunEnd) -> Result<(), Error> {
+        let Some(saver) = self.first.cluster.saver() else {
+            return Ok(());
+        };
+        let saved = tokio::task::block_in_place(|| saver.finish());
+        let directory = self.first.directory;
+
+        // The states of a broken cluster would only repeat its failure.
+        let obstacle = if self.first.stop.by_user() {
+            Some("the run was interrupted")
+        } else if ending.recovered_after_ns.is_none() || ending.stopped_by_violation {
+            Some("the cluster itself had failed")
+        } else if saved.candidates.is_empty() && !self.first.plan.is_aimed() {
+            Some("none was saved, as when no node changes a file")
+        } else {
+            None
+        };
+        if obstacle.is_some() || saved.candidates.is_empty() {
+            let untested = |reason: &str| NotTested::CrashStates { reason: reason.into() };
+            ending.not_tested.extend(obstacle.map(untested));
+            failed::discard_others(directory, &[]);
+            return Ok(());
+        }
+
+        let text = format!("starting on {}", counted(saved.candidates.len(), "saved crash state"));
+        self.first.progress.say(&text);
+
+        let run = self.read_run()?;
+        let mut examination = Examination {
+            copies: self,
+            debts: Debts::of(&run),
+            file: CrashStatesFile {
+                format: crash_states::FORMAT,
+                saved: saved.candidates.len(),
+                opened: 0,
+                kinds: Default::default(),
+                replies: saved.replies,
+                place: self.place(),
+                copies: Vec::new(),
+            },
+            failed: Vec::new(),
+            is_interrupted: false,
+        };
+        examination.run(saved.candidates).await;
+        ending.interrupted |= examination.is_interrupted;
+
+        failed::discard_others(directory, &examination.failed);
+        let path = directory.join(records::CRASH_STATES);
+        records::write_json(&path, &examination.file).map_err(|error| records::cannot_write(&path, &error))?;
+
+        for state in &examination.failed {
+            self.complete(state, &examination.file);
+        }
+        Ok(())
+    }
+
+    fn place(&self) -> crash_states::Place {
+        self.first.cluster.place(digest_of_program(&self.first.plan.target))
+    }
+
+    /// Starts a copy on a state. Its logs stay beside its files. `None` if the user interrupts that.
+    async fn start_on(&self, state: &CrashState, debts: &Debts<'_>) -> Option<CopyResult> {
+        let files = state.files();
+        let saved = self.first.directory.join(&files);
+        let late_nodes: Vec<NodeId> = state.late_nodes.iter().filter_map(|name| NodeId::parse(name)).collect();
+        let order = Order {
+            origin: Origin::DataDirectories,
+            debts,
+            demands: debts.of_state(state),
+            sample: SAMPLE,
+            late_nodes: &late_nodes,
+            logs: &files,
+        };
+
+        let nodes = self.first.cluster.nodes();
+        let result = self.examine(&order, |directory| lay_out(&saved, &nodes, directory)).await;
+
+        // Ignore an error: the next copy then reports it.
+        let _ = self.copier.clear(Some(&saved));
+        result
+    }
+
+    /// Returns false if a node ends when it starts alone on its files.
+    async fn opens_alone(&self, state: &CrashState, node: NodeId) -> bool {
+        let saved = self.first.directory.join(state.files());
+        let fill = |directory: &Path| lay_out(&saved, &[node], directory);
+
+        let opens = match self.copier.create(Origin::DataDirectories, fill) {
+            Ok(copy) => copy.opens_alone(node, self.first.plan.limits().start()).await,
+            Err(_) => false,
+        };
+        let _ = self.copier.clear(None);
+        opens
+    }
+}
+
+impl Examination<'_> {
+    async fn run(&mut self, candidates: Vec<Candidate>) {
+        let plan = self.copies.first.plan;
+        let time = plan.stimulus.time;
+        let share = |share: f64| {
+            if plan.is_aimed() {
+                time.mul_f64(share)
+            } else {
+                LEAST_TIME.max(time / 2)
+            }
+        };
+
+        let mut candidates = candidates.into_iter();
+        let deadline = Instant::now() + share(SHARE_FOR_COPIES);
+        let mut others = Vec::new();
+        for candidate in candidates.by_ref() {
+            // In a swarm, a copy for each new kind of reply is the quickest way to a missing sync.
+            let is_urgent = candidate.is_new && matches!(candidate.state.moment, Moment::Reply { .. });
+            if self.is_over() {
+                return;
+            } else if is_urgent || self.file.copies.is_empty() || Instant::now() < deadline {
+                self.start_copy(candidate).await;
+            } else {
+                others.push(candidate);
+            }
+        }
+
+        let began = Instant::now();
+        let mut false_hints = 0;
+        for candidate in others {
+            let limit = share(if candidate.is_new { SHARE_FOR_NEW_KINDS } else { SHARE_FOR_OPENING });
+            if self.is_over() || began.elapsed() > limit || false_hints >= MOST_FALSE_HINTS {
+                return;
+            }
+            let Some(node) = candidate.state.node().and_then(NodeId::parse) else {
+                continue;
+            };
+
+            if self.copies.opens_alone(&candidate.state, node).await {
+                self.file.opened += 1;
+                self.note_tried(&candidate);
+            } else if !self.start_copy(candidate).await {
+                false_hints += 1;
+            }
+        }
+    }
+
+    /// Returns true if the copy has failed.
+    async fn start_copy(&mut self, candidate: Candidate) -> bool {
+        let Some(result) = self.copies.start_on(&candidate.state, &self.debts).await else {
+            self.is_interrupted = true;
+            return false;
+        };
+        self.note_tried(&candidate);
+
+        let mut state = candidate.state;
+        let has_failed = self.debts.has_flaw(&result, self.debts.of_state(&state));
+        if has_failed {
+            self.failed.push(state.clone());
+        } else {
+            state.lost.clear();
+            let _ = files::remove(&self.copies.first.directory.join(state.files()));
+        }
+        self.file.copies.push(StartedState { state, result });
+        has_failed
+    }
+
+    fn note_tried(&mut self, candidate: &Candidate) {
+        self.file.kinds.insert(candidate.kind.clone());
+        self.copies.first.cluster.behaviour().note(|seen| {
+            *seen.kinds.states.entry(candidate.kind.clone()).or_default() += 1;
+        });
+    }
+
+    fn is_over(&self) -> bool {
+        // One failure decides the run, unless it is a known one.
+        let has_known = !self.copies.options.known.entries.is_empty();
+        let most_failed = if has_known { MOST_FAILED } else { 1 };
+
+        self.failed.len() >= most_failed || self.copies.first.stop.by_user()
+    }
+}

@@ -1,0 +1,65 @@
+//! Copies on saved crash states show flaws that need a crash, in runs without any fault.
+
+use std::fs;
+
+use tempfile::TempDir;
+
+use super::{CLIENT, directory_with, system_file};
+use crate::runner::{LATEST, run, stored};
+
+const FLAGS: &str = "--system db.toml --nodes 1 --nemesis none --crash-states --time 1 --rate 50 --seed 1";
+
+fn store(switch: &str, lines: &str) -> TempDir {
+    let client = CLIENT.replace("{value}", "{value_text}");
+    let file = format!("{}\n{client}\ncluster.recovers_within = 3\n{lines}", system_file(switch));
+    directory_with(&[("db.toml", &file)])
+}
+
+#[test]
+fn stored_a_copy_must_have_each_acknowledged_write() {
+    stored(store("healthy", "").path(), "states-healthy", FLAGS).expect(0, &["crash-states:"]);
+
+    stored(store("no-sync", "").path(), "states-no-sync", FLAGS)
+        .expect(1, &["no sync had made it durable"])
+        .expect_failures(&["lost-write"]);
+}
+
+#[test]
+fn stored_a_copy_must_take_new_writes() {
+    stored(store("read-only", "").path(), "states-read-only", FLAGS).expect(3, &["each write to"]);
+}
+
+#[test]
+fn stored_a_promise_may_allow_the_loss() {
+    let store = store("no-sync", "promises.lost_writes = 'always'");
+    stored(store.path(), "states-promised-loss", FLAGS).expect(0, &["the promises allow a crash"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_replay_starts_on_the_failed_state_until_the_program_changes() {
+    let store = store("no-sync", "");
+    let directory = store.path();
+    run(directory, FLAGS).expect(1, &[]);
+
+    let states: Vec<_> = fs::read_dir(directory.join(LATEST).join("crash-states")).unwrap().flatten().collect();
+    assert_eq!(states.len(), 1);
+    assert!(states[0].path().join("start-n1.sh").is_file());
+
+    let replay = format!("--replay {LATEST}");
+    for _ in 0..2 {
+        run(directory, &replay).expect(1, &["starting on the files of a power loss"]);
+    }
+
+    let file = directory.join("db.toml");
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace("no-sync", "healthy")).unwrap();
+    run(directory, &replay).expect(0, &["the test runs again"]);
+}
+
+#[test]
+fn the_flag_is_refused_where_no_copy_can_start() {
+    let store = store("healthy", "");
+
+    run(store.path(), "--crash-states").expect(69, &["they need a system file"]);
+    run(store.path(), &format!("{FLAGS} --sandbox off")).expect(69, &["drop --sandbox off"]);
+}
