@@ -46,6 +46,8 @@ pub enum Excuse {
     UnknownLeaders { mode: String },
     /// This fault has damaged files, but nothing ties the failure to them.
     PossibleDamage { fault: String },
+    /// The run had old data, and the database said with this error that it is full.
+    FullOfOldData { error: String },
     /// The disk of the results was full from this moment on.
     FullResultsDisk { since_ns: u64 },
     /// A SIGKILL did not end its node in time.
@@ -77,6 +79,7 @@ impl Excuse {
             | Excuse::TooFewClients { .. }
             | Excuse::UnknownLeaders { .. }
             | Excuse::PossibleDamage { .. }
+            | Excuse::FullOfOldData { .. }
             | Excuse::FullResultsDisk { .. }
             | Excuse::FailedKill { .. }
             | Excuse::OutOfDescriptors { .. } => RunVerdict::Unknown,
@@ -112,6 +115,7 @@ impl fmt::Display for Excuse {
             Excuse::TooFewClients { needed } => write!(f, "too few clients ran to be sure: give --concurrency {needed} or more"),
             Excuse::UnknownLeaders { mode } => write!(f, "it is unknown whether a leader was deposed, after which {mode} does not promise linearizability"),
             Excuse::PossibleDamage { fault } => write!(f, "{fault} may explain this"),
+            Excuse::FullOfOldData { error } => write!(f, "the old data may have filled the database ({error}): load fewer keys with --preload"),
             Excuse::FullResultsDisk { since_ns } => write!(f, "the results disk was full at {}: free some space, or choose another --out", seconds(since_ns)),
             Excuse::FailedKill { error } => write!(f, "the machine is overloaded or its disk hangs: {error}"),
             Excuse::OutOfDescriptors { limit } => write!(f, "the harness itself had too many open files (its limit is {limit})"),

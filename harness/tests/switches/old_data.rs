@@ -62,3 +62,37 @@ fn live_an_emptied_old_value_is_torn_although_the_workload_pads_nothing() {
     assert_eq!(code, 1, "{said}");
     assert!(said.contains("torn"), "{said}");
 }
+
+#[test]
+#[ignore = "a live run"]
+fn live_one_lost_key_among_many_is_found_and_a_full_store_is_not_blamed() {
+    for (switch, expected, text) in [
+        ("skips-a-key,no-sync", 1, "1 wrong key among the 1,000"),
+        ("small", 2, "the old data does not fit"),
+    ] {
+        let flags = FLAGS.replace("--preload 200", "--preload 1000");
+        let file = file(switch, "client.timeout = '300ms'");
+        let (code, said) = run(&[("db.toml", &file)], &flags);
+
+        assert_eq!(code, expected, "{said}");
+        assert!(said.contains(text), "{said}");
+    }
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_restarted_node_must_neither_hide_nor_refuse_old_keys() {
+    let kill = "fault = [{ at = '1s', for = '100ms', fault = 'kill', targets = 'n3', restart = 'heal', loop = 'no' }]";
+    let flags = "--system db.toml --nodes 3 --schedule kill.toml --crash-model process --time 4 --rate 200 --seed 1 --preload 200";
+
+    for (switch, expected, text) in [
+        ("serves-early", 1, "a read at n3 returned no value"),
+        ("lost-segment", 3, "n3 answers other reads, but keeps"),
+    ] {
+        let file = file(switch, "node.environment.KEYS = '{shared}'");
+        let (code, said) = run(&[("db.toml", &file), ("kill.toml", kill)], flags);
+
+        assert_eq!(code, expected, "{said}");
+        assert!(said.contains(text), "{said}");
+    }
+}

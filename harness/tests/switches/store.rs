@@ -193,6 +193,16 @@ impl Store {
                 return Ok("null".into());
             }
         }
+        let is_replaying = self.restarts > 0 && self.began.elapsed() < TIMEOUT;
+        if is_on("serves-early") && is_replaying && key.ends_with("-old") {
+            return Ok("null".into());
+        }
+        if is_on("lost-segment") && self.restarts > 0 && key.ends_with("7-old") {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        if is_on("skips-a-key") && key.ends_with("-777-old") {
+            return Ok("null".into());
+        }
         if is_on("empties") && key.ends_with("-old") {
             return Ok(r#""""#.into());
         }
@@ -217,6 +227,9 @@ impl Store {
         let is_slow = is_on("slow") && self.began.elapsed().as_secs() < 3;
         if self.restarts > 0 && (is_slow || is_on("read-only")) {
             return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+        }
+        if is_on("small") && self.writes >= 10 * HEALTHY_WRITES {
+            return Err(io::ErrorKind::StorageFull.into());
         }
         self.writes += 1;
 

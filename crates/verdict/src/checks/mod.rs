@@ -368,6 +368,7 @@ fn run_all(
     };
 
     let machine = machine::Trouble::of(run);
+    let full = old_data::Full::of(run);
     let mut detections = Vec::new();
     let mut excused = Vec::new();
     for check in catalogue::ALL
@@ -378,7 +379,7 @@ fn run_all(
         for output in (check.run)(&input) {
             let name = check.name_of(&output, &plan.contract.checks);
             let mut output = output.by(name, check.usual_class());
-            output.excuse(|detection| machine.excuse(detection));
+            output.excuse(|detection| machine.excuse(detection).or(full.excuse(detection)));
             input.verdicts.push(output.verdict());
 
             let found = output.into_detections();

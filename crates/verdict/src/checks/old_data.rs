@@ -3,6 +3,7 @@
 //! A key has at most two writes: its loading, and one overwrite or delete. So each answer says which of them are missing.
 
 mod reads;
+mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -18,6 +19,8 @@ use crate::failures::Detection;
 use reads::Leeway;
 use records::old_data::{Change, OldData, OldKey, Reads, SuspectRead, WrongAnswer};
 use util::counts::{count, counted};
+
+pub(super) use room::Full;
 
 /// Most keys of each kind of anomaly that get a sentence.
 const EXPLAINED: usize = 10;
