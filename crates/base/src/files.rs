@@ -6,8 +6,8 @@ use std::path::Path;
 use std::{fs, io};
 
 use rustix::fs::{
-    AtFlags, CWD, FileType, Mode, SeekFrom, Timespec, Timestamps, XattrFlags, lgetxattr, lsetxattr, mknodat,
-    seek, utimensat,
+    AtFlags, CWD, FileType, Mode, SeekFrom, Timespec, Timestamps, XattrFlags, lgetxattr, lsetxattr,
+    mknodat, seek, utimensat,
 };
 
 /// Copies all in a folder, with owners and modes, to a folder that may be new.

@@ -138,7 +138,9 @@ impl Archive {
         let bytes = disk_use(&self.path(backup.number));
         let mut state = lock(&self.state);
         state.taken += 1;
-        state.failed.take_if(|failed| failed.number <= backup.number);
+        state
+            .failed
+            .take_if(|failed| failed.number <= backup.number);
         state.kept.push((backup, bytes));
         rank(&mut state.kept);
 

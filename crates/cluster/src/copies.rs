@@ -49,7 +49,9 @@ pub struct ClusterCopy {
 
 /// The data of the first cluster, out of sight.
 enum Hidden {
-    Covered { _cover: Cover },
+    Covered {
+        _cover: Cover,
+    },
     /// Without a sandbox there are no mounts. Each pair has the real name of a directory, and its name meanwhile.
     Renamed(Vec<(PathBuf, PathBuf)>),
 }
@@ -80,13 +82,18 @@ impl Copier<'_> {
 
         let addresses = Arc::new(self.first.addresses().for_copy(&directory, origin));
         let binary = self.binary.clone();
-        let deployment = self.database.deploy(addresses.clone(), &self.plan, binary)?;
+        let deployment = self
+            .database
+            .deploy(addresses.clone(), &self.plan, binary)?;
         let observations = Arc::new(Lines::create(directory.join(records::OBSERVATIONS))?);
-        let cluster = self
-            .first
-            .successor(addresses, deployment.into(), self.shim, observations)?;
+        let cluster =
+            self.first
+                .successor(addresses, deployment.into(), self.shim, observations)?;
 
-        let has_files = cluster.protocols().backups.is_some_and(|backups| backups.is_in_files());
+        let has_files = cluster
+            .protocols()
+            .backups
+            .is_some_and(|backups| backups.is_in_files());
         if let Some(saved_files) = cluster.protocols().saved_files
             && (origin == Origin::DataDirectories || has_files)
         {

@@ -5,7 +5,9 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use sandbox::disk::{DiskHandle, Disk, DiskModel, Loss, Lost, Rule, StepKind, Syncs, Trouble, pattern};
+use sandbox::disk::{
+    Disk, DiskHandle, DiskModel, Loss, Lost, Rule, StepKind, Syncs, Trouble, pattern,
+};
 use sandbox::isolation;
 use sandbox::shim::Shim;
 

@@ -478,12 +478,14 @@ impl Cluster {
                 let mut member = self.member(node);
                 self.processes().notice_end(node, &mut member);
                 member.down_by.retain(|owner| *owner == SUPERVISOR);
-                for owner in member
+                for &owner in member
                     .may_end_by
-                    .extract_if(.., |owner| *owner != SUPERVISOR)
+                    .iter()
+                    .filter(|owner| **owner != SUPERVISOR)
                 {
                     self.addresses.tools().set_impaired(owner, node, false);
                 }
+                member.may_end_by.retain(|owner| *owner == SUPERVISOR);
                 member.flags.clear();
                 member.goes_on();
                 for tree in member.trees() {

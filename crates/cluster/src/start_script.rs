@@ -1,11 +1,11 @@
 //! The shell script that starts a node on a copy of its data, on any machine that has the program.
 
 use std::ffi::OsStr;
+use std::fs;
 use std::net::IpAddr;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::fs;
 
 use crate::Cluster;
 use crate::proof::files_below;
@@ -29,16 +29,33 @@ impl Cluster {
     ///
     /// # Errors
     /// As for a proof.
-    pub fn write_start_script(&self, node: NodeId, binary: &Binary<'_>, script: &Path) -> Result<(), NoProof> {
-        let program = self.programs[&node].iter().find(|program| program.is_tested).and_then(|program| program.name.as_deref());
+    pub fn write_start_script(
+        &self,
+        node: NodeId,
+        binary: &Binary<'_>,
+        script: &Path,
+    ) -> Result<(), NoProof> {
+        let program = self.programs[&node]
+            .iter()
+            .find(|program| program.is_tested)
+            .and_then(|program| program.name.as_deref());
         let data = script.with_file_name(node.to_string());
         self.write_script_of(node, program, Some(binary), &data, script)
     }
 
     /// Does that for any program, and for the directory `data` beside the script.
-    pub(crate) fn write_script_of(&self, node: NodeId, program: Option<&str>, binary: Option<&Binary<'_>>, data: &Path, script: &Path) -> Result<(), NoProof> {
+    pub(crate) fn write_script_of(
+        &self,
+        node: NodeId,
+        program: Option<&str>,
+        binary: Option<&Binary<'_>>,
+        data: &Path,
+        script: &Path,
+    ) -> Result<(), NoProof> {
         let saved_files = self.protocols().saved_files;
-        let data_path = saved_files.and_then(|files| files.data_path(node)).ok_or(NoProof::NoCommand)?;
+        let data_path = saved_files
+            .and_then(|files| files.data_path(node))
+            .ok_or(NoProof::NoCommand)?;
         let address = self.addresses.client(node).ip();
         let settings = settings_below(data, &[&data_path, &address.to_string()])?;
 
@@ -57,8 +74,14 @@ impl Cluster {
             avoids_root: owner != fs::metadata(self.addresses.folder())?.uid(),
         };
 
-        fs::write(script, secrets::current().masked(&start.script()).as_bytes())?;
-        Ok(fs::set_permissions(script, fs::Permissions::from_mode(0o755))?)
+        fs::write(
+            script,
+            secrets::current().masked(&start.script()).as_bytes(),
+        )?;
+        Ok(fs::set_permissions(
+            script,
+            fs::Permissions::from_mode(0o755),
+        )?)
     }
 }
 
@@ -74,7 +97,8 @@ fn settings_below(data: &Path, names: &[&str]) -> Result<Vec<PathBuf>, NoProof> 
             return Err(NoProof::HasSecret);
         }
 
-        let is_text = length <= LARGEST_SETTINGS_BYTES && !text.contains(['\0', char::REPLACEMENT_CHARACTER]);
+        let is_text =
+            length <= LARGEST_SETTINGS_BYTES && !text.contains(['\0', char::REPLACEMENT_CHARACTER]);
         if is_text && names.iter().any(|name| text.contains(name)) {
             settings.push(path);
         }

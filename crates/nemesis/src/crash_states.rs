@@ -41,6 +41,7 @@ pub fn add_to(plan: &mut Plan, features: &Features) {
     plan.stimulus.load.lasting_writes |= plan.why_no_lasting_writes().is_none();
 
     if plan.stimulus.load.value_size == 0 && features.pads_values {
-        plan.stimulus.load.value_size = VALUE_SIZE.min(features.max_value_size.unwrap_or(VALUE_SIZE));
+        plan.stimulus.load.value_size =
+            VALUE_SIZE.min(features.max_value_size.unwrap_or(VALUE_SIZE));
     }
 }

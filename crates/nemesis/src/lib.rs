@@ -5,8 +5,8 @@
 pub mod backoff;
 pub mod budget;
 mod cores;
-mod ending;
 pub mod crash_states;
+mod ending;
 pub mod faults;
 mod lane;
 mod moments;

@@ -77,4 +77,3 @@ impl Flaw {
         Vec::deserialize(&verdict.details["flaws"]).unwrap_or_default()
     }
 }
-

@@ -93,7 +93,9 @@ pub async fn run(
         }
         let client = borrowed.as_mut().unwrap_or(&mut own);
         debug!("worker {worker} request to {}: {:?}", client.node(), job.op);
-        let watched = cluster.saver().and_then(|saver| Some((saver, saver.watch(&job.op)?)));
+        let watched = cluster
+            .saver()
+            .and_then(|saver| Some((saver, saver.watch(&job.op)?)));
         let asked = Instant::now();
         // The client's own deadline may be longer than this one. Without a reply by
         // now, the outcome is unknown.

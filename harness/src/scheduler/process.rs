@@ -15,8 +15,8 @@ use sandbox::isolation::Wanted;
 use sandbox::process::Process;
 use serde::{Deserialize, Serialize};
 
-use crate::run::FailedState;
 use crate::run;
+use crate::run::FailedState;
 use crate::run::options::{OutputOptions, RunOptions};
 use crate::run::progress::Style;
 use crate::run::repeat_command::RepeatCommand;

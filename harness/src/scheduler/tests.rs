@@ -78,6 +78,7 @@ impl Series for Equal {
             known: Default::default(),
             sought: None,
             coverage: None,
+            failed_state: None,
         };
         Some(options)
     }

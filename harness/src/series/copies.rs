@@ -84,7 +84,11 @@ fn all_files(out: &Path, night: &Night) -> Vec<SharedFile> {
             let whole = SharedFile {
                 bytes: disk_use(&states),
                 paths: vec![states],
-                worth: if is_current { Worth::Report } else { Worth::Obsolete },
+                worth: if is_current {
+                    Worth::Report
+                } else {
+                    Worth::Obsolete
+                },
             };
             by_inode.insert(metadata.ino(), whole);
         }

@@ -80,7 +80,8 @@ pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Error> {
 
     // States cost time in each repeat.
     let mut failures = verdict.iter().flat_map(|verdict| &verdict.failures);
-    exact.stimulus.crash_states &= failures.any(|failure| failure.circumstances.crash_state.is_some());
+    exact.stimulus.crash_states &=
+        failures.any(|failure| failure.circumstances.crash_state.is_some());
 
     Ok(Reproducer {
         plan: exact,

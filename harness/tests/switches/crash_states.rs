@@ -7,11 +7,15 @@ use tempfile::TempDir;
 use super::{CLIENT, directory_with, system_file};
 use crate::runner::{LATEST, run, stored};
 
-const FLAGS: &str = "--system db.toml --nodes 1 --nemesis none --crash-states --time 1 --rate 50 --seed 1";
+const FLAGS: &str =
+    "--system db.toml --nodes 1 --nemesis none --crash-states --time 1 --rate 50 --seed 1";
 
 fn store(switch: &str, lines: &str) -> TempDir {
     let client = CLIENT.replace("{value}", "{value_text}");
-    let file = format!("{}\n{client}\ncluster.recovers_within = 3\n{lines}", system_file(switch));
+    let file = format!(
+        "{}\n{client}\ncluster.recovers_within = 3\n{lines}",
+        system_file(switch)
+    );
     directory_with(&[("db.toml", &file)])
 }
 
@@ -42,7 +46,10 @@ fn live_a_replay_starts_on_the_failed_state_until_the_program_changes() {
     let directory = store.path();
     run(directory, FLAGS).expect(1, &[]);
 
-    let states: Vec<_> = fs::read_dir(directory.join(LATEST).join("crash-states")).unwrap().flatten().collect();
+    let states: Vec<_> = fs::read_dir(directory.join(LATEST).join("crash-states"))
+        .unwrap()
+        .flatten()
+        .collect();
     assert_eq!(states.len(), 1);
     assert!(states[0].path().join("start-n1.sh").is_file());
 
@@ -52,7 +59,13 @@ fn live_a_replay_starts_on_the_failed_state_until_the_program_changes() {
     }
 
     let file = directory.join("db.toml");
-    fs::write(&file, fs::read_to_string(&file).unwrap().replace("no-sync", "healthy")).unwrap();
+    fs::write(
+        &file,
+        fs::read_to_string(&file)
+            .unwrap()
+            .replace("no-sync", "healthy"),
+    )
+    .unwrap();
     run(directory, &replay).expect(0, &["the test runs again"]);
 }
 

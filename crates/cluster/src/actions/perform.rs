@@ -77,7 +77,9 @@ impl<'a> ActionControl<'a> {
     ) -> BoxFuture<'static, Result<Scope, String>> {
         let (deployment, name) = (self.0.deployment.clone(), name.to_owned());
         let action = self.find(&name).map(|(_, action)| action.clone());
-        let changes_cluster = |action: &Action| !action.is_plain() || action.ends_target || action.effect == Some(Effect::Members);
+        let changes_cluster = |action: &Action| {
+            !action.is_plain() || action.ends_target || action.effect == Some(Effect::Members)
+        };
         if OF_MEMBERS.contains(&name.as_str()) || action.as_ref().is_ok_and(changes_cluster) {
             self.0.stop_saving_states();
         }

@@ -59,7 +59,12 @@ pub(super) struct Choice {
 }
 
 impl Choice {
-    pub(super) fn new(tried: BTreeMap<String, u32>, room: usize, time: Duration, seed: u64) -> Choice {
+    pub(super) fn new(
+        tried: BTreeMap<String, u32>,
+        room: usize,
+        time: Duration,
+        seed: u64,
+    ) -> Choice {
         Choice {
             tried,
             room,
@@ -70,7 +75,12 @@ impl Choice {
     }
 
     /// Notes a step on files of a pattern. Returns its kind and rank if it is to be saved.
-    pub(super) fn step(&mut self, node: NodeId, call: DiskCall, files: &str) -> Option<(String, Rank)> {
+    pub(super) fn step(
+        &mut self,
+        node: NodeId,
+        call: DiskCall,
+        files: &str,
+    ) -> Option<(String, Rank)> {
         let step = format!("{call} {files}");
         let kind = match self.last_steps.insert(node, step.clone()) {
             Some(last) => format!("{step} after {last}"),
@@ -137,7 +147,11 @@ impl Choice {
     /// Returns a key by which the least tried kinds come first. Among those, early replies lead, and then the rarest steps.
     pub(super) fn order(&self, kind: &str, rank: Rank) -> (u32, bool, u32) {
         let seen = self.counts.get(kind).map_or(0, |count| count.seen);
-        let tries = if rank.is_reply { rank.tried } else { rank.tries() };
+        let tries = if rank.is_reply {
+            rank.tried
+        } else {
+            rank.tries()
+        };
         (tries, !rank.is_reply, seen)
     }
 }
@@ -155,7 +169,9 @@ mod tests {
 
     fn commit(choice: &mut Choice) -> Vec<(String, Rank)> {
         let calls = [DiskCall::Write, DiskCall::Sync].into_iter();
-        calls.filter_map(|call| choice.step(NodeId(1), call, "wal")).collect()
+        calls
+            .filter_map(|call| choice.step(NodeId(1), call, "wal"))
+            .collect()
     }
 
     #[test]

@@ -134,7 +134,12 @@ impl Cluster {
     /// Returns what saved files may name of this run. `program` is the digest of what it tests.
     pub fn place(&self, program: u32) -> Place {
         let (subnet, port) = self.addresses.place();
-        let path_of = |node: NodeId| Some((node.to_string(), self.protocols().saved_files?.data_path(node)?));
+        let path_of = |node: NodeId| {
+            Some((
+                node.to_string(),
+                self.protocols().saved_files?.data_path(node)?,
+            ))
+        };
 
         Place {
             subnet,
@@ -170,8 +175,9 @@ impl Saver {
         }
 
         let keeps_writes = plan.promise().keeps() && promises.lost_writes == When::Never;
-        let free_bytes = nix::sys::statvfs::statvfs(run)
-            .map_or(u64::MAX, |found| found.blocks_available() * found.fragment_size());
+        let free_bytes = nix::sys::statvfs::statvfs(run).map_or(u64::MAX, |found| {
+            found.blocks_available() * found.fragment_size()
+        });
         let handle = |node| (node, cluster.disks().of(node).handle());
 
         Saver {
@@ -206,14 +212,18 @@ impl Saver {
         let by_size = self.limit_bytes / (bytes.max(1) * u64::from(states));
         let by_time = time.mul_f64(SHARE_OF_TIME).div_duration_f64(took * states) as usize;
 
-        Ok(by_time.max(FEWEST_INSTANTS).min(by_size.max(1) as usize).min(MOST_INSTANTS))
+        Ok(by_time
+            .max(FEWEST_INSTANTS)
+            .min(by_size.max(1) as usize)
+            .min(MOST_INSTANTS))
     }
 
     fn after_step(&self, node: NodeId, step: &Step) {
         if self.is_stopped.load(Relaxed) {
             return;
         }
-        let Some((kind, rank)) = lock(&self.choice).step(node, step.kind.call, &step.kind.files) else {
+        let Some((kind, rank)) = lock(&self.choice).step(node, step.kind.call, &step.kind.files)
+        else {
             return;
         };
 
@@ -235,7 +245,14 @@ impl Saver {
     }
 
     /// Lets the disks save this instant, once for each crash.
-    fn begin(&self, crashes: &[Crash], loss: Loss, moment: Moment, kind: &str, rank: Rank) -> Pending {
+    fn begin(
+        &self,
+        crashes: &[Crash],
+        loss: Loss,
+        moment: Moment,
+        kind: &str,
+        rank: Rank,
+    ) -> Pending {
         let numbered: Vec<(u32, Crash)> = crashes
             .iter()
             .map(|crash| (self.numbers.fetch_add(1, Relaxed) + 1, *crash))
@@ -268,7 +285,11 @@ impl Saver {
             rank,
         };
         let candidates = numbered.into_iter().map(candidate).collect();
-        Pending { saving, is_missed: false, candidates }
+        Pending {
+            saving,
+            is_missed: false,
+            candidates,
+        }
     }
 
     fn save(&self, crashes: &[(u32, CrashKind)], limit_bytes: u64) -> Saving {
@@ -305,7 +326,10 @@ impl Saver {
             Ok(saved) => saved,
             Err(error) => {
                 // The next one would fare no better, and our own full disk is no failure of the database.
-                debug!("no further crash state is saved, because {}", why_not_saved(&error));
+                debug!(
+                    "no further crash state is saved, because {}",
+                    why_not_saved(&error)
+                );
                 self.is_stopped.store(true, Relaxed);
                 return;
             }
@@ -378,6 +402,8 @@ fn why_not_saved(error: &SaveError) -> String {
 /// A file cannot be copied.
 pub fn lay_out(state: &Path, nodes: &[NodeId], directory: &Path) -> std::io::Result<()> {
     nodes.iter().map(NodeId::to_string).try_for_each(|node| {
-        files::copy(&state.join(&node), &directory.join(&node), &mut |_, _| Ok(true))
+        files::copy(&state.join(&node), &directory.join(&node), &mut |_, _| {
+            Ok(true)
+        })
     })
 }

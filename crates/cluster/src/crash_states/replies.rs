@@ -108,8 +108,16 @@ impl Saver {
 
     fn save_reply(&self, write: &OpenWrite, census: Census) {
         // A log may have only the difference between two values of a key, so those must not use up the chances of new keys.
-        let keys = if lasting::is_key(&write.key) { "a new key" } else { "any key" };
-        let place = if census.holder().is_some() { "too few disks" } else { "no disk" };
+        let keys = if lasting::is_key(&write.key) {
+            "a new key"
+        } else {
+            "any key"
+        };
+        let place = if census.holder().is_some() {
+            "too few disks"
+        } else {
+            "no disk"
+        };
         let kind = format!("reply to a write of {keys} that is on {place}");
         let Some(rank) = lock(&self.choice).reply(&kind) else {
             return;
@@ -133,7 +141,9 @@ impl Saver {
         }
 
         // The others are a majority that lacks the value. They must be enough.
-        let group = after.holder().map_or(0, |holder| self.layout.peers_of(holder).len());
+        let group = after
+            .holder()
+            .map_or(0, |holder| self.layout.peers_of(holder).len());
         if 2 * after.durable.len() < group {
             for candidate in &mut pending.candidates {
                 candidate.state.late_nodes = after.durable.iter().map(NodeId::to_string).collect();

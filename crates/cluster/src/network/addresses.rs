@@ -83,7 +83,7 @@ impl RunAddresses {
                 prepared: None,
                 temporary: None,
                 origin: None,
-visible_nodes: folder.join("nodes"),
+                visible_nodes: folder.join("nodes"),
                 watch_of_tools: Arc::default(),
                 tools: Arc::new(Tools::new(folder)),
                 _marks: Vec::new(),
@@ -105,7 +105,7 @@ visible_nodes: folder.join("nodes"),
                     prepared: None,
                     temporary: None,
                     origin: None,
-visible_nodes: folder.join("nodes"),
+                    visible_nodes: folder.join("nodes"),
                     watch_of_tools: Arc::default(),
                     tools: Arc::new(Tools::new(folder)),
                     _marks: marks,
@@ -121,7 +121,11 @@ visible_nodes: folder.join("nodes"),
     /// Returns the same addresses for a copy in `folder`. No fault reaches its clients.
     pub(crate) fn for_copy(&self, folder: &Path, origin: Origin) -> RunAddresses {
         // In the sandbox its data covers that of the first cluster.
-        let shown_in = if isolation::entered() { &self.folder } else { folder };
+        let shown_in = if isolation::entered() {
+            &self.folder
+        } else {
+            folder
+        };
 
         RunAddresses {
             layout: self.layout.clone(),
@@ -132,7 +136,7 @@ visible_nodes: folder.join("nodes"),
             prepared: self.prepared.clone(),
             temporary: self.temporary.clone(),
             origin: Some(origin),
-visible_nodes: shown_in.join("nodes"),
+            visible_nodes: shown_in.join("nodes"),
             watch_of_tools: self.watch_of_tools.clone(),
             tools: Arc::new(Tools::new(folder)),
             _marks: Vec::new(),
@@ -393,7 +397,9 @@ visible_nodes: shown_in.join("nodes"),
 /// Binds all ports of a run at one address. So it also detects a program that listens at one of them on every address.
 fn reserve(subnet: [u8; 2], first: u16) -> std::io::Result<Vec<TcpListener>> {
     let bind = |port| TcpListener::bind(SocketAddr::new(address(subnet, MARK), port));
-    (first..first.saturating_add(PORTS_OF_A_RUN)).map(bind).collect()
+    (first..first.saturating_add(PORTS_OF_A_RUN))
+        .map(bind)
+        .collect()
 }
 
 fn address(subnet: [u8; 2], host: u8) -> IpAddr {

@@ -243,7 +243,13 @@ impl Starts<'_> {
         self.lay_out(&data, kept)?;
 
         let script = directory.join(inspection::SCRIPT);
-        self.cluster.write_script_of(self.crash.node, self.crash.program(), None, &data, &script)?;
+        self.cluster.write_script_of(
+            self.crash.node,
+            self.crash.program(),
+            None,
+            &data,
+            &script,
+        )?;
         Ok(self.script_fails(&script)?)
     }
 

@@ -126,7 +126,9 @@ impl Swarm {
     /// Returns the basic faults that can act and still await their first attempt. They come before all others.
     pub(super) fn untried_basics(&self) -> Vec<&str> {
         let kinds = self.kinds_of(Theme::Breadth);
-        kinds.filter(|name| BASIC.contains(name) && self.effects.is_untried(name)).collect()
+        kinds
+            .filter(|name| BASIC.contains(name) && self.effects.is_untried(name))
+            .collect()
     }
 
     pub(super) fn has_untried_kinds(&self) -> bool {

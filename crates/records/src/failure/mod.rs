@@ -14,9 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::crash_states::CrashState;
 use crate::account::Account;
 use crate::cause::Site;
+use crate::crash_states::CrashState;
 use crate::culprits;
 
 pub use alias::Alias;

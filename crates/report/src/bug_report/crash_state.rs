@@ -5,7 +5,9 @@ use util::markdown::{block, cell, code};
 
 pub(super) fn markdown(state: &CrashState) -> String {
     let files = state.files();
-    let missing_sync = state.missing_sync().map(|clause| format!(" {}.", cell(&clause)));
+    let missing_sync = state
+        .missing_sync()
+        .map(|clause| format!(" {}.", cell(&clause)));
     let script = crash_states::script(state.node().unwrap_or("n1"));
 
     let mut text = format!(
@@ -18,14 +20,23 @@ pub(super) fn markdown(state: &CrashState) -> String {
         block("sh", &format!("sh {files}/{script}")),
     );
 
-    if let Moment::Reply { key, value, durable_on, .. } = &state.moment {
+    if let Moment::Reply {
+        key,
+        value,
+        durable_on,
+        ..
+    } = &state.moment
+    {
         text += &format!(
             "\nThen read the key {}. The write of {value} was acknowledged, and was durable on {durable_on} of the disks.\n",
             code(key)
         );
     }
     if !state.late_nodes.is_empty() {
-        text += &format!("\nThe copy started {} only after the others had elected a leader.\n", state.late_nodes.join(" and "));
+        text += &format!(
+            "\nThe copy started {} only after the others had elected a leader.\n",
+            state.late_nodes.join(" and ")
+        );
     }
     text
 }

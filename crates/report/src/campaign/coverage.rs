@@ -28,7 +28,11 @@ pub struct IdleFaults {
 impl IdleFaults {
     /// Says which of the basic faults have had no effect, as a clause. `None` if each that can act has had one.
     pub fn missing_basics(all: &[IdleFaults]) -> Option<String> {
-        let is_idle = |name: &&str| all.iter().flat_map(|idle| &idle.names).any(|idle| idle == name);
+        let is_idle = |name: &&str| {
+            all.iter()
+                .flat_map(|idle| &idle.names)
+                .any(|idle| idle == name)
+        };
         let names: Vec<&str> = records::faults::BASIC.into_iter().filter(is_idle).collect();
 
         (!names.is_empty()).then(|| format!("no effect yet of {}", names.join(", ")))

@@ -71,7 +71,10 @@ impl<'a> Header<'a> {
         let missing = IdleFaults::missing_basics(page.idle);
         match open.count() {
             0 if missing.is_some() => {
-                let reason = format!("no new failure in {runs}, but {}", missing.unwrap_or_default());
+                let reason = format!(
+                    "no new failure in {runs}, but {}",
+                    missing.unwrap_or_default()
+                );
                 header("unknown", "too early to tell", reason)
             }
             0 if summary.findings.iter().any(|finding| finding.is_seen()) => header(

@@ -48,7 +48,13 @@ fn crash_states(all: &[&Figures]) -> Option<String> {
     let started: usize = counts().map(|counts| counts.started).sum();
     let kinds: BTreeSet<&u32> = counts().flat_map(|counts| &counts.kinds).collect();
 
-    (started > 0).then(|| format!("{} of {}", counted(started, "crash state"), counted(kinds.len(), "kind")))
+    (started > 0).then(|| {
+        format!(
+            "{} of {}",
+            counted(started, "crash state"),
+            counted(kinds.len(), "kind")
+        )
+    })
 }
 
 fn faults(all: &[&Figures]) -> String {

@@ -58,7 +58,9 @@ pub fn headline(account: &Account, symptom: Option<&Symptom>, most: usize) -> St
         Kind::Crash | Kind::Logged | Kind::FailedStart => with_line(name),
         Kind::NoRecovery => with_line(format!("{} did not recover", node.unwrap_or("the cluster"))),
         Kind::Other if incident.blame == Blame::CrashState => match symptom {
-            Some(symptom) if symptom.class == Class::LostWrite => "a crash loses an acknowledged write".into(),
+            Some(symptom) if symptom.class == Class::LostWrite => {
+                "a crash loses an acknowledged write".into()
+            }
             Some(symptom) => format!("after a crash, {}", symptom.key),
             None => "a copy fails after a crash".into(),
         },

@@ -31,20 +31,28 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     if !copies::has_file(input, records::BACKUPS) {
         return None;
     }
-    let undecided = |why: &str| Some(Output::undecided(format!("the backups cannot be checked: {why}")));
+    let undecided = |why: &str| {
+        Some(Output::undecided(format!(
+            "the backups cannot be checked: {why}"
+        )))
+    };
     if let Some(obstacle) = copies::obstacle(input) {
         return undecided(&obstacle);
     }
-    let file: BackupsFile = match records::read_json(&input.records.directory.join(records::BACKUPS)) {
-        Ok(file) => file,
-        Err(error) => return undecided(&error.message),
-    };
+    let file: BackupsFile =
+        match records::read_json(&input.records.directory.join(records::BACKUPS)) {
+            Ok(file) => file,
+            Err(error) => return undecided(&error.message),
+        };
 
     let debts = Debts::after_checks(input);
     let mut tally = Tally::default();
     for restore in &file.restores {
         let demands = debts.of_backup(&restore.backup, file.may_lag);
-        tally.add(&restore.backup, debts.assess(&restore.result, demands, "was restored"));
+        tally.add(
+            &restore.backup,
+            debts.assess(&restore.result, demands, "was restored"),
+        );
     }
 
     if let Some((backup, error)) = file.broken {
@@ -55,7 +63,12 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
             counted(file.taken, "backup"),
             backup.node
         );
-        tally.flaws.push(Flaw { backup, kind, cause: Some(error), explanation });
+        tally.flaws.push(Flaw {
+            backup,
+            kind,
+            cause: Some(error),
+            explanation,
+        });
     }
 
     let mut output = tally.output(file.taken)?;
@@ -66,14 +79,21 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
 /// Names the backups if restores have led to no verdict. A run without any gives its own reason.
 pub(super) fn not_tested(input: &Input<'_>) -> Option<NotTested> {
     let name = catalogue::name_beside(catalogue::BACKUP.name, &input.run.plan.contract.checks);
-    let verdict = input.verdicts.iter().find(|verdict| verdict.checker == name);
+    let verdict = input
+        .verdicts
+        .iter()
+        .find(|verdict| verdict.checker == name);
 
     let reason = match verdict {
-        None if copies::has_file(input, records::BACKUPS) => "they started, but owed no write that a read could show",
+        None if copies::has_file(input, records::BACKUPS) => {
+            "they started, but owed no write that a read could show"
+        }
         Some(verdict) if verdict.valid == Valid::Unknown => "their check could not decide",
         _ => return None,
     };
-    Some(NotTested::Backups { reason: reason.into() })
+    Some(NotTested::Backups {
+        reason: reason.into(),
+    })
 }
 
 impl Tally {
@@ -85,7 +105,11 @@ impl Tally {
                     backup: backup.clone(),
                     kind: problem.kind,
                     cause: problem.cause,
-                    explanation: format!("a backup {}: {backup} {}", problem.kind.words(), problem.words),
+                    explanation: format!(
+                        "a backup {}: {backup} {}",
+                        problem.kind.words(),
+                        problem.words
+                    ),
                 });
             }
         }
@@ -107,7 +131,11 @@ impl Tally {
                 // An error of the restore may name a temporary path.
                 let places = match first.kind {
                     FlawKind::NoMoreBackups => String::new(),
-                    _ => format!(" (its files: {}; the logs of its restore: {})", first.backup.files(), first.backup.logs()),
+                    _ => format!(
+                        " (its files: {}; the logs of its restore: {})",
+                        first.backup.files(),
+                        first.backup.logs()
+                    ),
                 };
                 let detections = self.flaws.iter().map(Detection::backup).collect();
                 Output::failed(format!("{}{places}", first.explanation), detections)
@@ -117,7 +145,8 @@ impl Tally {
             (None, None) => Output::passed(self.evidence(taken)),
         };
 
-        let details = json!({"taken": taken, "read": self.read, "owed": self.owed, "flaws": self.flaws});
+        let details =
+            json!({"taken": taken, "read": self.read, "owed": self.owed, "flaws": self.flaws});
         Some(output.with_details(details))
     }
 
@@ -132,8 +161,16 @@ impl Tally {
         } else {
             "no transaction was compared"
         };
-        let checks: String = self.passed.iter().map(|name| format!("; {name} passed")).collect();
+        let checks: String = self
+            .passed
+            .iter()
+            .map(|name| format!("; {name} passed"))
+            .collect();
 
-        format!("restored {} of {}: {writes}, and {transactions}{checks}", self.read, counted(taken, "backup"))
+        format!(
+            "restored {} of {}: {writes}, and {transactions}{checks}",
+            self.read,
+            counted(taken, "backup")
+        )
     }
 }

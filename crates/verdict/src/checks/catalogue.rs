@@ -1,8 +1,9 @@
 //! Catalogue of all checks. A row has a check's name, the class of its failures, the files that it needs, and its function.
 
 use crate::checks::{
-    Input, Output, assertions, backup, calls, clients, convergence, crash_states, faults, forbidden_lines, kept,
-    liveness, machine, old_data, promises, revisions, rollback, run_end, slo, status, upgrade,
+    Input, Output, assertions, backup, calls, clients, convergence, crash_states, faults,
+    forbidden_lines, kept, liveness, machine, old_data, promises, revisions, rollback, run_end,
+    slo, status, upgrade,
 };
 use crate::failures::Class;
 use util::exit::RunVerdict;

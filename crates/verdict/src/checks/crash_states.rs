@@ -15,7 +15,11 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     if !copies::has_file(input, records::CRASH_STATES) {
         return None;
     }
-    let undecided = |why: &str| Some(Output::undecided(format!("the crash states cannot be checked: {why}")));
+    let undecided = |why: &str| {
+        Some(Output::undecided(format!(
+            "the crash states cannot be checked: {why}"
+        )))
+    };
     if let Some(obstacle) = copies::obstacle(input) {
         return undecided(&obstacle);
     }
@@ -38,7 +42,8 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         for problem in &assessment.problems {
             let explanation = explanation(state, &problem.words);
             let said = problem.cause.as_deref();
-            let detection = Detection::crash_state(started, problem.kind, said, &explanation, directory);
+            let detection =
+                Detection::crash_state(started, problem.kind, said, &explanation, directory);
             failures.push((explanation, detection));
         }
         doubt = doubt.or(assessment.doubt.map(|words| explanation(state, &words)));
@@ -53,7 +58,13 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         "replies": file.replies,
     });
     let output = match (failures.first().map(|(words, _)| words.clone()), doubt) {
-        (Some(first), _) => Output::failed(first, failures.into_iter().map(|(_, detection)| detection).collect()),
+        (Some(first), _) => Output::failed(
+            first,
+            failures
+                .into_iter()
+                .map(|(_, detection)| detection)
+                .collect(),
+        ),
         (None, Some(doubt)) => Output::undecided(doubt),
         (None, None) if file.copies.is_empty() => return None,
         (None, None) => Output::passed(evidence(&file, most_owed)),
@@ -68,8 +79,15 @@ pub(super) fn counts(directory: &Path) -> Option<Counts> {
 }
 
 fn explanation(state: &CrashState, words: &str) -> String {
-    let missing_sync = state.missing_sync().map(|clause| format!(" {clause}.")).unwrap_or_default();
-    format!("after {state}, a copy {}.{missing_sync} Its files: {}", words.trim_end_matches('.'), state.files())
+    let missing_sync = state
+        .missing_sync()
+        .map(|clause| format!(" {clause}."))
+        .unwrap_or_default();
+    format!(
+        "after {state}, a copy {}.{missing_sync} Its files: {}",
+        words.trim_end_matches('.'),
+        state.files()
+    )
 }
 
 fn evidence(file: &CrashStatesFile, most_owed: usize) -> String {
@@ -95,10 +113,14 @@ fn replies(replies: Option<Replies>) -> String {
     match replies {
         None => "the promises allow a crash to take acknowledged writes".into(),
         Some(Replies { measured: 0, .. }) => {
-            "whether replies wait for a sync was not measured, because no value showed in a file".into()
+            "whether replies wait for a sync was not measured, because no value showed in a file"
+                .into()
         }
         Some(Replies { measured, early: 0 }) => {
-            format!("each of {} was on a majority of disks before its reply", counted(measured, "measured write"))
+            format!(
+                "each of {} was on a majority of disks before its reply",
+                counted(measured, "measured write")
+            )
         }
         Some(Replies { measured, early }) => format!(
             "{} of {} seemed to come before a majority of disks had synced, but no copy has confirmed that",

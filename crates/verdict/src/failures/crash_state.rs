@@ -50,11 +50,18 @@ impl Detection {
 }
 
 fn symptom(kind: FlawKind, said: &str) -> Symptom {
-    let keyed = |class, cause: String| Symptom::new(class, with_cause(&format!("a copy {}", kind.words()), &cause));
+    let keyed = |class, cause: String| {
+        Symptom::new(
+            class,
+            with_cause(&format!("a copy {}", kind.words()), &cause),
+        )
+    };
 
     match kind {
         FlawKind::MissingWrites | FlawKind::LostNewWrite => Symptom::only(Class::LostWrite),
-        FlawKind::UnwrittenValue | FlawKind::PartialTransaction => keyed(Class::Anomaly, String::new()),
+        FlawKind::UnwrittenValue | FlawKind::PartialTransaction => {
+            keyed(Class::Anomaly, String::new())
+        }
         FlawKind::FailedCheck => keyed(Class::Command, output::cause_in_output(said)),
         FlawKind::Logged => keyed(Class::Logged, wording::key(said)),
         // How a client fails to reach a node is chance.
@@ -69,7 +76,9 @@ pub(super) fn add_crash(circumstances: &mut Circumstances, state: &CrashState) {
         Crash::Kill => &[Harm::Kill],
         Crash::PowerLoss => &[Harm::Kill, Harm::PowerLoss],
     };
-    circumstances.faults.extend(harms.iter().map(Harm::to_string));
+    circumstances
+        .faults
+        .extend(harms.iter().map(Harm::to_string));
 
     let damaged = state.lost.values().flat_map(|lost| &lost.damaged);
     for files in damaged.map(|path| pattern(path.as_ref())) {
@@ -77,5 +86,7 @@ pub(super) fn add_crash(circumstances: &mut Circumstances, state: &CrashState) {
             circumstances.damaged_files.push(files);
         }
     }
-    circumstances.crash_state.get_or_insert_with(|| Box::new(state.clone()));
+    circumstances
+        .crash_state
+        .get_or_insert_with(|| Box::new(state.clone()));
 }

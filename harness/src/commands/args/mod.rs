@@ -25,10 +25,10 @@ use clap_complete::Shell;
 use sandbox::isolation::Wanted;
 use sandbox::links::LinkBackend;
 
-use crate::run::FailedState;
 use crate::commands::check_system::CheckSystemArgs;
 use crate::commands::stored_runs;
 use crate::run;
+use crate::run::FailedState;
 use crate::run::options::{OutputOptions, RunOptions};
 use crate::run::progress::Style;
 use crate::run::repeat_command::RepeatCommand;
@@ -36,8 +36,8 @@ use cluster::databases;
 use cluster::os::build;
 use cluster::os::debug_log;
 use cluster::os::environment::Variables;
-use nemesis::{crash_states, support};
 use nemesis::swarm::Swarm;
+use nemesis::{crash_states, support};
 use records::keep::Keep;
 use records::layout::FaultClass;
 use records::plan::Plan;
@@ -354,8 +354,11 @@ fn fresh_plan(
 
     let mut remarks = system.remarks();
     if swarm.as_ref().is_some_and(Swarm::measures) && !args.no_crash_states {
-        let problem = crash_states::problem_with(system, sandbox).or_else(|| crash_states::obstacle(&plan));
-        remarks.warnings.extend(problem.map(|problem| format!("the swarm leaves out crash states: {problem}")));
+        let problem =
+            crash_states::problem_with(system, sandbox).or_else(|| crash_states::obstacle(&plan));
+        remarks
+            .warnings
+            .extend(problem.map(|problem| format!("the swarm leaves out crash states: {problem}")));
     }
 
     Ok(Planned {

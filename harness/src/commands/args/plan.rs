@@ -67,8 +67,13 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
     }
 
     if args.crash_states {
-        if let Some(problem) = crash_states::problem_with(system, sandbox).or_else(|| crash_states::obstacle(&plan)) {
-            return Err(unavailable(format!("{} can have no crash states here: {problem}; drop --crash-states", args.system)));
+        if let Some(problem) =
+            crash_states::problem_with(system, sandbox).or_else(|| crash_states::obstacle(&plan))
+        {
+            return Err(unavailable(format!(
+                "{} can have no crash states here: {problem}; drop --crash-states",
+                args.system
+            )));
         }
         crash_states::add_to(&mut plan, &system.capabilities().features);
     }

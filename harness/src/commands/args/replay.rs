@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use sandbox::isolation::Wanted;
 
-use crate::run::FailedState;
 use super::{Given, Planned, RunArgs, calls, environment, load, plan};
 use crate::commands::morning::directory;
+use crate::run::FailedState;
 use crate::series::{self, Misfit};
 use cluster::databases::file::{images, variants};
 use cluster::databases::{self, Database};
@@ -79,7 +79,12 @@ pub(super) fn plan(
 
 /// Returns the saved state on which to start. A fix cannot mend files that the old program has left, so another program
 /// gets the whole test, unless the user has named the state itself.
-fn failed_state(directory: &Path, args: &mut RunArgs, given: &Given, notes: &mut Vec<String>) -> Result<Option<FailedState>, Error> {
+fn failed_state(
+    directory: &Path,
+    args: &mut RunArgs,
+    given: &Given,
+    notes: &mut Vec<String>,
+) -> Result<Option<FailedState>, Error> {
     let Some(state) = FailedState::find(directory)? else {
         return Ok(None);
     };
@@ -90,7 +95,10 @@ fn failed_state(directory: &Path, args: &mut RunArgs, given: &Given, notes: &mut
 
     let earlier: Plan = records::read_json(&state.records().join(records::PLAN))?;
     let mut target = earlier.target.clone();
-    target.binary = args.binary.clone().or(earlier.target.binary.filter(|binary| binary.exists()));
+    target.binary = args
+        .binary
+        .clone()
+        .or(earlier.target.binary.filter(|binary| binary.exists()));
 
     if !is_named && !state.is_of(&target) {
         notes.push("the program or its system file has changed, so the test runs again, and not only its saved crash state".into());

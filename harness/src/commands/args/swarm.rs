@@ -128,7 +128,8 @@ pub fn of(
         varied: system.capabilities().varied.clone(),
         features: *can.features,
         templates: can.templates.clone(),
-        saves_states: !args.no_crash_states && nemesis::crash_states::problem_with(system, sandbox).is_none(),
+        saves_states: !args.no_crash_states
+            && nemesis::crash_states::problem_with(system, sandbox).is_none(),
         demotes: system.capabilities().demotes(),
         episode: args.episode.or(can.white_box.map(|_| EPISODE)),
         jobs: (args.jobs.map(usize::from)).or(can.white_box.map(|_| short_jobs())),

@@ -5,12 +5,12 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use records::crash_states;
 use crate::commands::morning::write;
 use nemesis::portable;
 use records::calls::SCRIPTS;
 pub use records::campaign::SCHEDULE;
 use records::campaign::{BUG_REPORT, FINDING, PICTURE};
+use records::crash_states;
 use records::inspection::{DATA, PROOF, SCRIPT};
 use records::plan::Plan;
 use records::{cannot_write, logs};
@@ -193,9 +193,15 @@ pub(super) fn copy_run(run: &Path, directory: &Path, twin: Option<&Path>) -> Res
 
 /// Copies the failed crash states of a run. One whose files have a secret got no script, and stays out.
 fn copy_states(run: &Path, directory: &Path) -> io::Result<()> {
-    for state in fs::read_dir(run.join(crash_states::DIRECTORY)).into_iter().flatten().flatten() {
+    for state in fs::read_dir(run.join(crash_states::DIRECTORY))
+        .into_iter()
+        .flatten()
+        .flatten()
+    {
         if state.path().join(crash_states::script("n1")).exists() {
-            let copy = directory.join(crash_states::DIRECTORY).join(state.file_name());
+            let copy = directory
+                .join(crash_states::DIRECTORY)
+                .join(state.file_name());
             files::copy_all(&state.path(), &copy)?;
         }
     }

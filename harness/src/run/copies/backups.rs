@@ -30,7 +30,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 ///
 /// It tries for as long as a recovery may take. If all fail, the archive has the last error.
 pub(in crate::run) async fn take_after_heal(cluster: &Cluster) {
-    let (Some(backups), Ok((_, action))) = (cluster.protocols().backups, cluster.actions().find(BACKUP)) else {
+    let (Some(backups), Ok((_, action))) =
+        (cluster.protocols().backups, cluster.actions().find(BACKUP))
+    else {
         return;
     };
     let archive = backups.archive();
@@ -38,7 +40,10 @@ pub(in crate::run) async fn take_after_heal(cluster: &Cluster) {
         return;
     }
 
-    let nodes = cluster.addresses().layout().nodes_where(|service| action.runs_on(service));
+    let nodes = cluster
+        .addresses()
+        .layout()
+        .nodes_where(|service| action.runs_on(service));
     let deadline = Instant::now() + cluster.profile().recovers_within;
     loop {
         let leader = cluster.members().leader_among(&nodes);
@@ -86,7 +91,9 @@ impl Copies<'_> {
         // The backup of a broken cluster would only repeat its failure.
         let has_failed = ending.recovered_after_ns.is_none() || ending.stopped_by_violation;
         if has_failed && !self.first.stop.by_user() {
-            ending.not_tested.push(untested("the cluster itself had failed"));
+            ending
+                .not_tested
+                .push(untested("the cluster itself had failed"));
             return Ok(());
         }
 
@@ -110,7 +117,11 @@ impl Copies<'_> {
 
     async fn restore_some(&self, backups: &dyn Backups) -> Result<Vec<Restore>, Error> {
         let plan = self.first.plan;
-        let least = if plan.is_aimed() { Duration::ZERO } else { LEAST_TIME };
+        let least = if plan.is_aimed() {
+            Duration::ZERO
+        } else {
+            LEAST_TIME
+        };
         let deadline = Instant::now() + least.max(plan.stimulus.time / 2);
 
         let run = self.read_run()?;
@@ -136,7 +147,12 @@ impl Copies<'_> {
     }
 
     /// Also returns whether the files of the copy are gone.
-    async fn restore(&self, backup: &Backup, backups: &dyn Backups, debts: &Debts<'_>) -> (Option<CopyResult>, bool) {
+    async fn restore(
+        &self,
+        backup: &Backup,
+        backups: &dyn Backups,
+        debts: &Debts<'_>,
+    ) -> (Option<CopyResult>, bool) {
         let logs = backup.logs();
         let order = Order {
             origin: Origin::Backup(backup.number),
@@ -158,7 +174,9 @@ impl Copies<'_> {
 
         // Ignore an error: a restore may use its backup up.
         let _ = fs::rename(&moved, &home);
-        let cleared = self.copier.clear(Some(&self.first.directory.join(logs.as_str())));
+        let cleared = self
+            .copier
+            .clear(Some(&self.first.directory.join(logs.as_str())));
         (result, cleared.is_ok())
     }
 }

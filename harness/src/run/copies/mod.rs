@@ -51,10 +51,20 @@ struct Order<'a> {
 }
 
 impl<'a> Copies<'a> {
-    pub(super) fn new(first: Testbed<'a>, options: &'a RunOptions, database: &'a dyn Database, binaries: &'a Binaries) -> Copies<'a> {
+    pub(super) fn new(
+        first: Testbed<'a>,
+        options: &'a RunOptions,
+        database: &'a dyn Database,
+        binaries: &'a Binaries,
+    ) -> Copies<'a> {
         // The new program of an upgrade reads the files of both.
         let mut plan = first.plan.clone();
-        let binary = plan.target.upgrade_to.as_ref().unwrap_or(&binaries.system).clone();
+        let binary = plan
+            .target
+            .upgrade_to
+            .as_ref()
+            .unwrap_or(&binaries.system)
+            .clone();
         plan.target.binary = plan.target.upgrade_to.take().or(plan.target.binary);
 
         let copier = Copier {
@@ -64,7 +74,11 @@ impl<'a> Copies<'a> {
             binary,
             shim: &binaries.shim,
         };
-        Copies { first, options, copier }
+        Copies {
+            first,
+            options,
+            copier,
+        }
     }
 
     fn read_run(&self) -> Result<StoredRun, Error> {
@@ -126,7 +140,9 @@ impl<'a> Copies<'a> {
 
         if let Some(line) = result.cause.as_mut().and_then(|cause| cause.line.as_mut()) {
             let kept = line.log.replacen("nodes", order.logs, 1);
-            if let Outcome::NoStart { words, .. } | Outcome::Logged { words, .. } = &mut result.outcome {
+            if let Outcome::NoStart { words, .. } | Outcome::Logged { words, .. } =
+                &mut result.outcome
+            {
                 *words = words.replace(&line.log, &kept);
             }
             line.log = kept;
@@ -184,7 +200,9 @@ fn forbidden_line(cluster: &Cluster, so_far: &CopyResult) -> Option<CopyResult> 
 async fn no_start(cluster: &Cluster, problem: String) -> CopyResult {
     // The gravest comes first.
     let diagnosis = cluster.diagnosis();
-    let mut causes = diagnosis.why_not_ready(Kind::FailedRecovery, cluster.began()).await;
+    let mut causes = diagnosis
+        .why_not_ready(Kind::FailedRecovery, cluster.began())
+        .await;
     causes.truncate(1);
 
     let outcome = Outcome::NoStart {

@@ -45,14 +45,24 @@ type Step<T> = Result<T, CopyResult>;
 
 impl Steps<'_> {
     pub(super) async fn run(&self, supervisor: &mut JoinSet<()>) -> Step<CopyResult> {
-        let Order { debts, demands, sample, .. } = self.order;
+        let Order {
+            debts,
+            demands,
+            sample,
+            ..
+        } = self.order;
         self.start(supervisor).await?;
 
         let reads = debts.reads(*demands, *sample);
         let mut result = self.read_everywhere(&reads, false).await?;
 
         // The user's checks compare the nodes or their files, and know nothing of the new writes.
-        let Testbed { plan, cluster, progress, .. } = self.testbed;
+        let Testbed {
+            plan,
+            cluster,
+            progress,
+            ..
+        } = self.testbed;
         if let Some((checks, ending)) = Checks::of(cluster, plan, progress).zip(debts.ending()) {
             result.checks = tokio::task::block_in_place(|| checks.run_on_restored(ending));
         }
@@ -74,7 +84,12 @@ impl Steps<'_> {
     }
 
     async fn start(&self, supervisor: &mut JoinSet<()>) -> Step<()> {
-        let Testbed { plan, cluster, progress, .. } = self.testbed;
+        let Testbed {
+            plan,
+            cluster,
+            progress,
+            ..
+        } = self.testbed;
         let restores = matches!(self.order.origin, Origin::Backup(_));
         let backups = cluster.protocols().backups.filter(|_| restores);
 
@@ -88,7 +103,13 @@ impl Steps<'_> {
         for node in self.order.late_nodes {
             let _ = cluster.processes().kill(OWNER, *node);
         }
-        let start = start::start(cluster, supervisor, never, progress, limit + self.head_start());
+        let start = start::start(
+            cluster,
+            supervisor,
+            never,
+            progress,
+            limit + self.head_start(),
+        );
         let (started, ()) = tokio::join!(start, self.start_late_nodes());
 
         if let Err(error) = started {
@@ -150,11 +171,19 @@ impl Steps<'_> {
     async fn leader_client(&self) -> PatientClient<'_> {
         let leader = self.testbed.cluster.members().leader();
         let first = leader.filter(|leader| self.serving().contains(leader));
-        PatientClient::new(self.testbed, Pinning::FollowsLeader(first.unwrap_or(NodeId(1)))).await
+        PatientClient::new(
+            self.testbed,
+            Pinning::FollowsLeader(first.unwrap_or(NodeId(1))),
+        )
+        .await
     }
 
     /// Reads at the leader, and then at each other node. Returns the leader's answers if all are right.
-    async fn read_everywhere(&self, reads: &[(String, Op)], is_after_restart: bool) -> Step<CopyResult> {
+    async fn read_everywhere(
+        &self,
+        reads: &[(String, Op)],
+        is_after_restart: bool,
+    ) -> Step<CopyResult> {
         let cluster = self.testbed.cluster;
         let reading = |node: Option<NodeId>| Reading {
             node: node.map(|node| node.to_string()),
@@ -163,9 +192,14 @@ impl Steps<'_> {
         if reads.is_empty() {
             return Ok(Outcome::Read(Default::default()).into());
         }
-        let at_leader = self.read(self.leader_client().await, reads, reading(None)).await?;
+        let at_leader = self
+            .read(self.leader_client().await, reads, reading(None))
+            .await?;
 
-        let must_answer = cluster.protocols().probes.is_none_or(|probes| probes.reads_everywhere());
+        let must_answer = cluster
+            .protocols()
+            .probes
+            .is_none_or(|probes| probes.reads_everywhere());
         let at_node = async |node: NodeId| {
             let mut client = PatientClient::new(self.testbed, Pinning::Pinned(node)).await;
             if !must_answer {
@@ -191,7 +225,12 @@ impl Steps<'_> {
     }
 
     /// Reads until the answers are right, or until no write can be late any more.
-    async fn read(&self, mut client: PatientClient<'_>, reads: &[(String, Op)], reading: Reading) -> Step<CopyResult> {
+    async fn read(
+        &self,
+        mut client: PatientClient<'_>,
+        reads: &[(String, Op)],
+        reading: Reading,
+    ) -> Step<CopyResult> {
         let deadline = Instant::now() + self.wait_for_late_writes();
 
         loop {
@@ -206,7 +245,11 @@ impl Steps<'_> {
             };
 
             match &result.outcome {
-                Outcome::Read(contents) if self.order.debts.are_paid(contents, self.order.demands) => return Ok(result),
+                Outcome::Read(contents)
+                    if self.order.debts.are_paid(contents, self.order.demands) =>
+                {
+                    return Ok(result);
+                }
                 Outcome::Read(_) if !is_last_round => tokio::time::sleep(LOOK_EVERY).await,
                 _ => return Err(result),
             }
@@ -239,7 +282,9 @@ impl Steps<'_> {
     /// Returns false if the cluster needs an operator after a stop of all nodes, or promises nothing then.
     fn may_restart(&self) -> bool {
         let operator = self.testbed.cluster.protocols().operator;
-        let mut actions = operator.iter().flat_map(|operator| operator.actions().values());
+        let mut actions = operator
+            .iter()
+            .flat_map(|operator| operator.actions().values());
         let promises = self.testbed.plan.promised();
         let kill = Harm::Kill.to_string();
 
@@ -252,7 +297,8 @@ impl Steps<'_> {
         let Testbed { plan, cluster, .. } = self.testbed;
         let processes = cluster.processes();
         let layout = cluster.addresses().layout();
-        let nodes = layout.nodes_where(|service| service.faults && !service.spared && !service.once);
+        let nodes =
+            layout.nodes_where(|service| service.faults && !service.spared && !service.once);
 
         processes.freeze(&nodes);
         for node in &nodes {
@@ -262,14 +308,18 @@ impl Steps<'_> {
         for node in &nodes {
             processes.revive(OWNER, *node).map_err(Outcome::Undecided)?;
         }
-        self.recover(plan.limits().start() + cluster.profile().recovers_within).await
+        self.recover(plan.limits().start() + cluster.profile().recovers_within)
+            .await
     }
 
     async fn read_new_writes(&self, writes: &[NewWrite]) -> Step<()> {
         if writes.is_empty() {
             return Ok(());
         }
-        let reads: Vec<(String, Op)> = writes.iter().map(|write| (write.key.clone(), write.read.clone())).collect();
+        let reads: Vec<(String, Op)> = writes
+            .iter()
+            .map(|write| (write.key.clone(), write.read.clone()))
+            .collect();
         let mut client = self.leader_client().await;
         let deadline = Instant::now() + self.wait_for_late_writes();
 

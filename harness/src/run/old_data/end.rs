@@ -3,19 +3,16 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use cluster::Cluster;
 use cluster::recovery::Problem;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use records::cause::{Obstacle, Unrecovered};
 use records::node::NodeId;
-use records::old_data::{DataSet, OldData, Reads};
-use records::plan::Plan;
+use records::old_data::Reads;
 use util::sync::lock;
 
 use super::ask::{Answers, Patience, Question, SAMPLE, ask};
-use super::order::{self, Order};
 use super::reader::Reader;
 use super::{OldKeys, Spare};
 use crate::run::final_reads;

@@ -21,11 +21,11 @@ use smol_str::SmolStr;
 use workloads::allowances::When;
 use workloads::{Op, Reply};
 
-pub(super) use copy::replace_in_texts;
 use crate::run::progress::Progress;
 use cluster::deployment::{self, Client};
 use cluster::{Cluster, recovery};
 use copy::SharedCopy;
+pub(super) use copy::replace_in_texts;
 use order::Order;
 use records::node::NodeId;
 use records::old_data::{

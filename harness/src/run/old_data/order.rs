@@ -51,11 +51,6 @@ pub(super) fn most_changes(keys: u32) -> u32 {
     keys.saturating_sub(FIRST_CHANGE).div_ceil(2)
 }
 
-/// Returns the position of the key with this index among those that `turns` changes have left alone.
-pub(super) fn untouched(index: u32, turns: u32) -> u32 {
-    (2 * index).saturating_sub(1).min(index + turns)
-}
-
 fn inner_keys(keys: u32) -> u64 {
     u64::from(keys.saturating_sub(2).max(1))
 }
@@ -90,18 +85,5 @@ mod tests {
         numbers.sort_unstable();
 
         assert!(numbers.windows(2).all(|pair| pair[1] - pair[0] < 100_000));
-    }
-
-    #[test]
-    fn a_key_is_either_changed_or_untouched() {
-        for keys in 1..40 {
-            for turns in 0..=most_changes(keys) {
-                let others = (0..keys - turns).map(|index| untouched(index, turns));
-                let mut positions: Vec<u32> = (0..turns).map(changed).chain(others).collect();
-                positions.sort_unstable();
-
-                assert!(positions.into_iter().eq(0..keys), "{turns} of {keys}");
-            }
-        }
     }
 }

@@ -110,7 +110,10 @@ impl Phases<'_> {
         let mut supervisor = JoinSet::new();
         startup::run(testbed, &mut supervisor, self.old_keys.as_ref()).await?;
 
-        let unsaved = plan.stimulus.crash_states.then(|| tokio::task::block_in_place(|| cluster.save_crash_states(plan)));
+        let unsaved = plan
+            .stimulus
+            .crash_states
+            .then(|| tokio::task::block_in_place(|| cluster.save_crash_states(plan)));
 
         let ledger = Ledger::allowing(&plan.promised().allowances());
         let clients = Clients::start(testbed, ledger, for_clients).await?;

@@ -90,7 +90,11 @@ pub(super) fn of(file: &Arc<File>) -> Capabilities {
 }
 
 fn problem_with_states(config: &super::Config) -> Option<&'static str> {
-    if config.services.iter().any(|service| service.image.is_some()) {
+    if config
+        .services
+        .iter()
+        .any(|service| service.image.is_some())
+    {
         Some("copies do not start on the files of containers")
     } else if config.services.iter().any(|service| service.once) {
         Some("a copy would repeat the services that run once")

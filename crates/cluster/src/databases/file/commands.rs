@@ -13,13 +13,13 @@ use sandbox::isolation;
 use sandbox::links::LinkBackend;
 use tracing::debug;
 
-use crate::copies::Origin;
 use super::config::{Config, Node};
 use super::install::Search;
 use super::programs::Program;
 use super::redraw::Redraw;
 use super::volumes::Placed;
 use super::{BINARY, advertised, containers, driver, template};
+use crate::copies::Origin;
 use crate::databases::prepared::Prepared;
 use crate::databases::server_user::ServerUser;
 use crate::network::addresses::RunAddresses;

@@ -173,7 +173,7 @@ fn an_append_after_a_cut_ignores_the_length_that_others_have_seen() {
     let reader = sparse_file(&path, 0);
     let writer = OpenOptions::new().append(true).open(path).unwrap();
 
-    let look = || drop(reader.metadata().unwrap());
+    let look = || _ = reader.metadata().unwrap();
     let cut_and_append = |byte| {
         writer.set_len(0).unwrap();
         (&writer).write_all(&[byte; 100]).unwrap();

@@ -58,7 +58,8 @@ pub(super) fn compare(contents: &Contents, writes: &Writes, demands: Demands) ->
         let at_end = writes::fates(writes.at_end.get(key).unwrap_or(&Value::Null), own, NEVER);
         for ((write, fate), at_end) in own.iter().zip(fates).zip(at_end) {
             let keyed = (key.as_str(), write);
-            let is_due = write.acknowledged_ns < demands.before_ns || demands.acknowledged == Some(write.began_ns);
+            let is_due = write.acknowledged_ns < demands.before_ns
+                || demands.acknowledged == Some(write.began_ns);
             if is_due && (at_end == Fate::Shown || !demands.only_survivors) {
                 comparison.owed += 1;
                 lacked.extend((fate == Fate::Missing).then_some(keyed));

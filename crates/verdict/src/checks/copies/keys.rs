@@ -33,7 +33,10 @@ impl Debts<'_> {
 
         for (key, own) in &writes.by_key {
             let times_ns = own.iter().map(|write| write.began_ns);
-            match times_ns.filter(|time_ns| *time_ns <= demands.ended_ns).max() {
+            match times_ns
+                .filter(|time_ns| *time_ns <= demands.ended_ns)
+                .max()
+            {
                 _ if !writes.reads.contains_key(key) => old.push(key),
                 Some(last_ns) => written.push((Reverse(last_ns), key)),
                 None => later.push(key),
@@ -45,13 +48,21 @@ impl Debts<'_> {
         let (newest, older) = newest.split_at(sample.min(newest.len()));
         let spread = |keys: &[&'_ String]| {
             let step = keys.len().div_ceil(sample).max(1);
-            keys.iter().step_by(step).map(|key| (*key).clone()).collect::<Vec<String>>()
+            keys.iter()
+                .step_by(step)
+                .map(|key| (*key).clone())
+                .collect::<Vec<String>>()
         };
         later.truncate(LATER.min(sample / 10));
 
-        let keys = [newest, &later].into_iter().flatten().map(|key| (*key).clone());
+        let keys = [newest, &later]
+            .into_iter()
+            .flatten()
+            .map(|key| (*key).clone());
         let with_read = |key: String| {
-            let plain = || Op::Read { key: key.as_str().into() };
+            let plain = || Op::Read {
+                key: key.as_str().into(),
+            };
             let read = writes.reads.get(&key).cloned().unwrap_or_else(plain);
             (key, read)
         };
@@ -69,23 +80,41 @@ impl Debts<'_> {
 
         for (key, read) in reads {
             let own = self.writes.of_key(key);
-            let is_list = own.iter().any(|write| matches!(write.effect, Effect::Append(_)));
-            if own.is_empty() || own.iter().any(|write| matches!(write.effect, Effect::Lease(_))) {
+            let is_list = own
+                .iter()
+                .any(|write| matches!(write.effect, Effect::Append(_)));
+            if own.is_empty()
+                || own
+                    .iter()
+                    .any(|write| matches!(write.effect, Effect::Lease(_)))
+            {
                 continue;
             }
 
             for key in [format!("{key}-copy"), key.clone()] {
                 let value = VALUES_ABOVE + writes.len() as i64;
                 let name = || key.as_str().into();
-                let in_transaction = |step| (ReadWriteTxn(vec![step]), ReadWriteTxn(vec![Step::Read(name())]));
+                let in_transaction = |step| {
+                    (
+                        ReadWriteTxn(vec![step]),
+                        ReadWriteTxn(vec![Step::Read(name())]),
+                    )
+                };
 
                 let (op, read) = match read {
-                    Op::Read { .. } if speaks_write => (Op::Write { key: name(), value }, Op::Read { key: name() }),
+                    Op::Read { .. } if speaks_write => {
+                        (Op::Write { key: name(), value }, Op::Read { key: name() })
+                    }
                     Op::Steps(_) if is_list => in_transaction(Step::Append(name(), value)),
                     Op::Steps(_) => in_transaction(Step::Write(name(), value)),
                     _ => continue,
                 };
-                writes.push(NewWrite { key, value, op, read });
+                writes.push(NewWrite {
+                    key,
+                    value,
+                    op,
+                    read,
+                });
             }
             if writes.len() >= 2 * OVERWRITTEN {
                 break;

@@ -140,7 +140,9 @@ impl<'a> Debts<'a> {
         let margin_ns = nanos(self.run.plan.promised().margin());
 
         match self.old_data() {
-            Some(OldData::Loaded { at_ns, .. }) if at_ns.saturating_add(margin_ns) <= now_ns => at_ns + 1,
+            Some(OldData::Loaded { at_ns, .. }) if at_ns.saturating_add(margin_ns) <= now_ns => {
+                at_ns + 1
+            }
             _ => 0,
         }
     }
@@ -158,7 +160,9 @@ impl<'a> Debts<'a> {
             before_ns: if keeps_writes { state.at_ns } else { 0 },
             ended_ns: state.at_ns,
             only_survivors: self.has_wrong_data,
-            is_consistent: keeps_writes && !self.has_wrong_data && !self.run.plan.promised().partial_writes,
+            is_consistent: keeps_writes
+                && !self.has_wrong_data
+                && !self.run.plan.promised().partial_writes,
             acknowledged,
         }
     }
@@ -196,21 +200,37 @@ impl<'a> Debts<'a> {
                 note(FlawKind::Refused, Some(output), words);
             }
             Outcome::NoStart { words, cause } => {
-                note(FlawKind::NoStart, cause.as_ref(), format!("{began}, but {words}"));
+                note(
+                    FlawKind::NoStart,
+                    cause.as_ref(),
+                    format!("{began}, but {words}"),
+                );
             }
             Outcome::Logged { words, cause } => {
-                note(FlawKind::Logged, cause.as_ref(), format!("{began}, and {words}"));
+                note(
+                    FlawKind::Logged,
+                    cause.as_ref(),
+                    format!("{began}, and {words}"),
+                );
             }
             Outcome::Unreadable { key, error } => {
-                let words = format!("{began}, but {place}each read of {key} failed: {}", excerpt(error, QUOTED));
+                let words = format!(
+                    "{began}, but {place}each read of {key} failed: {}",
+                    excerpt(error, QUOTED)
+                );
                 note(FlawKind::Unreadable, Some(error), words);
             }
             Outcome::Unwritable { key, error } => {
-                let words = format!("{began}, but each write to {key} failed: {}", excerpt(error, QUOTED));
+                let words = format!(
+                    "{began}, but each write to {key} failed: {}",
+                    excerpt(error, QUOTED)
+                );
                 note(FlawKind::Unwritable, Some(error), words);
             }
             Outcome::LostNewWrite { key, value } => {
-                let words = format!("{began} and acknowledged the write of {value} to {key}, but lacked it after a kill");
+                let words = format!(
+                    "{began} and acknowledged the write of {value} to {key}, but lacked it after a kill"
+                );
                 note(FlawKind::LostNewWrite, None, words);
             }
             Outcome::Undecided(why) => {
@@ -239,20 +259,30 @@ impl<'a> Debts<'a> {
 /// Says where and when a copy was read, with a space behind it. Empty for the first reads at the leader.
 fn place_of(reading: &Reading) -> String {
     let node = reading.node.iter().map(|node| format!("at {node} "));
-    let time = reading.is_after_restart.then(|| "after a restart ".to_string());
+    let time = reading
+        .is_after_restart
+        .then(|| "after a restart ".to_string());
     node.chain(time).collect()
 }
 
 /// Returns the line in which a failed restore says why. The first error is the cause, and later ones sum up.
 fn reason_in(output: &str) -> &str {
-    let first_error = output.lines().find(|line| records::failure::output::is_error(line));
-    first_error.or(message_in_output(output)).unwrap_or("it printed nothing")
+    let first_error = output
+        .lines()
+        .find(|line| records::failure::output::is_error(line));
+    first_error
+        .or(message_in_output(output))
+        .unwrap_or("it printed nothing")
 }
 
 /// Returns the beginning of a backup, or of a failover that was going on by then.
 fn due_ns(backup: &Backup, failovers: &[Range<u64>]) -> u64 {
-    let unfinished = failovers.iter().filter(|failover| backup.began_ns < failover.end);
-    unfinished.map(|failover| failover.start).fold(backup.began_ns, u64::min)
+    let unfinished = failovers
+        .iter()
+        .filter(|failover| backup.began_ns < failover.end);
+    unfinished
+        .map(|failover| failover.start)
+        .fold(backup.began_ns, u64::min)
 }
 
 /// Returns why the copies of a run cannot be checked. `None` if they can.
@@ -260,7 +290,10 @@ pub(super) fn obstacle(input: &Input<'_>) -> Option<String> {
     let ending = input.run.ending.as_ref()?;
     let is_full = ending.machine.disk_full_ns.is_some();
 
-    input.gap.clone().or(is_full.then(|| "the disk of the results was full".into()))
+    input
+        .gap
+        .clone()
+        .or(is_full.then(|| "the disk of the results was full".into()))
 }
 
 /// Returns true if a run has written this file.

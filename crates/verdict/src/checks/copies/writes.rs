@@ -125,7 +125,10 @@ impl Writes {
 
     /// Returns the start of the acknowledged write of a value.
     pub(super) fn start_of(&self, key: &str, value: i64) -> Option<u64> {
-        let mut acknowledged = self.of_key(key).iter().filter(|write| write.acknowledged_ns != NEVER);
+        let mut acknowledged = self
+            .of_key(key)
+            .iter()
+            .filter(|write| write.acknowledged_ns != NEVER);
         let write = acknowledged.find(|write| write.effect.value() == Some(value))?;
         Some(write.began_ns)
     }

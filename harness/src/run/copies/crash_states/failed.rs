@@ -42,7 +42,10 @@ impl FailedState {
     /// # Errors
     /// Exit code 65 if its record is damaged.
     pub fn find(directory: &Path) -> Result<Option<FailedState>, Error> {
-        let kept = fs::read_dir(directory.join(DIRECTORY)).into_iter().flatten().flatten();
+        let kept = fs::read_dir(directory.join(DIRECTORY))
+            .into_iter()
+            .flatten()
+            .flatten();
         let mut places: Vec<PathBuf> = kept.map(|entry| entry.path()).collect();
         places.sort();
         places.insert(0, directory.into());
@@ -54,7 +57,10 @@ impl FailedState {
 
         let file: CrashStatesFile = records::read_json(&record(&directory))?;
         if file.format != crash_states::FORMAT || file.copies.len() != 1 {
-            let text = format!("{} is no crash state of this release: run its test again", directory.display());
+            let text = format!(
+                "{} is no crash state of this release: run its test again",
+                directory.display()
+            );
             return Err(Error::new(exit::DAMAGED, text));
         }
 
@@ -88,7 +94,10 @@ pub(super) fn discard_others(run: &Path, kept: &[CrashState]) {
     let directory = run.join(DIRECTORY);
 
     for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {
-        if kept.iter().all(|state| run.join(state.files()) != entry.path()) {
+        if kept
+            .iter()
+            .all(|state| run.join(state.files()) != entry.path())
+        {
             let _ = files::remove(&entry.path());
         }
     }
@@ -104,29 +113,35 @@ fn copy_records(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 impl Copies<'_> {
-/// Adds the scripts and the records to a failed state. Without them it still shows the failure, so an error ends nothing.
-pub(super) fn complete(&self, state: &CrashState, file: &CrashStatesFile) {
-    let cluster = self.first.cluster;
-    let run = cluster.addresses().folder();
-    let directory = run.join(state.files());
+    /// Adds the scripts and the records to a failed state. Without them it still shows the failure, so an error ends nothing.
+    pub(super) fn complete(&self, state: &CrashState, file: &CrashStatesFile) {
+        let cluster = self.first.cluster;
+        let run = cluster.addresses().folder();
+        let directory = run.join(state.files());
 
-    let installed = self.first.plan.target.binary.clone().or(self.copier.database.executable().path);
-    let binary = Binary {
-        in_run: &self.copier.binary,
-        installed: installed.as_ref().unwrap_or(&self.copier.binary),
-    };
+        let installed = self.first.plan.target.binary.clone().or(self
+            .copier
+            .database
+            .executable()
+            .path);
+        let binary = Binary {
+            in_run: &self.copier.binary,
+            installed: installed.as_ref().unwrap_or(&self.copier.binary),
+        };
 
-    // The script of the first node comes last: it shows that no file of any node has a secret.
-    let _ = cluster.nodes().into_iter().rev().try_for_each(|node| {
-        let script = directory.join(crash_states::script(&node.to_string()));
-        cluster.write_start_script(node, &binary, &script)
-    });
+        // The script of the first node comes last: it shows that no file of any node has a secret.
+        let _ = cluster.nodes().into_iter().rev().try_for_each(|node| {
+            let script = directory.join(crash_states::script(&node.to_string()));
+            cluster.write_start_script(node, &binary, &script)
+        });
 
-    let mut own = file.clone();
-    own.copies.retain(|started| started.state.number == state.number);
-    let records = directory.join(RECORDS);
-    let _ = copy_records(run, &records).and_then(|()| records::write_json(&records.join(records::CRASH_STATES), &own));
-}
+        let mut own = file.clone();
+        own.copies
+            .retain(|started| started.state.number == state.number);
+        let records = directory.join(RECORDS);
+        let _ = copy_records(run, &records)
+            .and_then(|()| records::write_json(&records.join(records::CRASH_STATES), &own));
+    }
 
     /// Makes this run a replay of a failed state: it takes over the records of the earlier run, and starts only that copy.
     ///
@@ -143,7 +158,8 @@ pub(super) fn complete(&self, state: &CrashState, file: &CrashStatesFile) {
 
         let saved = directory.join(state.files());
         fs::create_dir_all(&saved).map_err(unwritable)?;
-        cluster::crash_states::lay_out(earlier.directory.as_ref(), &cluster.nodes(), &saved).map_err(unwritable)?;
+        cluster::crash_states::lay_out(earlier.directory.as_ref(), &cluster.nodes(), &saved)
+            .map_err(unwritable)?;
 
         let place = self.place();
         for (node, path) in &place.data {
@@ -154,9 +170,14 @@ pub(super) fn complete(&self, state: &CrashState, file: &CrashStatesFile) {
 
         let run = self.read_run()?;
         let debts = Debts::of(&run);
-        self.first.progress.say(&format!("starting on the files of {state}"));
+        self.first
+            .progress
+            .say(&format!("starting on the files of {state}"));
         let Some(result) = self.start_on(&state, &debts).await else {
-            return Err(Error::new(RunVerdict::Unknown, "interrupted before the copy had a result"));
+            return Err(Error::new(
+                RunVerdict::Unknown,
+                "interrupted before the copy had a result",
+            ));
         };
 
         let has_failed = debts.has_flaw(&result, debts.of_state(&state));
@@ -165,7 +186,10 @@ pub(super) fn complete(&self, state: &CrashState, file: &CrashStatesFile) {
             opened: 0,
             kinds: [state.to_string()].into(),
             place,
-            copies: vec![StartedState { state: state.clone(), result }],
+            copies: vec![StartedState {
+                state: state.clone(),
+                result,
+            }],
             ..earlier.file.clone()
         };
         records::write_json(&directory.join(records::CRASH_STATES), &file).map_err(unwritable)?;

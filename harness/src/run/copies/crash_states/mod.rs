@@ -50,7 +50,10 @@ impl Copies<'_> {
     ///
     /// # Errors
     /// The run cannot be read, or the result cannot be written.
-    pub(in crate::run) async fn start_on_crash_states(&self, ending: &mut RunEnd) -> Result<(), Error> {
+    pub(in crate::run) async fn start_on_crash_states(
+        &self,
+        ending: &mut RunEnd,
+    ) -> Result<(), Error> {
         let Some(saver) = self.first.cluster.saver() else {
             return Ok(());
         };
@@ -68,13 +71,18 @@ impl Copies<'_> {
             None
         };
         if obstacle.is_some() || saved.candidates.is_empty() {
-            let untested = |reason: &str| NotTested::CrashStates { reason: reason.into() };
+            let untested = |reason: &str| NotTested::CrashStates {
+                reason: reason.into(),
+            };
             ending.not_tested.extend(obstacle.map(untested));
             failed::discard_others(directory, &[]);
             return Ok(());
         }
 
-        let text = format!("starting on {}", counted(saved.candidates.len(), "saved crash state"));
+        let text = format!(
+            "starting on {}",
+            counted(saved.candidates.len(), "saved crash state")
+        );
         self.first.progress.say(&text);
 
         let run = self.read_run()?;
@@ -98,7 +106,8 @@ impl Copies<'_> {
 
         failed::discard_others(directory, &examination.failed);
         let path = directory.join(records::CRASH_STATES);
-        records::write_json(&path, &examination.file).map_err(|error| records::cannot_write(&path, &error))?;
+        records::write_json(&path, &examination.file)
+            .map_err(|error| records::cannot_write(&path, &error))?;
 
         for state in &examination.failed {
             self.complete(state, &examination.file);
@@ -107,14 +116,20 @@ impl Copies<'_> {
     }
 
     fn place(&self) -> crash_states::Place {
-        self.first.cluster.place(digest_of_program(&self.first.plan.target))
+        self.first
+            .cluster
+            .place(digest_of_program(&self.first.plan.target))
     }
 
     /// Starts a copy on a state. Its logs stay beside its files. `None` if the user interrupts that.
     async fn start_on(&self, state: &CrashState, debts: &Debts<'_>) -> Option<CopyResult> {
         let files = state.files();
         let saved = self.first.directory.join(&files);
-        let late_nodes: Vec<NodeId> = state.late_nodes.iter().filter_map(|name| NodeId::parse(name)).collect();
+        let late_nodes: Vec<NodeId> = state
+            .late_nodes
+            .iter()
+            .filter_map(|name| NodeId::parse(name))
+            .collect();
         let order = Order {
             origin: Origin::DataDirectories,
             debts,
@@ -125,7 +140,9 @@ impl Copies<'_> {
         };
 
         let nodes = self.first.cluster.nodes();
-        let result = self.examine(&order, |directory| lay_out(&saved, &nodes, directory)).await;
+        let result = self
+            .examine(&order, |directory| lay_out(&saved, &nodes, directory))
+            .await;
 
         // Ignore an error: the next copy then reports it.
         let _ = self.copier.clear(Some(&saved));
@@ -138,7 +155,10 @@ impl Copies<'_> {
         let fill = |directory: &Path| lay_out(&saved, &[node], directory);
 
         let opens = match self.copier.create(Origin::DataDirectories, fill) {
-            Ok(copy) => copy.opens_alone(node, self.first.plan.limits().start()).await,
+            Ok(copy) => {
+                copy.opens_alone(node, self.first.plan.limits().start())
+                    .await
+            }
             Err(_) => false,
         };
         let _ = self.copier.clear(None);
@@ -163,7 +183,8 @@ impl Examination<'_> {
         let mut others = Vec::new();
         for candidate in candidates.by_ref() {
             // In a swarm, a copy for each new kind of reply is the quickest way to a missing sync.
-            let is_urgent = candidate.is_new && matches!(candidate.state.moment, Moment::Reply { .. });
+            let is_urgent =
+                candidate.is_new && matches!(candidate.state.moment, Moment::Reply { .. });
             if self.is_over() {
                 return;
             } else if is_urgent || self.file.copies.is_empty() || Instant::now() < deadline {
@@ -176,7 +197,11 @@ impl Examination<'_> {
         let began = Instant::now();
         let mut false_hints = 0;
         for candidate in others {
-            let limit = share(if candidate.is_new { SHARE_FOR_NEW_KINDS } else { SHARE_FOR_OPENING });
+            let limit = share(if candidate.is_new {
+                SHARE_FOR_NEW_KINDS
+            } else {
+                SHARE_FOR_OPENING
+            });
             if self.is_over() || began.elapsed() > limit || false_hints >= MOST_FALSE_HINTS {
                 return;
             }

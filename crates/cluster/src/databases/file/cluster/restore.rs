@@ -79,7 +79,11 @@ impl Cluster {
             End::Late { first: None } => {
                 let timeout = humantime::format_duration(timeout);
                 let said = printed.last_lines(LINES).join("; ");
-                let said = if said.is_empty() { "it printed nothing".into() } else { format!("it printed: {said}") };
+                let said = if said.is_empty() {
+                    "it printed nothing".into()
+                } else {
+                    format!("it printed: {said}")
+                };
                 return Err(undecided(format!(
                     "did not end within {timeout} (raise backup.timeout if it is only slow); {said}"
                 )));
