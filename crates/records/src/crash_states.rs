@@ -100,7 +100,8 @@ pub enum Moment {
     /// A client had just got the acknowledgement of a write.
     Reply {
         key: String,
-        value: i64,
+        /// `None` for a delete.
+        value: Option<i64>,
         /// Number of disks on which its value was durable.
         durable_on: usize,
         /// A node that had written the value without a sync, and that file.
@@ -161,9 +162,12 @@ impl fmt::Display for CrashState {
             Moment::Step { node, call, path } => {
                 write!(f, "right after {node} did '{call} {}'", path.escape_debug())
             }
-            Moment::Reply { key, value, .. } => {
-                write!(f, "right after the reply to the write of {value} to {key}")
-            }
+            Moment::Reply {
+                key,
+                value: Some(value),
+                ..
+            } => write!(f, "right after the reply to the write of {value} to {key}"),
+            Moment::Reply { key, .. } => write!(f, "right after the reply to a delete of {key}"),
         }
     }
 }

@@ -119,7 +119,19 @@ pub(super) fn digest_of_program(target: &Target) -> u32 {
     let installed = || databases::named(&target.system).ok()?.executable().path;
 
     let mut named = BTreeSet::from_iter(target.binary.clone().or_else(installed));
-    named.extend(databases::file::path_in(&target.system).map(PathBuf::from));
+    if let Some(file) = databases::file::path_in(&target.system).map(PathBuf::from) {
+        // The program may be only an interpreter, and its script lies beside that file.
+        let beside = fs::read_dir(file.with_file_name("."))
+            .into_iter()
+            .flatten()
+            .flatten();
+        named.extend(
+            beside
+                .map(|entry| entry.path())
+                .filter(|path| is_code(path)),
+        );
+        named.insert(file);
+    }
     named.extend(mentioned_by(&named));
     digest_of_all(&named)
 }

@@ -6,10 +6,11 @@
 //! ```
 
 mod choice;
+mod exact_copy;
 mod replies;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -21,17 +22,18 @@ use sandbox::disk::{
 use tracing::debug;
 
 use crate::Cluster;
+use crate::tools::Tools;
 use choice::{Choice, Rank};
 use records::crash_states::{self, Crash, CrashState, Moment, Place, Replies};
 use records::layout::Layout;
 use records::node::NodeId;
 use records::observation::Harm;
 use records::plan::{CrashModel, MilderCrashes, Plan};
-use records::promises::When;
 use util::clock::nanos;
 use util::files;
 use util::sync::lock;
 
+pub use exact_copy::{copy_exactly, lay_out};
 pub use replies::OpenWrite;
 
 /// Most bytes of all states of a run, and the share of the free space that they may take.
@@ -48,6 +50,7 @@ pub struct Saver {
     directory: PathBuf,
     began: Instant,
     layout: Layout,
+    tools: Arc<Tools>,
     disks: Vec<(NodeId, DiskHandle)>,
     /// The crashes that the database must survive.
     crashes: Vec<Crash>,
@@ -126,6 +129,25 @@ impl Cluster {
         Ok(())
     }
 
+    /// Returns the name of a file that a node has made beside its data directory. No state has that file.
+    pub fn file_beside_data(&self) -> Option<String> {
+        let entries = std::fs::read_dir(self.addresses.folder().join("nodes")).ok()?;
+        let prefixes: Vec<String> = self
+            .nodes()
+            .iter()
+            .flat_map(|node| [format!("{node}-"), format!("{node}_")])
+            .collect();
+        let is_beside = |name: &String| {
+            prefixes.iter().any(|prefix| name.starts_with(prefix))
+                && !records::logs::belongs_to_log(name)
+        };
+
+        entries
+            .flatten()
+            .map(|entry| entry.file_name().to_string_lossy().into_owned())
+            .find(is_beside)
+    }
+
     /// Returns `None` unless the run saves crash states.
     pub fn saver(&self) -> Option<&Saver> {
         self.saver.get().map(Arc::as_ref)
@@ -174,7 +196,7 @@ impl Saver {
             crashes.extend((takes_power && survives(Harm::PowerLoss)).then_some(Crash::PowerLoss));
         }
 
-        let keeps_writes = plan.promise().keeps() && promises.lost_writes == When::Never;
+        let keeps_writes = plan.keeps_writes_through_crash();
         let free_bytes = nix::sys::statvfs::statvfs(run).map_or(u64::MAX, |found| {
             found.blocks_available() * found.fragment_size()
         });
@@ -184,6 +206,7 @@ impl Saver {
             directory: run.join(crash_states::DIRECTORY),
             began: cluster.began,
             layout: plan.layout(),
+            tools: cluster.addresses.tools().clone(),
             disks: cluster.nodes().into_iter().map(handle).collect(),
             crashes,
             milder: plan.stimulus.milder.clone(),
@@ -253,8 +276,11 @@ impl Saver {
         kind: &str,
         rank: Rank,
     ) -> Pending {
+        // A kill of the nodes would let a command finish its work on their files.
+        let has_command = self.tools.is_any_running();
         let numbered: Vec<(u32, Crash)> = crashes
             .iter()
+            .filter(|crash| **crash == Crash::PowerLoss || !has_command)
             .map(|crash| (self.numbers.fetch_add(1, Relaxed) + 1, *crash))
             .collect();
         let wanted: Vec<(u32, CrashKind)> = numbered
@@ -394,16 +420,4 @@ impl Saver {
 
 fn why_not_saved(error: &SaveError) -> String {
     format!("no state could be saved: {error}")
-}
-
-/// Copies the files of a saved state into the directory `nodes` of a copy.
-///
-/// # Errors
-/// A file cannot be copied.
-pub fn lay_out(state: &Path, nodes: &[NodeId], directory: &Path) -> std::io::Result<()> {
-    nodes.iter().map(NodeId::to_string).try_for_each(|node| {
-        files::copy(&state.join(&node), &directory.join(&node), &mut |_, _| {
-            Ok(true)
-        })
-    })
 }

@@ -15,7 +15,8 @@ use util::sync::lock;
 /// A write that a client has sent.
 pub struct OpenWrite {
     key: String,
-    value: i64,
+    /// `None` for a delete.
+    value: Option<i64>,
     /// `None` if the value is too short to be recognized.
     watched: Option<WatchedValue>,
 }
@@ -43,6 +44,13 @@ impl Saver {
         }
 
         let (key, value) = match op {
+            Op::Delete { key } => {
+                return Some(OpenWrite {
+                    key: key.to_string(),
+                    value: None,
+                    watched: None,
+                });
+            }
             Op::Write { key, value } => (key, *value),
             Op::Cas { key, new, .. } => (key, *new),
             Op::Steps(steps) => steps.iter().rev().find_map(|step| match step {
@@ -59,7 +67,7 @@ impl Saver {
         }
         Some(OpenWrite {
             key: key.to_string(),
-            value,
+            value: Some(value),
             watched: values.register(stored.as_bytes()),
         })
     }
@@ -108,17 +116,17 @@ impl Saver {
 
     fn save_reply(&self, write: &OpenWrite, census: Census) {
         // A log may have only the difference between two values of a key, so those must not use up the chances of new keys.
-        let keys = if lasting::is_key(&write.key) {
-            "a new key"
-        } else {
-            "any key"
+        let operation = match write.value {
+            None => "a delete",
+            Some(_) if lasting::is_key(&write.key) => "a write of a new key",
+            Some(_) => "a write of any key",
         };
         let place = if census.holder().is_some() {
             "too few disks"
         } else {
             "no disk"
         };
-        let kind = format!("reply to a write of {keys} that is on {place}");
+        let kind = format!("reply to {operation} that is on {place}");
         let Some(rank) = lock(&self.choice).reply(&kind) else {
             return;
         };

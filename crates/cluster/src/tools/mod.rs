@@ -125,6 +125,15 @@ impl Tools {
         self.patterns.get_or_init(Patterns::default)
     }
 
+    /// Returns true while a command runs.
+    pub(crate) fn is_any_running(&self) -> bool {
+        // A power loss holds the lock while it waits for the disk, and so for the caller.
+        let Ok(all) = self.running.try_lock() else {
+            return true;
+        };
+        all.iter().any(|running| running.strong_count() > 0)
+    }
+
     /// Runs a command until its last process has ended. Dropping the future kills it.
     pub async fn run(
         self: Arc<Tools>,

@@ -220,6 +220,16 @@ impl Plan {
         }
     }
 
+    /// Returns true if a crash of all nodes may take no acknowledged write. A single node has no failover.
+    pub fn keeps_writes_through_crash(&self) -> bool {
+        let may_lose = match self.promised().lost_writes {
+            crate::promises::When::Never => false,
+            crate::promises::When::AtFailover => self.stimulus.nodes > 1,
+            crate::promises::When::Always => true,
+        };
+        self.promise().keeps() && !may_lose
+    }
+
     /// Returns the checkers of the clients' history.
     pub fn checkers(&self, allowances: &Allowances) -> Vec<Box<dyn Checker>> {
         match workloads::find(&self.stimulus.workload) {

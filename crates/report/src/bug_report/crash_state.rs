@@ -22,7 +22,7 @@ pub(super) fn markdown(state: &CrashState) -> String {
 
     if let Moment::Reply {
         key,
-        value,
+        value: Some(value),
         durable_on,
         ..
     } = &state.moment

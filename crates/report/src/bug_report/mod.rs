@@ -31,8 +31,8 @@ const SIGBUS_OF_DISK: &str = "**Ordeal itself may have caused this SIGBUS,** if 
 There `fstat` can report the new length of a growing file a moment before another thread can read those bytes through a map. \
 Confirm the crash on a real disk.\n";
 
-/// Returns the report of a finding. It needs nothing but the journal.
-pub fn bug_report(finding: &Finding) -> String {
+/// Returns the report of a finding. It needs nothing but the journal, and the crash state whose files lie beside it.
+pub fn bug_report(finding: &Finding, state: Option<&CrashState>) -> String {
     let failure = finding.example();
     let cleared = finding.account();
     let account = cleared.as_ref();
@@ -70,7 +70,7 @@ pub fn bug_report(finding: &Finding) -> String {
         with_limit_of_disk(opening),
         format!("**Expected:** {}\n", expectation(failure)),
         unsurvivable(failure),
-        saved_state(failure.circumstances.crash_state.as_deref()),
+        saved_state(state),
         command(finding),
         other_errors(finding),
         answer,

@@ -18,7 +18,7 @@ fn assert_has(report: &str, parts: &[&str]) {
 
 #[test]
 fn a_journal_without_accounts_gives_the_smallest_plan_and_the_controls() {
-    let report = bug_report(&Database::broken(1.0, 1).first_night().findings[0]);
+    let report = bug_report(&Database::broken(1.0, 1).first_night().findings[0], None);
 
     assert_has(
         &report,
@@ -41,7 +41,7 @@ fn the_report_of_a_journal_has_the_whole_account() {
 
     // Nothing but the journal's text is left of the run.
     let record = serde_json::from_str(&serde_json::to_string(&record).unwrap()).unwrap();
-    let report = bug_report(&Night::default().with([record]).findings[0]);
+    let report = bug_report(&Night::default().with([record]).findings[0], None);
 
     assert_has(
         &report,
@@ -75,7 +75,7 @@ fn a_run_alone_claims_no_experiment() {
 #[test]
 fn a_log_line_stays_text() {
     let night = Night::default().with([failed(Class::Crash, "<b>\n```\n\u{1b}[2J")]);
-    let report = bug_report(&night.findings[0]);
+    let report = bug_report(&night.findings[0], None);
 
     assert!(
         report.starts_with("# db: a node crashes: \\<b>"),
@@ -96,10 +96,10 @@ fn a_stopped_examination_keeps_and_reports_its_counts() {
 
     let mut finding = next_night(&night).findings.remove(0);
     assert!(finding.examination.is_ahead_of(&at_first));
-    assert!(bug_report(&finding).contains("so far, 3 of 3 tries have failed"));
+    assert!(bug_report(&finding, None).contains("so far, 3 of 3 tries have failed"));
 
     finding.examination.forget_results();
-    assert!(!bug_report(&finding).contains("so far"));
+    assert!(!bug_report(&finding, None).contains("so far"));
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn a_cause_tells_data_a_directory_and_a_torn_write_apart() {
             )
         });
 
-        let report = bug_report(&night.findings[0]);
+        let report = bug_report(&night.findings[0], None);
         assert!(report.contains(expected), "{report}");
         assert_eq!(
             report.contains(missing_sync),

@@ -224,7 +224,7 @@ pub(crate) fn suspect(account: &Account) -> Option<String> {
     let fault = match &incident.blame {
         Blame::Fault { fault, .. } => fault,
         Blame::NoFaults => return Some("None: no fault acted in this run.".into()),
-        Blame::CrashState => return Some("The crash of the saved state.".into()),
+        Blame::CrashState => return None,
         Blame::Cleared => return Some("None: it also happens without faults.".into()),
         Blame::BeforeAnyFault => return Some("None: it happened before any fault.".into()),
         Blame::Several(_) => return Some(format!("Unknown: {}.", words::no_suspect(incident)?)),

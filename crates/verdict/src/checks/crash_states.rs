@@ -37,14 +37,17 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
 
     for started in &file.copies {
         let state = &started.state;
-        let assessment = debts.assess(&started.result, debts.of_state(state), "started");
+        let assessment = debts.assess(&started.result, debts.of_state(state), "was started");
 
         for problem in &assessment.problems {
             let explanation = explanation(state, &problem.words);
             let said = problem.cause.as_deref();
             let detection =
                 Detection::crash_state(started, problem.kind, said, &explanation, directory);
-            failures.push((explanation, detection));
+            failures.push((
+                explanation,
+                detection.of_old_data(assessment.lacks_old_data),
+            ));
         }
         doubt = doubt.or(assessment.doubt.map(|words| explanation(state, &words)));
         most_owed = most_owed.max(assessment.owed.unwrap_or(0));

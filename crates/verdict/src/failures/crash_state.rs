@@ -7,7 +7,7 @@ use base::disk::pattern;
 use crate::failures::{Circumstances, Class, Detection, Symptom, output, wording};
 use records::account::Blame;
 use records::copies::FlawKind;
-use records::crash_states::{Crash, CrashState, StartedState};
+use records::crash_states::{Crash, StartedState};
 use records::failure::keys::with_cause;
 use records::observation::Harm;
 
@@ -47,6 +47,13 @@ impl Detection {
         detection.crash_state = Some(Box::new(state.clone()));
         detection
     }
+
+    /// Notes whether it has lost writes from before the first fault.
+    #[must_use]
+    pub(crate) fn of_old_data(mut self, has_lost: bool) -> Detection {
+        self.lost_within_ns.extend(has_lost.then_some(0..=0));
+        self
+    }
 }
 
 fn symptom(kind: FlawKind, said: &str) -> Symptom {
@@ -71,7 +78,16 @@ fn symptom(kind: FlawKind, said: &str) -> Symptom {
 }
 
 /// Adds the crash of a state to the circumstances of a failure, as if a fault had done it.
-pub(super) fn add_crash(circumstances: &mut Circumstances, state: &CrashState) {
+pub(super) fn add_crash(circumstances: &mut Circumstances, detection: &Detection) {
+    let Some(state) = detection.crash_state.as_deref() else {
+        return;
+    };
+
+    // The old data was durable, so no file that the crash has damaged explains its loss.
+    if !detection.lost_within_ns.is_empty() {
+        circumstances.damaged_since_writes.insert(Vec::new());
+    }
+
     let harms: &[Harm] = match state.crash {
         Crash::Kill => &[Harm::Kill],
         Crash::PowerLoss => &[Harm::Kill, Harm::PowerLoss],

@@ -151,8 +151,8 @@ pub(crate) fn make(
             account: None,
         };
         circumstances::narrow_to_failure(&mut failure, &own, run);
-        for state in own.iter().filter_map(|own| own.crash_state.as_deref()) {
-            crash_state::add_crash(&mut failure.circumstances, state);
+        for detection in &own {
+            crash_state::add_crash(&mut failure.circumstances, detection);
         }
         failures.push(with_names(failure, &names));
     }

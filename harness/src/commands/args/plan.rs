@@ -71,7 +71,7 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
             crash_states::problem_with(system, sandbox).or_else(|| crash_states::obstacle(&plan))
         {
             return Err(unavailable(format!(
-                "{} can have no crash states here: {problem}; drop --crash-states",
+                "{} can have no crash states here: {problem}; or drop --crash-states",
                 args.system
             )));
         }

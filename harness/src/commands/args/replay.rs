@@ -66,7 +66,7 @@ pub(super) fn plan(
         sandbox,
     );
     let mut plan = repeated.map_err(|misfit| refusal(directory, misfit))?;
-    plan.origin.repeats = earlier.origin.repeats;
+    plan.origin.repeats = earlier.origin.repeats.filter(|_| failed_state.is_none());
 
     Ok(Planned {
         plan,

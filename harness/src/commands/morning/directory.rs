@@ -6,11 +6,13 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 
 use crate::commands::morning::write;
+use crate::run::FailedState;
+use cluster::crash_states::copy_exactly;
 use nemesis::portable;
 use records::calls::SCRIPTS;
 pub use records::campaign::SCHEDULE;
 use records::campaign::{BUG_REPORT, FINDING, PICTURE};
-use records::crash_states;
+use records::crash_states::{self, CrashState};
 use records::inspection::{DATA, PROOF, SCRIPT};
 use records::plan::Plan;
 use records::{cannot_write, logs};
@@ -77,7 +79,11 @@ pub fn describe(finding: &Finding, directory: &Path) -> Result<(), Error> {
         },
     )
     .map_err(unwritable)?;
-    write(&directory.join(BUG_REPORT), &report::bug_report(finding))?;
+    let state = FailedState::find(directory).ok().flatten();
+    write(
+        &directory.join(BUG_REPORT),
+        &report::bug_report(finding, state.as_ref().map(FailedState::state)),
+    )?;
     if let Some(account) = &finding.example().account {
         write(&directory.join(PICTURE), &report::picture(account))?;
     }
@@ -143,19 +149,36 @@ pub fn attach_proof(finding: &Finding, out: &Path, directory: &Path) -> Result<(
     attach().map_err(|error| cannot_write(&copy, &error))
 }
 
+/// Copies a failed state of a run in place of any earlier one. One whose files have a secret got no script, and stays out.
+///
+/// # Errors
+/// Exit code 73 if a file cannot be written.
+pub(super) fn attach_state(run: &Path, state: &CrashState, directory: &Path) -> Result<(), Error> {
+    let original = run.join(state.files());
+    let copy = directory.join(state.files());
+    let is_attached = has_copy(&copy.join(crash_states::RECORDS), run);
+    if is_attached || !original.join(crash_states::script("n1")).exists() {
+        return Ok(());
+    }
+
+    files::remove(&directory.join(crash_states::DIRECTORY))
+        .and_then(|()| copy_exactly(&original, &copy))
+        .map_err(|error| cannot_write(&copy, &error))
+}
+
 /// Returns true if the directory has a copy of this run. The run itself may have been thinned out since.
 pub(super) fn has_copy(directory: &Path, run: &Path) -> bool {
     let plan = |directory: &Path| records::read_json::<Plan>(&directory.join(records::PLAN)).ok();
     plan(directory).is_some_and(|copied| Some(copied) == plan(run))
 }
 
-/// Replaces all in the directory but its proof by a run's own files, scripts, logs and failed states. Other data may hold anything, and stays out.
+/// Replaces all in the directory but its proof and its crash state by a run's own files, scripts and logs. The nodes' data may hold anything, and stays out.
 ///
 /// `twin` is the directory of another finding of this run. They share its files, so that a large log takes its space once.
 pub(super) fn copy_run(run: &Path, directory: &Path, twin: Option<&Path>) -> Result<(), Error> {
     let copy = || -> io::Result<()> {
         for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-            if entry.file_name() != PROOF {
+            if entry.file_name() != PROOF && entry.file_name() != crash_states::DIRECTORY {
                 files::remove(&entry.path())?;
             }
         }
@@ -185,27 +208,9 @@ pub(super) fn copy_run(run: &Path, directory: &Path, twin: Option<&Path>) -> Res
                 }
             }
         }
-        copy_states(run, directory)?;
         copy_scripts(&run.join(SCRIPTS), &directory.join(SCRIPTS))
     };
     copy().map_err(|error| cannot_write(directory, &error))
-}
-
-/// Copies the failed crash states of a run. One whose files have a secret got no script, and stays out.
-fn copy_states(run: &Path, directory: &Path) -> io::Result<()> {
-    for state in fs::read_dir(run.join(crash_states::DIRECTORY))
-        .into_iter()
-        .flatten()
-        .flatten()
-    {
-        if state.path().join(crash_states::script("n1")).exists() {
-            let copy = directory
-                .join(crash_states::DIRECTORY)
-                .join(state.file_name());
-            files::copy_all(&state.path(), &copy)?;
-        }
-    }
-    Ok(())
 }
 
 fn copy_scripts(from: &Path, to: &Path) -> io::Result<()> {

@@ -202,6 +202,20 @@ impl Morning {
 
         directory::attach_proof(finding, &self.out, &directory)?;
 
+        let positions = finding.records();
+        let mut records = positions.iter().map(|at| &summary.night.records[*at]);
+        let with_state = records.find_map(|record| {
+            let mut own = record
+                .failures
+                .iter()
+                .filter(|failure| failure.symptom == finding.failure.symptom);
+            let state = own.find_map(|failure| failure.circumstances.crash_state.as_deref());
+            record.run.as_ref().zip(state)
+        });
+        if let Some((run, state)) = with_state {
+            directory::attach_state(&self.out.join(run), state, &directory)?;
+        }
+
         // Most findings of a long memory do not change during a night.
         if copied.is_none() || finding.tonight != Default::default() {
             directory::describe(finding, &directory)?;

@@ -73,11 +73,7 @@ impl Steps<'_> {
         if self.may_restart() {
             self.restart().await?;
             if debts.keeps_writes() {
-                self.read_new_writes(&writes).await?;
-
-                let mut reads = debts.reads(*demands, SAMPLE_AFTER_RESTART);
-                reads.retain(|(key, _)| writes.iter().all(|write| write.key != *key));
-                self.read_everywhere(&reads, true).await?;
+                self.read_after_restart(&writes).await?;
             }
         }
         Ok(result)
@@ -310,6 +306,30 @@ impl Steps<'_> {
         }
         self.recover(plan.limits().start() + cluster.profile().recovers_within)
             .await
+    }
+
+    async fn read_after_restart(&self, writes: &[NewWrite]) -> Step<()> {
+        let Order {
+            debts,
+            demands,
+            origin,
+            ..
+        } = self.order;
+        let mut reads = debts.reads(*demands, SAMPLE_AFTER_RESTART);
+        reads.retain(|(key, _)| writes.iter().all(|write| write.key != *key));
+
+        let of_new = self.read_new_writes(writes).await;
+        let of_old = self.read_everywhere(&reads, true).await;
+
+        // A store that keeps nothing through a restart does not owe that to its backup. Only kills can test it.
+        let is_empty = |result: &CopyResult| matches!(&result.outcome, Outcome::Read(contents) if contents.values().all(Value::is_null));
+        if matches!(origin, Origin::Backup(_))
+            && of_new.is_err()
+            && of_old.as_ref().is_err_and(is_empty)
+        {
+            return Ok(());
+        }
+        of_new.and(of_old.map(drop))
     }
 
     async fn read_new_writes(&self, writes: &[NewWrite]) -> Step<()> {

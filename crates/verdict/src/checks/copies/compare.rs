@@ -30,6 +30,8 @@ pub(super) struct Comparison {
     pub(super) owed: usize,
     /// True if a part of a transaction could have shown.
     pub(super) has_transactions: bool,
+    /// True if a key of the old data is missing.
+    pub(super) lacks_old_data: bool,
     /// Each has words that follow the name of the copy.
     pub(super) flaws: Vec<(FlawKind, String)>,
 }
@@ -68,6 +70,7 @@ pub(super) fn compare(contents: &Contents, writes: &Writes, demands: Demands) ->
         }
     }
 
+    comparison.lacks_old_data = lacked.iter().any(|(_, write)| write.is_loading());
     comparison.note_lacked(&lacked, contents);
     if !demands.only_survivors {
         comparison.check_accounts(contents, writes, demands.before_ns);

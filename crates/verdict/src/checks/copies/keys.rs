@@ -91,7 +91,7 @@ impl Debts<'_> {
                 continue;
             }
 
-            for key in [format!("{key}-copy"), key.clone()] {
+            for key in [new_key_like(key), key.clone()] {
                 let value = VALUES_ABOVE + writes.len() as i64;
                 let name = || key.as_str().into();
                 let in_transaction = |step| {
@@ -122,4 +122,18 @@ impl Debts<'_> {
         }
         writes
     }
+}
+
+/// Returns another key for the same table, which an ending such as `.t3` names.
+fn new_key_like(key: &str) -> String {
+    match key.rsplit_once(".t") {
+        Some((name, table)) if table.parse::<u32>().is_ok() => format!("{name}-copy.t{table}"),
+        _ => format!("{key}-copy"),
+    }
+}
+
+#[test]
+fn a_new_key_keeps_its_table() {
+    assert_eq!(new_key_like("k2-0.t3"), "k2-0-copy.t3");
+    assert_eq!(new_key_like("k2"), "k2-copy");
 }

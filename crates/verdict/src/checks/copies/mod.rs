@@ -7,8 +7,10 @@ mod keys;
 mod tests;
 mod writes;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
+use base::disk::pattern;
 use checker::Valid;
 use workloads::allowances::When;
 
@@ -19,6 +21,7 @@ use records::backups::Backup;
 use records::copies::{Contents, CopyResult, FlawKind, Outcome, Reading};
 use records::crash_states::{CrashState, Moment};
 use records::failure::output::message_in_output;
+use records::failure::wording;
 use records::load::StoredRun;
 use records::old_data::OldData;
 use records::run_end::RunEnd;
@@ -49,8 +52,17 @@ pub(super) struct Assessment {
     /// Number of the writes that it owed and was asked for. `None` if it answered no read.
     pub(super) owed: Option<usize>,
     pub(super) has_transactions: bool,
+    pub(super) lacks_old_data: bool,
     /// The user's checks that it has passed.
     pub(super) passed: Vec<String>,
+}
+
+/// The facts about a failed copy that decide whether a known entry excuses it.
+#[derive(PartialEq, Eq)]
+pub struct Flaws {
+    problems: Vec<(FlawKind, Option<String>)>,
+    lacks_old_data: bool,
+    damaged_files: BTreeSet<String>,
 }
 
 /// One thing that is wrong with a copy.
@@ -102,8 +114,7 @@ impl<'a> Debts<'a> {
 
     /// Returns true if the database promises to keep each acknowledged write through a crash of all nodes.
     pub fn keeps_writes(&self) -> bool {
-        let plan = &self.run.plan;
-        plan.promise().keeps() && plan.promised().lost_writes == When::Never
+        self.run.plan.keeps_writes_through_crash()
     }
 
     /// Returns the demands on a backup.
@@ -153,14 +164,16 @@ impl<'a> Debts<'a> {
 
         // The history gets a reply a moment after its client did, and so after this state was saved.
         let acknowledged = match &state.moment {
-            Moment::Reply { key, value, .. } if keeps_writes => self.writes.start_of(key, *value),
+            Moment::Reply { key, value, .. } if keeps_writes => {
+                self.writes.open_at(key, *value, state.at_ns)
+            }
             _ => None,
         };
         Demands {
             before_ns: if keeps_writes { state.at_ns } else { 0 },
             ended_ns: state.at_ns,
             only_survivors: self.has_wrong_data,
-            is_consistent: keeps_writes
+            is_consistent: self.run.plan.promise().keeps()
                 && !self.has_wrong_data
                 && !self.run.plan.promised().partial_writes,
             acknowledged,
@@ -172,8 +185,18 @@ impl<'a> Debts<'a> {
         compare(contents, &self.writes, demands).flaws.is_empty()
     }
 
-    pub fn has_flaw(&self, result: &CopyResult, demands: Demands) -> bool {
-        !self.assess(result, demands, "").problems.is_empty()
+    /// Returns what is wrong with the copy of a state, in a form that its like share. `None` if nothing is.
+    pub fn flaws_of(&self, state: &CrashState, result: &CopyResult) -> Option<Flaws> {
+        let assessment = self.assess(result, self.of_state(state), "");
+        let summary =
+            |problem: &Problem| (problem.kind, problem.cause.as_deref().map(wording::key));
+        let damaged = state.lost.values().flat_map(|lost| &lost.damaged);
+
+        (!assessment.problems.is_empty()).then(|| Flaws {
+            problems: assessment.problems.iter().map(summary).collect(),
+            lacks_old_data: assessment.lacks_old_data,
+            damaged_files: damaged.map(|path| pattern(path.as_ref())).collect(),
+        })
     }
 
     /// `began` says how the copy came about, such as `was restored`.
@@ -192,6 +215,7 @@ impl<'a> Debts<'a> {
                     note(kind, None, format!("{place}{words}"));
                 }
                 assessment.owed = Some(comparison.owed);
+                assessment.lacks_old_data = comparison.lacks_old_data;
                 assessment.has_transactions = comparison.has_transactions;
             }
             Outcome::Refused { status, output } => {

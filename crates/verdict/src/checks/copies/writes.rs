@@ -27,6 +27,13 @@ pub(super) struct Write {
     pub(super) transaction: Option<usize>,
 }
 
+impl Write {
+    /// Returns true for the first write of an old key.
+    pub(super) fn is_loading(&self) -> bool {
+        self.began_ns == 0
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     Shown,
@@ -123,14 +130,16 @@ impl Writes {
         }
     }
 
-    /// Returns the start of the acknowledged write of a value.
-    pub(super) fn start_of(&self, key: &str, value: i64) -> Option<u64> {
-        let mut acknowledged = self
-            .of_key(key)
-            .iter()
-            .filter(|write| write.acknowledged_ns != NEVER);
-        let write = acknowledged.find(|write| write.effect.value() == Some(value))?;
-        Some(write.began_ns)
+    /// Returns the start of the acknowledged write of a value, or of a delete, that the history still has open at `at_ns`.
+    /// `None` unless there is exactly one.
+    pub(super) fn open_at(&self, key: &str, value: Option<i64>, at_ns: u64) -> Option<u64> {
+        let mut open = self.of_key(key).iter().filter(|write| {
+            let is_open = (write.began_ns..=write.acknowledged_ns).contains(&at_ns);
+            is_open && write.acknowledged_ns != NEVER && write.effect.value() == value
+        });
+
+        let first = open.next()?;
+        open.next().is_none().then_some(first.began_ns)
     }
 
     pub(super) fn of_key(&self, key: &str) -> &[Write] {

@@ -74,6 +74,10 @@ impl FailedState {
         Path::new(&self.directory).join(RECORDS)
     }
 
+    pub fn state(&self) -> &CrashState {
+        &self.file.copies[0].state
+    }
+
     /// Returns true if this path names the state itself.
     pub fn is(&self, path: &Path) -> bool {
         path.canonicalize().is_ok_and(|path| path == self.directory)
@@ -170,9 +174,9 @@ impl Copies<'_> {
 
         let run = self.read_run()?;
         let debts = Debts::of(&run);
-        self.first
-            .progress
-            .say(&format!("starting on the files of {state}"));
+        self.first.progress.say(&format!(
+            "starting on the files of {state}; to test a fix, run the whole test with --repeat 1"
+        ));
         let Some(result) = self.start_on(&state, &debts).await else {
             return Err(Error::new(
                 RunVerdict::Unknown,
@@ -180,7 +184,7 @@ impl Copies<'_> {
             ));
         };
 
-        let has_failed = debts.has_flaw(&result, debts.of_state(&state));
+        let has_failed = debts.flaws_of(&state, &result).is_some();
         let file = CrashStatesFile {
             saved: 1,
             opened: 0,

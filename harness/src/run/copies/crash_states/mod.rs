@@ -19,8 +19,7 @@ use records::not_tested::NotTested;
 use records::run_end::RunEnd;
 use util::counts::counted;
 use util::exit::Error;
-use util::files;
-use verdict::checks::copies::Debts;
+use verdict::checks::copies::{Debts, Flaws};
 
 /// Shortest time for the whole copies of a single run. They get half of the run's time if that is more.
 const LEAST_TIME: Duration = Duration::from_secs(10);
@@ -31,8 +30,8 @@ const SHARE_FOR_OPENING: f64 = 0.1;
 const SHARE_FOR_NEW_KINDS: f64 = 0.6;
 /// Number of the newest keys to read.
 const SAMPLE: usize = 60;
-/// Most failed states that a run keeps.
-const MOST_FAILED: usize = 3;
+/// Most failed states that a run keeps. Each has failed in another way.
+const MOST_FAILED: usize = 8;
 /// A node that has ended alone this many times although its copy worked needs its peers.
 const MOST_FALSE_HINTS: usize = 2;
 
@@ -42,6 +41,8 @@ struct Examination<'a> {
     debts: Debts<'a>,
     file: CrashStatesFile,
     failed: Vec<CrashState>,
+    /// How each of those has failed.
+    flaws: Vec<Flaws>,
     is_interrupted: bool,
 }
 
@@ -61,20 +62,25 @@ impl Copies<'_> {
         let directory = self.first.directory;
 
         // The states of a broken cluster would only repeat its failure.
-        let obstacle = if self.first.stop.by_user() {
-            Some("the run was interrupted")
+        let stray_file = self.first.cluster.file_beside_data();
+        let obstacle = if let Some(name) = &stray_file {
+            Some(format!(
+                "a node has written {name} outside its data directory"
+            ))
+        } else if self.first.stop.by_user() {
+            Some("the run was interrupted".into())
         } else if ending.recovered_after_ns.is_none() || ending.stopped_by_violation {
-            Some("the cluster itself had failed")
-        } else if saved.candidates.is_empty() && !self.first.plan.is_aimed() {
-            Some("none was saved, as when no node changes a file")
+            Some("the cluster itself had failed".into())
+        } else if saved.candidates.is_empty() {
+            Some("none was saved, as when no node changes a file".into())
         } else {
             None
         };
-        if obstacle.is_some() || saved.candidates.is_empty() {
-            let untested = |reason: &str| NotTested::CrashStates {
-                reason: reason.into(),
-            };
-            ending.not_tested.extend(obstacle.map(untested));
+        if let Some(reason) = obstacle {
+            // In a swarm, other episodes make up for a reason that comes by chance.
+            if self.options.earlier.is_none() || stray_file.is_some() {
+                ending.not_tested.push(NotTested::CrashStates { reason });
+            }
             failed::discard_others(directory, &[]);
             return Ok(());
         }
@@ -99,6 +105,7 @@ impl Copies<'_> {
                 copies: Vec::new(),
             },
             failed: Vec::new(),
+            flaws: Vec::new(),
             is_interrupted: false,
         };
         examination.run(saved.candidates).await;
@@ -227,14 +234,22 @@ impl Examination<'_> {
         self.note_tried(&candidate);
 
         let mut state = candidate.state;
-        let has_failed = self.debts.has_flaw(&result, self.debts.of_state(&state));
-        if has_failed {
-            self.failed.push(state.clone());
-        } else {
-            state.lost.clear();
-            let _ = files::remove(&self.copies.first.directory.join(state.files()));
+        let flaws = self.debts.flaws_of(&state, &result);
+        let has_failed = flaws.is_some();
+
+        match flaws {
+            // A known failure must leave room for others.
+            Some(flaws) if self.flaws.contains(&flaws) => {}
+            Some(flaws) => {
+                self.flaws.push(flaws);
+                self.failed.push(state.clone());
+                self.file.copies.push(StartedState { state, result });
+            }
+            None => {
+                state.lost.clear();
+                self.file.copies.push(StartedState { state, result });
+            }
         }
-        self.file.copies.push(StartedState { state, result });
         has_failed
     }
 
