@@ -13,7 +13,7 @@ const FLAGS: &str =
 fn store(switch: &str, lines: &str) -> TempDir {
     let client = CLIENT.replace("{value}", "{value_text}");
     let file = format!(
-        "{}\n{client}\ncluster.recovers_within = 3\n{lines}",
+        "{}\n{client}\nclient.max_value_size = 100\ncluster.recovers_within = 3\n{lines}",
         system_file(switch)
     );
     directory_with(&[("db.toml", &file)])
@@ -34,9 +34,9 @@ fn stored_a_copy_must_take_new_writes() {
 }
 
 #[test]
-fn stored_a_promise_may_allow_the_loss() {
-    let store = store("no-sync", "promises.lost_writes = 'always'");
-    stored(store.path(), "states-promised-loss", FLAGS).expect(0, &["the promises allow a crash"]);
+fn stored_a_promise_about_failovers_excuses_no_loss_of_a_single_node() {
+    let store = store("no-sync", "promises.lost_writes = 'at-failover'");
+    stored(store.path(), "states-without-failover", FLAGS).expect(1, &["a copy lacks"]);
 }
 
 #[test]
