@@ -12,6 +12,7 @@ use sandbox::isolation::{self, Cover};
 
 use crate::Cluster;
 use crate::databases::Database;
+pub use crate::network::addresses::Origin;
 use records::node::NodeId;
 use records::plan::Plan;
 use records::{Lines, cannot_write};
@@ -22,15 +23,6 @@ use util::files;
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 /// A node that has had nothing to do for this long waits for its peers or for clients.
 const IDLE: Duration = Duration::from_millis(40);
-
-/// The saved files on which a copy starts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
-    /// The backup with this number. The nodes are set up, and the command `restore` fills them.
-    Backup(u32),
-    /// The data directories of nodes that have run.
-    DataDirectories,
-}
 
 /// All that it takes to create the copies of a run.
 pub struct Copier<'a> {

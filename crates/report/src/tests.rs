@@ -368,6 +368,9 @@ fn a_lost_write_names_the_fault_that_followed_it() {
     lost.anomaly = records::verdict::LOST_WRITE.into();
     (lost.operations[0].start_ns, lost.operations[0].end_ns) = (1, Some(2));
     lost.operations[0].essential = true;
+    run.injections.retain(|injection| {
+        injection.fault == "partition" && injection.planned_ns[0] > 12_000_000_000
+    });
     run.injections.truncate(1);
     let run = fixture::judged(run);
     let page = page(&run);

@@ -25,7 +25,7 @@ fn stored_a_copy_must_have_each_acknowledged_write() {
 
     stored(store("no-sync", "").path(), "states-no-sync", FLAGS)
         .expect(1, &["no sync had made it durable"])
-        .expect_failures(&["lost-write"]);
+        .expect_failures(&["lost-write: acknowledged write lost"]);
 }
 
 #[test]

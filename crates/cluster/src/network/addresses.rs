@@ -12,7 +12,6 @@ use sandbox::isolation;
 use sandbox::links::{LinkBackend, packets};
 use sandbox::process::Gate;
 
-use crate::copies::Origin;
 use crate::network::http_ports::HttpRoute;
 use crate::os::environment::{self, Variables};
 use crate::os::{orphans, temporary};
@@ -32,6 +31,15 @@ pub const NAMED_PORTS: usize = 8;
 const MARK: u8 = 254;
 /// The proxies of node i listen at host number 100 + i.
 const PROXIES: u8 = 100;
+
+/// The saved files on which a copy starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// The backup with this number. The nodes are set up, and the command `restore` fills them.
+    Backup(u32),
+    /// The data directories of nodes that have run.
+    DataDirectories,
+}
 
 /// The addresses and folders of one run. The subnet stays reserved until this is dropped.
 #[derive(Debug)]

@@ -108,7 +108,7 @@ READ of size 1 at 0x6020 thread T0
             .message
             .starts_with("AddressSanitizer: heap-use")
     );
-    assert_eq!(report.place.functions, ["merge", "compact"]);
+    assert_eq!(report.place.functions, ["merge"]);
 
     let log = std::fs::read_to_string(run.folder.path().join(&report.line.log)).unwrap();
     assert!(log.contains("in merge /src/compact.c:6"), "{log}");

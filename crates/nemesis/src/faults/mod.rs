@@ -403,10 +403,12 @@ mod tests {
                     spec: spec.clone(),
                     drawn: None,
                 };
+                // A bare layout has no HTTP port, whatever its size.
+                let needs_port = spec.row().needs == records::faults::Capability::Requests;
                 let is_kept = in_smaller_cluster(&entry, &layout).is_some();
                 assert_eq!(
                     is_kept,
-                    spec.can_aim(&layout.into()),
+                    needs_port || spec.can_aim(&layout.into()),
                     "{spec} on {nodes} nodes"
                 );
             }

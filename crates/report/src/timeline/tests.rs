@@ -132,9 +132,15 @@ fn failed(folder: &Path, checker: &str, kind: &str, summary: &str) -> Run {
         emptied("wal/1.wal", &["journaled", "ext4", "posix"]),
         emptied("meta/state.db", &["journaled", "posix"]),
     ];
-    for (time_ns, files) in [(15_000 * MS, &both[..]), (20_000 * MS, &both[..1])] {
+    let kill = run
+        .injections
+        .iter()
+        .rfind(|fault| fault.fault == "kill" && fault.planned_ns[0] < 21_100 * MS)
+        .unwrap()
+        .id;
+    for (time_ns, files) in [(21_050 * MS, &both[..]), (21_060 * MS, &both[..1])] {
         let lost = json!({"pages": 2, "names": 0, "unlisted": 0, "files": files});
-        let loss = json!({"kind": "power-loss", "time_ns": time_ns, "node": "n2", "fault": 0, "lost": lost});
+        let loss = json!({"kind": "power-loss", "time_ns": time_ns, "node": "n2", "fault": kill, "lost": lost});
         run.observations.push(serde_json::from_value(loss).unwrap());
     }
     let line = json!({"log": "nodes/n2.log", "offset": 9, "number": 2, "text": "cannot open state.db", "message": "", "sign": "complaint"});
@@ -150,7 +156,7 @@ fn failed(folder: &Path, checker: &str, kind: &str, summary: &str) -> Run {
 
 #[test]
 fn the_files_of_a_power_loss_stand_beside_the_failure_that_followed() {
-    let loss = "the power loss of n2 at 15.000 s took all data of meta/state.db (disk models: journaled, posix), all data of wal/1.wal";
+    let loss = "the power loss of n2 at 21.050 s took all data of meta/state.db (disk models: journaled, posix), all data of wal/1.wal";
     for (checker, kind, summary, headline) in [
         ("nodes", "crash", "n2 exited", "n2 crashed at 21.100 s"),
         (
@@ -164,9 +170,14 @@ fn the_files_of_a_power_loss_stand_beside_the_failure_that_followed() {
         let run = failed(folder.path(), checker, kind, summary);
         let lines = printed(&run);
         assert!(lines[2].contains(headline), "{lines:#?}");
-        assert!(lines[3].starts_with(loss), "{lines:#?}");
         let page = page(&run);
-        contains(&page, &[headline, loss, "all data: 90 bytes became 0"]);
+        contains(&page, &[headline]);
+
+        // In the second run, n2 has answered long after that loss.
+        assert_eq!(lines[3].starts_with(loss), kind == "crash", "{lines:#?}");
+        if kind == "crash" {
+            contains(&page, &[loss, "all data: 90 bytes became 0"]);
+        }
         in_order(&page, &["starting", "line cause", "cannot open state.db"]);
     }
 }

@@ -85,6 +85,7 @@ impl Silence {
     /// Returns true if the error of an operation is a silence, and no answer.
     pub(super) fn is_in(error: &str) -> bool {
         let of_node = [
+            Silence::Starting,
             Silence::Down,
             Silence::Busy,
             Silence::Ended,

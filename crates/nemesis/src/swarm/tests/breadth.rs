@@ -36,6 +36,22 @@ fn has(plan: &Plan, kind: &str) -> bool {
 }
 
 #[test]
+fn the_first_episodes_have_the_basic_faults_and_no_other() {
+    for first in (0..200).step_by(10) {
+        let mut swarm = surveyed(0.3);
+        let mut kinds = BTreeSet::new();
+
+        for seed in first..first + 4 {
+            if !swarm.untried_basics().is_empty() {
+                let (_, plan) = night(&mut swarm, seed..seed + 1, &long_plan(), |_| 10).remove(0);
+                kinds.extend(plan.stimulus.nemesis);
+            }
+        }
+        assert_eq!(kinds, records::faults::BASIC.map(String::from).into());
+    }
+}
+
+#[test]
 fn thirty_five_episodes_have_every_kind() {
     let base = long_plan();
     let fresh = surveyed(0.3);
@@ -96,7 +112,7 @@ fn scenarios_keep_a_quarter_of_the_time() {
 
 #[test]
 fn the_next_night_begins_with_the_kind_that_the_last_one_left_out() {
-    let mut swarm = surveyed(0.3);
+    let mut swarm = past_basics();
     let others = swarm.faults.iter().filter(|name| *name != "reset");
     let tried = Tried {
         faults: others.map(|name| (name.clone(), 12)).collect(),
@@ -137,7 +153,7 @@ fn a_fault_that_most_episodes_avoid_does_not_catch_up_in_the_others() {
 #[test]
 fn only_episodes_that_begin_with_a_copy_get_its_settings() {
     let base = long_plan();
-    let mut swarm = surveyed(0.3);
+    let mut swarm = past_basics();
 
     let mut copied = base.clone();
     copied.stimulus.resize(3);

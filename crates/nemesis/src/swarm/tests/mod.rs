@@ -66,6 +66,16 @@ fn surveyed(failover_s: f64) -> Swarm {
     swarm
 }
 
+/// Returns such a swarm after its episodes of the basic faults.
+fn past_basics() -> Swarm {
+    let mut swarm = surveyed(0.3);
+    let mut plan = fixture::usual_plan();
+    plan.stimulus.nemesis = records::faults::BASIC.map(String::from).into();
+
+    swarm.effects.begins(&plan, true, 0);
+    swarm
+}
+
 /// Draws the next episode, and lets it begin.
 fn begin(swarm: &mut Swarm, seed: u64, base: &Plan) -> (Theme, Plan) {
     let theme = swarm.recipe(seed, base).unwrap().theme;
@@ -623,7 +633,7 @@ fn most_episodes_mix_workloads_and_carry_lasting_writes() {
 
 #[test]
 fn the_needs_of_a_known_bug_are_drawn_less_often_but_not_never() {
-    let usual = surveyed(0.3);
+    let usual = past_basics();
     let base = open_plan();
 
     let assert_avoids = |needs: Needs, meets: fn(&Plan) -> bool| {
@@ -667,7 +677,7 @@ fn the_needs_of_a_known_bug_are_drawn_less_often_but_not_never() {
 
 #[test]
 fn a_night_that_continues_the_last_one_tries_more_new_combinations() {
-    let fresh = surveyed(0.3);
+    let fresh = past_basics();
     let base = open_plan();
     let night = |seeds: std::ops::Range<u64>, earlier: &Tried| {
         let mut swarm = fresh.clone();
@@ -687,9 +697,9 @@ fn a_night_that_continues_the_last_one_tries_more_new_combinations() {
 }
 
 #[test]
-fn the_first_episodes_after_the_survey_try_each_action() {
+fn the_first_episodes_after_the_basic_faults_try_each_action() {
     let actions = Vec::from_iter((1..=6).map(|number| format!("action-{number}")));
-    let mut swarm = surveyed(0.3);
+    let mut swarm = past_basics();
     swarm.untried_actions.clone_from(&actions);
 
     let mut tried = Vec::new();

@@ -62,7 +62,11 @@ impl Full {
                 }
             )
         };
-        let took_memory = |fault: &Injection| fault.names().any(|name| name == faults::MEMORY.name);
+        let took_memory = |fault: &Injection| {
+            fault
+                .names()
+                .any(|name| faults::of(name).needs == faults::MEMORY.needs)
+        };
         if observations.iter().any(took_space) || injections.iter().any(took_memory) {
             return Full(None);
         }
