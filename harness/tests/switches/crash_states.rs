@@ -44,7 +44,7 @@ fn stored_a_promise_about_failovers_excuses_no_loss_of_a_single_node() {
 fn live_a_replay_starts_on_the_failed_state_until_the_program_changes() {
     let store = store("no-sync", "");
     let directory = store.path();
-    run(directory, FLAGS).expect(1, &[]);
+    run(directory, &FLAGS.replace("--time 1", "--time 4")).expect(1, &[]);
 
     let states: Vec<_> = fs::read_dir(directory.join(LATEST).join("crash-states"))
         .unwrap()

@@ -64,7 +64,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         folder: "crates/verdict/src",
         prefix: "crate::",
-        order: &["record", "failures", "checks", "findings", "accounts"],
+        order: &["failures", "checks", "findings", "accounts", "record"],
     },
     Layers {
         folder: "checker/src",

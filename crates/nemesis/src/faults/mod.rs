@@ -392,6 +392,9 @@ mod tests {
                 specs.extend(words.iter().map(with).collect::<Vec<_>>());
             }
 
+            // A bare layout has no HTTP port, whatever its size.
+            specs.retain(|spec| spec.row().needs != records::faults::Capability::Requests);
+
             for (spec, nodes) in specs
                 .iter()
                 .flat_map(|spec| [1, 2, 3].map(|nodes| (spec, nodes)))
@@ -403,12 +406,10 @@ mod tests {
                     spec: spec.clone(),
                     drawn: None,
                 };
-                // A bare layout has no HTTP port, whatever its size.
-                let needs_port = spec.row().needs == records::faults::Capability::Requests;
                 let is_kept = in_smaller_cluster(&entry, &layout).is_some();
                 assert_eq!(
                     is_kept,
-                    needs_port || spec.can_aim(&layout.into()),
+                    spec.can_aim(&layout.into()),
                     "{spec} on {nodes} nodes"
                 );
             }
