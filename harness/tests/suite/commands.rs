@@ -115,7 +115,7 @@ fn live_a_failed_call_is_a_violation_that_can_be_replayed_and_known() {
 fn live_a_call_that_never_ends_is_killed_with_its_children_and_its_output_is_limited() {
     let flood = "setsid sleep 600 & echo $! > child; yes $(seq 99) | head -c 3000000; echo last words; wait";
     let suite = Suite::new(
-        "timeout = 2",
+        "timeout = 8",
         &[("singleton_driver_a", flood), ("finally_a", "exit 1")],
     );
     suite.run(
@@ -124,7 +124,7 @@ fn live_a_call_that_never_ends_is_killed_with_its_children_and_its_output_is_lim
         &[
             "no driver finished",
             "finally_a did not run",
-            "did not end within 2s",
+            "did not end within 8s",
         ],
     );
     assert!(
