@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::{fs, io};
 
-use rustix::fs::{XattrFlags, lgetxattr, llistxattr, lsetxattr};
+use rustix::fs::{XattrFlags, lgetxattr, llistxattr, llistxattr_query, lsetxattr};
 
 use records::node::NodeId;
 use util::files;
@@ -58,7 +58,7 @@ pub fn copy_exactly(from: &Path, to: &Path) -> io::Result<()> {
 
 fn copy_attributes(from: &Path, to: &Path) -> io::Result<()> {
     // A file system without attributes refuses to list them.
-    let length = llistxattr(from, &mut [0_u8; 0]).unwrap_or(0);
+    let length = llistxattr_query(from).unwrap_or(0);
     if length == 0 {
         return Ok(());
     }
@@ -79,16 +79,21 @@ fn copy_attributes(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 #[test]
-fn two_names_of_one_file_stay_one_file() {
+fn a_copy_keeps_hard_links_and_extended_attributes() {
     let directory = tempfile::tempdir().unwrap();
     let [from, to] = ["from", "to"].map(|name| directory.path().join(name));
     fs::create_dir_all(from.join("below")).unwrap();
     fs::write(from.join("log"), "old").unwrap();
     fs::hard_link(from.join("log"), from.join("below/link")).unwrap();
+    lsetxattr(from.join("log"), "user.format", b"1", XattrFlags::empty()).unwrap();
 
     copy_exactly(&from, &to).unwrap();
     fs::write(to.join("log"), "new").unwrap();
 
     assert_eq!(fs::read(to.join("below/link")).unwrap(), b"new");
     assert_eq!(fs::read(from.join("log")).unwrap(), b"old");
+
+    let mut format = [0];
+    lgetxattr(to.join("log"), "user.format", &mut format).unwrap();
+    assert_eq!(&format, b"1");
 }
