@@ -31,9 +31,9 @@ const SEARCHED_WITHIN: Duration = Duration::from_secs(10);
 struct Limits {
     head: u64,
     tail: u64,
-    /// What stays before and after each start of the program.
+    /// A log keeps this much before and after each start of the program.
     around_start: u64,
-    /// What stays from a forbidden line or a clue on.
+    /// A log keeps this much after a forbidden line or a clue.
     after_notable: u64,
     /// Most that waits for the search. Beyond it, lines are dropped unseen, or the disk would fill up.
     backlog: u64,

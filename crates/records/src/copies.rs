@@ -1,4 +1,4 @@
-//! What became of a copy: a cluster that has started on a backup or on a crash state.
+//! The result of a copy: a cluster that has started on a backup or on a crash state.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The crash states of a run, and what became of the copies that started on them (`crash-states.json`).
+//! The crash states of a run, and the results of their copies (`crash-states.json`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

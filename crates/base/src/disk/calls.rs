@@ -39,7 +39,7 @@ pub struct StackFrame {
     /// A source line such as `wal.go:90`. Without a name, it is an address such as `postgres+0x4f21a0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub place: Option<String>,
-    /// Address of the call in its program or library. It tells two lines of one function apart.
+    /// Address of the call in its program or library. It distinguishes two lines of one function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<u64>,
     /// True if it belongs to the C library or to a language's own one.
@@ -54,7 +54,7 @@ impl fmt::Display for StackFrame {
     }
 }
 
-/// What became of a call.
+/// The outcome of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
@@ -83,7 +83,7 @@ pub struct LoggedCall {
     pub times: u32,
     /// Time from the last of them to the crash, in microseconds.
     pub before_us: u64,
-    /// What became of it.
+    /// Its outcome.
     pub outcome: Outcome,
     /// False for a sync of another file or directory than those that the excerpt is about.
     pub is_own: bool,

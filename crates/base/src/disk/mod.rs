@@ -1,4 +1,4 @@
-//! What a disk of the sandbox records.
+//! The records of the sandbox's disks.
 
 mod calls;
 pub mod lost;

@@ -14,7 +14,7 @@ use records::node::NodeId;
 
 /// Number of instants of one kind that a run saves at most.
 const FIRST_FEW: u32 = 3;
-/// Most kinds that a run tells apart.
+/// Most kinds that a run counts.
 const MOST_KINDS: usize = 5_000;
 /// Share of the room that is free from the start. The rest comes over time, because rare steps come late.
 const AT_FIRST: f64 = 0.3;

@@ -69,7 +69,7 @@ pub struct Saver {
 
 #[derive(Default)]
 struct Instants {
-    /// Those that the disks still write.
+    /// The disks are still writing these instants.
     pending: Vec<Pending>,
     saved: Vec<Candidate>,
     bytes: u64,
@@ -153,7 +153,7 @@ impl Cluster {
         self.saver.get().map(Arc::as_ref)
     }
 
-    /// Returns what saved files may name of this run. `program` is the digest of what it tests.
+    /// Returns the addresses and paths that saved files may name. `program` is the digest of what it tests.
     pub fn place(&self, program: u32) -> Place {
         let (subnet, port) = self.addresses.place();
         let path_of = |node: NodeId| {

@@ -105,7 +105,7 @@ impl Notable {
         let line = &*without_controls(line);
         match Rule::of(line, patterns) {
             None => is_new,
-            // Only their traces tell reports apart.
+            // Reports differ only in their traces.
             Some(Rule::Sanitizer) => {
                 self.reports += 1;
                 is_new || self.reports <= MOST
@@ -143,7 +143,7 @@ pub fn forbidden_lines(log: Log<'_>, parts: &[Range<u64>]) -> Vec<(LogLine, Plac
             continue;
         }
 
-        // A server may repeat its line for each request. Only a trace can tell two such lines apart.
+        // A server may repeat its line for each request. Two such lines differ only in their traces.
         let key = rule.key(raw, log.patterns);
         let whole = String::from_utf8_lossy(raw);
         let text = key.as_deref().unwrap_or(&whole);

@@ -37,7 +37,7 @@ pub(crate) use forbidden::{Kinds, Notable, Rule};
 const LONGEST_LINE: u64 = 64 << 10;
 /// A program that prints more than this after one start mostly repeats itself.
 const FLOOD_BYTES: u64 = 128 << 20;
-/// What a search then reads at each place, so that the run ends in time.
+/// A search then reads this much at each place, so that the run ends in time.
 const REACH_IN_FLOOD: u64 = 2 << 20;
 
 /// Part of a log that one start of a program printed, with the signs that the program lived. All

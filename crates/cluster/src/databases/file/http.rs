@@ -30,7 +30,7 @@ struct Received {
     body: Body,
 }
 
-/// What the bytes of a reply say about their own end.
+/// The evidence in a reply that it is complete.
 ///
 /// A reply without a length ends when its connection does, and a crash closes that too. A proxy passes such an end on as
 /// the last chunk. So only a length or a complete document proves that nothing is missing.
