@@ -27,10 +27,6 @@ const SUSPECTED: &str = "Suspected, but not proven";
 const INTRODUCTION: &str = "Ordeal, a fault-injection tester, ran this database on one machine, recorded every request and reply, \
 and checked them. Nodes have names such as n1, and times count from the start of the nodes.\n";
 
-const SIGBUS_OF_DISK: &str = "**Ordeal itself may have caused this SIGBUS,** if the node ran on its FUSE disk, as it does with disk faults. \
-There `fstat` can report the new length of a growing file a moment before another thread can read those bytes through a map. \
-Confirm the crash on a real disk.\n";
-
 /// Returns the report of a finding. It needs nothing but the journal, and the crash state whose files lie beside it.
 pub fn bug_report(finding: &Finding, state: Option<&CrashState>) -> String {
     let failure = finding.example();
@@ -67,7 +63,7 @@ pub fn bug_report(finding: &Finding, state: Option<&CrashState>) -> String {
     };
 
     paragraphs([
-        with_limit_of_disk(opening),
+        opening,
         format!("**Expected:** {}\n", expectation(failure)),
         unsurvivable(failure),
         saved_state(state),
@@ -109,12 +105,7 @@ pub(super) fn of_run(
     let state = failure.and_then(|failure| failure.circumstances.crash_state.as_deref());
 
     paragraphs([
-        with_limit_of_disk(opening(
-            system,
-            account,
-            symptom,
-            &format!("{PLOTS}/{PICTURE}"),
-        )),
+        opening(system, account, symptom, &format!("{PLOTS}/{PICTURE}")),
         block("sh", command),
         saved_state(state),
         section(SUSPECTED, &observed::suspects(account)),
@@ -151,15 +142,6 @@ fn opening(system: &str, account: &Account, symptom: Option<&Symptom>, picture: 
             .unwrap_or_default(),
         format!("![The failure over time, with a lane for each node]({picture})\n"),
     ])
-}
-
-/// Adds a warning to the opening of a report that names a bus error, as the kernel or a program's own log calls it.
-fn with_limit_of_disk(opening: String) -> String {
-    if opening.contains("SIGBUS") || opening.contains("Bus error") {
-        paragraphs([opening, SIGBUS_OF_DISK.to_owned()])
-    } else {
-        opening
-    }
 }
 
 fn details(sections: &[(&str, String)]) -> String {

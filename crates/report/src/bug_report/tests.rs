@@ -148,15 +148,3 @@ fn a_cause_tells_data_a_directory_and_a_torn_write_apart() {
         );
     }
 }
-
-#[test]
-fn only_a_bus_error_gets_the_warning_about_the_disk() {
-    for (opening, is_warned) in [
-        ("killed by signal 7 (SIGBUS)", true),
-        ("was terminated by signal 7: Bus error", true),
-        ("killed by signal 11 (SIGSEGV)", false),
-    ] {
-        let report = with_limit_of_disk(opening.to_owned());
-        assert_eq!(report.contains("on a real disk"), is_warned, "{opening}");
-    }
-}

@@ -14,6 +14,7 @@ use fuser::FileAttr;
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
+use super::append::Append;
 use super::ranges::Ranges;
 use crate::util::sync::lock;
 
@@ -27,6 +28,8 @@ pub(super) struct CachedPages {
     read: Mutex<Ranges>,
     was_mappable: AtomicBool,
     dropping: Mutex<()>,
+    /// The last write that has made the file longer. The kernel lets only one go through its cache at a time.
+    pub(super) append: Mutex<Option<Append>>,
 }
 
 impl CachedPages {

@@ -18,6 +18,7 @@ use fuser::{
 };
 use nix::sys::stat::{Mode, SFlag, mknod};
 
+use super::append::Append;
 use super::attributes::{self, Attributes};
 use super::authors::Author;
 use super::cache::NOT_KEPT;
@@ -80,6 +81,33 @@ impl Kernel {
         if has_holes { NOT_KEPT } else { self.kept(id) }
     }
 
+    /// Passes the attributes of a file to `answer`, as soon as the kernel has their length too.
+    fn attributes(
+        &self,
+        thread: u32,
+        id: INodeNo,
+        answer: impl FnOnce(io::Result<(Duration, FileAttr)>) + Send + 'static,
+    ) {
+        let names = self.0.names();
+        let found = names.tree.attributes(id.0);
+        let append = names
+            .tree
+            .cached(id.0)
+            .ok()
+            .and_then(|cached| *lock(&cached.append));
+        drop(names);
+
+        let found = found.map(|found| (self.attributes_kept(id, &found), found));
+        match append.filter(|append| append.is_unfinished_for(thread)) {
+            // The kernel keeps no attributes that it asked for before the end of a write.
+            Some(append) => drop(std::thread::spawn(move || {
+                append.wait(thread);
+                answer(found);
+            })),
+            None => answer(found),
+        }
+    }
+
     /// Decides what happens to a call.
     fn fate(&self, author: Author, call: Call, id: Id) -> Fate {
         let rules = &self.0.faults_of(author).rules;
@@ -123,6 +151,9 @@ impl Kernel {
         only_data: bool,
         done: impl FnOnce(io::Result<()>) + Send + 'static,
     ) {
+        // The kernel has the new length before the sync of `O_SYNC`, which a fault may stall.
+        lock(&opened.cached.append).take();
+
         let files = self.0.clone();
         let subject = Subject::File(opened.id);
         let step = match files.step(thread, opened.author, DiskCall::Sync, &subject) {
@@ -184,6 +215,18 @@ impl Kernel {
 
         self.0.write(&opened, offset, &data[..length])?;
         Ok((opened, offset..offset + length as u64))
+    }
+
+    /// Notes a write through the kernel's cache if it ends beyond the end of its file.
+    fn note_append(&self, thread: u32, handle: FileHandle, flags: i32, end: u64) {
+        let Ok(opened) = self.0.opened(handle.0) else {
+            return;
+        };
+
+        let is_longer = || opened.file.metadata().is_ok_and(|found| end > found.len());
+        if !self.is_direct(&opened, flags) && is_longer() {
+            *lock(&opened.cached.append) = Append::by(thread);
+        }
     }
 
     /// Returns true if a write with these flags passes the page cache by.
@@ -313,29 +356,33 @@ impl Filesystem for Kernel {
         self.0.names().tree.forget(id.0, lookups);
     }
 
-    fn getattr(&self, _: &Request, id: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        let found = or_reply!(self.0.names().tree.attributes(id.0), reply);
-        reply.attr(&self.attributes_kept(id, &found), &found);
+    fn getattr(&self, request: &Request, id: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
+        self.attributes(request.pid(), id, move |found| {
+            let (kept, found) = or_reply!(found, reply);
+            reply.attr(&kept, &found);
+        });
     }
 
     fn statx(
         &self,
-        _: &Request,
+        request: &Request,
         id: INodeNo,
         _: Option<FileHandle>,
         _: u32,
         _: StatxMask,
         reply: ReplyStatx,
     ) {
-        let found = or_reply!(self.0.names().tree.attributes(id.0), reply);
-        let btime = Some(found.crtime).filter(|created| *created != UNIX_EPOCH);
-        reply.statx(
-            &self.attributes_kept(id, &found),
-            &StatxAttr {
-                btime,
-                ..found.into()
-            },
-        );
+        self.attributes(request.pid(), id, move |found| {
+            let (kept, found) = or_reply!(found, reply);
+            let btime = Some(found.crtime).filter(|created| *created != UNIX_EPOCH);
+            reply.statx(
+                &kept,
+                &StatxAttr {
+                    btime,
+                    ..found.into()
+                },
+            );
+        });
     }
 
     fn setattr(
@@ -690,6 +737,9 @@ impl Filesystem for Kernel {
 
         let (kernel, thread) = (self.clone(), request.pid());
         let write = move |data: &[u8]| {
+            if !is_write_back {
+                kernel.note_append(thread, handle, mode, offset + data.len() as u64);
+            }
             let result = kernel.write_some(handle, fate, offset, data);
             if is_write_back {
                 kernel.0.write_backs.fetch_add(1, SeqCst);

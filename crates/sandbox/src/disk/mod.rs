@@ -7,6 +7,7 @@
 //! have made durable, and [`Disk::lose_power`] restores that. A [`DiskModel`] has the rules. [`save_states`] does the
 //! same to a copy of the files, while the node runs on.
 
+mod append;
 mod attributes;
 mod authors;
 mod cache;

@@ -183,6 +183,25 @@ fn an_append_after_a_cut_ignores_the_length_that_others_have_seen() {
 }
 
 #[test]
+fn the_last_byte_that_fstat_reports_during_an_append_can_be_read_through_a_map() {
+    let Some((directory, _disk)) = mounted() else {
+        return;
+    };
+    let path = directory.path().join("n1/log");
+    fs::write(&path, [0; PAGE]).unwrap();
+    let mut writer = OpenOptions::new().append(true).open(&path).unwrap();
+
+    let script = "for _ in range(20000): memory[os.fstat(file).st_size - 1]";
+    let mut reader = mapping(&path, 1 << 32, script).spawn().unwrap();
+    while reader.try_wait().unwrap().is_none() {
+        writer.write_all(&[1; PAGE]).unwrap();
+        std::thread::sleep(Duration::from_micros(100));
+    }
+
+    assert_eq!(reader.wait().unwrap().code(), Some(0));
+}
+
+#[test]
 fn an_open_keeps_the_cache_unless_a_fault_edits_the_file_or_fails_reads() {
     let Some((directory, disk)) = mounted() else {
         return;
