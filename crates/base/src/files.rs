@@ -1,68 +1,126 @@
 //! Copies and removes whole folders.
 
+use std::collections::HashMap;
 use std::io::{Read as _, Seek as _};
 use std::os::unix::fs::{MetadataExt as _, lchown, symlink};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use rustix::fs::{
-    AtFlags, CWD, FileType, Mode, SeekFrom, Timespec, Timestamps, XattrFlags, lgetxattr, lsetxattr,
-    mknodat, seek, utimensat,
+    AtFlags, CWD, FileType, Mode, SeekFrom, Timespec, Timestamps, XattrFlags, lgetxattr,
+    llistxattr, llistxattr_query, lsetxattr, mknodat, seek, utimensat,
 };
 
-/// Copies all in a folder, with owners and modes, to a folder that may be new.
+/// The kernel's limit for the value of an extended attribute.
+const MOST_ATTRIBUTE_BYTES: usize = 64 << 10;
+
+/// Decides whether to copy a file or a directory.
+pub type Filter<'a> = &'a mut dyn FnMut(&Path, &fs::Metadata) -> io::Result<bool>;
+
+/// Copies the content of a folder as [`copy`] does, to a folder that may be new. That folder keeps its own owner and mode.
 ///
 /// # Errors
 /// A file cannot be read or written.
 pub fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir_all(to)?;
-    fs::read_dir(from)?.try_for_each(|entry| {
-        let name = entry?.file_name();
-        copy(&from.join(&name), &to.join(name), &mut |_, _| Ok(true))
-    })
+    Copier::new(&mut |_, _| Ok(true)).copy_content_of(from, to)
 }
 
-/// Copies a file of any type, with its owner, mode and times. `wanted` decides on each file and directory.
+/// Copies a file of any type with all that a database may rely on: owner, mode, times, holes, hard links and extended attributes.
 ///
 /// # Errors
 /// A file cannot be read or written, or `wanted` fails.
-pub fn copy(
-    old: &Path,
-    new: &Path,
-    wanted: &mut dyn FnMut(&Path, &fs::Metadata) -> io::Result<bool>,
-) -> io::Result<()> {
-    let found = fs::symlink_metadata(old)?;
-    if !wanted(old, &found)? {
-        return Ok(());
-    } else if found.is_dir() {
-        fs::create_dir_all(new)?;
-        for entry in fs::read_dir(old)? {
-            let name = entry?.file_name();
-            copy(&old.join(&name), &new.join(name), wanted)?;
+pub fn copy(old: &Path, new: &Path, wanted: Filter<'_>) -> io::Result<()> {
+    Copier::new(wanted).copy(old, new)
+}
+
+struct Copier<'a> {
+    wanted: Filter<'a>,
+    /// The copy of each file that has several names, by its device and inode.
+    first_names: HashMap<(u64, u64), PathBuf>,
+}
+
+impl<'a> Copier<'a> {
+    fn new(wanted: Filter<'a>) -> Copier<'a> {
+        Copier {
+            wanted,
+            first_names: HashMap::new(),
         }
-        // With these, a directory of a container hides that of its image.
-        for name in ["trusted.overlay.opaque", "user.overlay.opaque"] {
-            if lgetxattr(old, name, &mut [0u8]).is_ok() {
-                match lsetxattr(new, name, b"y", XattrFlags::empty()) {
-                    // Such a file system cannot hold a container's layer, so the copy is only for people.
-                    Err(rustix::io::Errno::OPNOTSUPP) => {}
-                    set => set?,
-                }
-            }
-        }
-    } else if found.is_symlink() {
-        symlink(fs::read_link(old)?, new)?;
-    } else if found.is_file() {
-        copy_content(old, new, found.len())?;
-    } else {
-        mknodat(
-            CWD,
-            new,
-            FileType::from_raw_mode(found.mode()),
-            Mode::empty(),
-            found.rdev(),
-        )?;
     }
+
+    fn copy_content_of(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+        fs::create_dir_all(to)?;
+
+        for entry in fs::read_dir(from)? {
+            let name = entry?.file_name();
+            self.copy(&from.join(&name), &to.join(name))?;
+        }
+        Ok(())
+    }
+
+    fn copy(&mut self, old: &Path, new: &Path) -> io::Result<()> {
+        let found = fs::symlink_metadata(old)?;
+        if !(self.wanted)(old, &found)? {
+            return Ok(());
+        }
+
+        if found.is_file() && found.nlink() > 1 {
+            let inode = (found.dev(), found.ino());
+            if let Some(first) = self.first_names.get(&inode) {
+                remove(new)?;
+                return fs::hard_link(first, new);
+            }
+            self.first_names.insert(inode, new.into());
+        }
+
+        if found.is_dir() {
+            self.copy_content_of(old, new)?;
+        } else if found.is_symlink() {
+            symlink(fs::read_link(old)?, new)?;
+        } else if found.is_file() {
+            copy_content(old, new, found.len())?;
+        } else {
+            let kind = FileType::from_raw_mode(found.mode());
+            mknodat(CWD, new, kind, Mode::empty(), found.rdev())?;
+        }
+
+        copy_attributes(old, new)?;
+        copy_metadata(&found, new)
+    }
+}
+
+fn copy_attributes(old: &Path, new: &Path) -> io::Result<()> {
+    // A file system without attributes refuses to list them.
+    let length = llistxattr_query(old).unwrap_or(0);
+    if length == 0 {
+        return Ok(());
+    }
+
+    let mut names = vec![0; length];
+    let mut value = vec![0; MOST_ATTRIBUTE_BYTES];
+    llistxattr(old, &mut names[..])?;
+
+    for name in names.split(|byte| *byte == 0).filter(|name| is_data(name)) {
+        let length = lgetxattr(old, name, &mut value[..])?;
+
+        match lsetxattr(new, name, &value[..length], XattrFlags::empty()) {
+            // No node can have used attributes on such a file system, so this copy is only for people.
+            Err(rustix::io::Errno::OPNOTSUPP) => {}
+            set => set?,
+        }
+    }
+    Ok(())
+}
+
+/// Returns false for an attribute that belongs to the machine or to one mount, such as a label of SELinux.
+fn is_data(attribute: &[u8]) -> bool {
+    match attribute {
+        // With these, a directory of a container hides that of its image.
+        b"trusted.overlay.opaque" | b"user.overlay.opaque" => true,
+        _ => attribute.starts_with(b"user.") && !attribute.starts_with(b"user.overlay."),
+    }
+}
+
+fn copy_metadata(found: &fs::Metadata, new: &Path) -> io::Result<()> {
     let times = Timestamps {
         last_access: Timespec {
             tv_sec: found.atime(),
@@ -75,10 +133,11 @@ pub fn copy(
     };
     utimensat(CWD, new, &times, AtFlags::SYMLINK_NOFOLLOW)?;
     give(new, found.uid(), found.gid())?;
-    match found.is_symlink() {
-        true => Ok(()),
-        false => fs::set_permissions(new, found.permissions()),
+
+    if found.is_symlink() {
+        return Ok(());
     }
+    fs::set_permissions(new, found.permissions())
 }
 
 /// Copies the data of a file, and leaves its holes. A preallocated log is mostly one.
@@ -144,4 +203,24 @@ fn a_copy_has_the_same_bytes_and_keeps_the_holes() {
 
     assert!(fs::read(&old).unwrap() == fs::read(&new).unwrap());
     assert!(new.metadata().unwrap().blocks() <= old.metadata().unwrap().blocks());
+}
+
+#[test]
+fn a_copy_keeps_hard_links_and_extended_attributes() {
+    let directory = tempfile::tempdir().unwrap();
+    let [from, to] = ["from", "to"].map(|name| directory.path().join(name));
+    fs::create_dir_all(from.join("below")).unwrap();
+    fs::write(from.join("log"), "old").unwrap();
+    fs::hard_link(from.join("log"), from.join("below/link")).unwrap();
+    lsetxattr(from.join("log"), "user.format", b"1", XattrFlags::empty()).unwrap();
+
+    copy_all(&from, &to).unwrap();
+    fs::write(to.join("log"), "new").unwrap();
+
+    assert_eq!(fs::read(to.join("below/link")).unwrap(), b"new");
+    assert_eq!(fs::read(from.join("log")).unwrap(), b"old");
+
+    let mut format = [0];
+    lgetxattr(to.join("log"), "user.format", &mut format).unwrap();
+    assert_eq!(&format, b"1");
 }

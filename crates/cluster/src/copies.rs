@@ -9,10 +9,14 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use sandbox::isolation::{self, Cover};
+use sandbox::process::Exit;
 
 use crate::Cluster;
 use crate::databases::Database;
+use crate::deployment::Deployment;
 pub use crate::network::addresses::Origin;
+use crate::network::addresses::RunAddresses;
+use crate::programs::{Processes, Program};
 use records::node::NodeId;
 use records::plan::Plan;
 use records::{Lines, cannot_write};
@@ -64,38 +68,91 @@ impl Copier<'_> {
         origin: Origin,
         fill: impl FnOnce(&Path) -> io::Result<()>,
     ) -> Result<ClusterCopy, Error> {
-        let directory = self.directory();
-        let nodes = directory.join("nodes");
-        let unwritable = |error| cannot_write(&directory, &error);
+        let (cluster, hidden) = self.deploy(origin, fill)?;
+        Ok(ClusterCopy::new(
+            cluster.with_coverage_of(self.first),
+            hidden,
+        ))
+    }
 
-        self.furnish(&nodes).map_err(unwritable)?;
-        fill(&nodes).map_err(unwritable)?;
-        let hidden = self.hide_first(&nodes).map_err(unwritable)?;
+    /// Starts one node on saved files, without the others. Returns false if it ends before it has nothing more to do, or
+    /// within `limit`.
+    ///
+    /// That is only a hint: a node may end because it misses its peers, and may fail only when they come.
+    pub async fn opens_alone(&self, node: NodeId, state: &Path, limit: Duration) -> bool {
+        // It measures no coverage, whose breakpoints would cost more than the start itself.
+        let fill = |directory: &Path| lay_out(state, &[node], directory);
+        let opens = match self.deploy(Origin::DataDirectories, fill) {
+            Ok((cluster, hidden)) => {
+                ClusterCopy::new(cluster, hidden)
+                    .stays_up(node, limit)
+                    .await
+            }
+            Err(_) => false,
+        };
 
-        let addresses = Arc::new(self.first.addresses().for_copy(&directory, origin));
-        let binary = self.binary.clone();
-        let deployment = self
-            .database
-            .deploy(addresses.clone(), &self.plan, binary)?;
-        let observations = Arc::new(Lines::create(directory.join(records::OBSERVATIONS))?);
-        let cluster =
-            self.first
-                .successor(addresses, deployment.into(), self.shim, observations)?;
+        // Ignore an error: the next copy then reports it.
+        let _ = self.clear(None);
+        opens
+    }
 
-        let has_files = cluster
-            .protocols()
+    /// Creates a copy whose nodes have the last commands of the first cluster. Faults may have changed its programs and flags.
+    pub(crate) fn reopen(
+        &self,
+        fill: impl FnOnce(&Path) -> io::Result<()>,
+    ) -> Result<ClusterCopy, Error> {
+        let hidden = self.prepare(fill)?;
+        let addresses = self.addresses(Origin::DataDirectories);
+        let cluster = self.cluster(addresses, self.first.deployment.clone())?;
+        Ok(ClusterCopy::new(cluster, hidden))
+    }
+
+    fn deploy(
+        &self,
+        origin: Origin,
+        fill: impl FnOnce(&Path) -> io::Result<()>,
+    ) -> Result<(Cluster, Hidden), Error> {
+        let hidden = self.prepare(fill)?;
+        let addresses = self.addresses(origin);
+        let deployment =
+            self.database
+                .deploy(addresses.clone(), &self.plan, self.binary.clone())?;
+        let cluster = self.cluster(addresses, deployment.into())?;
+
+        let protocols = cluster.protocols();
+        let has_files = protocols
             .backups
             .is_some_and(|backups| backups.is_in_files());
-        if let Some(saved_files) = cluster.protocols().saved_files
+        if let Some(saved_files) = protocols.saved_files
             && (origin == Origin::DataDirectories || has_files)
         {
             saved_files.skip_setup();
         }
+        Ok((cluster, hidden))
+    }
 
-        Ok(ClusterCopy {
-            cluster: Arc::new(cluster),
-            _hidden: hidden,
-        })
+    /// Puts the files of the copy in the place of the first cluster's.
+    fn prepare(&self, fill: impl FnOnce(&Path) -> io::Result<()>) -> Result<Hidden, Error> {
+        let nodes = self.directory().join("nodes");
+        let unwritable = |error| cannot_write(&self.directory(), &error);
+
+        self.furnish(&nodes).map_err(unwritable)?;
+        fill(&nodes).map_err(unwritable)?;
+        self.hide_first(&nodes).map_err(unwritable)
+    }
+
+    fn addresses(&self, origin: Origin) -> Arc<RunAddresses> {
+        Arc::new(self.first.addresses().for_copy(&self.directory(), origin))
+    }
+
+    fn cluster(
+        &self,
+        addresses: Arc<RunAddresses>,
+        deployment: Arc<dyn Deployment>,
+    ) -> Result<Cluster, Error> {
+        let observations = Lines::create(self.directory().join(records::OBSERVATIONS))?;
+        self.first
+            .successor(addresses, deployment, self.shim, Arc::new(observations))
     }
 
     /// Adds what the nodes need beside their data.
@@ -159,10 +216,15 @@ impl Copier<'_> {
 }
 
 impl ClusterCopy {
-    /// Starts one node without the others. Returns false if it ends before it has nothing more to do, or within `limit`.
-    ///
-    /// That is only a hint: a node may end because it misses its peers, and may fail only when they come.
-    pub async fn opens_alone(&self, node: NodeId, limit: Duration) -> bool {
+    fn new(cluster: Cluster, hidden: Hidden) -> ClusterCopy {
+        ClusterCopy {
+            cluster: Arc::new(cluster),
+            _hidden: hidden,
+        }
+    }
+
+    /// Starts a node, and watches it until it is idle.
+    async fn stays_up(&self, node: NodeId, limit: Duration) -> bool {
         let processes = self.cluster.processes();
         if processes.start(node).is_err() {
             return false;
@@ -181,6 +243,41 @@ impl ClusterCopy {
         }
         true
     }
+
+    /// Starts one program of a node, and nothing else. Returns its log.
+    pub(crate) fn start_program(&self, node: NodeId, program: &Program) -> io::Result<PathBuf> {
+        let mut member = self.cluster.member(node);
+        member.process = Some(Processes::new(vec![program.clone()]));
+
+        let launched = self
+            .cluster
+            .processes()
+            .launch(node, &mut member, program.clone());
+        launched.map_err(io::Error::other)?;
+        Ok(self
+            .cluster
+            .diagnosis()
+            .log_of(node, program.name.as_deref()))
+    }
+
+    /// Returns how a node has ended. `None` while it runs.
+    pub(crate) fn exit_of(&self, node: NodeId) -> Option<Exit> {
+        let end = self.cluster.member(node).process.as_ref()?.end()?;
+        Some(end.exit)
+    }
+}
+
+/// Copies the files that these nodes have in a saved state into the directory `nodes` of a copy.
+///
+/// # Errors
+/// A file cannot be copied.
+pub fn lay_out(state: &Path, nodes: &[NodeId], directory: &Path) -> io::Result<()> {
+    for node in nodes.iter().map(NodeId::to_string) {
+        files::copy(&state.join(&node), &directory.join(&node), &mut |_, _| {
+            Ok(true)
+        })?;
+    }
+    Ok(())
 }
 
 impl Drop for ClusterCopy {

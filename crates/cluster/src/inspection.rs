@@ -9,8 +9,8 @@ use std::time::Instant;
 use sandbox::disk::{Change, DiskCall, Lost, LostChange, SyncCounts, pattern};
 use sandbox::stacks::Missing;
 
-use crate::proof::Snapshot;
-use crate::{DiskControl, callers};
+use crate::snapshot::Snapshot;
+use crate::{Crash, DiskControl, callers};
 use records::Lines;
 use records::inspection::{CrashCalls, DISK_CALLS, Inspection, NoProof};
 use records::node::NodeId;
@@ -129,20 +129,20 @@ impl<'a> DiskControl<'a> {
         }
     }
 
-    /// Returns what a run that inspects a finding has found. All nodes must have ended for good.
-    ///
-    /// A node that could not start is started alone some more times, unless `is_cancelled` says otherwise.
-    pub fn inspection(self, is_cancelled: &dyn Fn() -> bool) -> Option<Inspection> {
+    /// Returns the crash of a node that could not start, and its files after its last power loss. Deletes all others.
+    pub(super) fn take_failed_start(self) -> Option<(Crash, Result<Snapshot, NoProof>)> {
+        let mut snapshots = std::mem::take(&mut *lock(&self.inspector().snapshots));
+        let crash = self.0.diagnosis().failed_start()?;
+        let snapshot = snapshots.remove(&crash.node)?;
+        Some((crash, snapshot))
+    }
+
+    /// Returns what a run that inspects a finding has found, still without a proof.
+    pub(super) fn inspection(self) -> Option<Inspection> {
         let inspector = self.inspector();
         inspector.traced.get()?;
 
         let failed = self.0.diagnosis().failed_start();
-        let mut snapshots = std::mem::take(&mut *lock(&inspector.snapshots));
-        let proof = failed.as_ref().and_then(|crash| {
-            let snapshot = snapshots.remove(&crash.node)?;
-            Some(snapshot.and_then(|snapshot| snapshot.prove(self.0, crash, is_cancelled)))
-        });
-
         let crashes = lock(&inspector.crashes);
         let failed_node = failed.map(|crash| crash.node.to_string());
         Some(Inspection {
@@ -151,7 +151,7 @@ impl<'a> DiskControl<'a> {
             crashes: crashes.len(),
             sync_counts: lock(&inspector.sync_counts).clone(),
             no_stacks: inspector.no_stacks.get().copied(),
-            proof,
+            proof: None,
         })
     }
 }

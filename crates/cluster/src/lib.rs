@@ -14,6 +14,7 @@ pub mod cores;
 pub mod coverage;
 pub mod crash_states;
 mod crashes;
+mod damage;
 pub mod databases;
 pub mod deployment;
 pub mod disks;
@@ -42,6 +43,7 @@ pub mod sdk;
 pub mod serving;
 mod silence;
 mod sites;
+mod snapshot;
 mod stacks;
 pub mod start_script;
 pub mod storage;
@@ -290,7 +292,6 @@ impl Cluster {
             Disks::default(),
             observations,
         )
-        .map(|cluster| cluster.with_coverage_of(self))
     }
 
     fn on_links(

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::Cluster;
-use crate::proof::files_below;
+use crate::damage::files_below;
 use records::inspection::NoProof;
 use records::node::NodeId;
 use util::program::quoted_for_sh;

@@ -7,6 +7,7 @@ mod calls;
 pub mod conclude;
 mod copies;
 mod early_stop;
+mod execution;
 pub mod failed_start;
 mod final_reads;
 mod histogram;
@@ -35,48 +36,28 @@ pub mod worker;
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use sandbox::isolation;
 use sandbox::links::LinkBackend;
-use sandbox::seccomp;
 use tokio::runtime::Runtime;
 
 use crate::http_server;
-use crate::run::build_watch::BuildWatch;
 use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, live_page};
-use cluster::Cluster;
 use cluster::databases;
-use cluster::disks::Disks;
-use cluster::network::addresses::RunAddresses;
 use cluster::os::debug_log;
-use cluster::os::free_space;
 use cluster::os::host_info;
 use cluster::os::orphans;
 use cluster::os::processor;
 use cluster::os::temporary::TemporaryDirectories;
-use cluster::sdk::Sdk;
-use copies::Copies;
 pub use copies::crash_states::failed::FailedState;
-use known_deadline::KnownDeadline;
+use execution::Execution;
 use nemesis::support;
-use old_data::OldKeys;
-use phases::{Phases, Testbed};
-use records::faults::Capability;
+use records::keep;
 use records::node::NodeId;
-use records::plan::Plan;
-use records::run_end::{self, RunEnd};
-use records::{Lines, inspection, keep, seen};
-use stop::Stop;
-use util::clock::nanos;
 use util::exit::{self, Error, RunVerdict};
-use verdict::failures::Class;
-
-/// Time limit for the program under test to print its version.
-const VERSION_WITHIN: Duration = Duration::from_secs(5);
 
 /// Executes a run. Returns its verdict and its folder.
 ///
@@ -226,169 +207,18 @@ fn run_in_sandbox(
         (1..=plan.stimulus.nodes).map(|node| NodeId(node).to_string()),
     )
     .ok();
-    let ended = runtime.block_on(async {
-        let stop = Stop::new(options.known.clone(), options.sought.clone());
-        tokio::spawn(stop::on_interrupt(
-            stop.clone(),
-            progress.clone(),
-            folder.to_path_buf(),
-        ));
-        let began = Instant::now();
-        let addresses = RunAddresses::allocate(plan.stimulus.nodes, folder, plan.target.links)?.with_layout(plan.layout());
-        let addresses = match &options.failed_state {
-            Some(state) => addresses.moved_to(state.place())?,
-            None => addresses,
-        };
-        let earlier = options.earlier.clone().unwrap_or_default();
-        let addresses = addresses.with_variables(options.variables.clone()).with_prepared(earlier.prepared);
-        let addresses = addresses.with_temporary(temporary.as_ref().map(TemporaryDirectories::path));
-        let addresses = addresses.with_http_routes(support::needs(plan, Capability::Requests))?;
-        let addresses = Arc::new(addresses.with_client_links(support::needs(plan, Capability::Clients)));
-        let mut disks = match support::needs_disks(plan, database) {
-            true => Disks::mount(&addresses, plan.disk_model(), plan.stimulus.seed)?,
-            false => Disks::default(),
-        };
-        disks.milder = plan.stimulus.milder.clone();
-        if support::needs_disks(plan, database)
-            && let Some(problem) = seccomp::problem()
-        {
-            progress.line(&format!(
-                "without seccomp, sync(2) and syncfs(2) make nothing durable, so a power loss may take \
-                 writes that a database synced that way: {problem}"
-            ));
-        }
-        let mut needed = Plan::clone(plan);
-        needed.contract.crash_model = support::crash_model(plan);
-        let is_described = databases::built_in_of(plan).is_none();
-        let sdk = is_described.then(|| Sdk::install(folder, plan.stimulus.seed)).transpose()?;
-        let digests = images::record(options, database, folder)?;
-        let deployment = database.deploy(addresses.clone(), &needed, binaries.system.clone())?;
-        if support::sets_traps(plan) {
-            disks.learn_steps();
-        }
-        if support::replaces_disks(plan) {
-            disks.keep_first()?;
-        }
-        let version_command = database.executable().version;
-        let programs = addresses.clone();
-        let version = |binary: &Path| {
-            let command = version_command.as_ref().filter(|_| !images::is_one(binary))?;
-            let command = command.of_binary(binary, |program| programs.command(program));
-            printed_version(command, &folder.join("version"))
-        };
-        let upgrade = (plan.target.upgrade_to.as_ref()).map(|new| upgrade::of(&binaries.system, new, version));
-        // An upgrade tests the server, whatever library the commands use.
-        let library = deployment.protocols().suite.filter(|_| upgrade.is_none()).and_then(|suite| suite.version_command());
-        let library_version = library.map(|command| printed_version(command, &folder.join("version")));
-        if library_version == Some(None) {
-            progress.line("commands.version_command has failed, or printed nothing in time, so the reports name no version");
-        }
-        let tested_version = || library_version.clone().unwrap_or_else(|| version(&binaries.system));
-        let is_search = options.earlier.is_some() && !earlier.is_repeat;
-        let known_deadline = (is_search && !options.known.entries.is_empty()).then(|| KnownDeadline {
-            known: &options.known,
-            plan,
-            directory: folder,
-            environment: host_info::facts(tested_version()),
-        });
-        let observations = Arc::new(Lines::create(folder.join(records::OBSERVATIONS))?);
-        let needs_functions = options.coverage.is_some() || support::needs(plan, Capability::Tracing);
-        let programs_to_read = [&*binaries.system].into_iter().chain(plan.target.upgrade_to.as_deref()).filter(|_| needs_functions);
-        let seeks_crash = options.sought.as_ref().is_some_and(|sought| sought.identity.symptom.class == Class::Crash);
-        let cluster = Arc::new(
-            Cluster::new(
-                addresses,
-                deployment.into(),
-                &binaries.shim,
-                disks,
-                observations.clone(),
-            )?
-            .with_clocks(support::needs(plan, Capability::Clocks))?
-            .with_http_proxy(support::needs(plan, Capability::Requests))
-            .with_restarts(plan.stimulus.restart_crashed)
-            // The watch would take the stacks of calls on files one by one.
-            .with_crash_stacks(plan.stimulus.traced_files.is_none() || seeks_crash)
-            .with_coverage(options.coverage.as_deref(), programs_to_read)
-            .with_sdk(sdk)
-            .after_episodes(earlier.kinds),
-        );
-        cluster.behaviour().note(|seen| seen.start_s = began.elapsed().saturating_sub(cluster.reading_time()).as_secs_f64());
-        if let Some(patterns) = &plan.stimulus.traced_files {
-            cluster.disks().inspect(patterns);
-        }
-        let is_named = options.binary.as_deref().is_some_and(|binary| !images::is_one(binary));
-        for node in plan.layout().nodes_where(|one| is_named && one.is_tested && !one.once) {
-            cluster.processes().expect(node, &binaries.system, database.executable().path.as_deref());
-        }
-        let testbed = Testbed { plan, cluster: &cluster, directory: folder, progress, stop: &stop };
-        let copies = Copies::new(testbed, options, database, binaries);
-        if let Some(state) = &options.failed_state {
-            return panics::forbid(copies.replay(state)).await;
-        }
+    let execution = Execution {
+        options,
+        plan,
+        database,
+        binaries,
+        folder,
+        progress,
+        earlier: options.earlier.clone().unwrap_or_default(),
+    };
+    let temporary_path = temporary.as_ref().map(TemporaryDirectories::path);
+    let ended = runtime.block_on(execution.run(temporary_path, for_clients.handle()));
 
-        let results_disk = free_space::Watch::start(folder);
-        let stamper = log_stamps::Stamper::start(folder, cluster.began(), plan)?;
-        let mut old_keys = OldKeys::of(plan, &cluster);
-        if let Some(old_keys) = &mut old_keys {
-            old_keys.loads_within = earlier.loads_within;
-        }
-        let phases = Phases { testbed, upgrade, known_deadline, old_keys };
-        let build = BuildWatch::start(options, &binaries.system, &**cluster.deployment(), folder);
-        let ended = panics::forbid(phases.run(for_clients.handle())).await;
-        cluster.processes().end_for_good();
-        drop(stamper);
-        let build_result = build.finish(folder);
-        let (mut recorded, error) = ended?;
-        build_result?;
-        observations.check()?;
-        let is_watched = options.earlier.is_some() || plan.stimulus.load.measures_peak || support::sets_traps(plan) || support::needs(plan, Capability::Tracing);
-        let write_seen = || {
-            let path = folder.join(seen::FILE);
-            records::write_json(&path, &cluster.seen()).map_err(|error| records::cannot_write(&path, &error))
-        };
-        if is_watched {
-            write_seen()?;
-        }
-
-        let mut environment = host_info::facts(tested_version());
-        environment.extend(digests);
-        recorded.description = phases::description::of(testbed, &recorded.commands, environment);
-        // The new program of an upgrade reads the files of both.
-        let newest = plan.target.upgrade_to.as_ref().unwrap_or(&binaries.system);
-        recorded.integrity = phases::integrity::run(&cluster, newest);
-
-        let mut ending = recorded.flatten();
-        cluster.diagnosis().close_logs(ending.causes.iter_mut().chain(&mut ending.forbidden_lines));
-        ending.machine.failed_kill = cluster.processes().failed_kill();
-        let write = |ending: &mut RunEnd| {
-            ending.files = run_end::sizes(folder, plan.stimulus.nodes);
-            ending.machine.disk_full_ns = results_disk.full_at().map(|at| nanos(at - cluster.began()));
-            let path = folder.join(records::ENDING);
-            records::write_json(&path, ending).map_err(|error| records::cannot_write(&path, &error))
-        };
-        if let Some(sdk) = cluster.sdk() {
-            if let Some(checks) = calls::checks::Checks::of(&cluster, plan, progress).filter(|_| ending.has_all_calls()) {
-                write(&mut ending)?;
-                ending.checks.extend(checks.run_after_nodes());
-                cluster.diagnosis().add_reports_of_commands(&mut ending.forbidden_lines);
-            }
-            sdk.finish()?;
-        }
-        write(&mut ending)?;
-        if let Some(found) = cluster.disks().inspection(&|| stop.by_user()) {
-            let path = folder.join(inspection::FILE);
-            records::write_json(&path, &found).map_err(|error| records::cannot_write(&path, &error))?;
-        }
-        if error.is_none() {
-            panics::forbid(copies.restore_backups(&mut ending)).await?;
-            panics::forbid(copies.start_on_crash_states(&mut ending)).await?;
-            write(&mut ending)?;
-            if is_watched && plan.stimulus.crash_states {
-                write_seen()?;
-            }
-        }
-        error.map_or(Ok(()), Err)
-    });
     for_clients.shutdown_background();
     drop(layers);
     drop(temporary);
@@ -413,9 +243,4 @@ fn run_in_sandbox(
     }
     runtime.shutdown_background();
     verdict
-}
-
-/// Returns the version that a command prints. `file` takes its output, and is deleted.
-fn printed_version(command: Command, file: &Path) -> Option<String> {
-    databases::VersionCommand::printed_by(command, file, VERSION_WITHIN)
 }

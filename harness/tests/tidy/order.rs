@@ -59,7 +59,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         folder: "crates/cluster/src",
         prefix: "crate::",
-        order: &["os", OTHERS, "databases", "copies"],
+        order: &["os", OTHERS, "databases", "copies", "proof"],
     },
     Layers {
         folder: "crates/verdict/src",

@@ -6,7 +6,6 @@
 //! ```
 
 mod choice;
-mod exact_copy;
 mod replies;
 
 use std::collections::BTreeMap;
@@ -33,7 +32,6 @@ use util::clock::nanos;
 use util::files;
 use util::sync::lock;
 
-pub use exact_copy::{copy_exactly, lay_out};
 pub use replies::OpenWrite;
 
 /// Most bytes of all states of a run, and the share of the free space that they may take.

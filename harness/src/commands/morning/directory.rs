@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::morning::write;
 use crate::run::FailedState;
-use cluster::crash_states::copy_exactly;
 use nemesis::portable;
 use records::calls::SCRIPTS;
 pub use records::campaign::SCHEDULE;
@@ -153,7 +152,7 @@ pub fn attach_proof(finding: &Finding, out: &Path, directory: &Path) -> Result<(
 ///
 /// # Errors
 /// Exit code 73 if a file cannot be written.
-pub(super) fn attach_state(run: &Path, state: &CrashState, directory: &Path) -> Result<(), Error> {
+pub fn attach_state(run: &Path, state: &CrashState, directory: &Path) -> Result<(), Error> {
     let original = run.join(state.files());
     let copy = directory.join(state.files());
     let is_attached = has_copy(&copy.join(crash_states::RECORDS), run);
@@ -162,7 +161,7 @@ pub(super) fn attach_state(run: &Path, state: &CrashState, directory: &Path) -> 
     }
 
     files::remove(&directory.join(crash_states::DIRECTORY))
-        .and_then(|()| copy_exactly(&original, &copy))
+        .and_then(|()| files::copy_all(&original, &copy))
         .map_err(|error| cannot_write(&copy, &error))
 }
 

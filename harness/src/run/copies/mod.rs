@@ -21,6 +21,7 @@ use cluster::copies::{Copier, Origin};
 use cluster::databases::Database;
 use records::cause::{self, Cause, Kind};
 use records::copies::{CopyResult, Outcome};
+use records::inspection::Inspection;
 use records::load::{self, StoredRun};
 use records::node::NodeId;
 use records::observation::Observation;
@@ -79,6 +80,11 @@ impl<'a> Copies<'a> {
             options,
             copier,
         }
+    }
+
+    /// Returns what a run that inspects a finding has found. Copies reduce the damage on which a node does not start.
+    pub(super) fn inspection(&self) -> Option<Inspection> {
+        self.copier.inspection(&|| self.first.stop.by_user())
     }
 
     fn read_run(&self) -> Result<StoredRun, Error> {

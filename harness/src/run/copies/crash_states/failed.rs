@@ -162,7 +162,7 @@ impl Copies<'_> {
 
         let saved = directory.join(state.files());
         fs::create_dir_all(&saved).map_err(unwritable)?;
-        cluster::crash_states::lay_out(earlier.directory.as_ref(), &cluster.nodes(), &saved)
+        cluster::copies::lay_out(earlier.directory.as_ref(), &cluster.nodes(), &saved)
             .map_err(unwritable)?;
 
         let place = self.place();

@@ -5,13 +5,12 @@
 
 pub mod failed;
 
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use super::{Copies, Order};
 use crate::run::build_watch::digest_of_program;
-use cluster::copies::Origin;
-use cluster::crash_states::{Candidate, lay_out};
+use cluster::copies::{Origin, lay_out};
+use cluster::crash_states::Candidate;
 use records::copies::CopyResult;
 use records::crash_states::{self, CrashState, CrashStatesFile, Moment, StartedState};
 use records::node::NodeId;
@@ -159,17 +158,9 @@ impl Copies<'_> {
     /// Returns false if a node ends when it starts alone on its files.
     async fn opens_alone(&self, state: &CrashState, node: NodeId) -> bool {
         let saved = self.first.directory.join(state.files());
-        let fill = |directory: &Path| lay_out(&saved, &[node], directory);
-
-        let opens = match self.copier.create(Origin::DataDirectories, fill) {
-            Ok(copy) => {
-                copy.opens_alone(node, self.first.plan.limits().start())
-                    .await
-            }
-            Err(_) => false,
-        };
-        let _ = self.copier.clear(None);
-        opens
+        self.copier
+            .opens_alone(node, &saved, self.first.plan.limits().start())
+            .await
     }
 }
 

@@ -11,14 +11,14 @@ use records::inspection::Damage;
 const PAGE: usize = 4096;
 
 /// A directory after a power loss, and the files that lost data as they were before it.
-pub(super) struct Versions {
-    pub(super) damaged: PathBuf,
-    pub(super) intact: PathBuf,
+pub(crate) struct Versions {
+    pub(crate) damaged: PathBuf,
+    pub(crate) intact: PathBuf,
 }
 
 impl Versions {
     /// Compares the two versions of each file.
-    pub(super) fn damage(&self) -> io::Result<Vec<Damage>> {
+    pub(crate) fn damage(&self) -> io::Result<Vec<Damage>> {
         let mut all = Vec::new();
         for (path, _) in files_below(&self.intact)? {
             let intact = fs::read(self.intact.join(&path))?;
@@ -44,9 +44,9 @@ impl Versions {
     }
 
     /// Puts back all lost data but the `kept` damage, in a copy of the damaged directory.
-    pub(super) fn repair(&self, copy: &Path, all: &[Damage], kept: &[Damage]) -> io::Result<()> {
+    pub(crate) fn repair(&self, copy: &Path, all: &[Damage], kept: &[Damage]) -> io::Result<()> {
         for Damage { path, .. } in all {
-            let kept = Vec::from_iter(kept.iter().filter(|kept| kept.path == *path));
+            let kept: Vec<&Damage> = kept.iter().filter(|kept| kept.path == *path).collect();
             let damaged = fs::read(self.damaged.join(path))?;
             let mut content = fs::read(self.intact.join(path))?;
 
@@ -93,7 +93,7 @@ pub(crate) fn files_below(root: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
 }
 
 /// Returns a part of the damage that still `fails`: first with fewer files, and then with fewer pages.
-pub(super) fn reduce(all: &[Damage], mut fails: impl FnMut(&[Damage]) -> bool) -> Vec<Damage> {
+pub(crate) fn reduce(all: &[Damage], mut fails: impl FnMut(&[Damage]) -> bool) -> Vec<Damage> {
     let files = smallest(all.to_vec(), &mut fails);
 
     let mut parts = Vec::new();
