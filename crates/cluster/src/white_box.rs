@@ -30,8 +30,8 @@ pub trait WhiteBox: Debug + Sync {
     fn critical_frames(&self) -> Vec<Kinds>;
     /// Returns the cluster sizes for the swarm. One that is there twice is drawn twice as often.
     fn sizes(&self) -> Vec<u16>;
-    /// Returns the recipes of the swarm in their order, with the themes that only this database has.
-    fn recipes(&self) -> Vec<Recipe>;
+    /// Returns the recipes of the swarm with their shares of the time. Some themes exist only for this database.
+    fn recipes(&self) -> Vec<(Recipe, u32)>;
     /// Draws the flags of all nodes for a theme. `given` has the flags that are set already, which come last.
     fn draw_flags(&self, theme: Theme, given: &[String], rng: &mut StdRng) -> Vec<String>;
     /// Fits the fault of a theme that it has added to these flags.

@@ -389,7 +389,8 @@ mod tests {
 
     #[test]
     fn a_flag_that_slows_failovers_is_learned_whatever_its_name() {
-        let (mut profile, mut plan) = (Profile::default(), fixture::usual_plan());
+        let mut profile = Profile::default();
+        let mut plan = fixture::usual_plan();
         profile.add(&plan, &seen(1.0, 0.5), Usage::default());
         for (a, b, time) in [(1, 1, 0.5), (1, 2, 0.5), (2, 1, 2.0), (2, 2, 2.0)] {
             plan.target.node_flags = vec![format!("--a={a}"), format!("--b={b}")];

@@ -9,7 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::Swarm;
 use super::episode::main_fault;
-use super::theme::{Turn, usual};
+use super::theme::usual;
 use crate::faults::{MEMBERSHIP, REQUEST_POINT};
 use cluster::recipe::{Recipe, Theme};
 use records::plan::Plan;
@@ -57,78 +57,85 @@ impl Swarm {
             return None;
         }
 
-        Some(match self.white_box {
-            Some(white_box) => self.recipe_in_turn(&white_box.recipes(), seed),
-            None if !self.untried_basics().is_empty() => usual(Theme::Breadth),
-            None if !self.next_actions().is_empty() => usual(Theme::Actions),
-            None => usual(self.furthest_behind(seed, base)),
-        })
-    }
-
-    /// The episodes of a white box all have the same length, so its recipes simply take turns.
-    fn recipe_in_turn(&self, recipes: &[Recipe], seed: u64) -> Recipe {
-        let mut acting = recipes.to_vec();
-        acting.retain(|recipe| self.can_act(recipe.theme));
-        let recipe = Turn::of(seed).in_cycle(&acting);
-
-        if recipe.theme == Theme::All && self.has_untried_kinds() {
-            return Recipe {
-                theme: Theme::Breadth,
-                alone: 0.0,
-                scheduled: 0.0,
-                ..recipe
-            };
+        if self.measures() && !self.untried_basics().is_empty() {
+            return Some(usual(Theme::Breadth));
         }
-        recipe
+        if !self.next_actions().is_empty() {
+            return Some(usual(Theme::Actions));
+        }
+        Some(self.furthest_behind(seed, base))
     }
 
-    fn furthest_behind(&self, seed: u64, base: &Plan) -> Theme {
+    /// Returns the recipes that can act, each with its share of the time.
+    fn recipes(&self, plan: &Plan) -> Vec<(Recipe, u32)> {
+        let mut recipes = match self.white_box {
+            Some(white_box) => self.with_untried_kinds(white_box.recipes()),
+            None => self.usual_recipes(plan),
+        };
+        recipes.retain(|(recipe, weight)| *weight > 0 && self.can_act(recipe.theme));
+        recipes
+    }
+
+    /// Gives the share of [`Theme::All`] to the untried kinds of fault, while there are any.
+    fn with_untried_kinds(&self, mut recipes: Vec<(Recipe, u32)>) -> Vec<(Recipe, u32)> {
+        for (recipe, _) in &mut recipes {
+            if recipe.theme == Theme::All && self.has_untried_kinds() {
+                recipe.theme = Theme::Breadth;
+                recipe.alone = 0.0;
+                recipe.scheduled = 0.0;
+            }
+        }
+        recipes
+    }
+
+    fn usual_recipes(&self, plan: &Plan) -> Vec<(Recipe, u32)> {
+        // Only transactions are likely to go wrong under load alone.
+        let is_of_transactions = |name: &String| ["append", "wr"].contains(&name.as_str());
+        let has_transactions = plan.has_clients() && self.workloads.iter().any(is_of_transactions);
+        let has_untried_kinds = self.has_untried_kinds();
+
+        let weighted = |(theme, in_cluster, alone)| {
+            let share = if self.is_cluster() { in_cluster } else { alone };
+            let weight = match theme {
+                Theme::Load if !has_transactions => 1,
+                // A slow database would spend a whole short night on this.
+                Theme::Breadth if has_untried_kinds && !plan.limits().is_slow() => URGENCY * share,
+                // These repeat the favourites among the same kinds.
+                Theme::All | Theme::Clocks | Theme::Messages if has_untried_kinds => 0,
+                _ => share,
+            };
+            (usual(theme), weight)
+        };
+        SHARES.map(weighted).into()
+    }
+
+    fn furthest_behind(&self, seed: u64, base: &Plan) -> Recipe {
         let mut rng = StdRng::seed_from_u64(seed ^ SALT);
 
         // A night on a slow database has fewer episodes than themes. This jitter of about two episodes lets each
         // night begin with other themes, in proportion to their shares.
         let jitter_s = (8 * self.profile.least() + 2 * self.profile.extra()).as_secs_f64();
 
-        let due = SHARES.iter().filter_map(|&(theme, ..)| {
-            let weight = self.weight(theme, base);
-            let had = self.shares.0.get(&theme).copied().unwrap_or(0.0);
-            let jitter_s = rng.random_range(0.0..jitter_s);
-
-            (weight > 0).then(|| (theme, had + jitter_s / f64::from(weight)))
+        let due = self.recipes(base).into_iter().map(|(recipe, weight)| {
+            let had = self.shares.0.get(&recipe.theme).copied().unwrap_or(0.0);
+            (
+                recipe,
+                had + rng.random_range(0.0..jitter_s) / f64::from(weight),
+            )
         });
         due.min_by(|left, right| left.1.total_cmp(&right.1))
-            .map_or(Theme::All, |(theme, _)| theme)
+            .map_or(usual(Theme::All), |(recipe, _)| recipe)
     }
 
     /// Counts the planned time of an episode towards its theme, this many times.
     pub(super) fn charge(&mut self, theme: Theme, plan: &Plan, times: u32) {
         let time = times * (plan.stimulus.time + self.profile.extra());
-        let weight = self.weight(theme, plan).max(1);
+        let mut recipes = self.recipes(plan).into_iter();
+        let weight = recipes
+            .find(|(recipe, _)| recipe.theme == theme)
+            .map_or(1, |(_, weight)| weight);
 
         *self.shares.0.entry(theme).or_default() += time.as_secs_f64() / f64::from(weight);
-    }
-
-    fn weight(&self, theme: Theme, plan: &Plan) -> u32 {
-        let row = SHARES.iter().find(|row| row.0 == theme);
-        let Some(&(_, in_cluster, alone)) = row.filter(|_| self.can_act(theme)) else {
-            return 0;
-        };
-        let weight = if self.is_cluster() { in_cluster } else { alone };
-
-        // Only transactions are likely to go wrong under load alone.
-        let is_of_transactions = |name: &String| ["append", "wr"].contains(&name.as_str());
-        let has_transactions = plan.has_clients() && self.workloads.iter().any(is_of_transactions);
-
-        match theme {
-            Theme::Load if !has_transactions => 1,
-            // A slow database would spend a whole short night on this.
-            Theme::Breadth if self.has_untried_kinds() && !plan.limits().is_slow() => {
-                URGENCY * weight
-            }
-            // These repeat the favourites among the same kinds.
-            Theme::All | Theme::Clocks | Theme::Messages if self.has_untried_kinds() => 0,
-            _ => weight,
-        }
     }
 
     fn can_act(&self, theme: Theme) -> bool {

@@ -78,8 +78,7 @@ fn load_under_faults(nodes: usize, workload: &str, rng: &mut StdRng) -> recipe::
     }
 }
 
-/// Returns the seed of an episode. The first one has that of the swarm, so `--seed` with a short `--time` draws a single
-/// episode again. Each has the turn after that of the one before.
+/// Returns the seed of an episode. The first one has that of the swarm, and each has the turn after that of the one before.
 pub fn seed(of_swarm: u64, number: u32) -> u64 {
     of_swarm.wrapping_add(u64::from(number) * (TURNS + 1))
 }
@@ -93,12 +92,8 @@ impl Turn {
         Turn((seed % TURNS) as usize)
     }
 
-    /// Returns the element of a cycle whose turn it is.
-    pub(super) fn in_cycle<T: Copy>(self, cycle: &[T]) -> T {
-        cycle[self.0 % cycle.len()]
-    }
-
-    /// Does the same for a cycle that begins elsewhere in each round, so that it does not repeat in step with the themes.
+    /// Returns the element of a cycle whose turn it is. The cycle begins elsewhere in each round, so that it does not repeat
+    /// in step with the themes.
     pub(super) fn in_shifting_cycle<T>(self, cycle: &[T]) -> Option<&T> {
         let round = self.0.checked_div(cycle.len())?;
         let shift = (round as f64 * std::f64::consts::SQRT_2).fract() * cycle.len() as f64;

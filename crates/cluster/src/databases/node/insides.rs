@@ -52,7 +52,7 @@ impl WhiteBox for Insides {
         sizes.filter_map(|size| u16::try_from(*size).ok()).collect()
     }
 
-    fn recipes(&self) -> Vec<Recipe> {
+    fn recipes(&self) -> Vec<(Recipe, u32)> {
         recipes::all()
     }
 

@@ -38,8 +38,8 @@ const FRAMES: Recipe = Recipe {
     },
 };
 
-/// Returns the recipes in their order. Each second one has scenarios, because clients see most bugs only there.
-pub(super) fn all() -> Vec<Recipe> {
+/// Returns the recipes with their shares of the time. Scenarios get almost half, because clients see most bugs only there.
+pub(super) fn all() -> Vec<(Recipe, u32)> {
     let of = |(theme, alone)| Recipe {
         theme,
         workloads: &WORKLOADS,
@@ -61,7 +61,8 @@ pub(super) fn all() -> Vec<Recipe> {
         (Theme::Clocks, 0.1),
         (Theme::Cores, 0.0),
     ];
-    themes.map(|row| [of(row)]).join(&FRAMES)
+    let others = themes.into_iter().map(|row| (of(row), 1));
+    others.chain([(FRAMES, 5)]).collect()
 }
 
 const LEASES: &str = "--lease-reads=true";

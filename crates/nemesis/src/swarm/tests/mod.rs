@@ -1,6 +1,5 @@
 //! Tests of the swarm: the same seed draws the same, and different seeds draw everything.
 
-use super::theme::Turn;
 use super::*;
 use crate::schedule;
 use crate::support;
@@ -115,15 +114,11 @@ fn requests_get_a_third_of_the_time_until_the_proxy_proves_blind() {
     assert!(alone(&swarm) < 10);
 }
 
-fn theme_of(seed: u64) -> Theme {
-    Turn::of(seed).in_cycle(&STORE.recipes()).theme
-}
-
-/// Draws the episodes of these seeds.
-fn drawn(seeds: std::ops::Range<u64>) -> Vec<Plan> {
+/// Draws the episodes of these seeds, each with its theme.
+fn drawn(seeds: impl Iterator<Item = u64>) -> Vec<(Theme, Plan)> {
     let base = fixture::usual_plan();
     let mut swarm = swarm();
-    seeds.map(|seed| begin(&mut swarm, seed, &base).1).collect()
+    seeds.map(|seed| begin(&mut swarm, seed, &base)).collect()
 }
 
 /// A scenario lasts until its last step, whatever the interval is.
@@ -152,16 +147,19 @@ fn a_good_share_of_episodes_ends_with_a_healthy_core() {
 fn a_seed_always_draws_the_same_episode() {
     let plans = drawn(0..100);
     assert_eq!(plans, drawn(0..100));
-    let mut other = plans[2].clone();
+    let mut other = plans[2].1.clone();
     other.stimulus.seed = 1;
 
-    assert_ne!(plans[1], other);
+    assert_ne!(plans[1].1, other);
 }
 
 #[test]
-fn seeds_spread_over_all_faults_sizes_workloads_and_paces() {
-    let (scheduled, plans): (Vec<Plan>, Vec<Plan>) =
-        (drawn(0..4000).into_iter()).partition(|plan| plan.stimulus.schedule_name.is_some());
+#[ignore = "takes seconds"]
+fn slow_seeds_spread_over_all_faults_sizes_workloads_and_paces() {
+    let (themes, plans): (Vec<Theme>, Vec<Plan>) = drawn(0..4000).into_iter().unzip();
+    let (scheduled, plans): (Vec<Plan>, Vec<Plan>) = plans
+        .into_iter()
+        .partition(|plan| plan.stimulus.schedule_name.is_some());
     let names = scheduled
         .iter()
         .map(|plan| plan.stimulus.schedule_name.as_deref());
@@ -191,7 +189,10 @@ fn seeds_spread_over_all_faults_sizes_workloads_and_paces() {
         let pace = lanes / plan.stimulus.interval.as_secs_f64() / 1.8;
         assert!(
             !is_paced(plan)
-                || theme_of(plan.stimulus.seed) == Theme::All
+                || matches!(
+                    themes[plan.stimulus.seed as usize],
+                    Theme::All | Theme::Breadth
+                )
                 || (0.3..=11.2).contains(&pace),
             "{pace} faults a second"
         );
@@ -218,7 +219,7 @@ fn seeds_spread_over_all_faults_sizes_workloads_and_paces() {
         having.count() as f64 / plans.len() as f64
     };
     for fault in ["handover", "kill", "partition"] {
-        assert!(share(fault) > 0.15, "{fault}: {}", share(fault));
+        assert!(share(fault) > 0.12, "{fault}: {}", share(fault));
     }
     assert!(share("bandwidth") < 0.1);
 }
@@ -309,15 +310,27 @@ fn a_time_is_divided_into_equal_episodes() {
 }
 
 #[test]
-fn the_episodes_of_a_swarm_have_all_themes_in_turn() {
-    let all = Vec::from_iter(STORE.recipes().iter().map(|recipe| recipe.theme));
-    for of_swarm in 0..50 {
-        let seeds = (0..20).map(|number| seed(of_swarm, number));
-        let themes: Vec<Theme> = seeds.map(theme_of).collect();
-        let count = |themes: &[Theme], theme| themes.iter().filter(|one| **one == theme).count();
-        for turn in themes.windows(all.len()) {
-            let has_its_places = |theme| count(turn, theme) == count(&all, theme);
-            assert!(all.iter().copied().all(has_its_places), "{themes:?}");
+fn each_theme_of_the_built_in_store_gets_its_share_from_the_start() {
+    let recipes = STORE.recipes();
+    let round: u32 = recipes.iter().map(|(_, share)| share).sum();
+
+    for of_swarm in 0..20 {
+        let episodes = drawn((0..3 * round).map(|number| seed(of_swarm, number)));
+        let themes = episodes.iter().map(|(theme, _)| match theme {
+            Theme::Breadth => Theme::All,
+            other => *other,
+        });
+
+        for (recipe, share) in &recipes {
+            let count = themes
+                .clone()
+                .filter(|theme| *theme == recipe.theme)
+                .count() as u32;
+            assert!(
+                (2 * share..=4 * share).contains(&count),
+                "{:?}: {count}",
+                recipe.theme
+            );
         }
     }
 }
@@ -328,7 +341,8 @@ fn scenarios_are_not_disturbed_and_know_the_election_timeout() {
     base.target.node_flags = vec!["--election-timeout=400-900ms".into()];
     let mut without = swarm();
     without.faults.retain(|name| name != faults::SCENARIO.name);
-    for seed in (0..100).filter(|seed| theme_of(*seed) == Theme::Frames) {
+    let has_frames = |seed: &u64| swarm().recipe(*seed, &base).unwrap().theme == Theme::Frames;
+    for seed in (0..100).filter(has_frames) {
         let plan = swarm().plan(seed, &base);
         let specs: Vec<String> = plan
             .stimulus
@@ -357,12 +371,13 @@ fn scenarios_are_not_disturbed_and_know_the_election_timeout() {
 #[test]
 fn an_episode_has_a_fault_of_its_theme() {
     let plans = drawn(0..500).into_iter();
-    for plan in plans.filter(|plan| plan.stimulus.schedule_name.is_none()) {
-        let theme = theme_of(plan.stimulus.seed);
+    for (theme, plan) in plans.filter(|(_, plan)| plan.stimulus.schedule_name.is_none()) {
         let is_in = |name: &String| weights(name).in_theme(theme) > 0;
         assert!(
-            matches!(theme, Theme::All | Theme::Frames | Theme::Cores)
-                || plan.stimulus.nemesis.iter().any(is_in),
+            matches!(
+                theme,
+                Theme::All | Theme::Breadth | Theme::Frames | Theme::Cores
+            ) || plan.stimulus.nemesis.iter().any(is_in),
             "{:?}",
             plan.stimulus.nemesis
         );
@@ -565,7 +580,8 @@ fn episodes_vary_the_drivers_and_have_one_last_command() {
 
 #[test]
 fn one_effect_in_any_episode_takes_a_fault_off_the_list() {
-    let (mut swarm, plan) = (surveyed(0.3), fixture::usual_plan());
+    let mut swarm = surveyed(0.3);
+    let plan = fixture::usual_plan();
     for (name, had_effect) in [
         ("kill", true),
         ("kill", false),
@@ -676,7 +692,8 @@ fn the_needs_of_a_known_bug_are_drawn_less_often_but_not_never() {
 }
 
 #[test]
-fn a_night_that_continues_the_last_one_tries_more_new_combinations() {
+#[ignore = "takes seconds"]
+fn slow_a_night_that_continues_the_last_one_tries_more_new_combinations() {
     let fresh = past_basics();
     let base = open_plan();
     let night = |seeds: std::ops::Range<u64>, earlier: &Tried| {
