@@ -81,21 +81,6 @@ pub enum Silence {
     Broken(String),
 }
 
-impl Silence {
-    /// Returns true if the error of an operation is a silence, and no answer.
-    pub(super) fn is_in(error: &str) -> bool {
-        let of_node = [
-            Silence::Starting,
-            Silence::Down,
-            Silence::Busy,
-            Silence::Ended,
-            Silence::Timeout,
-        ];
-        error.starts_with("the client program")
-            || of_node.iter().any(|silence| silence.to_string() == error)
-    }
-}
-
 impl fmt::Display for Silence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -33,6 +33,8 @@ pub struct Program {
     revision: Option<u64>,
     /// Mistake of the program in the last request: it ended, or it broke the protocol.
     broken: Option<String>,
+    /// True if the last request got no answer.
+    was_silent: bool,
 }
 
 /// Way to the program.
@@ -162,6 +164,7 @@ impl Program {
             timeout,
             revision: None,
             broken: None,
+            was_silent: false,
         }
     }
 
@@ -177,11 +180,18 @@ impl Program {
         self.broken.as_deref()
     }
 
+    /// Returns true if the error of the last request is the harness's own, and no answer.
+    pub fn was_silent(&self) -> bool {
+        self.was_silent
+    }
+
     /// Waits until the process has greeted, at most for `limit`.
     ///
     /// # Errors
     /// It has not, or not yet. No request was sent.
     async fn ready(&mut self, limit: Duration) -> Result<Arc<Hello>, Error> {
+        self.was_silent = true;
+
         let hello = match &mut self.channel {
             Channel::Own(own) => own.ready(limit).await.map(|running| running.hello.clone()),
             Channel::InNode(caller) => caller.ready(limit).await,
@@ -228,6 +238,7 @@ impl Program {
             Silence::Down => Error::Definite(self.note(&silence)),
             _ => Error::Indefinite(self.note(&silence)),
         })?;
+        self.was_silent = false;
 
         let greeting = match &self.channel {
             Channel::Own(own) => &own.start.greeting,

@@ -409,7 +409,7 @@ impl Cluster {
             self.note(client);
             match (&op, result) {
                 (_, Err(error @ Error::Indefinite(_))) | (Op::Read { .. }, Err(error)) => {
-                    return Err(Step::Probe(op.f(), error));
+                    return Err(Step::of_probe(op.f(), error, client));
                 }
                 _ => {}
             }
@@ -440,7 +440,9 @@ impl Cluster {
             "txn" if !self.speaks("txn") => "list",
             verb => verb,
         };
-        result.map(drop).map_err(|error| Step::Probe(verb, error))
+        result
+            .map(drop)
+            .map_err(|error| Step::of_probe(verb, error, client))
     }
 
     /// Takes a node through the steps of its start, and then asks for its status.

@@ -67,7 +67,9 @@ impl Cluster {
             ..Surroundings::default()
         };
         let timeout = commands.config.actions[BACKUP].timeout;
-        let (end, printed) = (commands.run("backup.restore", command, node, host, timeout)).await;
+        let (end, printed) = commands
+            .run("backup.restore", command, node, host, timeout)
+            .await;
 
         // Ignore an error: the log only helps people.
         let log = format!("nodes/restore-{node}.log");

@@ -106,7 +106,7 @@ impl Cluster {
                 Err(error) => error,
             };
             self.note(&client);
-            self.setup_waits(node, Step::Probe("setup", error));
+            self.setup_waits(node, Step::of_probe("setup", error, &client));
             tokio::time::sleep(PAUSE).await;
         }
     }

@@ -241,7 +241,7 @@ impl Cluster {
         };
         let answer = program.ask(&protocol::Request::Status).await;
         self.note(client);
-        let answer = answer.map_err(|error| Step::Probe("status", error))?;
+        let answer = answer.map_err(|error| Step::of_probe("status", error, client))?;
         let role = answer["role"].as_str();
         let role = role.ok_or_else(|| match answer["error"].as_str() {
             Some(error) => Step::Role(error.into()),

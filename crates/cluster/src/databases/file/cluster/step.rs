@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io::ErrorKind;
 
-use crate::databases::file::child::Silence;
+use super::Connection;
 use crate::databases::file::services::Stage;
 use crate::deployment::Error;
 use records::failure::output::has_lost_server;
@@ -33,18 +33,28 @@ pub(super) enum Step {
     Ready(String),
     /// The node answers a request with this verb.
     Probe(&'static str, Error),
+    /// The same, after a client program has given no answer at all.
+    SilentProbe(&'static str, Error),
     /// The node names its role.
     Role(String),
 }
 
 impl Step {
+    /// Describes the last request of a client, which has failed.
+    pub(super) fn of_probe(verb: &'static str, error: Error, client: &Connection) -> Step {
+        match client {
+            Connection::Program(program) if program.was_silent() => Step::SilentProbe(verb, error),
+            _ => Step::Probe(verb, error),
+        }
+    }
+
     /// Returns the error of a probe, if the node itself has answered with it.
     pub(super) fn refusal(&self) -> Option<&str> {
         let Step::Probe(_, Error::Definite(error) | Error::Indefinite(error)) = self else {
             return None;
         };
 
-        let is_silent = error.is_empty() || has_lost_server(error) || Silence::is_in(error);
+        let is_silent = error.is_empty() || has_lost_server(error);
         (!is_silent).then_some(error)
     }
 }
@@ -70,7 +80,8 @@ impl fmt::Display for Step {
             ),
             Step::AfterStart(error) => ("the command `after_start`".into(), error),
             Step::Ready(error) => ("the command `ready`".into(), error),
-            Step::Probe(verb, Error::Definite(error) | Error::Indefinite(error)) => {
+            Step::Probe(verb, error) | Step::SilentProbe(verb, error) => {
+                let (Error::Definite(error) | Error::Indefinite(error)) = error;
                 (format!("an answer to the probe's {verb}"), error)
             }
             Step::Role(error) => ("the node's role".into(), error),
@@ -102,14 +113,8 @@ mod tests {
 
         assert!(is_refusal("the file is damaged".into()) && is_refusal("status 500".into()));
         assert!(!is_refusal("Connection refused (os error 111)".into()));
-        for silence in [
-            Silence::Starting,
-            Silence::Down,
-            Silence::Busy,
-            Silence::Ended,
-            Silence::Timeout,
-        ] {
-            assert!(!is_refusal(silence.to_string()), "{silence}");
-        }
+
+        let silent = Step::SilentProbe("read", Error::Definite("the node is down".into()));
+        assert_eq!(silent.refusal(), None);
     }
 }
