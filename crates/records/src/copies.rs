@@ -30,6 +30,9 @@ pub struct CopyResult {
     /// Results of the user's checks in the copy.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub checks: CheckResults,
+    /// True if the restart took the new writes too, as in a store without files. It then says nothing about a backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_volatile: bool,
 }
 
 impl From<Outcome> for CopyResult {
@@ -39,6 +42,7 @@ impl From<Outcome> for CopyResult {
             reading: None,
             cause: None,
             checks: CheckResults::new(),
+            is_volatile: false,
         }
     }
 }
@@ -79,7 +83,7 @@ pub enum Outcome {
     Undecided(String),
 }
 
-/// What can be wrong with a copy.
+/// The ways in which a copy can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FlawKind {

@@ -40,13 +40,13 @@ pub struct CrashStatesFile {
 /// Counts of the acknowledged writes whose values the disks looked for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replies {
-    /// Those whose value was in a file at the reply.
+    /// Number of writes whose value was in a file at the reply.
     pub measured: u64,
-    /// Those among them that were durable on too few disks.
+    /// Number of measured writes that were durable on too few disks.
     pub early: u64,
 }
 
-/// What the saved files may name of their run. A replay needs the same.
+/// The addresses and paths of a run, which its saved files may name. A replay needs the same.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Place {
     pub subnet: [u8; 2],
@@ -72,7 +72,7 @@ pub struct CrashState {
     pub at_ns: u64,
     pub crash: Crash,
     pub moment: Moment,
-    /// What the power loss took, for each node that lost something.
+    /// The lost changes of each node that lost any.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lost: BTreeMap<String, Lost>,
     /// Nodes that start only after the others have had the time to elect a leader.
@@ -126,14 +126,20 @@ impl CrashState {
     /// Says which sync had not happened by then, as a clause. `None` if the crash took nothing.
     pub fn missing_sync(&self) -> Option<String> {
         if let Moment::Reply {
+            value: Some(value),
             unsynced: Some((node, file)),
             ..
         } = &self.moment
-            && self.crash == Crash::PowerLoss
+            && let Some(lost) = self.lost.get(node)
         {
+            let missing = if lost.pages == 0 {
+                "no sync of the directory had made that file durable"
+            } else {
+                "no sync had made it durable"
+            };
             let file = file.escape_debug();
             return Some(format!(
-                "{node} had written that value to {file}, and no sync had made it durable"
+                "{node} had written {value} to {file}, and {missing}"
             ));
         }
 

@@ -24,7 +24,7 @@ fn stored_a_copy_must_have_each_acknowledged_write() {
     stored(store("healthy", "").path(), "states-healthy", FLAGS).expect(0, &["crash-states:"]);
 
     stored(store("no-sync", "").path(), "states-no-sync", FLAGS)
-        .expect(1, &["no sync had made it durable"])
+        .expect(1, &["n1 had written 1 to key-0-lasting-1, and no sync"])
         .expect_failures(&["lost-write: acknowledged write lost"]);
 }
 
@@ -75,4 +75,17 @@ fn the_flag_is_refused_where_no_copy_can_start() {
 
     run(store.path(), "--crash-states").expect(69, &["they need a system file"]);
     run(store.path(), &format!("{FLAGS} --sandbox off")).expect(69, &["drop --sandbox off"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_copies_go_on_after_a_known_power_loss_and_it_excuses_no_kill() {
+    let entry = "[[known]]\nclass = 'lost-write'\nneeds = ['power-loss']\nreason = 'no sync'";
+    let flags = FLAGS.replace("--time 1", "--time 4") + " --known known.toml";
+
+    for (switch, code) in [("no-sync", 0), ("forgets", 1)] {
+        let store = store(switch, "");
+        fs::write(store.path().join("known.toml"), entry).unwrap();
+        run(store.path(), &flags).expect(code, &["XX crash-states"]);
+    }
 }

@@ -101,6 +101,9 @@ pub struct Incident {
     /// That is the end of the wrong reply, the crash, or the end of the wait for a recovery. `None` if only the whole run
     /// shows the failure.
     pub certain_ns: Option<u64>,
+    /// The last moment at which its data was known to be right, if no operation of the history shows that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub right_ns: Option<u64>,
     /// The operation whose reply is wrong.
     pub wrong: Option<Operation>,
     /// The latest operation that shows what the wrong one has missed.
@@ -111,17 +114,20 @@ pub struct Incident {
     pub notes: Vec<String>,
     /// Line of a log that says why.
     pub line: Option<LogLine>,
-    /// What the user's command or assertion said. Only an account knows that. Read it with [`Incident::own_words`].
+    /// The words of the user's command or assertion. Only an account knows that. Read it with [`Incident::own_words`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub said: Option<OwnWords>,
     /// The last good and the first bad observation. Only an account knows them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval_ns: Option<[u64; 2]>,
+    /// The saved state on which a copy has shown it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash_state: Option<Box<crate::crash_states::CrashState>>,
     /// Its suspect, or why it has none. Only an account knows that.
     pub blame: Blame,
 }
 
-/// What a failed test of the user said.
+/// The words of a user's test that has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum OwnWords {

@@ -58,7 +58,7 @@ pub struct Report {
     pub check: String,
     /// The check's own name for it, such as the anomaly.
     pub what: String,
-    /// What earlier releases called it, where that differs.
+    /// Its names in earlier releases, where they differ.
     #[serde(flatten, with = "alias")]
     pub aliases: Vec<Alias>,
     /// Where a node or a command has failed, if its own words give the key. The oldest files lack it.
@@ -120,6 +120,17 @@ pub struct Circumstances {
     /// The saved state on which a copy has shown the failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crash_state: Option<Box<CrashState>>,
+    /// If copies have shown the failure: the share of each, and of the run's own cluster, in `faults` and `damaged_files`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub occasions: BTreeSet<Occasion>,
+}
+
+/// The faults and the damage after which one cluster has shown a failure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Occasion {
+    pub faults: BTreeSet<String>,
+    pub damaged_files: Vec<String>,
 }
 
 impl Circumstances {

@@ -520,7 +520,7 @@ pub fn leaders(account: &Account) -> Vec<String> {
 pub fn held(account: &Account) -> Option<String> {
     account.held.iter().find_map(|held| match held {
         Held::ReadAfterWrite(reads) => Some(format!(
-            "no checked read missed a write that had been acknowledged before it began ({})",
+            "read-after-write, because no checked read missed a write that had been acknowledged before it began ({})",
             counted(*reads, "read")
         )),
         Held::ReadYourWrites => Some(

@@ -11,7 +11,7 @@ pub(super) fn markdown(state: &CrashState) -> String {
     let script = crash_states::script(state.node().unwrap_or("n1"));
 
     let mut text = format!(
-        "The directory {} has the files of each node as they would be after {}.{}\n\n\
+        "The directory {} has the files of each node as they would be after {}.{} A copy is a cluster that has started on them.\n\n\
          This starts a node on a copy of its files, at 127.0.0.1 and without Ordeal. Set `BINARY` to the whole path of your own \
          build. Each other node has such a script too.\n\n{}",
         code(&files),
@@ -34,7 +34,7 @@ pub(super) fn markdown(state: &CrashState) -> String {
     }
     if !state.late_nodes.is_empty() {
         text += &format!(
-            "\nThe copy started {} only after the others had elected a leader.\n",
+            "\nStart {} only after the others serve, as the copy did.\n",
             state.late_nodes.join(" and ")
         );
     }

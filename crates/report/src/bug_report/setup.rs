@@ -41,6 +41,9 @@ pub(super) fn steps_of_run(account: &Account) -> String {
     let rows = words::steps(account);
 
     let mut caption = match account.faults.len() + account.earlier_faults {
+        0 if account.incident.crash_state.is_some() => {
+            "No fault came before the crash of the saved state.".to_owned()
+        }
         0 => "No fault came before the failure.".to_owned(),
         _ => "These steps came before the failure.".to_owned(),
     };

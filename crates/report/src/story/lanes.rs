@@ -9,6 +9,7 @@ use crate::story::text::clipped;
 use crate::story::wording;
 use crate::units::counted;
 use records::account::{Account, Cut, Fault, Kind, NodeState, Outcome, Request, Role, State};
+use records::crash_states::Moment;
 use records::faults::Family;
 
 /// Most faults that are drawn.
@@ -80,6 +81,7 @@ impl<'a> Lanes<'a> {
         lanes.add_faults();
         lanes.add_requests();
         lanes.add_proof();
+        lanes.add_crash_state();
         lanes.add_failure();
 
         if account.scene.nodes.len() > MOST_NODES {
@@ -315,6 +317,30 @@ impl<'a> Lanes<'a> {
         }
     }
 
+    /// Marks the moment at which a state was saved, and what its power loss took from each node.
+    fn add_crash_state(&mut self) {
+        let Some(state) = self.account.incident.crash_state.as_deref() else {
+            return;
+        };
+        let instant_ns = [state.at_ns; 2];
+
+        let label = match &state.moment {
+            Moment::Step { call, path, .. } => format!("{call} {path}"),
+            Moment::Reply {
+                key,
+                value: Some(value),
+                ..
+            } => format!("write {value} to {key}: acknowledged"),
+            Moment::Reply { key, .. } => format!("delete {key}: acknowledged"),
+        };
+        self.mark(state.node(), MarkKind::Proof, instant_ns, &label);
+
+        for (node, lost) in &state.lost {
+            let label = format!("a power loss would take {lost}");
+            self.mark(Some(node), MarkKind::Suspect, instant_ns, &label);
+        }
+    }
+
     /// Marks a failure that no operation shows.
     fn add_failure(&mut self) {
         let incident = &self.account.incident;
@@ -326,6 +352,11 @@ impl<'a> Lanes<'a> {
         let from_ns = incident.at_ns.unwrap_or(end_ns);
         let node = incident.node.as_deref();
         let (node, from_ns, label) = match &incident.kind {
+            _ if incident.crash_state.is_some() => (
+                None,
+                from_ns,
+                "a copy fails on the files of this instant".into(),
+            ),
             Kind::Gone { .. } | Kind::Undone(_) => {
                 (None, end_ns, "at the end, the write is missing".into())
             }

@@ -75,7 +75,14 @@ fn innermost(message: &str, most: usize) -> &str {
     let after_logger = message
         .match_indices(" - ")
         .filter(|(at, _)| !message[..*at].contains([' ', '(']));
-    let separators = message.match_indices(": ").chain(after_logger);
+    // Tarantool writes its levels like this.
+    let after_level = ["E> ", "F> "]
+        .into_iter()
+        .flat_map(|level| message.match_indices(level));
+    let separators = message
+        .match_indices(": ")
+        .chain(after_logger)
+        .chain(after_level);
     let ends = separators
         .map(|(at, separator)| &message[at + separator.len()..])
         .chain([message]);
@@ -211,7 +218,7 @@ pub(crate) fn quotation(incident: &Incident) -> Option<String> {
 /// Begins a clause with a capital, unless it begins with the name of a node.
 pub(crate) fn capitalized(clause: &str) -> String {
     let first_word = clause.split(' ').next().unwrap_or_default();
-    if ["a", "all", "an", "another", "no", "none", "the"].contains(&first_word) {
+    if ["a", "after", "all", "an", "another", "no", "none", "the"].contains(&first_word) {
         clause[..1].to_uppercase() + &clause[1..]
     } else {
         clause.into()
@@ -224,7 +231,10 @@ pub(crate) fn suspect(account: &Account) -> Option<String> {
     let fault = match &incident.blame {
         Blame::Fault { fault, .. } => fault,
         Blame::NoFaults => return Some("None: no fault acted in this run.".into()),
-        Blame::CrashState => return None,
+        Blame::CrashState => {
+            let missing_sync = incident.crash_state.as_ref()?.missing_sync()?;
+            return Some(format!("{}.", clipped(&missing_sync, LONGEST)));
+        }
         Blame::Cleared => return Some("None: it also happens without faults.".into()),
         Blame::BeforeAnyFault => return Some("None: it happened before any fault.".into()),
         Blame::Several(_) => return Some(format!("Unknown: {}.", words::no_suspect(incident)?)),

@@ -22,6 +22,8 @@ struct Tally {
     has_transactions: bool,
     /// The user's checks that a restored cluster has passed.
     passed: BTreeSet<String>,
+    /// True if a restart took all data of a copy, and its new writes too.
+    is_volatile: bool,
     flaws: Vec<Flaw>,
     doubt: Option<String>,
 }
@@ -49,6 +51,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let mut tally = Tally::default();
     for restore in &file.restores {
         let demands = debts.of_backup(&restore.backup, file.may_lag);
+        tally.is_volatile |= restore.result.is_volatile;
         tally.add(
             &restore.backup,
             debts.assess(&restore.result, demands, "was restored"),
@@ -166,9 +169,14 @@ impl Tally {
             .iter()
             .map(|name| format!("; {name} passed"))
             .collect();
+        let restart = if self.is_volatile {
+            "; whether a restore outlasts a restart was not tested, because a kill took new writes too"
+        } else {
+            ""
+        };
 
         format!(
-            "restored {} of {}: {writes}, and {transactions}{checks}",
+            "restored {} of {}: {writes}, and {transactions}{checks}{restart}",
             self.read,
             counted(taken, "backup")
         )

@@ -35,7 +35,11 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let mut doubt = None;
     let mut most_owed = 0;
 
-    for started in &file.copies {
+    // The headline and the suspect are both about the earliest state.
+    let mut copies: Vec<_> = file.copies.iter().collect();
+    copies.sort_by_key(|started| started.state.at_ns);
+
+    for started in copies {
         let state = &started.state;
         let assessment = debts.assess(&started.result, debts.of_state(state), "was started");
 
@@ -96,7 +100,7 @@ fn explanation(state: &CrashState, words: &str) -> String {
 fn evidence(file: &CrashStatesFile, most_owed: usize) -> String {
     let started = file.copies.len() + file.opened;
     let mut text = format!(
-        "{} of {}, of {}: {} got a whole copy",
+        "started on {} of {}, of {}: {} got a whole copy",
         count(started as u64),
         counted(file.saved, "saved state"),
         counted(file.kinds.len(), "kind"),
@@ -107,7 +111,10 @@ fn evidence(file: &CrashStatesFile, most_owed: usize) -> String {
         text += &format!(", which kept up to {}", counted(most_owed, "earlier write"));
     }
     if file.opened > 0 {
-        text += &format!(", and one node opened {}", counted(file.opened, "other"));
+        text += &format!(
+            ", and a single node started on {}",
+            counted(file.opened, "other")
+        );
     }
     text + "; " + &replies(file.replies)
 }
@@ -116,7 +123,7 @@ fn replies(replies: Option<Replies>) -> String {
     match replies {
         None => "the promises allow a crash to take acknowledged writes".into(),
         Some(Replies { measured: 0, .. }) => {
-            "whether replies wait for a sync was not measured, because no value showed in a file"
+            "whether replies wait for a sync was not measured, because no padded value showed in a file"
                 .into()
         }
         Some(Replies { measured, early: 0 }) => {

@@ -68,6 +68,14 @@ impl<'a> WrongKeys<'a> {
         *of_kind <= EXPLAINED || is_first_durable
     }
 
+    /// Returns the sentence of the key that the headline and the suspect are about.
+    fn earliest_sentence(&self) -> Option<&String> {
+        let described = self.detections.iter().zip(&self.sentences);
+        let earliest =
+            described.min_by_key(|(detection, _)| detection.began_ns().unwrap_or(u64::MAX));
+        earliest.map(|(_, sentence)| sentence)
+    }
+
     fn add_at_end(&mut self, key: &'a OldKey, kind: AnomalyKind, data: &Loaded<'_>) {
         let was_durable =
             data.is_durable && key.change.is_none() && kind == AnomalyKind::AcknowledgedWriteLost;
@@ -87,7 +95,8 @@ impl<'a> WrongKeys<'a> {
 
         let mut sentence = explain(key, data.has_partial_writes);
         sentence.extend(first.map(|read| format!(" {}", read_in_words(read, data.at_ns))));
-        let mut detection = Detection::old_key(kind, &key.key, written_ns, &sentence);
+        let mut detection =
+            Detection::old_key(kind, &key.key, written_ns, &sentence).right_at(written_ns);
         if let Some(read) = first {
             detection = detection.first_read(&read.node, read.ended_ns);
         }
@@ -127,7 +136,9 @@ impl<'a> WrongKeys<'a> {
         let mut detection = Detection::old_key(kind, &read.key, written_ns, &sentence)
             .first_read(&read.node, read.ended_ns);
         if !came_back {
-            detection = detection.spanning(written_ns..=read.ended_ns);
+            detection = detection
+                .spanning(written_ns..=read.ended_ns)
+                .right_at(written_ns);
         }
 
         if was_durable {
@@ -264,7 +275,7 @@ impl<'a> Loaded<'a> {
             format!("{} of the {all}", count(read as u64))
         };
 
-        if let Some(first) = judged.wrong.sentences.first() {
+        if let Some(first) = judged.wrong.earliest_sentence() {
             let wrong = counted(judged.wrong.names.len(), "wrong key");
             return (
                 Valid::No,

@@ -1,13 +1,15 @@
 //! The failures of crash states. Each has the symptom that the same bug has after a real crash, so both are one finding.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use base::disk::pattern;
 
-use crate::failures::{Circumstances, Class, Detection, Symptom, output, wording};
+use crate::failures::{Class, Detection, RunFailure, Symptom, output, wording};
 use records::account::Blame;
 use records::copies::FlawKind;
-use records::crash_states::{Crash, StartedState};
+use records::crash_states::{Crash, CrashState, StartedState};
+use records::failure::Occasion;
 use records::failure::keys::with_cause;
 use records::observation::Harm;
 
@@ -44,7 +46,7 @@ impl Detection {
 
         detection.incident.explanation = Some(explanation.into());
         detection.incident.blame = Blame::CrashState;
-        detection.crash_state = Some(Box::new(state.clone()));
+        detection.incident.crash_state = Some(Box::new(state.clone()));
         detection
     }
 
@@ -77,32 +79,63 @@ fn symptom(kind: FlawKind, said: &str) -> Symptom {
     }
 }
 
-/// Adds the crash of a state to the circumstances of a failure, as if a fault had done it.
-pub(super) fn add_crash(circumstances: &mut Circumstances, detection: &Detection) {
-    let Some(state) = detection.crash_state.as_deref() else {
+/// Adds the crash of each state to the circumstances of a failure, as if a fault had done it.
+pub(super) fn add_crashes(failure: &mut RunFailure, own: &[&Detection]) {
+    if own
+        .iter()
+        .all(|detection| detection.incident.crash_state.is_none())
+    {
         return;
-    };
-
-    // The old data was durable, so no file that the crash has damaged explains its loss.
-    if !detection.lost_within_ns.is_empty() {
-        circumstances.damaged_since_writes.insert(Vec::new());
     }
 
+    let is_loss = failure.symptom.class == Class::LostWrite;
+    let circumstances = &mut failure.circumstances;
+    let of_run = Occasion {
+        faults: circumstances.faults.clone(),
+        damaged_files: circumstances.damaged_files.clone(),
+    };
+
+    for detection in own {
+        let Some(state) = &detection.incident.crash_state else {
+            circumstances.occasions.insert(of_run.clone());
+            continue;
+        };
+
+        // A copy owes no write that the run itself has lost, so only its own damage explains a loss.
+        let mut occasion = of_run.clone();
+        if is_loss {
+            occasion.damaged_files.clear();
+        }
+        add_crash(state, &mut occasion.faults, &mut occasion.damaged_files);
+        circumstances.occasions.insert(occasion);
+
+        // The old data was durable, so no file that the crash has damaged explains its loss.
+        if !detection.lost_within_ns.is_empty() {
+            circumstances.damaged_since_writes.insert(Vec::new());
+        }
+
+        add_crash(
+            state,
+            &mut circumstances.faults,
+            &mut circumstances.damaged_files,
+        );
+        circumstances
+            .crash_state
+            .get_or_insert_with(|| state.clone());
+    }
+}
+
+fn add_crash(state: &CrashState, faults: &mut BTreeSet<String>, damaged_files: &mut Vec<String>) {
     let harms: &[Harm] = match state.crash {
         Crash::Kill => &[Harm::Kill],
         Crash::PowerLoss => &[Harm::Kill, Harm::PowerLoss],
     };
-    circumstances
-        .faults
-        .extend(harms.iter().map(Harm::to_string));
+    faults.extend(harms.iter().map(Harm::to_string));
 
     let damaged = state.lost.values().flat_map(|lost| &lost.damaged);
     for files in damaged.map(|path| pattern(path.as_ref())) {
-        if !circumstances.damaged_files.contains(&files) {
-            circumstances.damaged_files.push(files);
+        if !damaged_files.contains(&files) {
+            damaged_files.push(files);
         }
     }
-    circumstances
-        .crash_state
-        .get_or_insert_with(|| Box::new(state.clone()));
 }

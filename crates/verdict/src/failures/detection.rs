@@ -13,7 +13,6 @@ use crate::failures::{Alias, Class, Records, Report, Symptom, incidents, legacy,
 use records::account::{self, Incident};
 use records::assertions::Counterexample;
 use records::cause::{Cause, End, Kind, LogLine, Obstacle, Sign, Site, Status, Unrecovered};
-use records::crash_states::CrashState;
 use records::details::Kept;
 use records::excuse::{Excuse, Excused};
 use records::failure::keys::{IN_PLACE, anomaly_symptom, call_key, obstacle_key, with_cause};
@@ -45,8 +44,6 @@ pub struct Detection {
     /// The times in which its writes were lost.
     pub(super) lost_within_ns: Vec<RangeInclusive<u64>>,
     pub(super) excuse: Option<Excuse>,
-    /// The saved state on which a copy has shown it.
-    pub(super) crash_state: Option<Box<CrashState>>,
 }
 
 /// What can tie a detection to those of other checks.
@@ -96,7 +93,6 @@ impl Detection {
             is_repeat: false,
             lost_within_ns: Vec::new(),
             excuse: None,
-            crash_state: None,
         }
     }
 
@@ -127,6 +123,18 @@ impl Detection {
             *time_ns = ended_ns.min(*time_ns.start())..=ended_ns;
         }
         self.seen(Some(node.into()), Some(ended_ns))
+    }
+
+    /// Notes when a lost old key was last right. A later reply of its node says nothing about that key.
+    #[must_use]
+    pub(crate) fn right_at(mut self, right_ns: u64) -> Detection {
+        self.incident.right_ns = Some(right_ns);
+        self
+    }
+
+    /// Returns the time of its first sign.
+    pub(crate) fn began_ns(&self) -> Option<u64> {
+        self.incident.began_ns()
     }
 
     /// Says in which time a loss of data would explain it.
@@ -505,7 +513,6 @@ impl Detection {
         };
 
         Some(Detection {
-            crash_state: None,
             symptom,
             report,
             incident: incidents::of_cause(cause),

@@ -75,13 +75,21 @@ impl Entry {
     }
 
     pub(super) fn matches_report(&self, failure: &RunFailure, report: &Report) -> bool {
-        self.matches_with_files(failure, report, &failure.circumstances.damaged_files)
+        let circumstances = &failure.circumstances;
+        self.matches_after(
+            failure,
+            report,
+            &circumstances.faults,
+            &circumstances.damaged_files,
+        )
     }
 
-    pub(super) fn matches_with_files(
+    /// Does the same with other faults and damaged files than those of the whole failure.
+    pub(super) fn matches_after(
         &self,
         failure: &RunFailure,
         report: &Report,
+        faults: &BTreeSet<String>,
         damaged: &[String],
     ) -> bool {
         let has_line = |pattern: &Pattern| report.lines.iter().any(|line| is_match(pattern, line));
@@ -104,7 +112,7 @@ impl Entry {
             .chain(&in_driver)
             .any(|symptom| self.matches_symptom(symptom))
             && self.matches_system(&failure.circumstances)
-            && self.matches_faults(&failure.circumstances)
+            && self.matches_faults(&failure.circumstances, faults)
             && self.clues.is_subset(&failure.circumstances.clues)
             && self.matches_files(damaged)
             && legacy::has_name(
@@ -226,7 +234,7 @@ impl Entry {
             && self.nodes.as_ref().is_none_or(has_nodes)
     }
 
-    fn matches_faults(&self, run: &Circumstances) -> bool {
+    fn matches_faults(&self, run: &Circumstances, acted: &BTreeSet<String>) -> bool {
         // A run need not have had all of them, because chance decides which have an effect.
         let has_only = |faults: &BTreeSet<String>| {
             run.effective.is_subset(faults) && run.effective.is_empty() == faults.is_empty()
@@ -234,8 +242,8 @@ impl Entry {
 
         self.needs
             .as_ref()
-            .is_none_or(|needs| !needs.is_disjoint(&run.faults))
-            && self.unless.is_disjoint(&run.faults)
+            .is_none_or(|needs| !needs.is_disjoint(acted))
+            && self.unless.is_disjoint(acted)
             && self.faults.as_ref().is_none_or(has_only)
     }
 

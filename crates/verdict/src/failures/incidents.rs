@@ -294,7 +294,7 @@ pub(super) fn list(
     (incidents, best)
 }
 
-/// Those of the worst exit code come first, and consequences after causes. Then come the simplest, and then the earliest.
+/// The worst exit code comes first, and consequences after causes. Then come the simplest, and then the earliest.
 fn rank(detection: &Detection, run: Records<'_>) -> impl Ord + use<> {
     let incident = &detection.incident;
     let healed_ns = run.ending.map(|ending| ending.main_phase_ended_ns);

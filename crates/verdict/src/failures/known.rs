@@ -1,5 +1,6 @@
 //! The file of known failures. They are shown and counted, but do not fail a job.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
@@ -84,29 +85,38 @@ impl Known {
                 .find(|entry| entry.matches_report(failure, report))?;
             first.get_or_insert(entry);
         }
-        first.filter(|_| self.explains_each_write(failure))
+        first.filter(|_| self.explains_each_write(failure) && self.explains_each_occasion(failure))
     }
 
     /// Returns true if entries describe a loss, but their files were not damaged between one of the writes and its loss.
     pub(crate) fn lacks_files_of(&self, failure: &RunFailure) -> bool {
         let is_described = self.entries.iter().any(|entry| entry.matches(failure));
-        is_described && !self.explains_each_write(failure)
+        is_described && !(self.explains_each_write(failure) && self.explains_each_occasion(failure))
     }
 
     /// A power loss takes no write that comes after it. So a known loss must not excuse a later one of the same run.
     fn explains_each_write(&self, failure: &RunFailure) -> bool {
-        failure
-            .circumstances
-            .damaged_since_writes
-            .iter()
-            .all(|damaged| {
-                let explains = |entry: &Entry| {
-                    failure
-                        .direct_reports()
-                        .any(|report| entry.matches_with_files(failure, report, damaged))
-                };
-                self.entries.iter().any(explains)
-            })
+        let circumstances = &failure.circumstances;
+        let mut since_writes = circumstances.damaged_since_writes.iter();
+        since_writes.all(|damaged| self.explains(failure, &circumstances.faults, damaged))
+    }
+
+    /// The power loss of one crash state is no excuse for another state, nor for the run's own cluster.
+    fn explains_each_occasion(&self, failure: &RunFailure) -> bool {
+        let mut occasions = failure.circumstances.occasions.iter();
+        occasions.all(|occasion| self.explains(failure, &occasion.faults, &occasion.damaged_files))
+    }
+
+    fn explains(
+        &self,
+        failure: &RunFailure,
+        faults: &BTreeSet<String>,
+        damaged: &[String],
+    ) -> bool {
+        self.entries.iter().any(|entry| {
+            let mut reports = failure.direct_reports();
+            reports.any(|report| entry.matches_after(failure, report, faults, damaged))
+        })
     }
 
     /// Returns true if an entry might match what a check has seen in a run that still goes on. `what` is the name of the

@@ -1,4 +1,4 @@
-//! What went wrong in a run, as values, and which of it the user knows already.
+//! The failures of a run, as values, and which of them the user knows already.
 //!
 //! ```text
 //! checks ─► detections ─► excuses ─► one failure for each event ─► the verdict, findings, known entries, accounts
@@ -69,7 +69,7 @@ pub struct Records<'a> {
     pub ending: Option<&'a RunEnd>,
     /// Its faults.
     pub injections: &'a [Injection],
-    /// What the harness saw and did.
+    /// The harness's own observations.
     pub observations: &'a [Observation],
 }
 
@@ -151,9 +151,7 @@ pub(crate) fn make(
             account: None,
         };
         circumstances::narrow_to_failure(&mut failure, &own, run);
-        for detection in &own {
-            crash_state::add_crash(&mut failure.circumstances, detection);
-        }
+        crash_state::add_crashes(&mut failure, &own);
         failures.push(with_names(failure, &names));
     }
     (failures, incidents)

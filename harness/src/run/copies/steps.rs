@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -15,7 +16,7 @@ use crate::run::phases::Testbed;
 use crate::run::{final_reads, start};
 use cluster::backups::BACKUP;
 use cluster::copies::Origin;
-use cluster::deployment::Pinning;
+use cluster::deployment::{Pinning, Reports};
 use cluster::recovery;
 use records::copies::{CopyResult, Outcome, Reading};
 use records::node::NodeId;
@@ -51,9 +52,9 @@ impl Steps<'_> {
             sample,
             ..
         } = self.order;
-        self.start(supervisor).await?;
-
         let reads = debts.reads(*demands, *sample);
+
+        self.start(supervisor, &reads).await?;
         let mut result = self.read_everywhere(&reads, false).await?;
 
         // The user's checks compare the nodes or their files, and know nothing of the new writes.
@@ -73,13 +74,13 @@ impl Steps<'_> {
         if self.may_restart() {
             self.restart().await?;
             if debts.keeps_writes() {
-                self.read_after_restart(&writes).await?;
+                result.is_volatile = !self.read_after_restart(&writes).await?;
             }
         }
         Ok(result)
     }
 
-    async fn start(&self, supervisor: &mut JoinSet<()>) -> Step<()> {
+    async fn start(&self, supervisor: &mut JoinSet<()>, reads: &[(String, Op)]) -> Step<()> {
         let Testbed {
             plan,
             cluster,
@@ -106,7 +107,7 @@ impl Steps<'_> {
             progress,
             limit + self.head_start(),
         );
-        let (started, ()) = tokio::join!(start, self.start_late_nodes());
+        let (started, ()) = tokio::try_join!(start.map(Ok), self.start_late_nodes(reads))?;
 
         if let Err(error) = started {
             if let Some(outcome) = backups.and_then(|backups| backups.failed_restore()) {
@@ -135,18 +136,56 @@ impl Steps<'_> {
         HEAD_START + 2 * self.testbed.plan.limits().failover()
     }
 
-    /// Starts the late nodes as soon as the others have a leader. Any order of starts is one that a crash allows.
-    async fn start_late_nodes(&self) {
+    /// Starts the late nodes as soon as the others serve. Any order of starts is one that a crash allows.
+    async fn start_late_nodes(&self, reads: &[(String, Op)]) -> Step<()> {
         let cluster = self.testbed.cluster;
-        let deadline = Instant::now() + self.head_start();
-        while Instant::now() < deadline && cluster.members().leader().is_none() {
-            tokio::time::sleep(LOOK_EVERY).await;
+        if self.order.late_nodes.is_empty() {
+            return Ok(());
         }
+
+        // A majority that never serves without them has broken no promise.
+        let head_start =
+            tokio::time::timeout(self.head_start(), self.serve_without_late_nodes(reads));
+        head_start.await.unwrap_or(Ok(()))?;
 
         for node in self.order.late_nodes {
             // The new leader needs a moment to commit in its own term. The wait for the start reports an error.
             tokio::time::sleep(LOOK_EVERY).await;
             let _ = cluster.processes().revive(OWNER, *node);
+        }
+        Ok(())
+    }
+
+    /// Waits for a leader, whose log then wins. Without leaders, a late node would bring its write back, so this reads at once.
+    async fn serve_without_late_nodes(&self, reads: &[(String, Op)]) -> Step<()> {
+        let Testbed { plan, cluster, .. } = self.testbed;
+        let mut early_nodes = self.serving();
+        early_nodes.retain(|node| !self.order.late_nodes.contains(node));
+
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            if cluster.members().leader().is_some() {
+                return Ok(());
+            }
+
+            let is_ready = early_nodes
+                .iter()
+                .all(|node| cluster.processes().is_up(*node));
+            let owes_answers =
+                cluster.reports() == Reports::Nothing && !final_reads::may_be_stale(plan);
+            let Some(node) = early_nodes.first().filter(|_| is_ready && owes_answers) else {
+                continue;
+            };
+
+            let client = PatientClient::new(self.testbed, Pinning::Pinned(*node)).await;
+            let reading = Reading {
+                node: Some(node.to_string()),
+                is_after_restart: false,
+            };
+            match self.read(client, reads, reading).await {
+                Err(wrong) if matches!(wrong.outcome, Outcome::Read(_)) => return Err(wrong),
+                _ => return Ok(()),
+            }
         }
     }
 
@@ -308,7 +347,8 @@ impl Steps<'_> {
             .await
     }
 
-    async fn read_after_restart(&self, writes: &[NewWrite]) -> Step<()> {
+    /// Returns false if the store keeps nothing, so that the reads prove nothing.
+    async fn read_after_restart(&self, writes: &[NewWrite]) -> Step<bool> {
         let Order {
             debts,
             demands,
@@ -327,9 +367,9 @@ impl Steps<'_> {
             && of_new.is_err()
             && of_old.as_ref().is_err_and(is_empty)
         {
-            return Ok(());
+            return Ok(false);
         }
-        of_new.and(of_old.map(drop))
+        of_new.and(of_old).map(|_| true)
     }
 
     async fn read_new_writes(&self, writes: &[NewWrite]) -> Step<()> {

@@ -81,7 +81,7 @@ impl<'a> Intervals<'a> {
         }
     }
 
-    /// Returns the interval of an incident. `None` if nothing tells when it happened.
+    /// Returns the interval of an incident. `None` if no record dates it.
     pub(super) fn of(&self, incident: &Incident, effects: &[Effect<'_>]) -> Option<Interval> {
         let has_operations = incident.wrong.is_some() || incident.missed.is_some();
 
@@ -114,7 +114,12 @@ impl<'a> Intervals<'a> {
                 let at_ns = incident.at_ns?;
                 let certain_ns = incident.certain_ns.unwrap_or(u64::MAX);
                 let interval = match node {
-                    Some(node) => Interval::of_node(node, self.worked_ns(node, at_ns), certain_ns),
+                    Some(node) => {
+                        let right_ns = incident
+                            .right_ns
+                            .unwrap_or_else(|| self.worked_ns(node, at_ns));
+                        Interval::of_node(node, right_ns, certain_ns)
+                    }
                     // An outage begins with its last answer.
                     None if at_ns < certain_ns => Interval::of_cluster(at_ns, certain_ns),
                     None => Interval::of_cluster(0, certain_ns),
