@@ -30,9 +30,11 @@ fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<RunVerdict, 
         .replay
         .as_ref()
         .filter(|_| !in_all_modes && !given.has("repeat"))
-        && options.failed_state.is_none()
         && let Some(finding) = morning::directory::read(replayed)?
     {
+        if options.failed_state.is_some() {
+            return verify::on_saved_state(&finding, &options, &ci);
+        }
         return verify::run(finding, &options, &ci);
     }
 

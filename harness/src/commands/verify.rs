@@ -1,5 +1,6 @@
 //! `--replay FINDING`: answers whether a build still has a finding.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::json;
@@ -82,6 +83,37 @@ pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<RunVer
     Ok(verdict)
 }
 
+/// Starts a copy on the crash state of a finding. Its program has not changed, so a copy that works shows no fix.
+///
+/// # Errors
+/// The run cannot begin, or its results cannot be written.
+pub fn on_saved_state(
+    finding: &Finding,
+    options: &RunOptions,
+    ci: &Ci<'_>,
+) -> Result<RunVerdict, Error> {
+    let (of_copy, directory) = run::run(options)?;
+    let has_failed = !matches!(of_copy, RunVerdict::Valid | RunVerdict::Unknown);
+    let verdict = if has_failed {
+        of_copy
+    } else {
+        RunVerdict::Unknown
+    };
+    ci.publish_stored(options, [(&*directory, verdict)])?;
+
+    let title = finding.title();
+    let text = if has_failed {
+        format!("STILL THERE: {title}. A copy has failed on its saved crash state.")
+    } else {
+        format!(
+            "UNKNOWN: {title}. No copy has failed on its saved crash state this time; --repeat 5 runs the whole test."
+        )
+    };
+    let report = has_failed.then(|| directory.join(records::REPORT));
+    announce(finding, options, &text, verdict, report);
+    Ok(verdict)
+}
+
 fn print(
     source: &OneFinding,
     options: &RunOptions,
@@ -115,17 +147,27 @@ fn print(
         text += &format!(" {}", why_unknown(finding));
     }
 
+    announce(finding, options, &text, verdict, report);
+    Ok(())
+}
+
+fn announce(
+    finding: &Finding,
+    options: &RunOptions,
+    text: &str,
+    verdict: RunVerdict,
+    report: Option<PathBuf>,
+) {
     if options.shown.style == Style::JsonLines {
-        stdout::json(
+        return stdout::json(
             &json!({"type": "finding", "id": finding.id, "text": text, "exit_code": verdict, "report": report}),
         );
-        return Ok(());
     }
+
     print_line!("{text}");
     if let Some(report) = report {
         print_line!("  report: {}", report.display());
     }
-    Ok(())
 }
 
 fn why_unknown(finding: &Finding) -> String {

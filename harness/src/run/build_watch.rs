@@ -120,16 +120,11 @@ pub(super) fn digest_of_program(target: &Target) -> u32 {
 
     let mut named = BTreeSet::from_iter(target.binary.clone().or_else(installed));
     if let Some(file) = databases::file::path_in(&target.system).map(PathBuf::from) {
-        // The program may be only an interpreter, and its script lies beside that file.
-        let beside = fs::read_dir(file.with_file_name("."))
-            .into_iter()
-            .flatten()
-            .flatten();
-        named.extend(
-            beside
-                .map(|entry| entry.path())
-                .filter(|path| is_code(path)),
-        );
+        // The program may be only an interpreter. Its script may import others from its directory.
+        for script in code_named_in(&file) {
+            named.extend(importable_by(&script));
+            named.insert(script);
+        }
         named.insert(file);
     }
     named.extend(mentioned_by(&named));
@@ -189,27 +184,48 @@ pub fn is_code(path: &Path) -> bool {
 pub fn mentioned_by(files: &BTreeSet<PathBuf>) -> BTreeSet<PathBuf> {
     let is_small =
         |path: &&PathBuf| fs::metadata(path).is_ok_and(|file| file.len() <= LARGEST_SCRIPT_BYTES);
+
+    let scripts = files.iter().filter(|path| is_code(path)).filter(is_small);
+    scripts.flat_map(|script| code_named_in(script)).collect()
+}
+
+/// Returns the programs and scripts whose paths stand in a text file.
+fn code_named_in(file: &Path) -> BTreeSet<PathBuf> {
+    let text = checker::history::read_text(file).unwrap_or_default();
+    let directory = file.parent().unwrap_or(file);
     let ends_path = |letter: char| !letter.is_alphanumeric() && !"/._-+".contains(letter);
 
-    let mut mentioned = BTreeSet::new();
-    for script in files.iter().filter(|path| is_code(path)).filter(is_small) {
-        let text = fs::read_to_string(script).unwrap_or_default();
-        let directory = script.parent().unwrap_or(script);
+    // `$(dirname "$0")/helper` leaves a path that only looks absolute.
+    let words = text
+        .split(ends_path)
+        .filter(|word| word.contains(['/', '.']));
+    let paths = words.flat_map(|word| {
+        [
+            directory.join(word),
+            directory.join(word.trim_start_matches('/')),
+        ]
+    });
+    paths
+        .filter(|path| is_code(path))
+        .filter_map(|path| path.canonicalize().ok())
+        .collect()
+}
 
-        // `$(dirname "$0")/helper` leaves a path that only looks absolute.
-        for word in text
-            .split(ends_path)
-            .filter(|word| word.contains(['/', '.']))
-        {
-            let paths = [
-                directory.join(word),
-                directory.join(word.trim_start_matches('/')),
-            ];
-            let code = paths.into_iter().filter(|path| is_code(path));
-            mentioned.extend(code.filter_map(|path| path.canonicalize().ok()));
-        }
+/// Returns the scripts of the same language beside a script.
+fn importable_by(script: &Path) -> Vec<PathBuf> {
+    let ending = script.extension().unwrap_or_default();
+    if !IMPORTING.iter().any(|importing| ending == *importing) {
+        return Vec::new();
     }
-    mentioned
+
+    let beside = fs::read_dir(script.with_file_name(""))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let paths = beside.map(|entry| entry.path());
+    paths
+        .filter(|path| path.extension() == Some(ending))
+        .collect()
 }
 
 struct Looker {
@@ -340,4 +356,26 @@ fn the_copies_in_other_results_are_no_part_of_a_build() {
     let mut found = files_below(root.path(), &root.path().join("results"));
     found.sort();
     assert_eq!(found, own.map(|name| root.path().join(name)));
+}
+
+#[test]
+fn only_the_scripts_that_a_system_file_may_run_are_part_of_its_program() {
+    let root = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| fs::write(root.path().join(name), text).unwrap();
+    write(
+        "db.toml",
+        "format = 1\nnode.command = ['python3', 'store.py']",
+    );
+    write("store.py", "import log");
+
+    let mut target = verdict::fixture::valid().plan.target;
+    target.system = root.path().join("db.toml").to_string_lossy().into();
+    target.binary = Some("/bin/sh".into());
+    let first = digest_of_program(&target);
+
+    write("notes.sh", "echo");
+    assert_eq!(digest_of_program(&target), first);
+
+    write("log.py", "SYNCS = True");
+    assert_ne!(digest_of_program(&target), first);
 }

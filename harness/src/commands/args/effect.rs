@@ -117,7 +117,7 @@ impl Given {
             .find(|flag| !WITH_REPLAY.contains(&flag.as_str()))
         {
             return Err(usage(format!(
-                "--{flag} has no effect with --replay, which follows the plan of the earlier run: drop it"
+                "--{flag} has no effect with --replay, which follows the plan of the earlier run: drop it, or add it to that run's `repeat:` line"
             )));
         }
         if self.has("binary") && !replayed.target.bugs.is_empty() {

@@ -127,7 +127,17 @@ fn refusal(directory: &Path, misfit: Misfit) -> Error {
 
 /// Reads the plan of an earlier run, with what its seed chose.
 fn of_run(run: &Path) -> Result<Plan, Error> {
-    let mut plan: Plan = records::read_json(&run.join(records::PLAN))?;
+    let path = run.join(records::PLAN);
+    if !path.exists() {
+        let text = format!(
+            "{} has no {}: give --replay the directory of a run, of a finding or of a crash state",
+            run.display(),
+            records::PLAN
+        );
+        return Err(Error::new(exit::MISSING, text));
+    }
+
+    let mut plan: Plan = records::read_json(&path)?;
     plan.stimulus = series::stimulus_of(run, &plan)?;
 
     // A repeated run already names the first run of its series.

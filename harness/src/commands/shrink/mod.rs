@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::commands::args::{self, ShrinkArgs};
 use crate::commands::morning::directory::{self, SCHEDULE};
 use crate::commands::one_finding::OneFinding;
+use crate::run::FailedState;
 use crate::scheduler::{Limits, Scheduler, short_jobs};
 use crate::series::{self, Budget, Retention, record};
 use records::campaign::BUG_REPORT;
@@ -101,6 +102,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
         ));
     }
 
+    attach_state(&source.night, &args.run, &out)?;
     directory::describe(finding, &out)?;
     directory::attach_proof(finding, &out, &out)?;
     if let Some(run) = smallest.run.as_ref().map(|run| out.join(run))
@@ -137,6 +139,32 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
     } else {
         RunVerdict::Unknown
     })
+}
+
+/// Copies a failed crash state beside the report, if possible the one of which that report speaks.
+fn attach_state(night: &Night, original: &Path, out: &Path) -> Result<(), Error> {
+    let Some(wanted) = night.findings[0]
+        .example()
+        .circumstances
+        .crash_state
+        .as_deref()
+    else {
+        return Ok(());
+    };
+    let runs = night
+        .records
+        .iter()
+        .filter_map(|record| Some(out.join(record.run.as_ref()?)));
+
+    let mut kept = Vec::new();
+    for directory in [out.into(), original.into()].into_iter().chain(runs) {
+        kept.extend(FailedState::find(&directory)?.map(|found| (directory, found)));
+    }
+
+    match kept.iter().min_by_key(|(_, found)| found.state() != wanted) {
+        Some((run, found)) if run != out => directory::attach_state(run, found.state(), out),
+        _ => Ok(()),
+    }
 }
 
 /// Says which command goes on with the examination. The same one would never begin a run that is longer than its budget.
@@ -242,7 +270,9 @@ fn announce(night: &Night, known: &Known) {
 
 fn print(finding: &Finding, plan: &Plan, out: &Path) {
     print_line!("smallest: {}", words::size(plan));
-    if plan.stimulus.schedule.is_empty() {
+    if plan.stimulus.schedule.is_empty() && plan.stimulus.crash_states {
+        print_line!("  it needs the crash of a saved state, and no other fault");
+    } else if plan.stimulus.schedule.is_empty() {
         print_line!("  it needs no fault");
     } else if plan.stimulus.schedule.len() <= MOST_LISTED {
         plan.stimulus
