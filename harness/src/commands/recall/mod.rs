@@ -100,11 +100,12 @@ fn budget(args: &RecallArgs) -> Duration {
 /// Returns the options of runs with these flags. With `is_blind` the swarm draws everything else.
 fn options(flags: &[String], is_blind: bool, args: &RecallArgs) -> Result<RunOptions, Error> {
     let mut all: Vec<OsString> = flags.iter().map(Into::into).collect();
-    all.extend([
-        "--stop-on-violation".into(),
-        "--out".into(),
-        args.out.clone().into(),
-    ]);
+    all.extend(["--out".into(), args.out.clone().into()]);
+
+    // A real release has other bugs too. An episode that one of them stops would start no copy on its crash states.
+    if !is_blind || args.published.is_none() {
+        all.push("--stop-on-violation".into());
+    }
     if is_blind {
         all.extend([
             "--nemesis=swarm".into(),
