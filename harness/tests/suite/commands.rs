@@ -134,7 +134,7 @@ fn live_a_call_that_never_ends_is_killed_with_its_children_and_its_output_is_lim
     );
     let log = suite.read("nodes/commands.log");
     assert!(
-        log.len() < 1_500_000 && log.contains("last words"),
+        log.len() < 1_200_000 && log.contains("last words"),
         "{}",
         log.len()
     );

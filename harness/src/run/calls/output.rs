@@ -77,16 +77,19 @@ impl Output {
         };
         let rest = self.line.split_off(whole);
         let lines = std::mem::replace(&mut self.line, rest);
-        self.room = self
-            .room
-            .saturating_sub(self.write(&String::from_utf8_lossy(&lines)));
+        let written = self.write_up_to(self.room, &String::from_utf8_lossy(&lines));
+        self.room = self.room.saturating_sub(written);
     }
 
-    /// Adds lines to the log. Returns the number of bytes.
-    fn write(&self, text: &str) -> usize {
+    fn write(&self, text: &str) {
+        self.write_up_to(PER_CALL, text);
+    }
+
+    /// Adds lines to the log until they fill the `room`. Returns the number of bytes.
+    fn write_up_to(&self, room: usize, text: &str) -> usize {
         let mut lines = String::new();
         for line in text.lines() {
-            if lines.len() < PER_CALL {
+            if lines.len() < room {
                 lines += &format!("{}: {}\n", self.label, excerpt(line, usize::MAX));
             }
         }
@@ -121,7 +124,7 @@ impl Output {
                 "[the output has reached its limit; its end follows]\n{last}"
             )),
             _ => self.write(&String::from_utf8_lossy(&rest)),
-        };
+        }
         if let Some(problem) = problem {
             self.write(&format!("[{problem}]"));
         }
