@@ -3,7 +3,7 @@ cd "$(dirname "$0")/.."
 export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 NOTHING_LEFT_OUT=1
 
 # Ignored tests with one of these words in their names belong to .ci/run. The nightly runs all others, and `registry::`.
-SHORT_TESTS=(::live_ real:: slow:: systems:: pages:: compose_resolves)
+SHORT_TESTS=(::live_ ::slow_ real:: slow:: systems:: pages:: compose_resolves)
 
 fail() {
   echo "$*" >&2

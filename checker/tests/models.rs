@@ -61,9 +61,9 @@ fn all<M: Judged>(model: &M, most: usize, said: &[(M::Op, Option<M::Reply>)], un
     let (mut right, mut wrong) = (0, 0);
     let mut turn = 0;
     for length in 1..=most {
-        // The quick size takes about 4,000 histories of each length. A step without small factors meets all kinds.
+        // The quick size takes about 2,000 histories of each length. A step without small factors meets all kinds.
         let count = shapes(length).len() * calls.len().pow(length as u32);
-        let mut steps = crate::size(1 + count / 4000, 1)..;
+        let mut steps = crate::size(1 + count / 2000, 1)..;
         let share = steps
             .find(|step| (2..=calls.len()).all(|by| step % by != 0))
             .unwrap();

@@ -66,7 +66,8 @@ fn every_file_has_the_verdict_that_its_name_begins_with() {
 const CROWDS: [(u64, u64); 4] = [(5, 0), (10, 10), (20, 0), (50, 10)];
 
 #[test]
-fn every_made_up_history_has_the_expected_verdict() {
+#[ignore = "takes seconds"]
+fn slow_every_made_up_history_has_the_expected_verdict() {
     for name in made::NAMES {
         for (clients, unknown) in CROWDS {
             // With many clients and unknown outcomes, these histories are too hard for any judge.

@@ -423,6 +423,7 @@ fn kills_of_the_process_leave_evidence_that_accuses_nobody() {
 }
 
 #[test]
-fn losses_of_power_leave_evidence_that_accuses_nobody() {
+#[ignore = "takes seconds"]
+fn slow_losses_of_power_leave_evidence_that_accuses_nobody() {
     kill_and_judge("lossy", 1);
 }

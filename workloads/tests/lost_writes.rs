@@ -57,7 +57,8 @@ fn a_correct_database_loses_nothing_whatever_happens_to_replies_and_at_every_iso
 }
 
 #[test]
-fn one_dropped_write_is_found_and_no_other_is_accused() {
+#[ignore = "takes seconds"]
+fn slow_one_dropped_write_is_found_and_no_other_is_accused() {
     for workload in &with_known_values() {
         let mut found = 0;
         for seed in 0..25 {

@@ -51,7 +51,8 @@ fn no_nesting_overflows_the_stack() {
 }
 
 #[test]
-fn an_explanation_stays_short_however_many_operations_it_needs() {
+#[ignore = "takes seconds"]
+fn slow_an_explanation_stays_short_however_many_operations_it_needs() {
     let n = 3000;
     let many = |one: &dyn Fn(u32) -> String, last: &str| (0..n).map(one).collect::<String>() + last;
     let event = |kind, at| {

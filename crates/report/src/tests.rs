@@ -320,7 +320,8 @@ fn what_comes_from_outside_is_never_markup() {
 }
 
 #[test]
-fn a_long_run_stays_small_and_says_what_it_left_out() {
+#[ignore = "takes seconds"]
+fn slow_a_long_run_stays_small_and_says_what_it_left_out() {
     let run = fixture::made(&fixture::Wanted {
         seconds: 300,
         latency_us: 9_000,

@@ -38,7 +38,8 @@ fn quarter(number: u64) -> Coverage {
 }
 
 #[test]
-fn no_check_speaks_in_any_of_two_hundred_seeds_and_everything_happens() {
+#[ignore = "takes seconds"]
+fn slow_no_check_speaks_in_any_of_two_hundred_seeds_and_everything_happens() {
     let quarters = [0, 1, 2, 3].map(|n| std::thread::spawn(move || quarter(n)));
     let mut sum = Coverage::default();
     for quarter in quarters {

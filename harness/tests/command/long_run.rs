@@ -32,7 +32,8 @@ fn write_history(path: &Path) -> std::io::Result<()> {
 }
 
 #[test]
-fn a_long_run_is_judged_within_a_small_limit_of_memory() {
+#[ignore = "takes seconds"]
+fn slow_a_long_run_is_judged_within_a_small_limit_of_memory() {
     // The usual folder for temporary files may be in memory.
     let out = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
     let mut short = ordeal();

@@ -508,7 +508,8 @@ mod tests {
     /// Compares the check with the search on small random histories. Each may have one falsified
     /// reply, and some replies are missing.
     #[test]
-    fn whatever_is_found_the_search_finds_too() {
+    #[ignore = "takes seconds"]
+    fn slow_whatever_is_found_the_search_finds_too() {
         let limits = Limits {
             configurations: 1 << 16,
             steps: 1 << 20,

@@ -63,7 +63,8 @@ fn lines_of_all_programs_stand_between_the_fault_and_the_violation() {
 }
 
 #[test]
-fn gigabytes_of_logs_fit_and_the_page_says_what_is_missing() {
+#[ignore = "takes seconds"]
+fn slow_gigabytes_of_logs_fit_and_the_page_says_what_is_missing() {
     let (folder, mut run) = (tempfile::tempdir().unwrap(), fixture::invalid());
     let at_ns = moment_ns(&run);
     // Random text does not compress.

@@ -60,7 +60,8 @@ fn history(seed: u64, keys: usize, happen: usize) -> Calls<Txn> {
 }
 
 #[test]
-fn a_thousand_unknown_outcomes_find_their_places() {
+#[ignore = "takes seconds"]
+fn slow_a_thousand_unknown_outcomes_find_their_places() {
     for keys in [1, 2, 3, 10, 30] {
         for happen in [20, 60, 90, 100] {
             for seed in 0..3 {

@@ -35,7 +35,8 @@ fn leaves(expected: [&[&str]; 3], change: impl Fn(&Path)) {
 }
 
 #[test]
-fn a_rename_without_a_sync_leaves_an_empty_file_except_on_ext4() {
+#[ignore = "takes seconds"]
+fn slow_a_rename_without_a_sync_leaves_an_empty_file_except_on_ext4() {
     leaves(
         [&["", "new", "old"], &["new", "old"], &["", "new", "old"]],
         |data| {
@@ -46,7 +47,8 @@ fn a_rename_without_a_sync_leaves_an_empty_file_except_on_ext4() {
 }
 
 #[test]
-fn ext4_does_not_protect_a_rename_that_replaces_nothing() {
+#[ignore = "takes seconds"]
+fn slow_ext4_does_not_protect_a_rename_that_replaces_nothing() {
     leaves([&["", "new"]; 3], |data| {
         fs::remove_file(data.join("file")).unwrap();
         write(&data.join("tmp"), "new");
@@ -56,7 +58,8 @@ fn ext4_does_not_protect_a_rename_that_replaces_nothing() {
 }
 
 #[test]
-fn ext4_commits_a_file_that_was_truncated_and_closed_with_its_data() {
+#[ignore = "takes seconds"]
+fn slow_ext4_commits_a_file_that_was_truncated_and_closed_with_its_data() {
     leaves([&["", "new"], &["new"], &["", "new", "old"]], |data| {
         write(&data.join("file"), "new");
         sync_folder(data);
@@ -64,7 +67,8 @@ fn ext4_commits_a_file_that_was_truncated_and_closed_with_its_data() {
 }
 
 #[test]
-fn only_posix_loses_the_name_of_a_synced_file() {
+#[ignore = "takes seconds"]
+fn slow_only_posix_loses_the_name_of_a_synced_file() {
     leaves([&["new"], &["new"], &["-", "new"]], |data| {
         fs::remove_file(data.join("file")).unwrap();
         sync_folder(data);
@@ -73,7 +77,8 @@ fn only_posix_loses_the_name_of_a_synced_file() {
 }
 
 #[test]
-fn a_careful_replacement_survives_everywhere() {
+#[ignore = "takes seconds"]
+fn slow_a_careful_replacement_survives_everywhere() {
     leaves([&["new"]; 3], |data| {
         write(&data.join("tmp"), "new").sync_all().unwrap();
         fs::rename(data.join("tmp"), data.join("file")).unwrap();

@@ -82,7 +82,8 @@ fn names_in(directory: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_saved_state_is_what_the_same_crash_leaves_and_the_live_files_stay() {
+#[ignore = "takes seconds"]
+fn slow_a_saved_state_is_what_the_same_crash_leaves_and_the_live_files_stay() {
     for seed in 0..seeds(90) {
         let model = DiskModel::ALL[seed as usize % 3];
         let loss = [Loss::All, Loss::Some, Loss::Torn][seed as usize / 3 % 3];
@@ -161,11 +162,13 @@ fn two_disks_are_saved_at_one_instant_from_the_hooks_of_both() {
     let states = tempfile::tempdir().unwrap();
     let handles = [&first, &second].map(|(_, disk)| disk.handle());
     let open = |name| [&first, &second].map(|(_, disk)| write(&disk.folder.join(name), "00000000"));
-    let (counters, noise) = (open("counter"), open("noise"));
+    let counters = open("counter");
+    let noise = open("noise");
 
     let savings = Arc::new(Mutex::new(Vec::new()));
     for (number, (_, disk)) in [&first, &second].into_iter().enumerate() {
-        let (handles, savings) = (handles.clone(), savings.clone());
+        let handles = handles.clone();
+        let savings = savings.clone();
         let root = states.path().join(number.to_string());
         disk.on_step(Some(Arc::new(move |step: &Step| {
             if step.path == Path::new("noise") && step.times <= 20 {
@@ -217,7 +220,9 @@ fn the_hook_sees_the_state_right_after_each_step_that_no_trap_fails() {
     let data = directory.path().join("n1");
     let savings = Arc::new(Mutex::new(Vec::new()));
 
-    let (handle, seen, root) = (disk.handle(), savings.clone(), data.with_extension("all"));
+    let handle = disk.handle();
+    let seen = savings.clone();
+    let root = data.with_extension("all");
     disk.on_step(Some(Arc::new(move |step: &Step| {
         let state = root.join(step.kind.to_string());
         let states = vec![wanted(&handle, &[(CrashKind::Kill, &state)])];

@@ -431,7 +431,8 @@ fn a_core_owes_service_only_with_a_quorum_of_each_configuration() {
 
 /// The oracle asks for each 12 s whether the same core had only promised faults, and nobody was served.
 #[test]
-fn an_outage_is_exactly_a_long_standstill_of_one_core_under_promised_faults() {
+#[ignore = "takes seconds"]
+fn slow_an_outage_is_exactly_a_long_standstill_of_one_core_under_promised_faults() {
     const STEP: u64 = 30;
     let mut outages = 0;
 
