@@ -37,7 +37,7 @@ struct Limits {
     after_notable: u64,
     /// Most that waits for the search. Beyond it, lines are dropped unseen, or the disk would fill up.
     backlog: u64,
-    /// What is searched between two looks at the length.
+    /// Number of bytes to search between two looks at the length.
     step: u64,
 }
 

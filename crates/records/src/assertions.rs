@@ -176,7 +176,8 @@ impl Assertions {
     /// # Errors
     /// Exit code 65 if it is damaged.
     pub fn read(run: &Path) -> Result<Assertions, Error> {
-        let (path, mut malformed) = (run.join(crate::ASSERTIONS), Malformed::default());
+        let path = run.join(crate::ASSERTIONS);
+        let mut malformed = Malformed::default();
         let mut latest = BTreeMap::new();
         let mut lost = None;
         if path.exists() {

@@ -1,4 +1,4 @@
-//! What the readers of a run must know about the built-in store `node`.
+//! Facts about the built-in store `node` that the readers of a run need.
 
 use std::sync::LazyLock;
 

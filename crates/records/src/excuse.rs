@@ -128,7 +128,7 @@ impl fmt::Display for Excuse {
 pub struct Excused {
     /// Name of the check that found it.
     pub check: String,
-    /// What went wrong.
+    /// The symptom of its failure.
     pub symptom: Symptom,
     /// Why it does not count.
     #[serde(flatten)]

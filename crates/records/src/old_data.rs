@@ -137,7 +137,7 @@ pub enum OldData {
     },
 }
 
-/// How often the old keys were read.
+/// Counts of the reads of old keys.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Reads {

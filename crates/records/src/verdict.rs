@@ -72,7 +72,7 @@ pub struct VerdictFile {
     /// What went wrong, the gravest first. Older files lack it, so read it with [`RunFailure::all_of`].
     #[serde(default)]
     pub failures: Vec<RunFailure>,
-    /// What the checks found, but does not count.
+    /// The failures that do not count.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excused: Vec<Excused>,
     /// Each thing that a check found, the simplest explanation first. Older files lack it.

@@ -113,7 +113,7 @@ pub(crate) fn is_harness(process: Pid) -> bool {
     program(format!("/proc/{process}/exe")) == program("/proc/self/exe".into())
 }
 
-/// Before the loader has run, only the environment tells. Later only the mappings do, because servers overwrite their environment
+/// Before the loader has run, only the environment shows it. Later only the mappings do, because servers overwrite their environment
 /// with a title.
 fn loads_leak_sanitizer(thread: Pid) -> bool {
     let variables = trace::proc_file(thread, "environ");

@@ -8,7 +8,7 @@ use regex::bytes::Regex;
 
 use crate::pattern::compile;
 
-/// What a terminal obeys and does not show, by ECMA-48 and ECMA-35.
+/// The control sequences of a terminal, by ECMA-48 and ECMA-35.
 const CONTROLS: [&str; 5] = [
     // Control sequences, as for colours.
     r"(?:\x1b\[|\xc2\x9b)[0-?]*[ -/]*[@-~]",

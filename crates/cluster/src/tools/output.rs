@@ -30,7 +30,7 @@ const PIECE_BYTES: u64 = 1 << 20;
 /// Time between two looks at a silent command.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// What is kept of an output.
+/// The kept part of an output.
 #[derive(Debug, Default)]
 pub struct Printed {
     head: Vec<u8>,

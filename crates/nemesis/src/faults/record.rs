@@ -13,7 +13,7 @@ use records::half_working::HalfWorking;
 /// The nemesis never draws overlapping faults of the same type. Faults of different types may overlap.
 #[derive(Clone, Copy, Debug)]
 pub struct Fault {
-    /// What the readers of a run know about it.
+    /// Its facts, which the readers of a run need too.
     pub facts: &'static Facts,
     /// How often the swarm draws it.
     pub swarm: Weights,

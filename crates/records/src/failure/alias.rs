@@ -1,4 +1,4 @@
-//! What earlier releases called a failure. Users' entries and findings still have these words.
+//! The names of a failure in earlier releases. Users' entries and findings still have these words.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

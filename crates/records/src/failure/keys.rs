@@ -7,7 +7,7 @@ use super::{Class, Symptom, output, wording};
 use crate::calls::Prefix;
 use crate::cause::Obstacle;
 
-/// Fewest words of an error that tells its cause without the name of its command.
+/// Fewest words of an error that names its cause without the name of its command.
 const TELLING_WORDS: usize = 4;
 
 /// Stands in a key between the message and the place.
@@ -33,7 +33,7 @@ pub fn call_key(ending: &str, cause: &str) -> String {
     }
 }
 
-/// Returns true if the error of a command tells its cause without the name of the command.
+/// Returns true if the error of a command names its cause without the name of the command.
 pub fn is_telling(cause: &str) -> bool {
     cause.split(' ').count() >= TELLING_WORDS && !output::is_connection_error(cause)
 }

@@ -126,7 +126,7 @@ enum StoredFailure {
 #[derive(Deserialize)]
 struct Current(#[serde(deserialize_with = "RunFailure::deserialize")] RunFailure);
 
-/// What one check said in an earlier release.
+/// The report of one check in an earlier release.
 #[derive(Default, Deserialize)]
 struct Signature {
     check: String,

@@ -1,4 +1,4 @@
-//! What the reports of a failure say.
+//! Queries on the reports of a failure.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! What the record of an injected fault says that it did.
+//! Reads the effects of an injected fault from its record.
 
 use std::ops::Range;
 

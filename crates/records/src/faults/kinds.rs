@@ -58,7 +58,7 @@ impl fmt::Display for Capability {
     }
 }
 
-/// What a fault does to the writes that a node has not synced.
+/// The effect of a fault on the writes that a node has not synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Power {
     /// They stay.

@@ -17,7 +17,7 @@ pub const NOT_RUNNING: &str = "none of its targets was running";
 
 /// The setting that aims a fault at one service. Every fault has it.
 pub const SERVICE: &str = "service";
-/// The setting that says whom a fault hits.
+/// The setting that names the targets of a fault.
 pub const TARGETS: &str = "targets";
 /// The setting that aims a fault at one program of a node.
 pub const PROGRAM: &str = "program";
@@ -30,9 +30,9 @@ pub const NEW_MEMBERS: &str = "new-members";
 pub struct Facts {
     /// Name on the command line.
     pub name: &'static str,
-    /// What it does: its line in the manual and in `ordeal list faults`.
+    /// Its description in the manual and in `ordeal list faults`.
     pub about: &'static str,
-    /// What it requires of the database and the machine.
+    /// The capability that the database and the machine must have.
     pub needs: Capability,
     /// Colour and pattern in the report. No two faults have the same.
     pub style: (Family, Hatch),
@@ -53,7 +53,7 @@ pub struct Facts {
     pub tests_service: bool,
     /// Whether it can stop a node at a step of its disk, for which the disks must learn the kinds of steps.
     pub sets_traps: bool,
-    /// What it means, as a clause, that the heal measured no effect.
+    /// The clause for an injection whose heal measured no effect.
     pub without_effect: Option<&'static str>,
     /// Words by which a log reports the error that it causes, in lower case: the name of the error and its text in glibc.
     pub errors: &'static [&'static str],

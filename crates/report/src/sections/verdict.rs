@@ -94,7 +94,7 @@ fn without_failure(data: &Data<'_>) -> Markup {
     let whole = sentence(data);
     let room = story::LONGEST_HEADLINE - headline(data).len() - ": ".len();
 
-    // The lead has the words of the check, so a headline without room for them must not begin to tell them.
+    // The lead has the words of the check, so a headline without room for them must not begin to repeat them.
     let fits = whole.chars().count() <= room;
     let what = if fits {
         whole.clone()

@@ -86,7 +86,7 @@ impl Syncs {
         let disks = self.files.with_shared();
         for (disk, author) in &disks {
             for id in disk.mappable(*author) {
-                // After an error the file has no name, or its write-back has failed. The kernel tells its program.
+                // After an error the file has no name, or its write-back has failed. The kernel reports that to its program.
                 let _ = disk.flush_maps(id);
             }
         }

@@ -1,4 +1,4 @@
-//! Finds the values of clients in the writes of nodes, and tells whether a power loss could still take them.
+//! Finds the values of clients in the writes of nodes, and reports whether a power loss could still take them.
 //!
 //! All values of a run begin with the same few bytes. So a vectorized search for their first two rules out nearly every
 //! position before any hash is computed.

@@ -35,7 +35,7 @@ pub(super) enum Blocking {
 #[derive(Clone, Copy)]
 pub(super) struct Timeout {
     pub(super) length: Duration,
-    /// What the call returns then.
+    /// The result of the call then.
     pub(super) result: i64,
 }
 

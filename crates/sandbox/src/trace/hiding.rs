@@ -26,7 +26,7 @@ struct Continued {
     /// Address behind its instruction.
     returns_to: u64,
     blocking: Blocking,
-    /// What the call returns if it ends now.
+    /// The result of the call if it ends now.
     result: i64,
     /// Time of the first interruption. The beginning of the call is not on record.
     since: Instant,

@@ -128,7 +128,7 @@ fn other_suspects(run: &Run, incident: &Incident) -> Vec<OtherSuspect> {
             continue;
         };
 
-        // A further fault of the same kind tells nothing new.
+        // A further fault of the same kind adds nothing.
         let known = suspects.iter().map(|suspect| &suspect.fault);
         let is_new = known
             .chain(incident.fault())

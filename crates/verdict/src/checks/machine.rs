@@ -17,7 +17,7 @@ const WORTH_NAMING: Duration = Duration::from_millis(500);
 /// A busy harness may notice a full disk this much later than a program does.
 const NOTICED_WITHIN_NS: u64 = 1_000_000_000;
 
-/// What went wrong with the machine during a run.
+/// The troubles of the machine during a run.
 #[derive(Default)]
 pub(super) struct Trouble {
     disk_full_ns: Option<u64>,

@@ -1,4 +1,4 @@
-//! What a check returns: its failures, or why it cannot decide. Its entry in `verdict.json` is a view of that.
+//! The result of a check: its failures, or why it cannot decide. Its entry in `verdict.json` is a view of that.
 
 use checker::{Valid, Verdict};
 use serde_json::{Value, json};

@@ -16,7 +16,8 @@ use crate::checks::{Input, verdict};
 use records::observation::Observation;
 
 pub(super) fn check(input: &Input<'_>) -> Option<Verdict> {
-    let (run, gap) = (input.run, input.gaps.among(&[records::OBSERVATIONS]));
+    let run = input.run;
+    let gap = input.gaps.among(&[records::OBSERVATIONS]);
     rolled_back(input.losses, &run.history, (&run.observations, gap))
 }
 

@@ -55,7 +55,7 @@ impl Patience {
     }
 }
 
-/// What the nodes have answered.
+/// The answers of the nodes.
 #[derive(Debug, Default)]
 pub(in crate::run) struct Answers {
     /// The sample and the doubtful keys, by position. All other keys that were read are right.
@@ -182,7 +182,7 @@ mod tests {
     const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
     const LONG: Duration = Duration::from_secs(600);
 
-    /// What a node makes of the right value of the key with a number.
+    /// A node's answer in place of the right value of the key with a number.
     type Flaw = fn(u16, u32, i64) -> Result<Option<i64>, Error>;
 
     const HEALTHY: Flaw = |_, _, value| Ok(Some(value));

@@ -16,7 +16,7 @@ use records::old_data::OldData;
 use records::run_end::{AppliedLog, MachineTrouble, RunEnd};
 use util::clock::nanos;
 
-/// What the phases of one cluster have returned so far, in their order.
+/// The records that the phases of one cluster have returned so far, in their order.
 #[derive(Clone)]
 pub(in crate::run) struct PhaseRecords {
     pub(in crate::run) main: MainPhase,

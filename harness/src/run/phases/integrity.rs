@@ -17,7 +17,7 @@ use util::sparse_files;
 pub(in crate::run) struct Integrity {
     /// Number of those that the database's own tool has checked.
     pub(in crate::run) verified: u64,
-    /// Those that failed, each with the reason.
+    /// The directories that failed, each with the reason.
     pub(in crate::run) damaged: Vec<String>,
     /// Disk space of the largest.
     pub(in crate::run) data_bytes: Option<u64>,

@@ -20,7 +20,7 @@ const QUIET: Duration = Duration::from_millis(300);
 /// Time for which `--measure-peak` lifts the rate limit.
 const PEAK: Duration = Duration::from_secs(1);
 
-/// What a recovery must allow for. The default fits a cluster that has just started.
+/// The allowances of a recovery. The default fits a cluster that has just started.
 #[derive(Default)]
 pub(in crate::run) struct Options<'a> {
     /// Time that the cluster gets beyond its usual limit.
@@ -53,7 +53,7 @@ pub(in crate::run) enum Outcome {
     CutShort,
 }
 
-/// What the harness could demand of the nodes.
+/// The demands that the harness could make on the nodes.
 #[derive(Clone, Default)]
 pub(in crate::run) struct Demands {
     /// Nodes whose recovery a client, a health check or a port could show. `None` stands for all.

@@ -1,4 +1,4 @@
-//! What a system file may have: its tables, their fields, and the values that each field takes.
+//! The shape of a system file: its tables, their fields, and the values that each field takes.
 
 /// The values that a field takes.
 #[derive(Clone)]

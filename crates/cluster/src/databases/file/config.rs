@@ -87,7 +87,7 @@ pub struct Config {
     pub leader: Option<Leader>,
     /// A quick way to load old data.
     pub preload: Option<super::preload::PreloadTable>,
-    /// What an operator can do. Each of at most 32 actions becomes a fault.
+    /// The operator's actions. Each of at most 32 becomes a fault.
     #[serde(default)]
     pub actions: Actions,
     /// How to take a backup, and how to restore it.
@@ -104,7 +104,7 @@ pub struct Config {
     /// The database's own code, for coverage and failpoints.
     #[serde(default)]
     pub coverage: CodePatterns,
-    /// What the database documents about its guarantees.
+    /// The guarantees that the database documents.
     #[serde(default)]
     pub promises: Promises,
 }
@@ -242,7 +242,7 @@ pub struct Node {
     pub ready_timeout: Option<Time<1>>,
     /// Pause between two tries of `ready`.
     pub ready_interval: Option<Time<0>>,
-    /// Flag with which the program prints its version, for reports and known failures.
+    /// Flag with which the program prints its version, for reports and known failures. A script that an interpreter starts needs `version_command`.
     pub version_flag: Option<String>,
     /// Command that prints the version, for a program without such a flag. Its only placeholder is `{binary}`.
     #[serde(default)]
@@ -374,7 +374,7 @@ pub struct Cluster {
     /// Links of a run without `--links`. The default, `packets`, works even if nodes advertise their own addresses, but
     /// needs the sandbox.
     pub links: Links,
-    /// What is at fault if the cluster does not start: the `file` (the default, exit code 69) or the `database` (exit code
+    /// The culprit if the cluster does not start: the `file` (the default, exit code 69) or the `database` (exit code
     /// 4).
     pub blame_for_failed_start: Blame,
 }

@@ -66,7 +66,7 @@ pub struct WantedStates {
     pub states: Vec<WantedState>,
 }
 
-/// What became of a wanted state.
+/// The result for a wanted state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SavedState {
     /// Its directory is complete, and lacks these changes.

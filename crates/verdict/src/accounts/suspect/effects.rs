@@ -18,7 +18,7 @@ pub(super) struct Effect<'a> {
     records: Records<'a>,
 }
 
-/// What the harness recorded about one fault.
+/// The recorded effects of one fault.
 #[derive(Default)]
 struct Records<'a> {
     harms: Vec<(&'a str, Harm)>,

@@ -17,7 +17,7 @@ use records::metrics::fault_windows::Window;
 /// Most faults that an incident lists.
 const MOST_LISTED: usize = 10;
 
-/// What ties a fault to a failure, the weakest first.
+/// The links between a fault and a failure, the weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Link {
     /// It acted on a node of the failure, or took data from a node.
@@ -31,7 +31,7 @@ pub(super) struct Search<'a> {
     run: &'a Run,
     /// All faults, in the order of their starts.
     windows: Vec<Window<'a>>,
-    /// Those with a measured effect, in the same order.
+    /// The faults with a measured effect, in the same order.
     effects: Vec<Effect<'a>>,
     intervals: Intervals<'a>,
 }

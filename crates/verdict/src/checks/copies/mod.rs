@@ -1,4 +1,4 @@
-//! What a copy owes, and what is wrong with it. The checks of backups and of crash states share this, and so does the harness,
+//! Compares a copy with the writes that it owes. The checks of backups and of crash states share this, and so does the harness,
 //! which must know when a copy has shown enough.
 
 mod compare;

@@ -8,7 +8,7 @@ use workloads::allowances::{Allowances, When};
 
 use super::{Fate, MayLose};
 
-/// What lets a read lack a write.
+/// The allowances for a read that lacks a write.
 pub(super) struct Leeway<'a> {
     pub(super) may_lose: MayLose<'a>,
     pub(super) allowances: &'a Allowances,
