@@ -27,6 +27,9 @@ pub fn options_for(stimulus: &Stimulus, today: &RunOptions) -> Result<RunOptions
     *options.plan = again(stimulus, target, contract, today.sandbox)?;
     options.plan.origin.labels.clone_from(&origin.labels);
 
+    // The files of a saved state fail whatever an experiment changes.
+    options.failed_state = None;
+
     // An episode's repeat shares its setup and its disks. What other episodes have tried must not steer it.
     options.earlier = options.swarm.take().map(|swarm| swarm.earlier);
     if let Some(earlier) = &mut options.earlier {

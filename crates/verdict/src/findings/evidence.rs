@@ -131,6 +131,9 @@ impl Finding {
         if stimulus.load.preload.is_none() {
             required.checks.remove(catalogue::OLD_DATA.name);
         }
+        if !stimulus.crash_states {
+            required.checks.remove(catalogue::CRASH_STATES.name);
+        }
         if experiment.question == Question::Control(Control::NoCrash) {
             required.faults.clear();
         }
