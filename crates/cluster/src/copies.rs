@@ -61,18 +61,21 @@ impl Copier<'_> {
 
     /// Creates a copy, and starts no node. `fill` puts the saved files into its directory `nodes`.
     ///
+    /// The breakpoints that measure coverage cost more than a start, so a copy that does little else should go without.
+    ///
     /// # Errors
     /// A file cannot be written, or the database cannot be deployed.
     pub fn create(
         &self,
         origin: Origin,
+        measures_coverage: bool,
         fill: impl FnOnce(&Path) -> io::Result<()>,
     ) -> Result<ClusterCopy, Error> {
-        let (cluster, hidden) = self.deploy(origin, fill)?;
-        Ok(ClusterCopy::new(
-            cluster.with_coverage_of(self.first),
-            hidden,
-        ))
+        let (mut cluster, hidden) = self.deploy(origin, fill)?;
+        if measures_coverage {
+            cluster = cluster.with_coverage_of(self.first);
+        }
+        Ok(ClusterCopy::new(cluster, hidden))
     }
 
     /// Starts one node on saved files, without the others. Returns false if it ends before it has nothing more to do, or
@@ -80,14 +83,9 @@ impl Copier<'_> {
     ///
     /// That is only a hint: a node may end because it misses its peers, and may fail only when they come.
     pub async fn opens_alone(&self, node: NodeId, state: &Path, limit: Duration) -> bool {
-        // It measures no coverage, whose breakpoints would cost more than the start itself.
         let fill = |directory: &Path| lay_out(state, &[node], directory);
-        let opens = match self.deploy(Origin::DataDirectories, fill) {
-            Ok((cluster, hidden)) => {
-                ClusterCopy::new(cluster, hidden)
-                    .stays_up(node, limit)
-                    .await
-            }
+        let opens = match self.create(Origin::DataDirectories, false, fill) {
+            Ok(copy) => copy.stays_up(node, limit).await,
             Err(_) => false,
         };
 

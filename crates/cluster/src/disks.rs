@@ -218,8 +218,9 @@ impl<'a> DiskControl<'a> {
 
     /// Changes files of a node, which has been killed, with a function that gets their folder. Other faults may act
     /// on the same disk. They cannot refuse these changes, delay them or take them back.
+    ///
+    /// A caller that damages files must first stop or suspend the saving of crash states.
     pub fn edit_files<T>(self, node: NodeId, change: impl FnOnce(&Path) -> T) -> T {
-        self.0.stop_saving_states();
         match self.0.disks.of.get(&node) {
             Some(disk) => disk.edit(change),
             None => change(&self.0.addresses.node_folder(node)),

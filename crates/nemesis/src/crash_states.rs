@@ -2,7 +2,7 @@
 
 use sandbox::isolation::Wanted;
 
-use crate::support;
+use crate::{faults, support};
 use cluster::databases::{Database, Features};
 use records::faults::Capability;
 use records::observation::Harm;
@@ -21,14 +21,21 @@ pub fn problem_with(system: &dyn Database, sandbox: Wanted) -> Option<String> {
 pub fn obstacle(plan: &Plan) -> Option<String> {
     let promises = plan.promised();
     let kill = Harm::Kill.to_string();
+    let may_end_under = |name: &&String| {
+        let is_of_clocks =
+            faults::find(name).is_some_and(|fault| fault.needs == Capability::Clocks);
+        is_of_clocks && promises.may_end_under.contains(name)
+    };
     let mut faults = plan.stimulus.nemesis.iter().chain([&kill]);
 
     if plan.target.upgrade_to.is_some() {
         Some("a copy has only one of the programs of an upgrade".into())
-    } else if support::needs(plan, Capability::Clocks) {
-        Some("a copy has the true time, and the run has wrong clocks".into())
     } else if promises.may_end_under.contains(&kill) {
         Some("the promises let a node end after a kill".into())
+    } else if let Some(name) = plan.stimulus.nemesis.iter().find(may_end_under) {
+        Some(format!(
+            "the promises let a node end under {name}, and the clock of a copy may go back"
+        ))
     } else {
         let void = faults.find(|fault| promises.are_void_under(fault))?;
         Some(format!("the promises do not hold under {void}"))

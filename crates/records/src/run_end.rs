@@ -22,6 +22,9 @@ pub struct RunEnd {
     /// True if a violation or a crash ended the run early, as `--stop-on-violation` demands.
     #[serde(default)]
     pub stopped_by_violation: bool,
+    /// True if it has only started a copy on a crash state, and has its other records from the run that saved it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replays_state: bool,
     /// End of the main phase, in nanoseconds since the run began.
     pub main_phase_ended_ns: u64,
     /// Time in nanoseconds that the harness waited for the cluster to recover after the last heal.

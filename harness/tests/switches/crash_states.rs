@@ -89,3 +89,39 @@ fn live_copies_go_on_after_a_known_power_loss_and_it_excuses_no_kill() {
         run(store.path(), &flags).expect(code, &["XX crash-states"]);
     }
 }
+
+#[test]
+#[ignore = "a live run"]
+fn live_shrink_tests_what_a_failed_state_needs_and_keeps_its_files() {
+    let store = store("no-sync", "");
+    let directory = store.path();
+    run(directory, FLAGS).expect(1, &[]);
+
+    let shrunk = run(
+        directory,
+        &format!("shrink {LATEST} --budget 60s --out small"),
+    );
+    let said = &shrunk.said;
+    assert!(
+        said.contains("with a killed process in place of a power loss: it did not fail"),
+        "{said}"
+    );
+    assert!(
+        !said.contains("Does not depend on the disk model"),
+        "{said}"
+    );
+    assert!(!said.contains("crash-states did not decide"), "{said}");
+    assert!(directory.join("small/crash-states").is_dir());
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_single_node_is_read_although_no_time_is_left_for_whole_copies() {
+    let store = store(
+        "moves-away",
+        "checks.slow = { on = 'any', command = ['sleep', '6'] }",
+    );
+    let flags = FLAGS.replace("--time 1", "--time 3");
+
+    run(store.path(), &flags).expect(1, &["right after n1 did 'rename away', a copy lacks"]);
+}

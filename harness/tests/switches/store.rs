@@ -239,6 +239,13 @@ impl Store {
             keys.skip(MOST_KEYS).try_for_each(|file| fs::remove_file(file.path()))?;
         }
 
+        if is_on("moves-away") && self.writes == HEALTHY_WRITES {
+            // The harmless steps are as rare, and come first.
+            fs::write(self.keys.join("note"), "tidying up")?;
+            fs::rename(self.file("lasting-1"), self.keys.join("away"))?;
+            fs::rename(self.keys.join("away"), self.file("lasting-1"))?;
+        }
+
         if is_on("two-copies") {
             let line = format!("{key} {}", String::from_utf8_lossy(value));
             let mut files = ["requests"].into_iter().chain(COPIES);

@@ -1,9 +1,9 @@
 //! Chooses the instants to save, and the order in which copies start on them.
 //!
-//! The kind of a step includes the step before it on the same disk. A write to the log is common, but one that follows the
+//! The kind of a step includes an earlier step on the same disk. A write to the log is common, but the first one after the
 //! rename of a snapshot is rare, and leaves other files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
@@ -18,6 +18,8 @@ const FIRST_FEW: u32 = 3;
 const MOST_KINDS: usize = 5_000;
 /// Share of the room that is free from the start. The rest comes over time, because rare steps come late.
 const AT_FIRST: f64 = 0.3;
+/// Kinds that were saved or tried before get one part in so many of the room.
+const PARTS_OF_ROOM: usize = 4;
 
 /// The place of an instant among those of its kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,18 +46,52 @@ struct Count {
     saved: u32,
 }
 
+/// The steps of one disk that decide the kind of its next one.
+#[derive(Default)]
+struct RecentSteps {
+    last: Option<String>,
+    /// The last creation, rename or delete, and the different steps since.
+    name_change: Option<(String, BTreeSet<String>)>,
+}
+
+impl RecentSteps {
+    /// Notes a step, and returns its kind. The first one has none, or it would always seem to be the rarest.
+    ///
+    /// Other threads often write between a change of a name and the steps that depend on it. So the first step of each sort
+    /// follows that change, and only its repeats follow the step right before them.
+    fn kind_of(&mut self, call: DiskCall, files: &str) -> Option<String> {
+        let step = format!("{call} {files}");
+        let mut earlier = self.last.replace(step.clone());
+
+        if let Some((change, since)) = &mut self.name_change
+            && since.len() < MOST_KINDS
+            && since.insert(step.clone())
+        {
+            earlier = Some(change.clone());
+        }
+        if call.changes_name() {
+            self.name_change = Some((step.clone(), BTreeSet::new()));
+        }
+
+        Some(format!("{step} after {}", earlier?))
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Choice {
     /// Number of states of each kind on which earlier runs have started.
     tried: BTreeMap<String, u32>,
     counts: BTreeMap<String, Count>,
-    last_steps: BTreeMap<NodeId, String>,
+    recent: BTreeMap<NodeId, RecentSteps>,
     /// Number of steps that the whole run may save, and has saved.
     room: usize,
     used: usize,
+    /// Those of the saved steps whose kind was not new.
+    repeats: usize,
     /// The start and the length of the run.
     time: Option<(Instant, Duration)>,
     seed: u64,
+    is_single: bool,
 }
 
 impl Choice {
@@ -64,14 +100,26 @@ impl Choice {
         room: usize,
         time: Duration,
         seed: u64,
+        is_single: bool,
     ) -> Choice {
         Choice {
             tried,
             room,
             time: Some((Instant::now(), time)),
             seed,
+            is_single,
             ..Choice::default()
         }
+    }
+
+    /// Returns the full name of a kind. Replicas hide what one node has lost, so the tries on a cluster say nothing about a single node.
+    pub(super) fn qualified(&self, kind: &str) -> String {
+        let size = if self.is_single {
+            ", on a single node"
+        } else {
+            ""
+        };
+        format!("{kind}{size}")
     }
 
     /// Notes a step on files of a pattern. Returns its kind and rank if it is to be saved.
@@ -81,18 +129,18 @@ impl Choice {
         call: DiskCall,
         files: &str,
     ) -> Option<(String, Rank)> {
-        let step = format!("{call} {files}");
-        let kind = match self.last_steps.insert(node, step.clone()) {
-            Some(last) => format!("{step} after {last}"),
-            None => step,
-        };
+        let kind = self.recent.entry(node).or_default().kind_of(call, files)?;
+        let kind = self.qualified(&kind);
 
         // A repeat must leave room for a kind that has not come yet.
-        let is_repeat = self.counts.get(&kind).is_some_and(|count| count.saved > 0);
-        let room = self.room_now() / if is_repeat { 2 } else { 1 };
+        let is_saved = self.counts.get(&kind).is_some_and(|count| count.saved > 0);
+        let is_repeat = is_saved || self.tried.contains_key(&kind);
+        let room = self.room_now();
+        let may_repeat = self.repeats < room.div_ceil(PARTS_OF_ROOM);
 
-        let rank = self.draw(&kind, false, self.used < room)?;
+        let rank = self.draw(&kind, false, self.used < room && (may_repeat || !is_repeat))?;
         self.used += 1;
+        self.repeats += usize::from(is_repeat);
         Some((kind, rank))
     }
 
@@ -178,23 +226,26 @@ mod tests {
     fn a_common_step_is_saved_again_after_a_rare_one_and_comes_first() {
         let mut choice = with_room(100);
         let mut saved: Vec<_> = (0..50).flat_map(|_| commit(&mut choice)).collect();
-        assert_eq!(saved.len(), 1 + 2 * FIRST_FEW as usize);
-        saved.remove(0);
+        assert_eq!(saved.len(), 2 * FIRST_FEW as usize);
 
         choice.step(NodeId(1), DiskCall::Rename, "snap");
+        choice.step(NodeId(1), DiskCall::Write, "db");
         saved.extend(commit(&mut choice));
 
         saved.sort_by_key(|(kind, rank)| choice.order(kind, *rank));
         assert_eq!(saved[0].0, "write wal after rename snap");
+        assert_eq!(saved[1].0, "sync wal after rename snap");
+        assert!(commit(&mut choice).is_empty());
     }
 
     #[test]
-    fn repeats_leave_half_of_the_room_to_new_kinds() {
+    fn repeats_leave_most_of_the_room_to_new_kinds() {
         let mut choice = with_room(8);
-        let repeated = (0..50).flat_map(|_| commit(&mut choice)).count();
+        let commits = (0..50).flat_map(|_| commit(&mut choice));
+        let repeats = commits.filter(|(_, rank)| rank.tries() > 0).count();
 
         let create = |number| choice.step(NodeId(2), DiskCall::Create, &format!("file-{number}"));
-        assert_eq!((repeated, (0..50).filter_map(create).count()), (4, 4));
+        assert_eq!((repeats, (0..50).filter_map(create).count()), (2, 4));
     }
 
     #[test]

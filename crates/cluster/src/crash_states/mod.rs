@@ -10,7 +10,10 @@ mod replies;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{
+    AtomicBool, AtomicU32,
+    Ordering::{Relaxed, SeqCst},
+};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -37,8 +40,8 @@ pub use replies::OpenWrite;
 /// Most bytes of all states of a run, and the share of the free space that they may take.
 const MOST_BYTES: u64 = 600_000_000;
 const SHARE_OF_FREE_SPACE: u64 = 4;
-/// Share of a run's time for which a thread may write states.
-const SHARE_OF_TIME: f64 = 0.25;
+/// Share of a run's time for which a thread may write states. Only a run with many new kinds uses it up.
+const SHARE_OF_TIME: f64 = 0.6;
 /// Most instants that a run saves, and the fewest for which it takes the time.
 const MOST_INSTANTS: usize = 200;
 const FEWEST_INSTANTS: usize = 4;
@@ -59,6 +62,7 @@ pub struct Saver {
     value_size: usize,
     limit_bytes: u64,
     is_stopped: AtomicBool,
+    suspensions: AtomicU32,
     numbers: AtomicU32,
     choice: Mutex<Choice>,
     replies: Mutex<Replies>,
@@ -75,7 +79,7 @@ struct Instants {
 
 struct Pending {
     saving: Saving,
-    /// True if the instant has turned out to show nothing.
+    /// True if the instant has turned out to prove nothing.
     is_missed: bool,
     /// One for each crash, still without what it took.
     candidates: Vec<Candidate>,
@@ -98,6 +102,17 @@ pub struct Saved {
     pub replies: Option<Replies>,
 }
 
+/// No state is saved while this exists.
+pub struct Suspension<'a>(Option<&'a Saver>);
+
+impl Drop for Suspension<'_> {
+    fn drop(&mut self) {
+        if let Some(saver) = self.0 {
+            saver.suspensions.fetch_sub(1, SeqCst);
+        }
+    }
+}
+
 impl Cluster {
     /// Saves crash states from now on. The run must have disks.
     ///
@@ -111,7 +126,14 @@ impl Cluster {
 
         let room = saver.room(plan.stimulus.time)?;
         let tried = self.behaviour.tried_states();
-        saver.choice = Mutex::new(Choice::new(tried, room, plan.stimulus.time, saver.seed));
+        let choice = Choice::new(
+            tried,
+            room,
+            plan.stimulus.time,
+            saver.seed,
+            self.size() == 1,
+        );
+        saver.choice = Mutex::new(choice);
         let saver = Arc::new(saver);
 
         for node in self.nodes() {
@@ -169,11 +191,19 @@ impl Cluster {
         }
     }
 
-    /// Saves no further state. A copy could not undo what comes next, such as damage to a file or a change of members.
+    /// Saves no further state. A copy could not undo what comes next, such as a change of members.
     pub fn stop_saving_states(&self) {
         if let Some(saver) = self.saver() {
-            saver.is_stopped.store(true, Relaxed);
+            saver.is_stopped.store(true, SeqCst);
         }
+    }
+
+    /// Saves no state for a while, because a node may refuse its files until a fault has mended them.
+    pub fn suspend_saving_states(&self) -> Suspension<'_> {
+        if let Some(saver) = self.saver() {
+            saver.suspensions.fetch_add(1, SeqCst);
+        }
+        Suspension(self.saver())
     }
 }
 
@@ -213,6 +243,7 @@ impl Saver {
             value_size: plan.stimulus.load.value_size,
             limit_bytes: MOST_BYTES.min(free_bytes / SHARE_OF_FREE_SPACE),
             is_stopped: AtomicBool::new(false),
+            suspensions: AtomicU32::new(0),
             numbers: AtomicU32::new(0),
             choice: Mutex::default(),
             replies: Mutex::default(),
@@ -239,8 +270,12 @@ impl Saver {
             .min(MOST_INSTANTS))
     }
 
+    fn is_saving(&self) -> bool {
+        !self.is_stopped.load(SeqCst) && self.suspensions.load(SeqCst) == 0
+    }
+
     fn after_step(&self, node: NodeId, step: &Step) {
-        if self.is_stopped.load(Relaxed) {
+        if !self.is_saving() {
             return;
         }
         let Some((kind, rank)) = lock(&self.choice).step(node, step.kind.call, &step.kind.files)
@@ -311,7 +346,8 @@ impl Saver {
         let candidates = numbered.into_iter().map(candidate).collect();
         Pending {
             saving,
-            is_missed: false,
+            // A fault may have damaged a file while this thread waited for the disks.
+            is_missed: !self.is_saving(),
             candidates,
         }
     }
@@ -354,7 +390,7 @@ impl Saver {
                     "no further crash state is saved, because {}",
                     why_not_saved(&error)
                 );
-                self.is_stopped.store(true, Relaxed);
+                self.is_stopped.store(true, SeqCst);
                 return;
             }
         };
@@ -386,7 +422,7 @@ impl Saver {
 
     /// Stops saving, and waits until all states are written.
     pub fn finish(&self) -> Saved {
-        self.is_stopped.store(true, Relaxed);
+        self.is_stopped.store(true, SeqCst);
 
         let mut instants = lock(&self.instants);
         for pending in std::mem::take(&mut instants.pending) {

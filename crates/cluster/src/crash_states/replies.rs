@@ -2,8 +2,6 @@
 //!
 //! The count only picks the moment. A database may compress or encode its values, so only the reads of a copy give a verdict.
 
-use std::sync::atomic::Ordering::Relaxed;
-
 use sandbox::disk::{Durability, Loss, WatchedValue};
 use workloads::{Op, Step, lasting};
 
@@ -39,7 +37,7 @@ impl Saver {
     /// Lets the disks look for the value of an operation. Call it before the request leaves.
     pub fn watch(&self, op: &Op) -> Option<OpenWrite> {
         let values = self.values.as_ref()?;
-        if self.is_stopped.load(Relaxed) {
+        if !self.is_saving() {
             return None;
         }
 
@@ -82,7 +80,7 @@ impl Saver {
             replies.measured += 1;
             replies.early += u64::from(is_early);
         }
-        if is_early && !self.is_stopped.load(Relaxed) {
+        if is_early && self.is_saving() {
             self.save_reply(write, census);
         }
     }
@@ -126,7 +124,8 @@ impl Saver {
         } else {
             "no disk"
         };
-        let kind = format!("reply to {operation} that is on {place}");
+        let kind =
+            lock(&self.choice).qualified(&format!("reply to {operation} that is on {place}"));
         let Some(rank) = lock(&self.choice).reply(&kind) else {
             return;
         };

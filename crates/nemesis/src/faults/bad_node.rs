@@ -1,5 +1,6 @@
 //! A node with a bad disk, and two majorities that both need it.
 
+use std::io;
 use std::path::Path;
 use std::time::Instant;
 
@@ -7,13 +8,14 @@ use super::damage::{self, Damaged};
 use super::on_disk;
 use super::prelude::*;
 use super::stage::Stage;
+use cluster::crash_states::Suspension;
 
 /// A node with a bad disk, which may end because of that.
 pub(super) struct BadNode<'a> {
     cluster: &'a Cluster,
     fault: &'a Active,
     pub(super) node: NodeId,
-    damaged: Option<Damaged>,
+    damaged: Option<(Damaged, Suspension<'a>)>,
 }
 
 impl Drop for BadNode<'_> {
@@ -27,7 +29,7 @@ impl Drop for BadNode<'_> {
         let _ = cluster.processes().kill(id, node);
         cluster.disks().of(node).want(id, None);
         cluster.disks().of(node).arm(id, None);
-        if let Some(damaged) = &self.damaged {
+        if let Some((damaged, _)) = &self.damaged {
             let restore = |folder: &Path| {
                 damage::restore(folder, damaged);
 
@@ -42,21 +44,38 @@ impl Drop for BadNode<'_> {
 }
 
 impl<'a> BadNode<'a> {
-    /// Lets the node end, and records its damage as an effect of the fault.
-    pub(super) fn new(stage: &Stage<'a>, node: NodeId, damaged: Option<Damaged>) -> BadNode<'a> {
+    /// Lets the node end.
+    pub(super) fn new(stage: &Stage<'a>, node: NodeId) -> BadNode<'a> {
         let (cluster, fault) = (stage.cluster, stage.fault);
         cluster.processes().may_end(fault.id, node);
-        if let Some(damaged) = &damaged {
-            fault.count(1);
-            fault.note(format!("{damaged} on {node}"));
-        }
 
         BadNode {
             cluster,
             fault,
             node,
-            damaged,
+            damaged: None,
         }
+    }
+
+    /// Damages a file of a node that is down, and records that as an effect of the fault. `None` if `damage` finds no place.
+    pub(super) fn damage(
+        stage: &Stage<'a>,
+        node: NodeId,
+        damage: impl FnOnce(&Path) -> Option<io::Result<Damaged>>,
+    ) -> Result<Option<BadNode<'a>>, String> {
+        let suspension = stage.cluster.suspend_saving_states();
+        let Some(damaged) = on_disk(|| stage.cluster.disks().edit_files(node, damage)) else {
+            return Ok(None);
+        };
+        let damaged =
+            damaged.map_err(|error| format!("cannot damage a file of {node}: {error}"))?;
+
+        stage.fault.count(1);
+        stage.fault.note(format!("{damaged} on {node}"));
+
+        let mut bad = BadNode::new(stage, node);
+        bad.damaged = Some((damaged, suspension));
+        Ok(Some(bad))
     }
 
     /// Lets clients work on this side, unless the node ends.

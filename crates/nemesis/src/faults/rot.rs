@@ -235,23 +235,23 @@ impl Rot {
         let cluster = stage.cluster;
         let bit = stage.rng.random_range(0..8);
 
-        let edit = |folder: &Path| {
+        let mut hit = None;
+        let bad = BadNode::damage(stage, node, |folder| {
             let mut all = candidates.iter();
             let kept = all.find(|candidate| candidate.bytes.is_unchanged(folder))?;
-            Some((&kept.hit, kept.bytes.damage(folder, bit)))
-        };
-        let Some((hit, damaged)) = on_disk(|| cluster.disks().edit_files(node, edit)) else {
+            hit = Some(&kept.hit);
+            Some(kept.bytes.damage(folder, bit))
+        })?;
+        let Some(hit) = hit else {
             return Ok(None);
         };
-        let damaged =
-            damaged.map_err(|error| format!("cannot damage a file of {node}: {error}"))?;
 
         let key = hit.damage.key(&hit.kind);
         cluster
             .behaviour()
             .note(|seen| *seen.kinds.damage.entry(key).or_default() += 1);
         lock(&self.done).push(hit.clone());
-        Ok(Some(BadNode::new(stage, node, Some(damaged))))
+        Ok(bad)
     }
 }
 

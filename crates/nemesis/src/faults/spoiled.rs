@@ -63,6 +63,8 @@ impl Victim {
     ) -> Result<Victim, String> {
         cluster.processes().kill(owner, node)?;
         cluster.processes().may_end(owner, node);
+        cluster.stop_saving_states();
+
         let flipped = on_disk(|| how.spoil(cluster, node))
             .map_err(|error| format!("cannot spoil the files of {node}: {error}"))?;
         Ok(Victim { node, flipped })

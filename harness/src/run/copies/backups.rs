@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::{Copies, Order};
+use super::{Copies, Extent, Order};
 use cluster::Cluster;
 use cluster::actions::On;
 use cluster::backups::{BACKUP, Backups};
@@ -161,6 +161,7 @@ impl Copies<'_> {
             sample: SAMPLE,
             late_nodes: &[],
             logs: &logs,
+            extent: Extent::Whole,
         };
 
         // The users of the servers can reach only the directory `nodes` of their own cluster.

@@ -49,6 +49,15 @@ struct Order<'a> {
     late_nodes: &'a [NodeId],
     /// Where its logs will be, relative to the run's directory.
     logs: &'a str,
+    extent: Extent,
+}
+
+/// The steps that a copy gets.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    Whole,
+    /// Only its start and its first reads.
+    Reads,
 }
 
 impl<'a> Copies<'a> {
@@ -113,7 +122,8 @@ impl<'a> Copies<'a> {
     ) -> Result<CopyResult, Error> {
         let directory = self.copier.directory();
         let _layers = images::place_layers(self.options, self.copier.database, &directory)?;
-        let copy = self.copier.create(order.origin, fill)?;
+        let measures_coverage = order.extent == Extent::Whole;
+        let copy = self.copier.create(order.origin, measures_coverage, fill)?;
         let cluster = &copy.cluster;
 
         let watchers = Watchers::start(cluster, &directory, self.copier.plan.limits())?;

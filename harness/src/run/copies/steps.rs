@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use workloads::Op;
 
 use super::client::PatientClient;
-use super::{Order, no_start};
+use super::{Extent, Order, no_start};
 use crate::run::calls::checks::Checks;
 use crate::run::phases::Testbed;
 use crate::run::{final_reads, start};
@@ -56,6 +56,9 @@ impl Steps<'_> {
 
         self.start(supervisor, &reads).await?;
         let mut result = self.read_everywhere(&reads, false).await?;
+        if self.order.extent == Extent::Reads {
+            return Ok(result);
+        }
 
         // The user's checks compare the nodes or their files, and know nothing of the new writes.
         let Testbed {

@@ -105,6 +105,7 @@ impl PhaseRecords {
         RunEnd {
             interrupted: self.is_interrupted,
             stopped_by_violation: main.is_decided,
+            replays_state: false,
             began_monotonic_ns: Some(main.began_monotonic_ns),
             main_phase_ended_ns: main.ended_ns,
             recovers_within_ns: nanos(main.recovers_within),

@@ -68,7 +68,7 @@ pub(super) async fn bad_disk(stage: &mut Stage<'_>, failing: Failing) -> Result<
         Harm::DiskError
     };
     stage.cluster.record_harm(id, shared, harm);
-    let bad = BadNode::new(stage, shared, None);
+    let bad = BadNode::new(stage, shared);
     disk.want(
         id,
         Some(disk::Rule {
@@ -128,17 +128,15 @@ pub(super) async fn flipped_copy(stage: &mut Stage<'_>, files: &[Files]) -> Resu
     }
 
     stage.kill(&[shared]).await?;
+    let bit = stage.rng.random_range(0..8);
     let flip = |folder: &Path| {
         let kept = written.iter().find(|byte| byte.is_unchanged(folder));
-        kept.map(|byte| byte.damage(folder, stage.rng.random_range(0..8)))
+        kept.map(|byte| byte.damage(folder, bit))
     };
-    let flipped = on_disk(|| cluster.disks().edit_files(shared, flip)).transpose();
-    let flipped = flipped.map_err(|error| format!("cannot damage a file of {shared}: {error}"))?;
-    if flipped.is_none() {
+    let Some(bad) = BadNode::damage(stage, shared, flip)? else {
         return Ok(());
-    }
+    };
 
-    let bad = BadNode::new(stage, shared, flipped);
     rot::rely_on(stage, &sides.next, vec![bad]).await?;
     stage.start(&[shared])
 }

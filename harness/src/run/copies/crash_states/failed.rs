@@ -7,7 +7,7 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 
 use crate::run::build_watch::digest_of_program;
-use crate::run::copies::Copies;
+use crate::run::copies::{Copies, Extent};
 use crate::run::old_data::replace_in_texts;
 use cluster::start_script::Binary;
 use records::crash_states::{self, CrashState, CrashStatesFile, DIRECTORY, RECORDS, StartedState};
@@ -175,9 +175,9 @@ impl Copies<'_> {
         let run = self.read_run()?;
         let debts = Debts::of(&run);
         self.first.progress.say(&format!(
-            "starting on the files of {state}; to test a fix, run the whole test with --repeat 1"
+            "starting on the files of {state}; to test a fixed program, add --repeat 1, and for another setting use the `repeat:` line of the first run"
         ));
-        let Some(result) = self.start_on(&state, &debts).await else {
+        let Some(result) = self.start_on(&state, &debts, Extent::Whole).await else {
             return Err(Error::new(
                 RunVerdict::Unknown,
                 "interrupted before the copy had a result",
@@ -199,6 +199,7 @@ impl Copies<'_> {
         records::write_json(&directory.join(records::CRASH_STATES), &file).map_err(unwritable)?;
 
         let mut ending: RunEnd = load::ending(directory)?.unwrap_or_default();
+        ending.replays_state = true;
         ending.files = run_end::sizes(directory, self.first.plan.stimulus.nodes);
         records::write_json(&directory.join(records::ENDING), &ending).map_err(unwritable)?;
 

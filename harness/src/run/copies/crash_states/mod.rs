@@ -1,38 +1,63 @@
 //! Starts on the crash states of a run, the least tried kinds first, for as long as its time allows.
 //!
-//! A whole copy takes seconds. So most states are only opened by the node that took the step. If that node ends, the state
-//! gets a copy too, and only that decides.
+//! A whole copy takes seconds. So most states are only opened by the node that took the step, which is also read if it is the
+//! only one. If that goes wrong, the state gets a whole copy too, and only that decides.
 
 pub mod failed;
 
 use std::time::{Duration, Instant};
 
-use super::{Copies, Order};
+use tracing::debug;
+
+use super::{Copies, Extent, Order};
 use crate::run::build_watch::digest_of_program;
 use cluster::copies::{Origin, lay_out};
 use cluster::crash_states::Candidate;
-use records::copies::CopyResult;
+use records::copies::{CopyResult, Outcome};
 use records::crash_states::{self, CrashState, CrashStatesFile, Moment, StartedState};
 use records::node::NodeId;
 use records::not_tested::NotTested;
+use records::plan::Plan;
 use records::run_end::RunEnd;
 use util::counts::counted;
 use util::exit::Error;
 use verdict::checks::copies::{Debts, Flaws};
 
-/// Shortest time for the whole copies of a single run. They get half of the run's time if that is more.
-const LEAST_TIME: Duration = Duration::from_secs(10);
-/// Shares of an episode's time for whole copies, and for states that one node opens.
-const SHARE_FOR_COPIES: f64 = 0.15;
-const SHARE_FOR_OPENING: f64 = 0.1;
-/// Share for opening states of kinds that no run has tried. Most bugs are there, and few episodes have any.
-const SHARE_FOR_NEW_KINDS: f64 = 0.6;
+/// A single run gives its states at least the time of one that is this long.
+const LEAST_TIME: Duration = Duration::from_secs(20);
 /// Number of the newest keys to read.
 const SAMPLE: usize = 60;
 /// Most failed states that a run keeps. Each has failed in another way.
 const MOST_FAILED: usize = 8;
 /// A node that has ended alone this many times although its copy worked needs its peers.
 const MOST_FALSE_HINTS: usize = 2;
+
+/// Time for the states of a run.
+struct Budget {
+    copies: Duration,
+    /// Time until which states of new kinds are opened. Most bugs are there, and a rare kind may never come again.
+    new_kinds: Duration,
+    /// The same for other kinds.
+    repeats: Duration,
+}
+
+impl Budget {
+    fn of(plan: &Plan) -> Budget {
+        // In a swarm, later episodes go on with the states.
+        let (time, shares) = if plan.is_aimed() {
+            (plan.stimulus.time, [0.15, 1.0, 0.1])
+        } else {
+            (plan.stimulus.time.max(LEAST_TIME), [0.5, 1.5, 0.5])
+        };
+
+        let [copies, new_kinds, repeats] = shares.map(|share| time.mul_f64(share));
+        Budget {
+            copies,
+            new_kinds,
+            repeats,
+        }
+    }
+}
 
 /// The work on the states of one run.
 struct Examination<'a> {
@@ -128,7 +153,12 @@ impl Copies<'_> {
     }
 
     /// Starts a copy on a state. Its logs stay beside its files. `None` if the user interrupts that.
-    async fn start_on(&self, state: &CrashState, debts: &Debts<'_>) -> Option<CopyResult> {
+    async fn start_on(
+        &self,
+        state: &CrashState,
+        debts: &Debts<'_>,
+        extent: Extent,
+    ) -> Option<CopyResult> {
         let files = state.files();
         let saved = self.first.directory.join(&files);
         let late_nodes: Vec<NodeId> = state
@@ -143,6 +173,7 @@ impl Copies<'_> {
             sample: SAMPLE,
             late_nodes: &late_nodes,
             logs: &files,
+            extent,
         };
 
         let nodes = self.first.cluster.nodes();
@@ -155,8 +186,16 @@ impl Copies<'_> {
         result
     }
 
-    /// Returns false if a node ends when it starts alone on its files.
-    async fn opens_alone(&self, state: &CrashState, node: NodeId) -> bool {
+    /// Returns false if a node ends when it starts alone on its files, or if it is the whole cluster and lacks writes.
+    async fn opens_alone(&self, state: &CrashState, node: NodeId, debts: &Debts<'_>) -> bool {
+        if self.first.cluster.size() == 1 {
+            let result = self.start_on(state, debts, Extent::Reads).await;
+            return result.is_some_and(|result| {
+                matches!(result.outcome, Outcome::Read(_))
+                    && debts.flaws_of(state, &result).is_none()
+            });
+        }
+
         let saved = self.first.directory.join(state.files());
         self.copier
             .opens_alone(node, &saved, self.first.plan.limits().start())
@@ -166,20 +205,11 @@ impl Copies<'_> {
 
 impl Examination<'_> {
     async fn run(&mut self, candidates: Vec<Candidate>) {
-        let plan = self.copies.first.plan;
-        let time = plan.stimulus.time;
-        let share = |share: f64| {
-            if plan.is_aimed() {
-                time.mul_f64(share)
-            } else {
-                LEAST_TIME.max(time / 2)
-            }
-        };
+        let budget = Budget::of(self.copies.first.plan);
 
-        let mut candidates = candidates.into_iter();
-        let deadline = Instant::now() + share(SHARE_FOR_COPIES);
+        let deadline = Instant::now() + budget.copies;
         let mut others = Vec::new();
-        for candidate in candidates.by_ref() {
+        for candidate in candidates {
             // In a swarm, a copy for each new kind of reply is the quickest way to a missing sync.
             let is_urgent =
                 candidate.is_new && matches!(candidate.state.moment, Moment::Reply { .. });
@@ -195,11 +225,11 @@ impl Examination<'_> {
         let began = Instant::now();
         let mut false_hints = 0;
         for candidate in others {
-            let limit = share(if candidate.is_new {
-                SHARE_FOR_NEW_KINDS
+            let limit = if candidate.is_new {
+                budget.new_kinds
             } else {
-                SHARE_FOR_OPENING
-            });
+                budget.repeats
+            };
             if self.is_over() || began.elapsed() > limit || false_hints >= MOST_FALSE_HINTS {
                 return;
             }
@@ -207,7 +237,11 @@ impl Examination<'_> {
                 continue;
             };
 
-            if self.copies.opens_alone(&candidate.state, node).await {
+            if self
+                .copies
+                .opens_alone(&candidate.state, node, &self.debts)
+                .await
+            {
                 self.file.opened += 1;
                 self.note_tried(&candidate);
             } else if !self.start_copy(candidate).await {
@@ -218,7 +252,11 @@ impl Examination<'_> {
 
     /// Returns true if the copy has failed.
     async fn start_copy(&mut self, candidate: Candidate) -> bool {
-        let Some(result) = self.copies.start_on(&candidate.state, &self.debts).await else {
+        let Some(result) = self
+            .copies
+            .start_on(&candidate.state, &self.debts, Extent::Whole)
+            .await
+        else {
             self.is_interrupted = true;
             return false;
         };
@@ -245,6 +283,11 @@ impl Examination<'_> {
     }
 
     fn note_tried(&mut self, candidate: &Candidate) {
+        debug!(
+            "started on {}, of the kind '{}'",
+            candidate.state, candidate.kind
+        );
+
         self.file.kinds.insert(candidate.kind.clone());
         self.copies.first.cluster.behaviour().note(|seen| {
             *seen.kinds.states.entry(candidate.kind.clone()).or_default() += 1;
