@@ -166,10 +166,14 @@ impl Start<'_> {
                        set -- setpriv --reuid=65534 --regid=65534 --clear-groups \"$@\"\n\
                        fi\n";
         }
+
+        script += "\n# A signal must end the server and its children before their files go.\n\
+                   end() { for child in $(cat /proc/$1/task/*/children); do end $child; done; kill $1 || :; } 2>/dev/null\n\
+                   trap 'end $!; wait' HUP INT TERM\n";
         if let Some(line) = &self.input {
             script += &format!("printf '%s\\n' {} | ", self.word(line));
         }
-        script + "\"$@\"\n"
+        script + "\"$@\" &\nwait $!\n"
     }
 
     fn words(&self) -> Vec<String> {
@@ -281,5 +285,36 @@ mod tests {
             "127.0.0.1:80 10.0.0.12 127.0.0.1,10.0.0.12 $(x) it's 127.0.0.1\n"
         );
         assert!(output.status.success() && settings.exists());
+    }
+
+    #[test]
+    fn a_signal_to_the_script_ends_the_server_and_deletes_the_copy() {
+        let proof = tempfile::tempdir().unwrap();
+        fs::create_dir(proof.path().join("data")).unwrap();
+
+        let mut command = Command::new("sh");
+        command.args(["-c", "pwd; sleep 20 && echo alive & kill $PPID; wait"]);
+        let start = Start {
+            command: &command,
+            saved: "data",
+            binary: None,
+            input: None,
+            common_variables: Vec::new(),
+            data: "/runs/n1",
+            address: [10, 0, 0, 1].into(),
+            settings: Vec::new(),
+            avoids_root: false,
+        };
+
+        // The output ends only with the server.
+        let script = proof.path().join("start.sh");
+        fs::write(&script, start.script()).unwrap();
+        let output = Command::new("sh").arg(script).output().unwrap();
+
+        let copy = String::from_utf8_lossy(&output.stdout);
+        assert!(
+            copy.lines().count() == 1 && !Path::new(copy.trim()).exists(),
+            "{copy}"
+        );
     }
 }
