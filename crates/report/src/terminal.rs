@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
+use base::disk::LOST_PAGE;
 use checker::{Valid, Verdict};
 
 use crate::account::{core, request_words, words};
@@ -126,13 +127,13 @@ fn write_checks(run: &Run, out: &mut impl Write) -> std::io::Result<()> {
     verdicts.sort_by_key(|verdict| !first.is_some_and(|first| first.is_of(verdict)));
 
     for verdict in verdicts {
-        let summary = plain(&verdict.summary);
+        let own = shown_by(verdict);
+        let summary = summary(verdict, own.first().map(|(_, incident)| *incident));
         line(
             out,
             &format!("  {} {}: {summary}", mark(verdict), verdict.checker),
         )?;
 
-        let own = shown_by(verdict);
         let mut lines = Vec::new();
         for (_, incident) in own.iter().take(MOST_FAILURES) {
             lines.extend(in_short(run, incident));
@@ -160,6 +161,21 @@ fn write_checks(run: &Run, out: &mut impl Write) -> std::io::Result<()> {
     Ok(())
 }
 
+/// Returns the summary of a check. It drops its example if the incident below it is about another key.
+fn summary(verdict: &Verdict, shown: Option<&Incident>) -> String {
+    let summary = plain(&verdict.summary).to_string();
+    let Some((example, incident)) = verdict.violations.first().zip(shown) else {
+        return summary;
+    };
+
+    match &example.key {
+        Some(key) if incident.key.as_ref().is_some_and(|shown| shown != key) => {
+            summary.replace(&format!("; first key {key}: {}", example.anomaly), "")
+        }
+        _ => summary,
+    }
+}
+
 fn mark(verdict: &Verdict) -> &'static str {
     match verdict.valid {
         // This check only reports figures, so it can neither pass nor fail.
@@ -175,7 +191,14 @@ fn mark(verdict: &Verdict) -> &'static str {
 /// Returns the lines that each failure gets: when and where, the likeliest power loss, and why it is wrong.
 fn in_short(run: &Run, incident: &Incident) -> Vec<String> {
     let mut lines = Vec::from_iter(incident.at_ns.map(|_| words::clause(incident)));
-    lines.extend(losses::suspects(run, incident).first().map(words::loss));
+
+    if let Some(loss) = losses::suspects(run, incident).first() {
+        lines.push(words::loss(loss));
+
+        // A node that refuses its files complains about their bytes.
+        let is_torn = loss.changes.iter().any(|change| change.lost.is_torn());
+        lines.extend((is_torn && incident.line.is_some()).then(|| LOST_PAGE.into()));
+    }
 
     // Without a violation, the summary of the check has the explanation.
     if let Some(explanation) = incident.violation.and(words::explanation(incident)) {

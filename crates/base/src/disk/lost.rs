@@ -16,6 +16,9 @@ const MOST_DAMAGED: usize = 200;
 /// Changes that a sentence names.
 const MOST_NAMED: usize = 3;
 
+/// Says what a program finds in a file that [is torn](Change::is_torn).
+pub const LOST_PAGE: &str = "a lost page has its older bytes, or zeros where the file had grown";
+
 /// Changes that a power loss took.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lost {
@@ -82,6 +85,18 @@ pub fn text(path: &Path) -> String {
 }
 
 impl Change {
+    /// Returns true if a file has lost pages, and is not empty.
+    pub fn is_torn(&self) -> bool {
+        matches!(
+            self,
+            Change::Data {
+                pages: 1..,
+                length_after: 1..,
+                ..
+            }
+        )
+    }
+
     /// Returns true if a page was lost because its sync had failed.
     pub fn is_after_failed_sync(&self) -> bool {
         matches!(

@@ -6,6 +6,6 @@ mod model;
 pub mod patterns;
 
 pub use calls::{DiskCall, LoggedCall, Outcome, StackFrame, SyncCounts, WHOLE_DISK};
-pub use lost::{Change, Lost, LostChange};
+pub use lost::{Change, LOST_PAGE, Lost, LostChange};
 pub use model::DiskModel;
 pub use patterns::pattern;

@@ -202,7 +202,8 @@ impl<'a> Candidates<'a> {
             sign,
             is_symptom: meaning == Meaning::Symptom,
             is_traceback,
-            was_overlooked: sign == Sign::Panic && signs::is_sanitizers_warning(line),
+            was_overlooked: sign == Sign::Panic && signs::is_sanitizers_warning(line)
+                || sign == Sign::Fatal && signs::is_tarantools_fatal(line),
             first: offset,
             last: offset,
             count: 1,

@@ -252,7 +252,7 @@ pub(super) fn meaning(line: &[u8], patterns: &Patterns) -> Meaning {
         _ if PANIC.is_match(line) || line.ends_with(TRACEBACK.as_bytes()) => Sign::Panic,
         Some(Level::Fatal) => Sign::Fatal,
         Some(Level::Error) => Sign::Error,
-        _ if FATAL.is_match(line) => Sign::Fatal,
+        _ if FATAL.is_match(line) || is_tarantools_fatal(line) => Sign::Fatal,
         None if ERROR.is_match(line) => Sign::Error,
         Some(_) if COMPLAINT.is_match(line) => Sign::Error,
         None if COMPLAINT.is_match(line) => Sign::Complaint,
@@ -274,6 +274,12 @@ pub(super) fn is_sanitizers_warning(line: &[u8]) -> bool {
     static WARNING: LazyLock<Regex> =
         LazyLock::new(|| any(&[r"^(?:==\d+==)?WARNING: \w+Sanitizer: "]));
     WARNING.is_match(line)
+}
+
+/// Returns true for a line of Tarantool's level `S_FATAL`, which its `say.h` defines.
+pub(super) fn is_tarantools_fatal(line: &[u8]) -> bool {
+    static FATAL: LazyLock<Regex> = LazyLock::new(|| any(&[r"\[\d+\] \S+ (?:\S+:\d+ )?F> "]));
+    FATAL.is_match(line)
 }
 
 /// Returns true for the first line with which a sanitizer or Go's race detector reports a bug.

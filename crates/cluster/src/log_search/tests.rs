@@ -644,6 +644,14 @@ fn a_report_before_further_work_or_a_sudden_end_is_no_cause() {
 }
 
 #[test]
+fn a_fatal_line_of_tarantool_beats_an_earlier_error() {
+    let log = "2027-01-03 16:28:48.518 [12] main/103/db.lua xlog.c:19 E> can't open tx
+2027-01-03 16:28:48.630 [12] main/103/db.lua F> can't initialize storage
+";
+    assert!(of_end(log).ends_with("can't initialize storage"));
+}
+
+#[test]
 fn a_race_is_no_cause_if_the_program_gives_another() {
     let race = "WARNING: ThreadSanitizer: data race (pid=7)\n    #0 save /db.c:4 (db+0x1)\n==================\n";
     let total = "ThreadSanitizer: reported 1 warnings\n";

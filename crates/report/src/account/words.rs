@@ -556,7 +556,9 @@ pub fn lost(change: &Change) -> String {
 
             match length_after {
                 0 => format!("all data: {before} bytes became 0"),
-                _ if before == after => format!("writes to {pages}"),
+                _ if before == after => {
+                    format!("writes to {pages}: older bytes or zeros are in their place")
+                }
                 _ => format!("writes to {pages}: {before} bytes became {after}"),
             }
         }

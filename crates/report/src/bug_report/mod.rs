@@ -249,10 +249,10 @@ fn command(finding: &Finding) -> String {
     }
 
     let rate = finding.examination.reproduced();
-    let result = if rate.tries == 0 {
-        "It has not been repeated yet".into()
-    } else {
-        format!("It failed in {rate}")
+    let result = match (rate.tries, finding.examination.tries()) {
+        (0, 0) => "It has not been repeated yet".into(),
+        (0, _) => "So far, experiments have tried other plans, or had no verdict".into(),
+        _ => format!("It failed in {rate}"),
     };
     format!(
         "**Repeat it** with Ordeal, in the directory of this report. {result}.\n\n{}",

@@ -16,7 +16,7 @@ pub(super) fn evidence(account: &Account) -> String {
         .iter()
         .filter(|loss| loss.is_suspect)
         .map(lost_files);
-    let held = words::held(account).map(|held| format!("In that run, {held}"));
+    let held = words::held(account).map(|held| format!("This still held in that run: {held}"));
     let clauses = words::leaders(account)
         .into_iter()
         .chain(core::clauses(account))

@@ -221,6 +221,9 @@ fn notes(recorded: &StoredRun, folder: &Path, evidence: &Evidence) -> Vec<String
     match &recorded.ending {
         None => notes
             .push("The run stopped before its end. The checks cover what it had recorded.".into()),
+        Some(ending) if ending.replays_state => notes.push(
+            "Only `crash-states` was tested again. All other results are those of the run that saved the state.".into(),
+        ),
         Some(ending) if ending.interrupted => notes.push(format!(
             "The run was interrupted after {:.1} s of {} s. The checks cover that part.",
             ending.main_phase_ended_ns as f64 / 1e9,

@@ -2,12 +2,16 @@
 
 use std::path::Path;
 
+use base::disk::LOST_PAGE;
 use serde_json::json;
 
 use crate::checks::copies::{self, Debts};
 use crate::checks::{Input, Output};
 use crate::failures::Detection;
+use records::copies::FlawKind;
 use records::crash_states::{Counts, CrashState, CrashStatesFile, Replies};
+use records::faults::{self, Capability};
+use records::plan::Plan;
 use util::counts::{count, counted};
 
 /// Returns no result if no copy has started.
@@ -30,6 +34,12 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         Err(error) => return undecided(&error.message),
     };
 
+    let clocks = if has_wrong_clocks(&input.run.plan) {
+        ". The run had wrong clocks, and a copy has the true time"
+    } else {
+        ""
+    };
+
     let debts = Debts::after_checks(input);
     let mut failures = Vec::new();
     let mut doubt = None;
@@ -44,7 +54,8 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         let assessment = debts.assess(&started.result, debts.of_state(state), "was started");
 
         for problem in &assessment.problems {
-            let explanation = explanation(state, &problem.words);
+            let words = format!("{}{clocks}", problem.words.trim_end_matches('.'));
+            let explanation = explanation(state, &words, Some(problem.kind));
             let said = problem.cause.as_deref();
             let detection =
                 Detection::crash_state(started, problem.kind, said, &explanation, directory);
@@ -53,7 +64,9 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
                 detection.of_old_data(assessment.lacks_old_data),
             ));
         }
-        doubt = doubt.or(assessment.doubt.map(|words| explanation(state, &words)));
+        doubt = doubt.or(assessment
+            .doubt
+            .map(|words| explanation(state, &words, None)));
         most_owed = most_owed.max(assessment.owed.unwrap_or(0));
     }
 
@@ -74,7 +87,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         ),
         (None, Some(doubt)) => Output::undecided(doubt),
         (None, None) if file.copies.is_empty() => return None,
-        (None, None) => Output::passed(evidence(&file, most_owed)),
+        (None, None) => Output::passed(evidence(&file, most_owed, &input.run.plan)),
     };
     Some(output.with_details(details))
 }
@@ -85,11 +98,23 @@ pub(super) fn counts(directory: &Path) -> Option<Counts> {
     Some(file.counts())
 }
 
-fn explanation(state: &CrashState, words: &str) -> String {
-    let missing_sync = state
-        .missing_sync()
-        .map(|clause| format!(" {clause}."))
-        .unwrap_or_default();
+fn has_wrong_clocks(plan: &Plan) -> bool {
+    let names = plan.stimulus.nemesis.iter();
+    let mut all = names.filter_map(|name| faults::find(name));
+    all.any(|fault| fault.needs == Capability::Clocks)
+}
+
+fn explanation(state: &CrashState, words: &str, flaw: Option<FlawKind>) -> String {
+    let mut changes = state.lost.values().flat_map(|lost| &lost.files);
+    let is_torn = changes.any(|change| change.lost.is_torn());
+
+    let missing_sync = match state.missing_sync() {
+        None => String::new(),
+        Some(clause) if is_torn && flaw == Some(FlawKind::NoStart) => {
+            format!(" {clause}; {LOST_PAGE}.")
+        }
+        Some(clause) => format!(" {clause}."),
+    };
     format!(
         "after {state}, a copy {}.{missing_sync} Its files: {}",
         words.trim_end_matches('.'),
@@ -97,7 +122,7 @@ fn explanation(state: &CrashState, words: &str) -> String {
     )
 }
 
-fn evidence(file: &CrashStatesFile, most_owed: usize) -> String {
+fn evidence(file: &CrashStatesFile, most_owed: usize, plan: &Plan) -> String {
     let started = file.copies.len() + file.opened;
     let mut text = format!(
         "started on {} of {}, of {}: {} got a whole copy",
@@ -116,12 +141,15 @@ fn evidence(file: &CrashStatesFile, most_owed: usize) -> String {
             counted(file.opened, "other")
         );
     }
-    text + "; " + &replies(file.replies)
+    text + "; " + &replies(file.replies, plan)
 }
 
-fn replies(replies: Option<Replies>) -> String {
+fn replies(replies: Option<Replies>, plan: &Plan) -> String {
     match replies {
         None => "the promises allow a crash to take acknowledged writes".into(),
+        Some(Replies { measured: 0, .. }) if plan.stimulus.load.value_size == 0 => {
+            "whether replies wait for a sync was not measured, because the client does not pad its values".into()
+        }
         Some(Replies { measured: 0, .. }) => {
             "whether replies wait for a sync was not measured, because no padded value showed in a file"
                 .into()

@@ -108,6 +108,9 @@ impl fmt::Display for Offer<'_> {
         } else if failure.sites().any(|site| site.is_uncertain) {
             f.write_str("\n# This entry is broad: the function that failed may be inlined or have no name, so it can excuse other bugs nearby.")?;
         }
+        if needs.faults.is_empty() && faults.len() > 1 {
+            f.write_str("\n# Any one of these needs is enough, and no experiment has picked one yet. Keep only that one if you know it.")?;
+        }
         for (name, value) in fields {
             if let Some(value) = value {
                 write!(f, "\n{name} = {value}")?;

@@ -61,7 +61,7 @@ pub struct Agenda<'a> {
 }
 
 impl<'a> Agenda<'a> {
-    /// Returns the runs that begin a night: those that lacked time, and one repeat of each open finding.
+    /// Returns the runs that begin a night: one repeat of each open finding, and then those that lacked time.
     pub fn first(self) -> Vec<FollowUp> {
         let retries = self.night.retries.iter().map(|retry| FollowUp {
             purpose: Purpose::Retry(retry.plan.stimulus.seed),
@@ -78,8 +78,8 @@ impl<'a> Agenda<'a> {
         open.sort_by_key(|finding| (Reverse(nights_untested(finding)), finding.symptom().class));
 
         let repeats = open.into_iter().filter_map(|finding| self.repeat(finding));
-        retries
-            .chain(repeats)
+        repeats
+            .chain(retries)
             .filter(|run| self.running(&run.purpose) == 0)
             .collect()
     }

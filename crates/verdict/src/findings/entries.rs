@@ -6,7 +6,10 @@ use crate::failures::{Entry, Offer, RunFailure};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 use crate::findings::summary::Summary;
+use records::crash_states::Crash;
 use records::culprits;
+use records::failure::Circumstances;
+use records::observation::Harm;
 
 /// Most narrower entries that are offered for one entry.
 const MOST_NARROWER: usize = 10;
@@ -228,13 +231,29 @@ fn faults_of_which_each_run_had_one(finding: &Finding) -> BTreeSet<String> {
 
     let mut faults = BTreeSet::new();
     for failure in [finding.example()].into_iter().chain(finding.failures()) {
-        let had = &failure.circumstances.faults;
+        let had = possible_needs(&failure.circumstances);
         if had.is_empty() {
             return BTreeSet::new();
         }
-        if faults.is_disjoint(had) {
-            faults.extend(had.iter().cloned());
+        if faults.is_disjoint(&had) {
+            faults.extend(had);
         }
     }
     faults
+}
+
+/// Returns the faults of which a failure needs one. A failed crash state needs its crash, whatever else its run had.
+fn possible_needs(run: &Circumstances) -> BTreeSet<String> {
+    let crash = run.crash_state.as_ref().map(|state| match state.crash {
+        Crash::Kill => Harm::Kill.to_string(),
+        Crash::PowerLoss => Harm::PowerLoss.to_string(),
+    });
+    let is_in_all = |crash: &String| {
+        let mut occasions = run.occasions.iter();
+        occasions.all(|occasion| occasion.faults.contains(crash))
+    };
+
+    crash
+        .filter(is_in_all)
+        .map_or_else(|| run.faults.clone(), |crash| [crash].into())
 }

@@ -211,19 +211,35 @@ impl Finding {
         is_open.then(|| "Its examination is not finished. `ordeal shrink` goes on with it. So does the next night, unless you accept it as a known failure.".into())
     }
 
-    /// Gives the counts of each experiment that has begun, and has no answer yet.
+    /// Names the suspected files, and gives the counts of each experiment that has begun and has no answer yet.
     pub fn counts_so_far(&self) -> Vec<String> {
         let open = self.examination.experiments().iter();
-
-        open.filter(|experiment| experiment.case.rate.tries > 0)
+        let counts = open
+            .filter(|experiment| experiment.case.rate.tries > 0)
             .map(|experiment| {
                 let rate = experiment.case.rate;
                 format!(
                     "Not finished: so far, {rate} have failed {}.",
                     condition(experiment)
                 )
-            })
-            .collect()
+            });
+
+        self.suspected_files().into_iter().chain(counts).collect()
+    }
+
+    /// Names the files that the search for the cause has not cleared. `None` once it has a proof, or if they are many.
+    fn suspected_files(&self) -> Option<String> {
+        let inquiry = self.examination.inquiry();
+        let files = inquiry
+            .filter(|inquiry| inquiry.cause().is_none())?
+            .suspects();
+
+        (1..=MOST_LISTED).contains(&files.len()).then(|| {
+            format!(
+                "Likely, but not proven yet: it needs a loss in {}.",
+                files.join(" or ")
+            )
+        })
     }
 
     /// Says which words of its key are data. `None` unless repeats have shown that.

@@ -101,7 +101,7 @@ fn failed_state(
         .or(earlier.target.binary.filter(|binary| binary.exists()));
 
     if !is_named && !state.is_of(&target) {
-        notes.push("the program or its system file has changed, so the test runs again, and not only its saved crash state".into());
+        notes.push("the program, its system file or a script beside it has changed, so the test runs again, and not only its saved crash state".into());
         return Ok(None);
     }
     args.binary = target.binary;

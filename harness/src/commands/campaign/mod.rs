@@ -394,10 +394,11 @@ fn announce(campaign: &Campaign<'_>, planned: Option<usize>) {
         .filter(|(_, tried)| !tried.is_empty())
     {
         stdout::complain(&format!(
-            "{system}: earlier runs have tried {} of a fault with another fault or a setting, {} and {}; the untried come first",
+            "{system}: earlier runs have tried {} of a fault with another fault or a setting, {}, {} and {} of crash states; the untried come first",
             counted(tried.combinations.len(), "pair"),
             counted(tried.functions.len(), "failpoint"),
-            counted(tried.disk_steps.len(), "disk step")
+            counted(tried.disk_steps.len(), "crash point"),
+            counted(tried.crash_states.len(), "kind")
         ));
     }
 

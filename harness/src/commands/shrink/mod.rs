@@ -133,12 +133,11 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
             choices,
         )
     };
-    let is_smaller = size(&original) != size(&smallest.plan);
-    Ok(if is_smaller {
-        RunVerdict::Valid
-    } else {
-        RunVerdict::Unknown
-    })
+    if size(&original) == size(&smallest.plan) {
+        stdout::complain("no smaller run has failed, so the exit code is 2");
+        return Ok(RunVerdict::Unknown);
+    }
+    Ok(RunVerdict::Valid)
 }
 
 /// Copies a failed crash state beside the report, if possible the one of which that report speaks.

@@ -9,7 +9,7 @@ use checker::linearizable::objects::Objects;
 use checker::linearizable::{Limits, Linearizable};
 use checker::models::ModelKind;
 use checker::online::Online;
-use checker::{Checker, Valid, Verdict};
+use checker::{AnomalyKind, Checker, Valid, Verdict};
 use workloads::native_queue;
 
 use super::Violations;
@@ -74,12 +74,15 @@ impl<'a> HistoryCheck<'a> {
         violations.retain(|violation| !self.known.may_cover(&checker, Some(&violation.anomaly)));
         let first = violations.first()?;
         self.is_wrong = true;
+
+        let place = first.key.as_ref().map(|key| format!(" on key {key}"));
+        // Only a later read tells these two apart.
+        let is_stale = first.kind() == Some(AnomalyKind::StaleRead);
+        let doubt = if is_stale { ", or a lost write" } else { "" };
+
         Some(Violations {
             violations: violations.len() as u64,
-            first: match &first.key {
-                Some(key) => format!("{} on key {key}", first.anomaly),
-                None => first.anomaly.clone(),
-            },
+            first: format!("{}{}{doubt}", first.anomaly, place.unwrap_or_default()),
         })
     }
 

@@ -71,7 +71,7 @@ pub(super) fn compare(contents: &Contents, writes: &Writes, demands: Demands) ->
     }
 
     comparison.lacks_old_data = lacked.iter().any(|(_, write)| write.is_loading());
-    comparison.note_lacked(&lacked, contents);
+    comparison.note_lacked(&lacked, contents, demands);
     if !demands.only_survivors {
         comparison.check_accounts(contents, writes, demands.before_ns);
     }
@@ -98,17 +98,28 @@ fn first_missing_ns(contents: &Contents, writes: &Writes) -> u64 {
 }
 
 impl Comparison {
-    fn note_lacked(&mut self, lacked: &[Keyed<'_>], contents: &Contents) {
+    fn note_lacked(&mut self, lacked: &[Keyed<'_>], contents: &Contents, demands: Demands) {
         let Some(&(key, write)) = lacked.iter().min_by_key(|(_, write)| write.acknowledged_ns)
         else {
             return;
         };
+
+        // The sentence about a state has just named the write whose reply has caused it.
+        let is_named = |write: &Write| demands.acknowledged == Some(write.began_ns);
+        let lacks_named = !is_named(write) && lacked.iter().any(|(_, other)| is_named(other));
+
         let words = format!(
-            "lacks {} of {}. The first is {}, acknowledged at {}{}",
+            "lacks {} of {}{}. The first is {}, acknowledged at {}{}",
             count(lacked.len() as u64),
             counted(self.owed, "earlier write"),
+            if lacks_named {
+                ", including that one"
+            } else {
+                ""
+            },
             describe((key, write)),
-            moment(write.acknowledged_ns),
+            // The history stamps a reply a moment after the client got it.
+            moment(write.acknowledged_ns.min(demands.ended_ns)),
             instead(&contents[key]),
         );
         self.flaws.push((FlawKind::MissingWrites, words));

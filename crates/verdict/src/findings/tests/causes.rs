@@ -253,3 +253,20 @@ fn a_fault_is_tried_alone_although_the_account_names_no_suspect() {
         "{tried:?}"
     );
 }
+
+#[test]
+fn an_unfinished_examination_names_the_likely_file() {
+    let likely = "Likely, but not proven yet: it needs a loss in wal.".to_owned();
+    let is_named_after = |runs| {
+        let mut database = Database::broken(1.0, 1);
+        let mut sighting = database.sighting();
+        sighting.failures[0].circumstances.damaged_files = vec!["wal".into()];
+
+        let mut night = Night::default().with([sighting]);
+        database.follow_up(&mut night, runs);
+        night.findings[0].counts_so_far().contains(&likely)
+    };
+
+    assert!(!is_named_after(0) && !is_named_after(ALL));
+    assert!((1..60).any(is_named_after));
+}

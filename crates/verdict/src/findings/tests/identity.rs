@@ -3,6 +3,8 @@
 use super::*;
 use crate::failures::RunFailure;
 use records::cause::{Site, SourceLine};
+use records::crash_states::{Crash, CrashState, Moment};
+use records::failure::Occasion;
 use records::plan::Stimulus;
 
 fn pasted(entries: impl IntoIterator<Item = String>) -> Known {
@@ -420,4 +422,39 @@ fn a_driver_and_a_last_check_with_one_error_are_one_finding() {
         let known = pasted([offered(&night, 0)]);
         assert!(runs.iter().all(|run| known.excuses(&run.failures)));
     }
+}
+
+#[test]
+fn the_entry_of_a_failed_crash_state_needs_only_its_crash() {
+    let occasion = |faults: &[&str]| Occasion {
+        faults: faults.iter().map(ToString::to_string).collect(),
+        damaged_files: Vec::new(),
+    };
+    let in_copy = occasion(&["kill", "pause", "power-loss"]);
+
+    let mut record = failed(Class::LostWrite, "");
+    let run = &mut record.failures[0].circumstances;
+    run.faults.clone_from(&in_copy.faults);
+    run.occasions.insert(in_copy);
+    run.crash_state = Some(Box::new(CrashState {
+        number: 1,
+        at_ns: 1,
+        crash: Crash::PowerLoss,
+        moment: Moment::Step {
+            node: "n1".into(),
+            call: base::disk::DiskCall::Write,
+            path: "wal".into(),
+        },
+        lost: Default::default(),
+        late_nodes: Vec::new(),
+    }));
+
+    let entry = offered(&Night::default().with([record.clone()]), 0);
+    assert!(entry.contains("needs = [\"power-loss\"]"), "{entry}");
+
+    // The run itself has lost a write too, without any crash.
+    let occasions = &mut record.failures[0].circumstances.occasions;
+    occasions.insert(occasion(&["pause"]));
+    let entry = offered(&Night::default().with([record]), 0);
+    assert!(entry.contains("\"pause\""), "{entry}");
 }
