@@ -72,7 +72,10 @@ fn a_stale_read_is_reported_at_once_and_later_ones_are_counted() {
         reports[..2],
         ["", "1 violation: stale read on key a, or a lost write"]
     );
-    assert_eq!(reports[3], "2 violations, the first: stale read on key a");
+    assert_eq!(
+        reports[3],
+        "2 violations, the first: stale read on key a, or a lost write"
+    );
 }
 
 #[test]

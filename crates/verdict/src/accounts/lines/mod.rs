@@ -37,6 +37,10 @@ const FEW_MESSAGES: usize = 2;
 /// Returns the line that says why with its neighbours, and alarming lines that were new at that time. If no line says why,
 /// also returns the one to quote in its place.
 pub(super) fn decisive_lines(run: &Run, incident: &Incident) -> (Vec<Line>, Option<Line>) {
+    // These logs are of the run's own nodes, which went on undisturbed.
+    if incident.crash_state.is_some() {
+        return (Vec::new(), None);
+    }
     let focus = Focus::on(run, incident);
 
     // Each node that keeps a cluster from recovering has a line of its own.
