@@ -10,6 +10,7 @@ use tempfile::TempDir;
 use super::{CLIENT, run_in, system_file};
 
 const SOURCE: &str = include_str!("store.rs");
+const MODULE: &str = include_str!("leaderless.rs");
 const CAMPAIGN: &str = "format = 1
 systems = ['db.toml']
 workloads = ['register']
@@ -26,6 +27,8 @@ pub fn directory() -> TempDir {
 
 fn build(directory: &Path, source: &str) {
     fs::write(directory.join("store.rs"), source).unwrap();
+    fs::write(directory.join("leaderless.rs"), MODULE).unwrap();
+
     let status = Command::new("rustc")
         .args(["--edition=2024", "-g", "--out-dir"])
         .args([directory.join("built/root/bin"), directory.join("store.rs")])

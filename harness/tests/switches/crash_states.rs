@@ -125,3 +125,17 @@ fn live_a_single_node_is_read_although_no_time_is_left_for_whole_copies() {
 
     run(store.path(), &flags).expect(1, &["right after n1 did 'rename away', a copy lacks"]);
 }
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_store_without_leaders_is_read_before_the_one_node_with_the_write_starts() {
+    let flags = "--system db.toml --nodes 3 --nemesis none --crash-states --time 4 --rate 50 --concurrency 1";
+
+    for (switches, code, text) in [
+        ("leaderless", 0, "crash-states:"),
+        ("leaderless,lazy-peers", 1, "a copy at n"),
+    ] {
+        let store = store(switches, "node.environment.STORES = '{clients}'");
+        run(store.path(), flags).expect(code, &[text]);
+    }
+}

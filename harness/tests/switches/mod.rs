@@ -21,8 +21,11 @@ use crate::runner;
 
 /// Directory with the program as `root/bin/store`, its other names, and the images `db.tar` and `tests.tar`.
 static BUILT: LazyLock<PathBuf> = LazyLock::new(|| {
-    let version = BuildHasherDefault::<DefaultHasher>::new()
-        .hash_one([include_str!("store.rs"), include_str!("build.sh")]);
+    let version = BuildHasherDefault::<DefaultHasher>::new().hash_one([
+        include_str!("store.rs"),
+        include_str!("leaderless.rs"),
+        include_str!("build.sh"),
+    ]);
     let built = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("store-{version:x}"));
     if !built.exists() {
         let aside = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");

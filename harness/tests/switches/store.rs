@@ -5,10 +5,13 @@
 //! | variable | meaning |
 //! |---|---|
 //! | `STORE` | address of the server |
+//! | `STORES` | addresses of all servers, for the switch `leaderless` |
 //! | `DATA` | its own directory |
 //! | `KEYS` | directory with a file for each key, if not `DATA`. Replicas share one. |
 //! | `NODE` | its name; `n1` claims to lead |
 //! | `SWITCHES` | its flaws, separated by commas |
+
+mod leaderless;
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
@@ -352,6 +355,8 @@ fn answer(mut stream: TcpStream, store: &Mutex<Store>, status: &str) -> io::Resu
         Err(io::ErrorKind::PermissionDenied.into())
     } else if key == "status" {
         Ok(status.into())
+    } else if is_on("leaderless") {
+        leaderless::answer(&key, head.starts_with("PUT").then_some(&body))
     } else if head.starts_with("PUT") {
         store
             .lock()
@@ -374,9 +379,13 @@ fn answer(mut stream: TcpStream, store: &Mutex<Store>, status: &str) -> io::Resu
     stream.write_all(reply.as_bytes())
 }
 
-/// Sends a request, and returns a successful reply.
 fn ask(request: &str, body: &str) -> io::Result<String> {
-    let address = variable("STORE")
+    ask_at(&variable("STORE"), request, body)
+}
+
+/// Sends a request, and returns a successful reply.
+fn ask_at(server: &str, request: &str, body: &str) -> io::Result<String> {
+    let address = server
         .to_socket_addrs()?
         .next()
         .ok_or(io::ErrorKind::NotFound)?;
