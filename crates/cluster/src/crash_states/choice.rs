@@ -88,6 +88,8 @@ pub(super) struct Choice {
     used: usize,
     /// Those of the saved steps whose kind was not new.
     repeats: usize,
+    /// Share of the space for states that the saved steps take. The files grow, so their number does not tell.
+    pub(super) filled: f64,
     /// The start and the length of the run.
     time: Option<(Instant, Duration)>,
     seed: u64,
@@ -132,13 +134,10 @@ impl Choice {
         let kind = self.recent.entry(node).or_default().kind_of(call, files)?;
         let kind = self.qualified(&kind);
 
-        // A repeat must leave room for a kind that has not come yet.
         let is_saved = self.counts.get(&kind).is_some_and(|count| count.saved > 0);
         let is_repeat = is_saved || self.tried.contains_key(&kind);
-        let room = self.room_now();
-        let may_repeat = self.repeats < room.div_ceil(PARTS_OF_ROOM);
 
-        let rank = self.draw(&kind, false, self.used < room && (may_repeat || !is_repeat))?;
+        let rank = self.draw(&kind, false, self.has_room(is_repeat))?;
         self.used += 1;
         self.repeats += usize::from(is_repeat);
         Some((kind, rank))
@@ -184,12 +183,21 @@ impl Choice {
         })
     }
 
-    fn room_now(&self) -> usize {
+    fn has_room(&self, is_repeat: bool) -> bool {
+        let share = self.share_now();
+        let room = (self.room as f64 * share).ceil() as usize;
+
+        // A repeat must leave room for a kind that has not come yet.
+        let may_repeat = self.repeats < room.div_ceil(PARTS_OF_ROOM) && self.filled < share / 2.0;
+        self.used < room && self.filled < share && (may_repeat || !is_repeat)
+    }
+
+    fn share_now(&self) -> f64 {
         let Some((began, time)) = self.time else {
-            return self.room;
+            return 1.0;
         };
         let elapsed = began.elapsed().div_duration_f64(time).min(1.0);
-        (self.room as f64 * (AT_FIRST + (1.0 - AT_FIRST) * elapsed)).ceil() as usize
+        AT_FIRST + (1.0 - AT_FIRST) * elapsed
     }
 
     /// Returns a key by which the least tried kinds come first. Among those, early replies lead, and then the rarest steps.
@@ -246,6 +254,21 @@ mod tests {
 
         let create = |number| choice.step(NodeId(2), DiskCall::Create, &format!("file-{number}"));
         assert_eq!((repeats, (0..50).filter_map(create).count()), (2, 4));
+    }
+
+    #[test]
+    fn large_states_leave_space_for_the_end_of_a_run() {
+        let hour = Duration::from_secs(3600);
+        let mut choice = Choice::new(BTreeMap::new(), 100, hour, 0, false);
+        commit(&mut choice);
+
+        choice.filled = 0.5;
+        assert!(commit(&mut choice).is_empty());
+
+        // At the end, that much leaves space for a new kind, but not for a repeat.
+        choice.time = None;
+        let kinds = Vec::from_iter(commit(&mut choice).into_iter().map(|(kind, _)| kind));
+        assert_eq!(kinds, ["write wal after sync wal"]);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use sandbox::disk::{
-    CrashKind, DiskCall, DiskHandle, Loss, SaveError, SavedState, Saving, Step, Values,
+    CrashKind, DiskCall, DiskHandle, Loss, SaveError, SavedState, Saving, Space, Step, Values,
     WantedState, WantedStates, save_states,
 };
 use tracing::debug;
@@ -61,6 +61,7 @@ pub struct Saver {
     values: Option<Values>,
     value_size: usize,
     limit_bytes: u64,
+    space: Arc<Space>,
     is_stopped: AtomicBool,
     suspensions: AtomicU32,
     numbers: AtomicU32,
@@ -75,6 +76,8 @@ struct Instants {
     pending: Vec<Pending>,
     saved: Vec<Candidate>,
     bytes: u64,
+    /// Size of the instant that was written last.
+    last_bytes: u64,
 }
 
 struct Pending {
@@ -228,6 +231,7 @@ impl Saver {
         let free_bytes = nix::sys::statvfs::statvfs(run).map_or(u64::MAX, |found| {
             found.blocks_available() * found.fragment_size()
         });
+        let limit_bytes = MOST_BYTES.min(free_bytes / SHARE_OF_FREE_SPACE);
         let handle = |node| (node, cluster.disks().of(node).handle());
 
         Saver {
@@ -241,7 +245,8 @@ impl Saver {
             seed: plan.stimulus.seed,
             values: keeps_writes.then(Values::default),
             value_size: plan.stimulus.load.value_size,
-            limit_bytes: MOST_BYTES.min(free_bytes / SHARE_OF_FREE_SPACE),
+            limit_bytes,
+            space: Space::new(limit_bytes),
             is_stopped: AtomicBool::new(false),
             suspensions: AtomicU32::new(0),
             numbers: AtomicU32::new(0),
@@ -254,7 +259,7 @@ impl Saver {
     /// Saves one state to learn what that costs. Returns the number of instants that a run of this length can afford.
     fn room(&self, time: Duration) -> Result<usize, String> {
         let began = Instant::now();
-        let saving = self.save(&[(0, CrashKind::Kill)], self.limit_bytes);
+        let saving = self.save(&[(0, CrashKind::Kill)], Space::new(self.limit_bytes));
         let saved = saving.wait();
         let took = began.elapsed();
         self.delete(0);
@@ -327,8 +332,7 @@ impl Saver {
             })
             .collect();
 
-        let left_bytes = self.limit_bytes.saturating_sub(lock(&self.instants).bytes);
-        let saving = self.save(&wanted, left_bytes);
+        let saving = self.save(&wanted, self.space.clone());
 
         let candidate = |(number, crash)| Candidate {
             state: CrashState {
@@ -352,7 +356,7 @@ impl Saver {
         }
     }
 
-    fn save(&self, crashes: &[(u32, CrashKind)], limit_bytes: u64) -> Saving {
+    fn save(&self, crashes: &[(u32, CrashKind)], space: Arc<Space>) -> Saving {
         let of_node = |(node, disk): &(NodeId, DiskHandle)| {
             crate::disks::spare(disk, &self.milder);
             let state = |&(number, crash): &(u32, CrashKind)| WantedState {
@@ -365,7 +369,7 @@ impl Saver {
                 states: crashes.iter().map(state).collect(),
             }
         };
-        save_states(self.disks.iter().map(of_node).collect(), limit_bytes)
+        save_states(self.disks.iter().map(of_node).collect(), space)
     }
 
     /// Adds an instant, and collects those that are written, because each holds a log of calls.
@@ -378,6 +382,9 @@ impl Saver {
         for pending in written {
             self.collect(pending, &mut instants);
         }
+
+        let bytes = instants.bytes + instants.last_bytes * instants.pending.len() as u64;
+        lock(&self.choice).filled = bytes as f64 / self.limit_bytes as f64;
     }
 
     /// Waits until an instant is written, and keeps those of its states that differ.
@@ -395,6 +402,7 @@ impl Saver {
             }
         };
         instants.bytes += saved.bytes;
+        instants.last_bytes = saved.bytes;
 
         let mut has_whole_state = false;
         for (position, mut candidate) in pending.candidates.into_iter().enumerate() {

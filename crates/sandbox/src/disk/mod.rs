@@ -62,7 +62,7 @@ pub use model::{DiskModel, Loss};
 pub use patterns::pattern;
 pub use rules::{Call, Rule, Trouble};
 pub use saving::{
-    CrashKind, SaveError, Saved, SavedDisk, SavedState, Saving, WantedState, WantedStates,
+    CrashKind, SaveError, Saved, SavedDisk, SavedState, Saving, Space, WantedState, WantedStates,
     save_states,
 };
 pub use shared::Written;

@@ -33,6 +33,7 @@ use listing::{Contents, Listing};
 pub(super) use pending::PendingCopies;
 use pending::PendingCopy;
 use quota::Quota;
+pub use quota::Space;
 
 /// Way in which a node ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -184,10 +185,9 @@ pub(super) fn exclude_captures() -> MutexGuard<'static, ()> {
     lock(&CAPTURING)
 }
 
-/// Saves states of these disks as they are now, and returns before their directories are complete. `limit_bytes` is for
-/// all of them together. It counts the pages that are not all zeros, and one page for each name.
-pub fn save_states(wanted: Vec<WantedStates>, limit_bytes: u64) -> Saving {
-    let quota = Arc::new(Quota::new(limit_bytes));
+/// Saves states of these disks as they are now, and returns before their directories are complete.
+pub fn save_states(wanted: Vec<WantedStates>, space: Arc<Space>) -> Saving {
+    let quota = Arc::new(Quota::new(space));
     let mut jobs: Vec<Job> = wanted.into_iter().map(Job::new).collect();
 
     // The thread comes first, because nobody else would release a capture.
@@ -241,6 +241,8 @@ fn capture_all(jobs: &mut [Job], quota: &Arc<Quota>) -> (Instant, Duration) {
 }
 
 fn write_all(mut jobs: Vec<Job>, at: Instant, quota: &Quota) -> Result<Saved, SaveError> {
+    let _turn = quota.space.take_turn();
+
     // Until these copies are complete, they slow the nodes' writes.
     jobs.iter().for_each(Job::copy_contents);
 

@@ -1,23 +1,48 @@
-//! The space that the states of one instant may take, and the first error of any thread that writes them.
+//! The space that saved states may take, and the first error of any thread that writes those of one instant.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::SaveError;
 use crate::util::sync::lock;
 
+/// Space for the states of several instants. It counts the pages that are not all zeros, and one page for each name.
+#[derive(Debug)]
+pub struct Space {
+    limit_bytes: u64,
+    used: AtomicU64,
+    writing: Mutex<()>,
+}
+
+impl Space {
+    /// Returns an empty space of this size.
+    pub fn new(limit_bytes: u64) -> Arc<Space> {
+        Arc::new(Space {
+            limit_bytes,
+            used: AtomicU64::new(0),
+            writing: Mutex::default(),
+        })
+    }
+
+    /// Waits until no other instant is being written. Steps come in bursts, and a thread for each would starve the nodes.
+    pub(super) fn take_turn(&self) -> MutexGuard<'_, ()> {
+        lock(&self.writing)
+    }
+}
+
+/// The part of a space that one instant takes.
 #[derive(Debug)]
 pub(super) struct Quota {
-    limit_bytes: u64,
+    pub(super) space: Arc<Space>,
     used: AtomicU64,
     has_failed: AtomicBool,
     error: Mutex<Option<SaveError>>,
 }
 
 impl Quota {
-    pub(super) fn new(limit_bytes: u64) -> Quota {
+    pub(super) fn new(space: Arc<Space>) -> Quota {
         Quota {
-            limit_bytes,
+            space,
             used: AtomicU64::new(0),
             has_failed: AtomicBool::new(false),
             error: Mutex::default(),
@@ -26,8 +51,10 @@ impl Quota {
 
     /// Counts bytes that are about to be written.
     pub(super) fn charge(&self, bytes: u64) -> Result<(), SaveError> {
-        let limit_bytes = self.limit_bytes;
-        if self.used.fetch_add(bytes, SeqCst) + bytes > limit_bytes {
+        self.used.fetch_add(bytes, SeqCst);
+
+        let limit_bytes = self.space.limit_bytes;
+        if self.space.used.fetch_add(bytes, SeqCst) + bytes > limit_bytes {
             return Err(SaveError::TooLarge { limit_bytes });
         }
         Ok(())

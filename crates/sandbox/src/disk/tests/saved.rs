@@ -29,7 +29,7 @@ fn wanted(disk: &DiskHandle, states: &[(CrashKind, &Path)]) -> WantedStates {
 }
 
 fn begin(disk: &Disk, states: &[(CrashKind, &Path)]) -> Saving {
-    save_states(vec![wanted(&disk.handle(), states)], u64::MAX)
+    save_states(vec![wanted(&disk.handle(), states)], Space::new(u64::MAX))
 }
 
 pub(super) fn save(disk: &Disk, crash: CrashKind, directory: &Path) -> Lost {
@@ -136,7 +136,7 @@ fn nothing_that_follows_the_instant_reaches_its_states() {
             wanted(&busy.handle(), &[(LOSES_ALL, &path("other"))]),
             wanted(&disk.handle(), &[(LOSES_ALL, &late)]),
         ];
-        let saving = save_states(both, u64::MAX);
+        let saving = save_states(both, Space::new(u64::MAX));
         let stopped = busy.files.names();
 
         run_random_calls(&mut program, &mut rng);
@@ -177,7 +177,7 @@ fn two_disks_are_saved_at_one_instant_from_the_hooks_of_both() {
                     let directory = pair.join(disk.to_string());
                     wanted(&handles[disk], &[(CrashKind::Kill, &directory)])
                 });
-                let saving = save_states(both.into(), u64::MAX);
+                let saving = save_states(both.into(), Space::new(u64::MAX));
                 lock(&savings).push((pair, saving));
             }
         })));
@@ -226,7 +226,11 @@ fn the_hook_sees_the_state_right_after_each_step_that_no_trap_fails() {
     disk.on_step(Some(Arc::new(move |step: &Step| {
         let state = root.join(step.kind.to_string());
         let states = vec![wanted(&handle, &[(CrashKind::Kill, &state)])];
-        lock(&seen).push((step.clone(), state, save_states(states, u64::MAX)));
+        lock(&seen).push((
+            step.clone(),
+            state,
+            save_states(states, Space::new(u64::MAX)),
+        ));
     })));
     let trap = Trap::new(|step| step.kind.call == DiskCall::Sync, 0, Means::Error);
     disk.arm(1, Some((1, Arc::new(trap))));
@@ -332,7 +336,7 @@ fn a_limit_or_a_full_disk_leaves_nothing_and_fails_no_call() {
             (LOSES_ALL, &*small.join("a")),
             (LOSES_ALL, &*small.join("b")),
         ];
-        let saving = save_states(vec![wanted(&disk.handle(), &states)], limit);
+        let saving = save_states(vec![wanted(&disk.handle(), &states)], Space::new(limit));
         let written = file.write_all_at(&vec![2; 4 << 20], 0);
         (saving.wait().err(), written.is_ok(), names_in(&small).len())
     });
@@ -346,6 +350,23 @@ fn a_limit_or_a_full_disk_leaves_nothing_and_fails_no_call() {
         ]
     );
     assert!(expected, "{outcomes:?}");
+}
+
+#[test]
+fn instants_that_are_still_being_written_share_one_limit() {
+    let Some((directory, disk)) = mounted() else {
+        return;
+    };
+    fs::write(directory.path().join("n1/table"), vec![1; 1 << 20]).unwrap();
+    let space = Space::new(5 << 19);
+
+    let savings = ["a", "b", "c", "d"].map(|name| {
+        let states = [(CrashKind::Kill, &*directory.path().join(name))];
+        save_states(vec![wanted(&disk.handle(), &states)], space.clone())
+    });
+
+    let written = savings.into_iter().filter_map(|saving| saving.wait().ok());
+    assert_eq!(written.count(), 2);
 }
 
 #[test]
