@@ -88,7 +88,7 @@ pub(super) struct Choice {
     used: usize,
     /// Those of the saved steps whose kind was not new.
     repeats: usize,
-    /// Share of the space for states that the saved steps take. The files grow, so their number does not tell.
+    /// The saved states fill this share of their space. Files grow, so a count of steps cannot limit the bytes.
     pub(super) filled: f64,
     /// The start and the length of the run.
     time: Option<(Instant, Duration)>,
