@@ -26,8 +26,13 @@ impl Left {
             cluster.put(1, "x", &number.to_string()).unwrap();
         }
         assert!(cluster.terminate(1).success());
+
+        // If this process wrote the copy, a child of another test could inherit it open, and it could not start.
         let program = cluster.directory.path().join("node");
-        fs::copy(env!("CARGO_BIN_EXE_node"), &program).unwrap();
+        let mut copy = Command::new("cp");
+        copy.arg(env!("CARGO_BIN_EXE_node")).arg(&program);
+        assert!(copy.status().unwrap().success());
+
         allow(cluster.directory.path(), 0o755);
         allow(&program, 0o755);
         Left { cluster, program }

@@ -1,6 +1,6 @@
 //! Tests of the scheduler with small scripts in place of runs.
 
-use std::os::unix::fs::PermissionsExt as _;
+use std::process::Command;
 use std::time::Duration;
 
 use super::*;
@@ -92,9 +92,14 @@ impl Series for Equal {
 
 /// Creates a scheduler whose runs execute a shell script. `$2` is the run's folder.
 fn scheduler(folder: &Path, script: &str, limits: Limits) -> Scheduler {
+    let source = folder.join("run.sh");
+    fs::write(&source, format!("#!/bin/sh\n{script}\n")).unwrap();
+
+    // If this process wrote the program, a child of another test could inherit it open, and it could not start.
     let program = folder.join("run");
-    fs::write(&program, format!("#!/bin/sh\n{script}\n")).unwrap();
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+    let installed = Command::new("install").args([&source, &program]).status();
+    assert!(installed.unwrap().success());
+
     let mut scheduler = Scheduler::new(limits).unwrap();
     scheduler.program = program;
     scheduler
