@@ -1,7 +1,8 @@
 //! Clients that come with Ordeal: finds the program of a driver, or builds it.
 
+use std::io::{self, BufRead as _, BufReader};
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use crate::os::build::{cargo, install_command, is_fresh, programs, sources};
 use util::exit::{self, Error};
@@ -57,16 +58,13 @@ pub fn client() -> Result<PathBuf, Error> {
     if is_fresh(&built) {
         return Ok(built);
     }
-    if !built.is_file() {
-        stdout::complain(&format!("building {CLIENT} (some seconds)"));
-    }
 
     let package = &sources().join("harness");
     let folder = built.parent().unwrap_or(package);
     let profile = folder.file_name().filter(|name| *name != "debug");
     let mut build = cargo();
     build
-        .args(["build", "--quiet", "--locked", "--bin", CLIENT, "--profile"])
+        .args(["build", "--locked", "--bin", CLIENT, "--profile"])
         .arg(profile.unwrap_or("dev".as_ref()))
         .arg("--target-dir")
         .arg(folder.parent().unwrap_or(package))
@@ -104,14 +102,10 @@ fn of_drivers(driver: &str) -> Result<PathBuf, Error> {
     if is_fresh(&built) {
         return Ok(built);
     }
-    if !built.is_file() {
-        stdout::complain(&format!(
-            "building the client for {driver} (a minute or two the first time)"
-        ));
-    }
+
     let mut build = cargo();
     build
-        .args(["build", "--profile", profile, "--quiet", "--locked"])
+        .args(["build", "--profile", profile, "--locked"])
         .args([
             "--bin",
             &name,
@@ -126,13 +120,37 @@ fn of_drivers(driver: &str) -> Result<PathBuf, Error> {
 }
 
 fn run(mut build: Command, driver: &str) -> Result<(), Error> {
-    match build.status() {
-        Ok(status) if status.success() => Ok(()),
-        Ok(_) => Err(missing(format!(
-            "cargo could not build the client for {driver}: see its messages above"
-        ))),
-        Err(error) => Err(missing(format!(
+    let cannot_run = |error: io::Error| {
+        missing(format!(
             "cannot run cargo to build the client for {driver}: {error}"
-        ))),
+        ))
+    };
+    build.args(["--color", "never"]).stderr(Stdio::piped());
+    let mut cargo = build.spawn().map_err(cannot_run)?;
+
+    // Cargo often has nothing to do. If it has, a wait in silence would look like a hang.
+    let output = BufReader::new(cargo.stderr.take().expect("it is piped"));
+    let mut is_announced = false;
+    let mut messages = Vec::new();
+    for line in output.lines().map_while(Result::ok) {
+        if !line.trim_start().starts_with("Compiling ") {
+            messages.push(line);
+        } else if !is_announced {
+            is_announced = true;
+            stdout::complain(&format!(
+                "building the client for {driver} (up to some minutes)"
+            ));
+        }
     }
+
+    if cargo.wait().map_err(cannot_run)?.success() {
+        return Ok(());
+    }
+
+    for line in &messages {
+        stdout::complain(line);
+    }
+    Err(missing(format!(
+        "cargo could not build the client for {driver}: see its messages above"
+    )))
 }
