@@ -60,7 +60,6 @@ pub struct Saver {
     /// `None` if the promises allow the loss of acknowledged writes.
     values: Option<Values>,
     value_size: usize,
-    limit_bytes: u64,
     space: Arc<Space>,
     is_stopped: AtomicBool,
     suspensions: AtomicU32,
@@ -245,7 +244,6 @@ impl Saver {
             seed: plan.stimulus.seed,
             values: keeps_writes.then(Values::default),
             value_size: plan.stimulus.load.value_size,
-            limit_bytes,
             space: Space::new(limit_bytes),
             is_stopped: AtomicBool::new(false),
             suspensions: AtomicU32::new(0),
@@ -258,15 +256,17 @@ impl Saver {
 
     /// Saves one state to learn what that costs. Returns the number of instants that a run of this length can afford.
     fn room(&self, time: Duration) -> Result<usize, String> {
+        let limit_bytes = self.space.limit_bytes();
+
         let began = Instant::now();
-        let saving = self.save(&[(0, CrashKind::Kill)], Space::new(self.limit_bytes));
+        let saving = self.save(&[(0, CrashKind::Kill)], Space::new(limit_bytes));
         let saved = saving.wait();
         let took = began.elapsed();
         self.delete(0);
 
         let bytes = saved.map_err(|error| why_not_saved(&error))?.bytes;
         let states = self.crashes.len() as u32;
-        let by_size = self.limit_bytes / (bytes.max(1) * u64::from(states));
+        let by_size = limit_bytes / (bytes.max(1) * u64::from(states));
         let by_time = time.mul_f64(SHARE_OF_TIME).div_duration_f64(took * states) as usize;
 
         Ok(by_time
@@ -384,7 +384,7 @@ impl Saver {
         }
 
         let bytes = instants.bytes + instants.last_bytes * instants.pending.len() as u64;
-        lock(&self.choice).filled = bytes as f64 / self.limit_bytes as f64;
+        lock(&self.choice).filled = bytes as f64 / self.space.limit_bytes() as f64;
     }
 
     /// Waits until an instant is written, and keeps those of its states that differ.

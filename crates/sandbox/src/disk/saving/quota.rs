@@ -24,6 +24,11 @@ impl Space {
         })
     }
 
+    /// Returns its size.
+    pub fn limit_bytes(&self) -> u64 {
+        self.limit_bytes
+    }
+
     /// Waits until no other instant is being written. Steps come in bursts, and a thread for each would starve the nodes.
     pub(super) fn take_turn(&self) -> MutexGuard<'_, ()> {
         lock(&self.writing)
