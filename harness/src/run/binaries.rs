@@ -3,7 +3,6 @@
 use std::io::IsTerminal;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Instant;
 use std::{env, fs};
 
@@ -118,7 +117,6 @@ impl Workshop {
         if !std::io::stderr().is_terminal() {
             command.arg("--quiet");
         }
-        die_with_us(&mut command);
         let status = command.status().map_err(|error| {
             Error::new(
                 exit::MISSING,
@@ -280,19 +278,6 @@ fn store_failure(from: &Path, to: &Path, error: &std::io::Error) -> Error {
             exit::MISSING,
             format!("{} is missing: put it there", from.display()),
         )
-    }
-}
-
-/// Makes the kernel kill the command when this thread ends. This is the harness' main thread.
-fn die_with_us(command: &mut Command) {
-    use std::os::unix::process::CommandExt;
-    let die =
-        || nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).map_err(Into::into);
-    // SAFETY: between fork and exec the closure makes one system call. It allocates
-    // nothing and takes no lock.
-    #[allow(unsafe_code)]
-    unsafe {
-        command.pre_exec(die);
     }
 }
 

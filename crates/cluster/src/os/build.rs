@@ -2,10 +2,14 @@
 //! cargo builds them.
 
 use std::collections::BTreeSet;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::{env, fs, io};
+
+use nix::sys::prctl::set_pdeathsig;
+use nix::sys::signal::Signal;
 
 use util::stdout;
 
@@ -166,7 +170,7 @@ fn prerequisites(rule: &str) -> Vec<PathBuf> {
     paths.map(|path| path.replace('\0', " ").into()).collect()
 }
 
-/// Creates a cargo command that reads no input.
+/// Creates a cargo command that reads no input. It dies with the thread that starts it, so that thread must wait for it.
 pub fn cargo() -> Command {
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.stdin(Stdio::null());
@@ -179,6 +183,13 @@ pub fn cargo() -> Command {
         {
             command.env_remove(&name);
         }
+    }
+
+    let die_with_us = || set_pdeathsig(Signal::SIGKILL).map_err(Into::into);
+    // SAFETY: between fork and exec the closure makes one system call. It allocates nothing and takes no lock.
+    #[allow(unsafe_code)]
+    unsafe {
+        command.pre_exec(die_with_us);
     }
     command
 }
