@@ -133,7 +133,8 @@ fn run(mut build: Command, driver: &str) -> Result<(), Error> {
     let mut is_announced = false;
     let mut messages = Vec::new();
     for line in output.lines().map_while(Result::ok) {
-        if !line.trim_start().starts_with("Compiling ") {
+        let status = line.split_whitespace().next();
+        if !matches!(status, Some("Updating" | "Downloading" | "Compiling")) {
             messages.push(line);
         } else if !is_announced {
             is_announced = true;
