@@ -63,7 +63,7 @@ impl SwarmProgress {
         let about = if colour == Colour::Good {
             drawn(plan)
         } else {
-            format!("{} ({})", trouble(record, known), faults(plan))
+            trouble(plan, record, known)
         };
         let line = format!("[{:>3.0} s] {name}: {about}", record.took_s);
 
@@ -107,12 +107,19 @@ fn result(record: &Record, known: &Known) -> (&'static str, Colour) {
 }
 
 /// Names the first failure that is not known, or else says why the episode was not valid.
-fn trouble(record: &Record, known: &Known) -> String {
+fn trouble(plan: &Plan, record: &Record, known: &Known) -> String {
     let failures = record.failures.iter();
-    match failures.min_by_key(|failure| known.entry(failure).is_some()) {
-        Some(failure) if record.has_failed() => failure.symptom.title(),
-        _ => record.sentence.clone(),
-    }
+    let first = failures.min_by_key(|failure| known.entry(failure).is_some());
+    let Some(failure) = first.filter(|_| record.has_failed()) else {
+        return format!("{} ({})", record.sentence, faults(plan));
+    };
+
+    // The episode's faults alone would look like the cause of what a copy has shown.
+    let place = match failure.circumstances.crash_state {
+        Some(_) => "crash state".into(),
+        None => faults(plan),
+    };
+    format!("{} ({place})", failure.symptom.title())
 }
 
 /// Returns `3 nodes, register, kill + pause`.
@@ -161,8 +168,34 @@ fn status(worked: Duration, planned: Duration, records: &[Record]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use records::crash_states::{Crash, CrashState, Moment};
     use verdict::failures::Class;
     use verdict::findings::scripted::{failed, valid};
+
+    #[test]
+    fn a_failure_of_a_copy_names_the_crash_state_and_not_the_faults() {
+        let mut plan = Plan::default();
+        plan.stimulus.nemesis = vec!["partition".into()];
+        let mut record = failed(Class::LostWrite, "");
+        let line = |record: &Record| trouble(&plan, record, &Known::default());
+
+        assert_eq!(line(&record), "an acknowledged write is lost (partition)");
+
+        record.failures[0].circumstances.crash_state = Some(Box::new(CrashState {
+            number: 1,
+            at_ns: 0,
+            crash: Crash::PowerLoss,
+            moment: Moment::Reply {
+                key: "k1".into(),
+                value: Some(1),
+                durable_on: 0,
+                unsynced: None,
+            },
+            lost: Default::default(),
+            late_nodes: Vec::new(),
+        }));
+        assert_eq!(line(&record), "an acknowledged write is lost (crash state)");
+    }
 
     #[test]
     fn the_bar_shows_the_time_left_and_stays_full_after_the_planned_end() {
