@@ -1,5 +1,5 @@
 //! The library that Antithesis's SDKs load from `/usr/lib/libvoidstar.so`. It passes their records to the harness, and gives
-//! them random numbers that follow the seed. `src/cluster/sdk` is the other side.
+//! them random numbers that follow the seed. `crates/cluster/src/sdk` is the other side.
 //!
 //! It links to nothing, and takes its few C functions from the program that loads it. So it works with any C library that an
 //! image has. It takes no lock, because programs fork at any time.

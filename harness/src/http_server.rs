@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
-use util::exit::{self, Error};
+use console::exit::{self, Error};
 
 /// Pages contain text from the systems under test. This policy allows inline scripts and requests to this server, and
 /// nothing else.

@@ -6,8 +6,8 @@ use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use records::cause::{self, Cause, Kind, Sign};
-use records::verdict::VerdictFile;
+use records::result::verdict::VerdictFile;
+use records::run::cause::{self, Cause, Kind, Sign};
 
 use crate::left_out::left_out;
 use crate::runner::{self, NODE};

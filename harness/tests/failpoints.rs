@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use nemesis::portable;
-use records::layout::Layout;
-use records::load::StoredRun;
+use records::plan::layout::Layout;
+use records::run::load::StoredRun;
 
 use crate::runner::{self, NODE};
 

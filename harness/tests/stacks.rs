@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use records::load;
-use records::stacks::{self, Dump, Occasion};
+use records::run::load;
+use records::run::stacks::{self, Dump, Occasion};
 use sandbox::failpoint::Failpoints;
 
 use crate::left_out::left_out;

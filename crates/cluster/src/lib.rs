@@ -3,55 +3,17 @@
 
 #![allow(missing_docs, reason = "only the harness uses this crate")]
 
-pub mod actions;
-pub mod backups;
-pub mod behaviour;
-mod callers;
-mod causes;
-pub mod clocks;
 pub mod copies;
-pub mod cores;
-pub mod coverage;
-pub mod crash_states;
-mod crashes;
-mod damage;
-pub mod databases;
 pub mod deployment;
+mod diagnosis;
 pub mod disks;
-mod expected;
-mod forbidden;
-pub mod guests;
-mod harms;
-mod inspection;
-mod leaders;
-mod links;
-mod log_marks;
-pub mod log_search;
-mod long_logs;
-pub mod membership;
-pub mod monitor;
+pub mod health;
+pub mod members;
 pub mod network;
+pub mod nodes;
 pub mod os;
-mod processes;
-mod program_control;
-pub mod programs;
-mod proof;
-pub mod recipe;
-pub mod recovery;
-mod requests;
 pub mod sdk;
-pub mod serving;
-mod silence;
-mod sites;
-mod snapshot;
-mod stacks;
-pub mod start_script;
-pub mod storage;
-pub mod suite;
 pub mod tools;
-pub mod transfers;
-mod voters;
-pub mod white_box;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -68,26 +30,27 @@ use sandbox::shim::{Library, Shim};
 use tokio::net::TcpStream;
 use tracing::debug;
 
-use crate::behaviour::Behaviour;
+use crate::deployment::programs::Program;
 use crate::deployment::{Deployment, Profile};
+use crate::diagnosis::log_marks::LogMarks;
 use crate::disks::Disks;
-use crate::leaders::Role;
-use crate::log_marks::LogMarks;
+use crate::health::behaviour::Behaviour;
+use crate::health::serving::Serving;
+use crate::members::leaders::Role;
 use crate::network::addresses::RunAddresses;
-use crate::programs::{Processes, Program};
+use crate::nodes::programs::Processes;
 use crate::sdk::{Calm, Sdk};
-use crate::serving::Serving;
-use records::layout::Group;
 use records::node::{CLIENTS, NodeId};
+use records::plan::layout::Group;
 
-use records::observation::{Harm, NodeStatus, Observation};
+use console::exit::{self, Error};
+use records::run::observation::{Harm, NodeStatus, Observation};
 use records::{Lines, cannot_write};
-use util::clock::nanos;
-use util::exit::{self, Error};
-use util::sync::lock;
+use stdx::clock::nanos;
+use stdx::sync::lock;
 
-pub use crate::crashes::Crash;
-pub use crate::processes::Tally;
+pub use crate::diagnosis::crashes::Crash;
+pub use crate::nodes::processes::Tally;
 
 /// Owner id with which a database's supervisor holds nodes down. Injected faults use ids from 0, so
 /// they never have this one.
@@ -110,40 +73,40 @@ pub struct Cluster {
     /// Proxy of the HTTP ports, or the reason why there is none.
     http_proxy: Result<http_proxy::Proxy, String>,
     /// Calls of the user's commands, each with its node.
-    guests: Arc<guests::Guests>,
+    guests: Arc<nodes::guests::Guests>,
     members: BTreeMap<NodeId, Mutex<Member>>,
     disks: Disks,
     shims: BTreeMap<NodeId, Shim>,
-    clocks: clocks::Clocks,
-    tracing: stacks::Tracing,
+    clocks: nodes::clocks::Clocks,
+    tracing: diagnosis::stacks::Tracing,
     observations: Arc<Lines>,
     /// Ends of nodes that the harness did not cause, in their order.
     crashes: Mutex<Vec<Crash>>,
     /// Marks in the logs of each node that has started.
     log_marks: Mutex<BTreeMap<NodeId, BTreeMap<PathBuf, LogMarks>>>,
-    long_logs: Mutex<long_logs::LongLogs>,
+    long_logs: Mutex<diagnosis::long_logs::LongLogs>,
     /// True if crashed nodes start again.
     restarts: bool,
 
     /// Answers of nodes that should have been silent, by id of the injected fault.
-    unsilenced: Mutex<BTreeMap<u64, silence::Answers>>,
+    unsilenced: Mutex<BTreeMap<u64, nodes::silence::Answers>>,
     /// Harms that are on record, by id of the injected fault.
     harms: Mutex<BTreeSet<(u64, NodeId, Harm)>>,
-    blocks: Mutex<harms::Blocks>,
+    blocks: Mutex<nodes::harms::Blocks>,
     /// True once the cluster has been ready.
     was_ready: AtomicBool,
     /// True if no node may start any more.
     is_over: AtomicBool,
     /// What operator actions have left to do.
-    pending: actions::Pending,
+    pending: members::actions::Pending,
     behaviour: Arc<Behaviour>,
     /// `None` for built-in databases, which have no assertions.
     sdk: Option<Arc<Sdk>>,
     calm: Calm,
     serving: Serving,
-    cores: cores::Cores,
-    voters: Mutex<voters::Knowledge>,
-    saver: OnceLock<Arc<crash_states::Saver>>,
+    cores: health::cores::Cores,
+    voters: Mutex<members::voters::Knowledge>,
+    saver: OnceLock<Arc<copies::crash_states::Saver>>,
 }
 
 /// Declares the parts of a cluster. Each offers only its own methods, so a function that takes one acts on no other.
@@ -257,7 +220,7 @@ impl Cluster {
         observations: Arc<Lines>,
     ) -> Result<Cluster, Error> {
         let disks = disks.with_containers(&addresses, deployment.as_ref())?;
-        let links = links::start(&addresses, deployment.as_ref())?;
+        let links = nodes::links::start(&addresses, deployment.as_ref())?;
         if let Some(hosts) = deployment.protocols().hosts {
             hosts.prepare_networks(&links).map_err(|error| {
                 Error::new(
@@ -345,7 +308,7 @@ impl Cluster {
             blocks: Mutex::default(),
             was_ready: AtomicBool::new(false),
             is_over: AtomicBool::new(false),
-            pending: actions::Pending::default(),
+            pending: members::actions::Pending::default(),
             behaviour: Arc::default(),
             sdk: None,
             calm: Calm::default(),

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
-pub use base::http::{AROUND, Exchange};
 use hyper::http::request::Parts;
 use sandbox::util::sync::lock;
+pub use sandbox_types::http::{AROUND, Exchange};
 
 use crate::connection::Ends;
 use crate::kinds::{Kind, Learned};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use sandbox::util::sync::lock;
 use tokio::sync::watch;
 
-pub use base::http::Means;
+pub use sandbox_types::http::Means;
 
 use crate::kinds::Kind;
 

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use records::cores::LONGEST_BACKOFF;
 use records::faults::cuts_ns;
-use records::injection::Injection;
+use records::run::cores::LONGEST_BACKOFF;
+use records::run::injection::Injection;
 
 /// Returns the time from `now_ns` until TCP has retransmitted on all links that these faults have cut.
 pub fn left(injections: &[Injection], now_ns: u64) -> Duration {

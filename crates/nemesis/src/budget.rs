@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
-use records::layout::Layout;
 use records::node::NodeId;
 use records::plan::MaxDown;
-use util::sync::lock;
+use records::plan::layout::Layout;
+use stdx::sync::lock;
 
 /// Record of the nodes that each active fault has down, or may take down.
 #[derive(Debug)]

@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 use crate::Nemesis;
 use crate::faults::{self, Trace};
-use cluster::cores::Health;
+use cluster::health::cores::Health;
 use cluster::os::beat::tick;
-use records::cores::Period;
-use records::injection::Injection;
 use records::node::NodeId;
-use records::observation::Observation;
-use util::clock::nanos;
-use util::sync::lock;
+use records::run::cores::Period;
+use records::run::injection::Injection;
+use records::run::observation::Observation;
+use stdx::clock::nanos;
+use stdx::sync::lock;
 
 /// Time between two looks at the cluster.
 const LOOK: Duration = Duration::from_millis(25);

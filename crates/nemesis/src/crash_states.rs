@@ -3,10 +3,10 @@
 use sandbox::isolation::Wanted;
 
 use crate::{faults, support};
-use cluster::databases::{Database, Features};
+use databases::{Database, Features};
 use records::faults::Capability;
-use records::observation::Harm;
 use records::plan::Plan;
+use records::run::observation::Harm;
 
 /// Size of values in a plan that has none. Plain numbers are too short to be recognized in a file.
 const VALUE_SIZE: usize = 60;

@@ -39,16 +39,16 @@ use crate::lane::Lane;
 use crate::moments::Came;
 use crate::pacing::Pacing;
 use cluster::Cluster;
-use cluster::actions::Actions;
+use cluster::deployment::actions::Actions;
+use console::exit::Error;
 use records::Lines;
 use records::faults::Family;
-use records::injection::{Injection, LEFT_OUT};
-use records::layout::Layout;
 use records::node::NodeId;
+use records::plan::layout::Layout;
+use records::plan::promises::Promises;
 use records::plan::{CrashModel, FaultPlan, FaultSpec, Plan, ScheduledFault, TimeLimits};
-use records::promises::Promises;
-use util::exit::Error;
-use util::sync::lock;
+use records::run::injection::{Injection, LEFT_OUT};
+use stdx::sync::lock;
 
 /// Factors for the plan's interval. Each fault, and each pause before a fault, lasts the interval
 /// times a random factor from this range.

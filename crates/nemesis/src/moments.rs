@@ -11,9 +11,9 @@ use tokio::sync::watch;
 
 use crate::sleep;
 use cluster::Cluster;
-use cluster::behaviour::Cue;
-use cluster::transfers::Transfers;
-use cluster::white_box::WhiteBox;
+use cluster::deployment::white_box::WhiteBox;
+use cluster::health::behaviour::Cue;
+use cluster::nodes::transfers::Transfers;
 use records::node::NodeId;
 
 /// Time after which a lane looks for a new leader or a cue again.
@@ -163,7 +163,7 @@ async fn look<T>(every: Duration, find: impl Fn() -> Option<T>) -> T {
 mod tests {
     use super::*;
     use crate::faults::{self, View};
-    use cluster::databases::STORE;
+    use databases::STORE;
     use rand::SeedableRng as _;
 
     #[test]

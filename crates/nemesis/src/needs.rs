@@ -3,7 +3,7 @@
 use sandbox::links::LinkBackend;
 
 use crate::faults::Fault;
-use cluster::databases::Capabilities;
+use databases::Capabilities;
 use records::faults::Capability;
 
 /// What a fault can need of the machine. `ordeal doctor` tries each.

@@ -10,7 +10,7 @@ use super::sleep;
 use cluster::Cluster;
 use cluster::deployment::Witness;
 use records::plan::Plan;
-use util::sync::lock;
+use stdx::sync::lock;
 
 /// Number of faults in a row that may hit a cluster which is not known to serve.
 const IN_A_ROW: u32 = 2;

@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 
 use crate::faults::Parse as _;
 use crate::faults::{KILL, Kind, SERVICE, Setting};
-use records::fault_spec::Chosen;
 use records::faults::Power;
-use records::injection::Injection;
-use records::layout::Layout;
 use records::node::NodeId;
+use records::plan::fault_spec::Chosen;
+use records::plan::layout::Layout;
 use records::plan::{CrashModel, FaultSpec, ScheduledFault};
-use util::word::Word as _;
+use records::run::injection::Injection;
+use stdx::word::Word as _;
 
 /// Shapes that choose the same roles each time.
 const FIXED_SHAPES: [&str; 5] = [

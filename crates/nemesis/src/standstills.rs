@@ -9,14 +9,14 @@ use workloads::Op;
 use crate::faults::KILL;
 use crate::{Nemesis, support};
 use cluster::Cluster;
-use cluster::cores::Standstill;
 use cluster::deployment::Pinning;
+use cluster::health::cores::Standstill;
 use cluster::os::beat::tick;
-use records::cores::Terms;
 use records::node::NodeId;
-use records::observation::Observation;
 use records::plan::Plan;
-use util::clock::nanos;
+use records::run::cores::Terms;
+use records::run::observation::Observation;
+use stdx::clock::nanos;
 
 /// Time between two looks at the cluster.
 const LOOK: Duration = Duration::from_millis(100);

@@ -10,8 +10,8 @@ use sandbox::links::{LinkBackend, Links};
 
 use super::faults::{self, Fault, healthy_core};
 use super::needs::{Facility, Way, way_on, ways};
-use cluster::actions;
-use cluster::databases::Database;
+use cluster::deployment::actions;
+use databases::Database;
 use records::faults::Capability;
 use records::faults::Power;
 use records::plan::{CrashModel, Plan};

@@ -4,68 +4,15 @@
 
 #![allow(missing_docs, reason = "only the harness uses this crate")]
 
-pub mod account;
-pub mod assertions;
-pub mod backups;
-pub mod build;
 pub mod built_in;
-pub mod calls;
-pub mod campaign;
-pub mod cause;
-pub mod client_load;
-pub mod copies;
-pub mod cores;
-pub mod crash_states;
-pub mod culprits;
-pub mod damage;
-pub mod details;
-pub mod excuse;
-pub mod exercise;
-pub mod failure;
-pub mod fault_spec;
 pub mod faults;
 #[doc(hidden)]
 pub mod fixture;
-pub mod frames;
-pub mod half_working;
-pub mod history;
-pub mod host_facts;
-pub mod injection;
-pub mod inspection;
-pub mod journal;
-pub mod keep;
-pub mod layout;
-pub mod liveness;
-pub mod load;
-pub mod logs;
-pub mod messages;
-pub mod metrics;
-pub mod modes;
 pub mod node;
-pub mod node_events;
-pub mod node_names;
-pub mod not_tested;
-pub mod obligations;
-pub mod observation;
-pub mod old_data;
-pub mod packed;
 pub mod plan;
-pub mod promises;
-pub mod reached;
-pub mod recall;
-pub mod record;
-pub mod repeats;
-pub mod replica;
-pub mod replication;
-pub mod role;
-pub mod run_end;
-pub mod scratch;
-pub mod seen;
-pub mod stacks;
-pub mod summary;
-pub mod tried;
-pub mod upgrade;
-pub mod verdict;
+pub mod result;
+pub mod run;
+pub mod series;
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -79,28 +26,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::plan::Plan;
-use crate::replication::Replication;
-use util::exit::{self, Error};
-use util::secrets;
-use util::sync::lock;
-
-/// Names of the evidence files, in which nodes record their own events.
-pub mod evidence {
-    use std::path::{Path, PathBuf};
-
-    /// File name extension of evidence files.
-    pub const EXTENSION: &str = ".events.jsonl";
-
-    /// Returns the name of a node's evidence file, relative to the run's folder.
-    pub fn name(node: u16) -> String {
-        format!("nodes/n{node}{EXTENSION}")
-    }
-
-    /// Returns the path of a node's evidence file. `folder` is the run's folder.
-    pub fn file(folder: &Path, node: u16) -> PathBuf {
-        folder.join(name(node))
-    }
-}
+use crate::plan::replication::Replication;
+use console::exit::{self, Error};
+use console::secrets;
+use stdx::sync::lock;
 
 /// Plan of the run, as JSON.
 pub const PLAN: &str = "plan.json";

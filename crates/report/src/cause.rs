@@ -2,19 +2,19 @@
 
 use std::path::Path;
 
-use base::disk::{DiskCall, LoggedCall, Outcome, WHOLE_DISK};
 use checker::terminal;
 use maud::{Markup, PreEscaped, html};
+use sandbox_types::disk::{DiskCall, LoggedCall, Outcome, WHOLE_DISK};
 use serde_json::{Value, json};
 
 use crate::html::Table;
-use records::culprits;
+use console::counts::{count, counted};
+use console::markdown;
 use records::faults;
-use records::inspection::{
+use records::plan::culprits;
+use records::run::inspection::{
     CrashCalls, DATA, Damage, LARGEST_PROOF_MIB, NoProof, PROOF, Proof, SCRIPT,
 };
-use util::counts::{count, counted};
-use util::markdown;
 use verdict::findings::{Finding, Flaw, Gap, Inspected, RootCause};
 
 /// Most functions of a stack that a row of the calls shows.

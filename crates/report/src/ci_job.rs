@@ -6,11 +6,11 @@ use checker::{Verdict, terminal};
 
 use crate::account::words;
 use crate::cause;
-use records::assertions::Unreached;
-use records::load::Verdicts;
-use records::node_names::NodeNames;
-use records::record::Record;
-use util::exit::RunVerdict;
+use console::exit::RunVerdict;
+use records::result::node_names::NodeNames;
+use records::run::assertions::Unreached;
+use records::run::load::Verdicts;
+use records::series::record::Record;
 use verdict::failures::{Entry, Known};
 use verdict::findings::{BroadEntry, Finding, State, Summary};
 
@@ -149,7 +149,8 @@ impl CiRun {
             .flat_map(|failure| failure.checks())
             .filter(|check| !failing.contains(check));
 
-        let plan = file(records::PLAN).and_then(|path| records::load::plan(path.parent()?).ok());
+        let plan =
+            file(records::PLAN).and_then(|path| records::run::load::plan(path.parent()?).ok());
         let names = plan
             .map(|plan| NodeNames::new(&plan.layout()))
             .unwrap_or_default();

@@ -6,17 +6,17 @@ use checker::{Valid, Verdict};
 
 use crate::Run;
 use crate::plots::{self, Panel};
-use records::account::{Account, Incident};
-use records::metrics::fault_windows::Window;
-use records::metrics::leaders::{Leaders, Role};
-use records::metrics::operations::{Counts, Latencies, Samples};
-use records::metrics::outages::Outages;
-use records::metrics::pauses::Pauses;
-use records::metrics::rollbacks::Rollbacks;
 use records::node::NodeId;
-use records::node_names::NodeNames;
-use records::observation::{self, Observation};
+use records::result::account::{Account, Incident};
+use records::result::node_names::NodeNames;
+use records::run::observation::{self, Observation};
 use verdict::accounts;
+use verdict::metrics::fault_windows::Window;
+use verdict::metrics::leaders::{Leaders, Role};
+use verdict::metrics::operations::{Counts, Latencies, Samples};
+use verdict::metrics::outages::Outages;
+use verdict::metrics::pauses::Pauses;
+use verdict::metrics::rollbacks::Rollbacks;
 
 /// Run, and the figures computed from it.
 pub struct Data<'a> {

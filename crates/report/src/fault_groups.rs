@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use crate::data::Data;
 use records::faults;
-use records::injection::Injection;
-use records::metrics::fault_windows::Window;
+use records::run::injection::Injection;
+use verdict::metrics::fault_windows::Window;
 
 /// All faults of a kind, or those with one of its shapes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

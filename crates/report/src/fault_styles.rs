@@ -8,7 +8,7 @@ use maud::{Markup, html};
 use crate::palette::Colour;
 use crate::units;
 use records::faults::{ALL, Family, Hatch};
-use records::injection::Injection;
+use records::run::injection::Injection;
 
 /// Name and style of all faults without a record, such as those of a later release.
 const OTHER: (&str, (Family, Hatch)) = ("other", (Family::Other, Hatch::Plain));

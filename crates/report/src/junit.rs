@@ -9,8 +9,8 @@ use maud::{Markup, PreEscaped, html};
 
 use crate::ci_job::{CiFinding, CiJob, CiRun};
 use crate::html::finish;
-use records::assertions::Unreached;
-use util::exit::RunVerdict;
+use console::exit::RunVerdict;
+use records::run::assertions::Unreached;
 use verdict::checks;
 
 /// Result of a test case.
@@ -170,7 +170,7 @@ fn details(run: &CiRun) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use util::exit;
+    use console::exit;
 
     fn junit(runs: [CiRun; 1]) -> String {
         super::junit(&CiJob {

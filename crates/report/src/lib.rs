@@ -34,7 +34,7 @@ mod tests;
 
 use std::path::Path;
 
-use util::exit::Error;
+use console::exit::Error;
 use verdict::accounts;
 
 pub use account::words::headline;
@@ -69,7 +69,7 @@ pub fn draw(run: &Run, folder: &Path) -> Result<(), Error> {
         records::write_whole(path, content.as_bytes())
             .map_err(|error| records::cannot_write(path, &error))
     };
-    records::account::write(folder, &accounts::of_failures(run))?;
+    records::result::account::write(folder, &accounts::of_failures(run))?;
 
     let plots = folder.join(records::PLOTS);
     std::fs::create_dir_all(&plots).map_err(|error| records::cannot_write(&plots, &error))?;

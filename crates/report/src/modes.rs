@@ -6,7 +6,7 @@ use crate::html::Table;
 use crate::sections::lost_writes;
 use crate::small_page::small_page;
 use crate::units;
-use records::modes::{Comparison, Row, lost_in_words, word};
+use records::series::modes::{Comparison, Row, lost_in_words, word};
 
 /// Returns the whole page. It loads nothing.
 pub fn modes(comparison: &Comparison) -> String {

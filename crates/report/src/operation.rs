@@ -4,7 +4,7 @@ use checker::Involved;
 use maud::{Markup, html};
 
 use crate::units;
-use records::node_names::NodeNames;
+use records::result::node_names::NodeNames;
 
 pub use verdict::failures::operations::words;
 

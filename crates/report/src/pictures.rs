@@ -5,7 +5,7 @@ use maud::{Markup, PreEscaped, html};
 use crate::data::Data;
 use crate::html::finish;
 use crate::{palette, plots, story};
-use records::campaign::PICTURE;
+use records::series::campaign::PICTURE;
 
 /// Styles of drawings. The page's style sheet contains the same ones.
 const STYLE: &str = ":root{--ground:#fbfbfa;--card:#fff;background:var(--ground);font-family:system-ui,sans-serif}\

@@ -6,7 +6,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::html::finish;
 use crate::palette;
-use util::exit::RunVerdict;
+use console::exit::RunVerdict;
 
 const STYLE: &str = concat!(include_str!("style.css"), include_str!("plots.css"));
 

@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use records::stacks::{self, Dump, Group};
-use util::counts::counted;
-use util::markdown;
+use console::counts::counted;
+use console::markdown;
+use records::run::stacks::{self, Dump, Group};
 
 pub use verdict::accounts::stacks::of_run;
 
@@ -89,10 +89,10 @@ fn without_directory(function: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use base::stacks::Missing;
+    use sandbox_types::stacks::Missing;
 
     use super::*;
-    use records::stacks::{Frame, Kind, Occasion};
+    use records::run::stacks::{Frame, Kind, Occasion};
     use verdict::fixture;
 
     fn group(kind: Kind, name: &str, functions: &str) -> Group {

@@ -3,19 +3,19 @@
 use std::io::Write;
 use std::path::Path;
 
-use base::disk::LOST_PAGE;
 use checker::{Valid, Verdict};
+use sandbox_types::disk::LOST_PAGE;
 
 use crate::account::{core, request_words, words};
 use crate::{Run, stacks};
-use records::account::{Account, Incident, Kind, Role};
-use records::failure::RunFailure;
-use records::liveness::Liveness;
-use util::exit::RunVerdict;
-use util::program;
-use util::sparse_files::disk_use;
-use util::stdout::shown;
-use util::terminal::{Colour, paint};
+use console::exit::RunVerdict;
+use console::program;
+use console::stdout::shown;
+use console::terminal::{Colour, paint};
+use records::result::account::{Account, Incident, Kind, Role};
+use records::result::failure::RunFailure;
+use records::result::liveness::Liveness;
+use stdx::sparse_files::disk_use;
 use verdict::accounts::{self, losses};
 use verdict::checks::plain;
 
@@ -77,7 +77,7 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         line(out, &format!("  not tested: {untested}"))?;
     }
 
-    let spare = records::keep::spare_bytes(folder);
+    let spare = verdict::keep::spare_bytes(folder);
     if run.verdict == RunVerdict::Valid && spare > LARGE_BYTES {
         let all = disk_use(folder);
         writeln!(

@@ -6,8 +6,8 @@ use checker::{Event, History};
 use serde_json::json;
 
 use crate::{Run, render, units};
-use records::evidence;
-use records::observation::Observation;
+use records::run::evidence;
+use records::run::observation::Observation;
 use verdict::checks::whitebox;
 use verdict::failures::{self, Records};
 use verdict::fixture;
@@ -366,7 +366,7 @@ fn draws_pages_to_look_at() {
 fn a_lost_write_names_the_fault_that_followed_it() {
     let mut run = fixture::invalid();
     let lost = &mut run.verdicts[0].violations[0];
-    lost.anomaly = records::verdict::LOST_WRITE.into();
+    lost.anomaly = records::result::verdict::LOST_WRITE.into();
     (lost.operations[0].start_ns, lost.operations[0].end_ns) = (1, Some(2));
     lost.operations[0].essential = true;
     run.injections.retain(|injection| {
@@ -395,7 +395,7 @@ fn a_slow_start_changes_no_throughput() {
         };
         run.history =
             History::new(run.history.events().map(late).collect::<Vec<_>>()).expect("a history");
-        let (figures, seconds) = records::metrics::summary::measured(&run.history, &[], &[], &[]);
+        let (figures, seconds) = verdict::metrics::summary::measured(&run.history, &[], &[], &[]);
         let tile = render(&run)
             .split("<li>")
             .find(|item| item.starts_with("<span>Throughput"))

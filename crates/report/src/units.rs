@@ -1,8 +1,8 @@
 //! Numbers in a readable form: counts with separators, durations in a suitable unit, times in
 //! seconds.
 
-pub use util::counts::{count, counted};
-pub use util::excerpt::shortened;
+pub use console::counts::{count, counted};
+pub use console::excerpt::shortened;
 
 /// Formats a duration in a suitable unit: `340 µs`, `8.12 ms`, `1.24 s`, `2 min 5 s`. Durations of
 /// less than two minutes are rounded to three digits.

@@ -13,4 +13,8 @@ pub mod failures;
 pub mod findings;
 #[doc(hidden)]
 pub mod fixture;
+pub mod keep;
+pub mod metrics;
 pub mod record;
+pub mod repeats;
+pub mod scratch;

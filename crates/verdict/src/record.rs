@@ -3,14 +3,15 @@
 use std::path::Path;
 use std::time::SystemTime;
 
-use records::assertions::Assertions;
-use records::liveness::Liveness;
-use records::node_names::NodeNames;
+use crate::repeats;
+use console::exit::RunVerdict;
 use records::plan::Plan;
-use records::record::Record;
-use records::verdict::VerdictFile;
-use records::{inspection, repeats};
-use util::exit::RunVerdict;
+use records::result::liveness::Liveness;
+use records::result::node_names::NodeNames;
+use records::result::verdict::VerdictFile;
+use records::run::assertions::Assertions;
+use records::run::inspection;
+use records::series::record::Record;
 
 use crate::{checks, failures};
 
@@ -79,7 +80,7 @@ fn liveness(verdict: &VerdictFile, names: &NodeNames) -> Liveness {
 
 fn template(directory: &Path, plan: &Plan) -> Option<String> {
     let planned = plan.stimulus.commands.as_ref()?.template.clone();
-    planned.or_else(|| records::load::ending(directory).ok()??.template)
+    planned.or_else(|| records::run::load::ending(directory).ok()??.template)
 }
 
 /// Reads the verdict of a run. `None` if it has none.

@@ -1,6 +1,6 @@
 //! Client of PostgreSQL and of databases that speak its protocol, such as CockroachDB.
 
-#[path = "../../../crates/cluster/src/databases/postgres/sqlstate.rs"]
+#[path = "../../../crates/databases/src/postgres/sqlstate.rs"]
 mod sqlstate;
 
 use std::future::poll_fn;

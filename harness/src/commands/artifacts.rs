@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::commands::morning::directory::ESSENTIAL;
-use records::{campaign, cannot_write, write_whole};
+use console::exit::{Error, RunVerdict};
+use records::series::campaign;
+use records::{cannot_write, write_whole};
 use report::CiRun;
-use util::exit::{Error, RunVerdict};
 use verdict::findings::Finding;
 
 /// Files of a run that are copied: the report, its verdict, and what `--replay` needs.
@@ -84,7 +85,7 @@ fn copy_findings(
 ) -> io::Result<()> {
     let mut names: Vec<PathBuf> = Vec::new();
     for finding in findings {
-        for below in ["", records::calls::SCRIPTS, "nodes"] {
+        for below in ["", records::run::calls::SCRIPTS, "nodes"] {
             let directory = finding.directory().join(below);
             let entries = fs::read_dir(out.join(&directory))
                 .into_iter()

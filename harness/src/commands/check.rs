@@ -4,9 +4,9 @@ use std::path::Path;
 
 use crate::run::conclude;
 use crate::run::progress::{Progress, Style};
-use records::keep;
-use util::exit::{self, Error, RunVerdict};
-use util::stdout::print_line;
+use console::exit::{self, Error, RunVerdict};
+use console::stdout::print_line;
+use records::result::verdict::{NO_HISTORY, judged_and_deleted};
 
 /// Judges the run in `folder` and returns its verdict. If `--keep figures` deleted the history,
 /// the stored verdict still holds. `budget` multiplies the limits of searches.
@@ -14,11 +14,11 @@ use util::stdout::print_line;
 /// # Errors
 /// The folder is not a run folder, or one of its files is damaged.
 pub fn check(folder: &Path, budget: u32) -> Result<RunVerdict, Error> {
-    if let Some(file) = keep::judged_and_deleted(folder) {
+    if let Some(file) = judged_and_deleted(folder) {
         print_line!(
             "{}: the verdict is unchanged. {}, so it cannot be checked again",
             file.verdict.word(),
-            keep::NO_HISTORY
+            NO_HISTORY
         );
         return Ok(file.verdict);
     }

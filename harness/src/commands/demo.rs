@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 use crate::commands::args;
 use crate::run::options::RunOptions;
 use crate::scheduler::{Limits, Outcome, Scheduler, Series};
-use records::details::Kept;
-use records::load::StoredRun;
-use records::metrics::fault_windows::Window;
-use records::metrics::leaders::{Leaders, Role};
-use records::verdict::{LostWrite, VerdictFile};
+use console::exit::{Error, RunVerdict};
+use console::program;
+use console::stdout::print_line;
+use records::result::details::Kept;
+use records::result::verdict::{LostWrite, VerdictFile};
+use records::run::load::StoredRun;
 use report::counted;
-use util::clock::nanos;
-use util::exit::{Error, RunVerdict};
-use util::program;
-use util::stdout::print_line;
+use stdx::clock::nanos;
 use verdict::checks;
+use verdict::metrics::fault_windows::Window;
+use verdict::metrics::leaders::{Leaders, Role};
 
 /// Flags of both runs. The leader is cut off from the others again and again.
 const BOTH: &str = "--nodes 3 --nemesis partition:isolate-leader --interval 0.7 --time 8";

@@ -13,8 +13,8 @@ use crate::commands::{
 use crate::scheduler;
 use cluster::os::build;
 use cluster::os::orphans;
-use util::exit::{Error, RunVerdict};
-use util::stdout;
+use console::exit::{Error, RunVerdict};
+use console::stdout;
 
 fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<RunVerdict, Error> {
     let ci = flags.ci.clone();

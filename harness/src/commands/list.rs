@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use cluster::databases::{self, Database};
+use databases::Database;
 use nemesis::faults::{self, Fault};
 use nemesis::{needs, schedule, support};
 
-use util::closest::no_such;
-use util::exit::{self, Error};
-use util::stdout::print_line;
+use console::closest::no_such;
+use console::exit::{self, Error};
+use console::stdout::print_line;
 
 /// Prints the list `what`. `name` selects one entry, if the list supports that.
 ///

@@ -9,12 +9,12 @@ use crate::commands::campaign::{nights, print_results, publish};
 use crate::commands::ci::Ci;
 use crate::commands::morning::Morning;
 use crate::commands::swarm::print_gaps;
-use records::campaign::{self, Description, JOURNAL, Shard};
+use console::exit::{self, Error, RunVerdict};
 use records::cannot_write;
-use records::journal::{self, Recorded};
-use records::record::Record;
+use records::series::campaign::{self, Description, JOURNAL, Shard};
+use records::series::journal::{self, Recorded};
+use records::series::record::Record;
 use report::counted;
-use util::exit::{self, Error, RunVerdict};
 use verdict::findings::{Night, Summary};
 
 /// Part of a campaign.

@@ -12,17 +12,16 @@ use crate::commands::repeat::in_turn;
 use crate::run::options::RunOptions;
 use crate::run::progress::Style;
 use crate::scheduler::Outcome;
-use cluster::databases;
 use cluster::os::host_info;
-use records::details::{self, Kept};
-use records::keep::{self, Keep};
-use records::load::{self, Verdicts};
-use records::metrics::by_kind;
-use records::modes::{Comparison, Row, lost_in_words, word};
-use records::replication::Replication;
-use util::exit::{Error, RunVerdict};
-use util::stdout::{self, print_line};
+use console::exit::{Error, RunVerdict};
+use console::stdout::{self, print_line};
+use records::plan::replication::Replication;
+use records::result::details::{self, Kept};
+use records::run::load::{self, Verdicts};
+use records::series::modes::{Comparison, Row, lost_in_words, word};
 use verdict::checks::catalogue;
+use verdict::keep::{self, Keep};
+use verdict::metrics::by_kind;
 
 /// File name of the table as JSON.
 pub const TABLE: &str = "modes.json";
@@ -211,7 +210,7 @@ mod tests {
     use checker::Valid;
 
     use super::*;
-    use records::verdict::LostWrite;
+    use records::result::verdict::LostWrite;
     use verdict::fixture;
 
     fn row(replication: Replication, details: serde_json::Value, verdict: RunVerdict) -> Row {

@@ -4,10 +4,10 @@ use crate::run::options::RunOptions;
 use crate::run::progress::Progress;
 use crate::scheduler::Outcome;
 use crate::series::{self, Budget, Job, Retention, Slot, Source};
-use records::build::Build;
-use records::record::Record;
+use console::exit::{self, Error, RunVerdict};
+use records::run::build::Build;
+use records::series::record::Record;
 use report::cause;
-use util::exit::{self, Error, RunVerdict};
 use verdict::findings::{Agenda, Answer, Finding, FollowUp, Night};
 
 /// Runs about one finding, until the agenda wants no more.

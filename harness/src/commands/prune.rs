@@ -5,9 +5,9 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use records::summary::{self, Summary};
-use util::exit::{self, Error, RunVerdict};
-use util::stdout::print_line;
+use console::exit::{self, Error, RunVerdict};
+use console::stdout::print_line;
+use records::result::summary::{self, Summary};
 
 /// Time since the last change during which a run without a verdict may still be in progress.
 const UNDER_WAY: Duration = Duration::from_secs(3600);

@@ -5,12 +5,12 @@ use std::path::Path;
 use checker::History;
 
 use crate::commands::check;
-use records::keep::{NO_HISTORY, judged_and_deleted};
-use records::load;
-use records::verdict::VerdictFile;
+use console::exit::{self, Error};
+use console::stdout::print_line;
+use records::result::verdict::VerdictFile;
+use records::result::verdict::{NO_HISTORY, judged_and_deleted};
+use records::run::load;
 use report::Run;
-use util::exit::{self, Error};
-use util::stdout::print_line;
 use verdict::checks::{self, JudgedRun};
 
 /// Reads the history of a run. An incomplete last line is left out.

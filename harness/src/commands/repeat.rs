@@ -15,13 +15,13 @@ use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, Style};
 use crate::scheduler::{Outcome, Scheduler};
 use crate::series::{self, Break, Job, Slot, Source};
-use records::journal::{self, Journal};
-use records::keep::{self, Keep};
+use console::exit::{self, Error, RunVerdict};
+use console::stdout::{self, print_line};
 use records::plan::Plan;
-use records::record::Record;
-use records::repeats::{counted, name};
-use util::exit::{self, Error, RunVerdict};
-use util::stdout::{self, print_line};
+use records::series::journal::{self, Journal};
+use records::series::record::Record;
+use verdict::keep::{self, Keep};
+use verdict::repeats::{counted, name};
 
 /// Executes the run as often as the user asked. Later runs inject the same faults as the first one.
 /// Real processes are not deterministic, so the verdicts may differ. The summary counts them.

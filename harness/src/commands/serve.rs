@@ -6,9 +6,9 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use crate::http_server::{self, Answer, Route};
-use records::summary;
-use util::exit::{self, Error};
-use util::stdout::print_line;
+use console::exit::{self, Error};
+use console::stdout::print_line;
+use records::result::summary;
 
 const PAGE: &str = include_str!("serve.html");
 

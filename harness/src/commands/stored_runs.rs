@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use clap::Subcommand;
 
 use crate::commands::{compare, prune, redraw, serve};
-use util::exit::{Error, RunVerdict};
-use util::values::{address, whole};
+use console::exit::{Error, RunVerdict};
+use console::values::{address, whole};
 
 /// Command for stored runs.
 #[derive(Debug, Subcommand)]

@@ -14,18 +14,17 @@ use crate::run::options::RunOptions;
 use crate::run::progress::Style;
 use crate::scheduler::{Limits, Outcome, Scheduler};
 use crate::series::{self, Break, CoverageWatch, Episodes, Job, Observer};
-use cluster::databases;
 use cluster::os::debug_log;
+use console::exit::{Error, RunVerdict};
+use console::program;
+use console::stdout::{self, print_line};
 use nemesis::swarm::{self, Swarm};
 use records::plan::{FaultSpec, Plan};
-use records::record::Record;
-use records::repeats;
+use records::series::record::Record;
 use report::{CiRun, IdleFaults, counted};
-use util::exit::{Error, RunVerdict};
-use util::program;
-use util::stdout::{self, print_line};
 use verdict::failures::Known;
 use verdict::findings::{Avoidance, Night, Summary, Tolerance};
+use verdict::repeats;
 
 /// Most faults without an effect that the summary names, if a page has them all.
 const MOST_NAMED: usize = 3;

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use crate::run::progress::{self, Progress, Style};
 use cluster::os::debug_log;
+use console::excerpt::excerpt;
+use console::exit::RunVerdict;
+use console::stdout;
+use console::terminal::{self, Colour};
 use records::plan::Plan;
-use records::record::Record;
+use records::series::record::Record;
 use report::counted;
-use util::excerpt::excerpt;
-use util::exit::RunVerdict;
-use util::stdout;
-use util::terminal::{self, Colour};
 use verdict::failures::Known;
 
 /// Most characters of an episode's line.
@@ -168,7 +168,7 @@ fn status(worked: Duration, planned: Duration, records: &[Record]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use records::crash_states::{Crash, CrashState, Moment};
+    use records::run::crash_states::{Crash, CrashState, Moment};
     use verdict::failures::Class;
     use verdict::findings::scripted::{failed, valid};
 

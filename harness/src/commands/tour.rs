@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use util::exit::{self, Error, RunVerdict};
-use util::stdout::print_line;
+use console::exit::{self, Error, RunVerdict};
+use console::stdout::print_line;
 
 const PAGE: &str = include_str!("tour.md");
 /// File that the first command needs. The page works only where it is.

@@ -12,9 +12,9 @@ use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, Style};
 use crate::scheduler::{Limits, Scheduler, short_jobs};
 use crate::series;
+use console::exit::{self, Error, RunVerdict};
+use console::stdout::{self, print_line};
 use records::cannot_write;
-use util::exit::{self, Error, RunVerdict};
-use util::stdout::{self, print_line};
 use verdict::findings::{Answer, Finding, Memory, Night, State, Summary, Tolerance};
 
 /// Repeats a finding as often as its rate demands. Returns its own exit code if it shows, 0 if it is gone, and else 2.

@@ -9,7 +9,7 @@ use std::{env, fs};
 use sandbox::shim::Library;
 
 use cluster::os::build;
-use util::exit::{self, Error};
+use console::exit::{self, Error};
 
 /// Files that a run needs to start its nodes.
 pub struct Binaries {

@@ -13,16 +13,16 @@ use std::time::{Duration, SystemTime};
 
 use crate::run::images;
 use crate::run::options::RunOptions;
-use cluster::databases;
 use cluster::deployment::Deployment;
 use cluster::os::program_files;
-use records::build::{self, Build};
+use console::exit::Error;
+use records::cannot_write;
 use records::node::NodeId;
 use records::plan::Target;
-use records::{campaign, cannot_write};
-use util::digest;
-use util::exit::Error;
-use util::sync::lock;
+use records::run::build::{self, Build};
+use records::series::campaign;
+use stdx::digest;
+use stdx::sync::lock;
 
 /// Time until the first look at the processes. Each further look waits twice as long.
 const FIRST_LOOK: Duration = Duration::from_millis(200);

@@ -6,8 +6,8 @@ use checker::Valid;
 use serde_json::json;
 
 use crate::run::progress::{Progress, Style};
+use console::exit::{Error, RunVerdict};
 use report::Run;
-use util::exit::{Error, RunVerdict};
 use verdict::checks;
 
 /// Judges the run in `folder` and writes `verdict.json` and `report.html` there. Prints the verdict

@@ -22,19 +22,20 @@ use super::progress::Progress;
 use super::stop::{self, Stop};
 use super::{images, log_stamps, panics, upgrade};
 use cluster::Cluster;
-use cluster::databases::{self, Database, VersionCommand};
 use cluster::disks::Disks;
 use cluster::network::addresses::RunAddresses;
 use cluster::os::{free_space, host_info};
 use cluster::sdk::Sdk;
+use console::exit::Error;
+use databases::{Database, VersionCommand};
 use nemesis::support;
+use records::Lines;
 use records::faults::Capability;
 use records::plan::Plan;
-use records::run_end::{self, RunEnd};
-use records::seen::{self, Earlier};
-use records::{Lines, inspection};
-use util::clock::nanos;
-use util::exit::Error;
+use records::run::inspection;
+use records::run::run_end::{self, RunEnd};
+use records::run::seen::{self, Earlier};
+use stdx::clock::nanos;
 use verdict::failures::Class;
 
 /// Time limit for the program under test to print its version.

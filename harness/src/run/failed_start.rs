@@ -5,14 +5,14 @@ use serde_json::json;
 
 use crate::run::progress::Progress;
 use cluster::Cluster;
-use records::assertions::Assertions;
-use records::cause::{self, Kind};
+use console::exit::{Error, RunVerdict};
 use records::node::NodeId;
-use records::node_names::NodeNames;
-use records::not_tested::NotTested;
-use records::stacks::Occasion;
-use records::verdict::{Evidence, FORMAT, VerdictFile};
-use util::exit::{Error, RunVerdict};
+use records::result::node_names::NodeNames;
+use records::result::not_tested::NotTested;
+use records::result::verdict::{Evidence, FORMAT, VerdictFile};
+use records::run::assertions::Assertions;
+use records::run::cause::{self, Kind};
+use records::run::stacks::Occasion;
 use verdict::checks::{assertions, catalogue};
 use verdict::failures::{self, Class, Detection, Records};
 
@@ -153,7 +153,7 @@ pub async fn record(
             .into_iter()
             .collect(),
     };
-    if let Ok(plan) = records::load::plan(folder) {
+    if let Ok(plan) = records::run::load::plan(folder) {
         let run = Records {
             directory: folder,
             plan: &plan,

@@ -36,14 +36,14 @@ use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use cluster::Cluster;
 use cluster::deployment::Reports;
-use cluster::recovery::Problem;
-use records::cause::{Obstacle, Unrecovered};
+use cluster::health::recovery::Problem;
+use console::counts::counted;
 use records::node::NodeId;
 use records::plan::Plan;
-use records::run_end::Drain;
-use util::clock::nanos;
-use util::counts::counted;
-use util::sync::lock;
+use records::run::cause::{Obstacle, Unrecovered};
+use records::run::run_end::Drain;
+use stdx::clock::nanos;
+use stdx::sync::lock;
 use verdict::failures::Class;
 
 /// Longest time until a node leads that was chosen.

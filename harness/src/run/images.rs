@@ -7,10 +7,10 @@ use sandbox::container::{InMemory, VOLUMES};
 use serde_json::json;
 
 use crate::run::options::RunOptions;
-use cluster::databases::Database;
-use cluster::databases::file::images::{check_sandbox, get};
+use console::exit::Error;
+use databases::Database;
+use databases::file::images::{check_sandbox, get};
 use records::node::NodeId;
-use util::exit::Error;
 
 pub(super) const FILE: &str = "images.json";
 

@@ -17,10 +17,10 @@ use workloads::{Context, Generator, Next, Op, ReadWriteTxn, Request};
 use crate::run::histogram::Histogram;
 use crate::run::worker::{Done, Job};
 use nemesis::Note;
-use records::calls::{self, CallValue};
-use records::history::{OPEN_LOOP, Recorder};
 use records::node::NodeId;
-use util::clock::nanos;
+use records::run::calls::{self, CallValue};
+use records::run::history::{OPEN_LOOP, Recorder};
+use stdx::clock::nanos;
 
 /// Backlog that the interpreter still catches up on when it falls behind the rate. It skips
 /// operations that were due even earlier.

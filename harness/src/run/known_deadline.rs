@@ -5,10 +5,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::run::phases::shutdown::Crashes;
-use cluster::recovery::FailedRecovery;
-use cluster::{Cluster, recovery};
+use cluster::Cluster;
+use cluster::health::recovery;
+use cluster::health::recovery::FailedRecovery;
 use records::plan::Plan;
-use records::run_end::RunEnd;
+use records::run::run_end::RunEnd;
 use verdict::checks;
 use verdict::failures::{Known, Records, RunFailure};
 

@@ -13,10 +13,10 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
 
 use cluster::os::writes::Writes;
-use records::logs::{Log, Source, Stamp};
+use console::exit::{self, Error};
 use records::plan::Plan;
-use util::clock::nanos;
-use util::exit::{self, Error};
+use records::run::logs::{Log, Source, Stamp};
+use stdx::clock::nanos;
 
 /// Shortest interval at which the stamper looks at the logs. A line's time is late by at most this much, on
 /// a machine that runs the harness.

@@ -46,18 +46,17 @@ use tokio::runtime::Runtime;
 use crate::http_server;
 use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, live_page};
-use cluster::databases;
 use cluster::os::debug_log;
 use cluster::os::host_info;
 use cluster::os::orphans;
 use cluster::os::processor;
 use cluster::os::temporary::TemporaryDirectories;
+use console::exit::{self, Error, RunVerdict};
 pub use copies::crash_states::failed::FailedState;
 use execution::Execution;
 use nemesis::support;
-use records::keep;
 use records::node::NodeId;
-use util::exit::{self, Error, RunVerdict};
+use verdict::keep;
 
 /// Executes a run. Returns its verdict and its folder.
 ///

@@ -3,10 +3,10 @@
 use cluster::Cluster;
 use cluster::deployment::Witness;
 use nemesis::faults;
-use records::calls::Prefix;
-use records::injection::Injection;
-use records::not_tested::NotTested;
 use records::plan::Plan;
+use records::result::not_tested::NotTested;
+use records::run::calls::Prefix;
+use records::run::injection::Injection;
 
 /// Returns what the faults could not reach, and whose recovery nobody could see. `commands` are those of the run.
 pub(super) fn of(

@@ -9,18 +9,18 @@ use crate::run::progress::{Progress, Style};
 use crate::run::repeat_command::RepeatCommand;
 use crate::run::sought::Sought;
 use cluster::os::environment::Variables;
+use console::secrets;
 use nemesis::support;
 use nemesis::swarm::{Swarm, Usage};
 use records::faults::Capability;
-use records::keep::Keep;
 use records::plan::Plan;
-use records::replication::Replication;
-use records::seen::{self, Earlier, Kinds, Seen};
-use records::tried::Tried;
-use util::files;
-use util::secrets;
+use records::plan::replication::Replication;
+use records::run::seen::{self, Earlier, Kinds, Seen};
+use records::series::tried::Tried;
+use stdx::files;
 use verdict::checks::slo::Slo;
 use verdict::failures::Known;
+use verdict::keep::Keep;
 
 /// Beginning of the name of a directory with the results of slow setups.
 pub(crate) const SETUPS: &str = ".setups-";

@@ -6,7 +6,7 @@ use checker::Event;
 use workloads::{Context, Generator, Next};
 
 use cluster::Cluster;
-use util::sync::lock;
+use stdx::sync::lock;
 
 /// Generator that begins nothing while a scenario wants quiet.
 pub(super) struct UnlessQuiet {

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use tokio::sync::watch;
 
-use util::exit::{self, Error};
+use console::exit::{self, Error};
 
 /// Message of the latest panic. Its first use installs the hook that fills it.
 static LATEST: LazyLock<watch::Sender<String>> = LazyLock::new(|| {

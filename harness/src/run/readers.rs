@@ -6,7 +6,7 @@ use std::sync::Mutex;
 
 use cluster::deployment::Client;
 use records::node::NodeId;
-use util::sync::lock;
+use stdx::sync::lock;
 
 /// Node of a client, and whether it has the time limit of final reads.
 pub(super) type Purpose = (NodeId, bool);

@@ -6,11 +6,10 @@ use std::path::{Path, PathBuf};
 use sandbox::isolation::Wanted;
 use sandbox::links::LinkBackend;
 
-use cluster::databases;
+use console::program::{self, quoted, quoted_path};
 use nemesis::support;
-use records::keep::Keep;
 use records::plan::{Contract, FaultSpec, MaxDown, Plan, Stimulus, Target};
-use util::program::{self, quoted, quoted_path};
+use verdict::keep::Keep;
 
 /// Parts of the command that do not follow from the run's plan.
 #[derive(Clone, Debug, Default)]
@@ -288,7 +287,7 @@ fn of_target(plan: &Plan, has_mode: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use records::replication::Replication;
+    use records::plan::replication::Replication;
     use verdict::fixture;
 
     fn command() -> RepeatCommand {

@@ -7,10 +7,11 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::run::progress::Progress;
+use cluster::Cluster;
 use cluster::deployment::Reports;
-use cluster::{Cluster, recovery};
-use records::layout::Group;
-use util::exit::{Error, RunVerdict};
+use cluster::health::recovery;
+use console::exit::{Error, RunVerdict};
+use records::plan::layout::Group;
 
 /// Time between two looks at the steps at which nodes wait.
 const LOOK_EVERY: Duration = Duration::from_secs(3);

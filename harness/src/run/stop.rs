@@ -17,9 +17,9 @@ use crate::run::progress::Progress;
 use crate::run::sought::Sought;
 use crate::signals::Interrupts;
 use cluster::os::beat::tick;
+use console::exit::RunVerdict;
+use console::program;
 use records::plan::Plan;
-use util::exit::RunVerdict;
-use util::program;
 use verdict::failures::Known;
 
 /// Signal that stops the main phase. It also records whether the user caused it.

@@ -10,7 +10,7 @@ use crate::run::online_check::OnlineFindings;
 use crate::run::progress::{Counts, NodeNow, Progress, ProgressSnapshot, Style};
 use cluster::Cluster;
 use nemesis::Nemesis;
-use records::node_names::NodeNames;
+use records::result::node_names::NodeNames;
 
 /// Updates the progress display again and again, until the task is aborted.
 pub async fn show(

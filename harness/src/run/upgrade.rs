@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use nemesis::operator::Upgrade;
-use records::upgrade::Versions;
+use records::run::upgrade::Versions;
 
 /// Describes the upgrade from one program to another. `version` asks a program for its version. If that does not
 /// tell them apart, their paths do.

@@ -8,15 +8,17 @@ use std::time::{Duration, Instant};
 use sandbox::descriptors;
 use tokio::task::JoinHandle;
 
+use cluster::Cluster;
+use cluster::health::monitor;
+use cluster::members::actions;
 use cluster::os::beat::tick;
 use cluster::os::host_info;
 use cluster::os::scheduling_gaps::{self, Trouble};
-use cluster::{Cluster, actions, monitor};
+use console::exit::{self, Error};
 use records::Lines;
-use records::observation::Observation;
 use records::plan::TimeLimits;
-use util::clock::nanos;
-use util::exit::{self, Error};
+use records::run::observation::Observation;
+use stdx::clock::nanos;
 
 /// Tasks that watch a run. They end when this is dropped.
 pub struct Watchers {

@@ -14,8 +14,8 @@ use crate::run::outcome::{Completion, ending};
 use crate::run::readers::{Purpose, Readers};
 use cluster::Cluster;
 use cluster::deployment::{Client, Error, Pinning};
-use records::metrics::operations::KEEP_ALIVE;
 use records::node::NodeId;
+use verdict::metrics::operations::KEEP_ALIVE;
 
 /// Factor for the timeout of a final read. No fault needs a quick answer then, and a database may be busy catching up.
 pub(super) const FINAL_PATIENCE: u32 = 5;

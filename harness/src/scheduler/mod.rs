@@ -23,11 +23,11 @@ use tokio::task::JoinSet;
 use crate::run::options::RunOptions;
 use crate::signals::Interrupts;
 use cluster::os::host_info;
+use console::exit::{self, Error, RunVerdict};
+use console::stdout;
 use nemesis::swarm::Usage;
 use records::Fresh;
-use records::journal;
-use util::exit::{self, Error, RunVerdict};
-use util::stdout;
+use records::series::journal;
 
 pub use limits::{CHECKED_WITHIN, Deadline, Limits, short_jobs, usual_jobs};
 pub use process::execute;

@@ -23,13 +23,13 @@ use crate::run::repeat_command::RepeatCommand;
 use crate::run::sought::Sought;
 use cluster::os::debug_log;
 use cluster::os::environment::Variables;
-use records::keep::Keep;
+use console::exit::{self, Error, RunVerdict};
+use console::program;
 use records::plan::Plan;
-use records::seen::Earlier;
-use util::exit::{self, Error, RunVerdict};
-use util::program;
+use records::run::seen::Earlier;
 use verdict::checks::slo::Slo;
 use verdict::failures::Known;
+use verdict::keep::Keep;
 
 /// Hidden subcommand of the harness that does a run of the scheduler.
 pub const COMMAND: &str = "planned-run";

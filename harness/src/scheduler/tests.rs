@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::*;
 use crate::run::options::OutputOptions;
 use cluster::os::environment::{EnvArgs, Variables};
-use records::keep::Keep;
 use verdict::fixture;
+use verdict::keep::Keep;
 
 /// A series of equal runs.
 struct Equal {

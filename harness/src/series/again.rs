@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use sandbox::isolation::Wanted;
 
-use cluster::databases::{self, Capabilities, Database};
+use console::exit::Error;
+use databases::{Capabilities, Database};
 use nemesis::{faults, portable, support};
-use records::layout::Layout;
+use records::plan::layout::Layout;
 use records::plan::{Contract, CrashModel, Origin, Plan, Stimulus, Target};
-use util::exit::Error;
 
 /// The reason why a remembered stimulus cannot act on a target.
 #[derive(Debug)]

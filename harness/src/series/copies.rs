@@ -6,11 +6,12 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use records::campaign::{BUG_REPORT, FINDING, PICTURE, SCHEDULE};
-use records::{cannot_write, crash_states};
-use util::exit::Error;
-use util::files;
-use util::sparse_files::disk_use;
+use console::exit::Error;
+use records::cannot_write;
+use records::run::crash_states;
+use records::series::campaign::{BUG_REPORT, FINDING, PICTURE, SCHEDULE};
+use stdx::files;
+use stdx::sparse_files::disk_use;
 use verdict::findings::{Night, State, words};
 
 /// Small files that a replay or a bug report needs.

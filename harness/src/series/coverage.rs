@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use sandbox::coverage::Ledger;
 
-use records::packed::Packed;
-use records::reached::{NotMeasured, Reached};
-use util::files;
+use records::series::packed::Packed;
+use records::series::reached::{NotMeasured, Reached};
+use stdx::files;
 use verdict::findings::coverage::Coverage;
 
 /// The reader of that directory. Dropping it deletes the directory.

@@ -5,10 +5,10 @@ use std::time::Duration;
 use crate::run::options::{RunOptions, SharedSetups};
 use crate::scheduler::Outcome;
 use crate::series::{Job, Slot};
+use console::exit::{self, RunVerdict};
 use nemesis::swarm::{Swarm, Usage};
-use records::record::{Purpose, Record};
-use records::seen::{self, Seen};
-use util::exit::{self, RunVerdict};
+use records::run::seen::{self, Seen};
+use records::series::record::{Purpose, Record};
 use verdict::findings::Avoidance;
 
 /// Time that a run needs beyond its plan, until one has measured it.

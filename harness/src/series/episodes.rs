@@ -5,10 +5,9 @@ use std::time::Duration;
 use crate::run::options::RunOptions;
 use crate::scheduler::Outcome;
 use crate::series::{Budget, CoverageWatch, Draws, Job, Slot, Source};
-use cluster::databases;
+use console::exit::Error;
 use nemesis::swarm::{self, Swarm};
-use records::record::{Purpose, Record};
-use util::exit::Error;
+use records::series::record::{Purpose, Record};
 use verdict::findings::Avoidance;
 
 /// Takes the episodes of a swarm, and may end it.

@@ -6,11 +6,11 @@ use std::time::Duration;
 use checker::Valid;
 
 use crate::series::record;
-use records::assertions::{Assertion, Claim};
-use records::exercise::Exercise;
-use records::not_tested::{NotTested, Omission};
-use records::record::Record;
-use records::{load, observation};
+use records::result::not_tested::{NotTested, Omission};
+use records::run::assertions::{Assertion, Claim};
+use records::run::{load, observation};
+use records::series::exercise::Exercise;
+use records::series::record::Record;
 
 /// Most time of a failed recovery that counts as overtime. A control need not wait out the whole limit.
 const LONGEST_WAIT: Duration = Duration::from_secs(15);

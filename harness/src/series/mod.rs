@@ -24,12 +24,12 @@ use serde::de::DeserializeOwned;
 
 use crate::run::options::RunOptions;
 use crate::scheduler::{Deadline, Outcome, Scheduler, Series};
+use cluster::deployment::recipe::Theme;
 use cluster::os::cpu::{Pressure, Sample};
-use cluster::recipe::Theme;
-use records::build::Build;
-use records::journal::Journal;
-use records::record::{Purpose, Record};
-use util::exit::Error;
+use console::exit::Error;
+use records::run::build::Build;
+use records::series::journal::Journal;
+use records::series::record::{Purpose, Record};
 
 pub use again::{Misfit, again, system_of};
 pub use budget::Budget;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use crate::scheduler::Outcome;
 use crate::series::{Job, reproducer};
-use records::obligations::{Shortfall, Subject, Unmet};
-use records::record::{Purpose, Record};
-use util::exit::RunVerdict;
-use util::secrets;
+use console::exit::RunVerdict;
+use console::secrets;
+use records::result::obligations::{Shortfall, Subject, Unmet};
+use records::series::record::{Purpose, Record};
 use verdict::checks::{self, catalogue};
 use verdict::failures::{Class, RunFailure};
 pub use verdict::record::{read, verdict};
@@ -41,7 +41,7 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome, starved_s: u32) -> Record {
     }
 
     if let Some(limit) = &outcome.cut_short {
-        let recovery = records::load::ending(&outcome.folder)
+        let recovery = records::run::load::ending(&outcome.folder)
             .ok()
             .flatten()
             .and_then(|ending| {

@@ -6,18 +6,18 @@ use std::time::Duration;
 use checker::{Valid, Verdict, Violation};
 
 use crate::series::system_of;
+use console::exit::Error;
 use nemesis::faults;
 use nemesis::{portable, schedule};
 use records::faults::Power;
-use records::injection::Injection;
-use records::load;
-use records::metrics::leaders::{Leaders, Role};
 use records::node::NodeId;
 use records::plan::{MaxDown, Plan, ScheduledFault, Stimulus};
-use records::record::{ExperimentOrder, Freedom, Reproducer};
-use records::verdict::VerdictFile;
-use util::exit::Error;
+use records::result::verdict::VerdictFile;
+use records::run::injection::Injection;
+use records::run::load;
+use records::series::record::{ExperimentOrder, Freedom, Reproducer};
 use verdict::findings::with_faults;
+use verdict::metrics::leaders::{Leaders, Role};
 
 /// Returns the stimulus of the run in `directory`, with what its seed chose: the faults, the template and the commands.
 ///

@@ -8,12 +8,13 @@ use std::path::{Path, PathBuf};
 
 use crate::run::options::SETUPS;
 use crate::series::copies;
-use records::record::Purpose;
-use records::{cannot_write, keep};
-use util::exit::Error;
-use util::files;
-use util::sparse_files::disk_use;
+use console::exit::Error;
+use records::cannot_write;
+use records::series::record::Purpose;
+use stdx::files;
+use stdx::sparse_files::disk_use;
 use verdict::findings::Night;
+use verdict::keep;
 
 /// File that lets a campaign thin out its run.
 const MARKER: &str = ".prunable";
@@ -166,7 +167,7 @@ impl Retention {
         let entries = fs::read_dir(&self.out).into_iter().flatten().flatten();
         entries
             .filter(|entry| entry.file_name().to_string_lossy().starts_with(SETUPS))
-            .map(|entry| disk_use(&entry.path().join(records::old_data::COPIES)))
+            .map(|entry| disk_use(&entry.path().join(records::run::old_data::COPIES)))
             .sum()
     }
 
@@ -241,7 +242,7 @@ fn worths(night: &Night) -> BTreeMap<&str, Option<Worth>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use records::record::Record;
+    use records::series::record::Record;
     use verdict::failures::Class;
     use verdict::findings::scripted;
 

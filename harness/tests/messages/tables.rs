@@ -4,12 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use clap::CommandFactory as _;
-use cluster::databases::{self, Database};
+use console::exit::{self, RunVerdict};
+use databases::Database;
 use harness::for_tests::commands::args::Cli;
 use harness::for_tests::commands::list;
 use nemesis::faults::FAULTS;
 use nemesis::{needs, support};
-use util::exit::{self, RunVerdict};
 use verdict::checks::catalogue;
 
 pub(super) fn page(name: &str, title: &str, text: &str) {

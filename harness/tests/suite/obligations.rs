@@ -1,7 +1,7 @@
 //! What a run with commands must show before it is valid.
 
-use records::obligations::Unmet;
-use records::verdict::VerdictFile;
+use records::result::obligations::Unmet;
+use records::result::verdict::VerdictFile;
 
 use super::{CALM, Suite};
 use crate::runner::NODE;

@@ -29,15 +29,15 @@ fn only_in(allowed: &[&str], pattern: &str, example: &str) {
 }
 
 #[test]
-fn only_the_module_databases_asks_for_the_name_of_a_database() {
+fn only_the_crate_databases_asks_for_the_name_of_a_database() {
     let compared = r#"(system|database)(\.name\(\)|\.as_str\(\))?[ \n]*((==|!=) *"|\.(starts_with|contains)\("|\{[ \n]*")"#;
     only_in(
-        &["src/databases/"],
+        &["crates/databases/"],
         compared,
         r#"plan.target.system == "node""#,
     );
     let named = [
-        "src/databases/",
+        "crates/databases/",
         // These find the programs of a database, or compare the store's speed with etcd's.
         "os/servers.rs",
         "commands/bench",
@@ -54,21 +54,21 @@ fn only_the_module_databases_asks_for_the_name_of_a_database() {
 fn the_insides_of_the_store_stay_behind_their_trait() {
     let tables = r#"include_str!\("[./]*node/"#;
     only_in(
-        &["databases/node", "records/src/built_in.rs"],
+        &["databases/src/node", "records/src/built_in/mod.rs"],
         tables,
         r#"include_str!("../node/swarm.csv")"#,
     );
     only_in(
-        &["databases/node"],
-        "databases::node",
-        "use crate::databases::node::X",
+        &["databases/src/node"],
+        r"(databases|crate)::node::(Insides|Node\b|[a-z])",
+        "use crate::node::insides::Insides",
     );
     // Proxies find the frames. Only faults that need a white box may select them.
     let frames = [
         "network/links",
-        "databases/node",
-        "records/src/frames.rs",
-        "records/src/fault_spec.rs",
+        "databases/src/node",
+        "records/src/built_in/frames.rs",
+        "records/src/plan/fault_spec.rs",
         "nemesis/src/faults/scenario",
     ];
     only_in(
@@ -78,17 +78,17 @@ fn the_insides_of_the_store_stay_behind_their_trait() {
     );
     // The white-box check reads the nodes' events, and the report shows them.
     let events = [
-        "databases/node",
-        "records/src/node_events.rs",
-        "records/src/run_end.rs",
+        "databases/src/node",
+        "records/src/run/node_events.rs",
+        "records/src/run/run_end.rs",
         "checks/whitebox.rs",
         "checks/earlier.rs",
         "run/online_check",
     ];
     only_in(
         &events,
-        "(records|crate)::evidence",
-        "use records::evidence",
+        "(records|crate)::run::evidence",
+        "use records::run::evidence",
     );
 }
 

@@ -10,13 +10,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Sources of the harness and of the crates that it is cut into.
-const HARNESS: [&str; 8] = [
-    "crates/base/src",
-    "crates/util/src",
+const HARNESS: [&str; 11] = [
+    "crates/stdx/src",
+    "crates/sandbox-types/src",
+    "crates/console/src",
     "crates/records/src",
     "crates/verdict/src",
     "crates/report/src",
+    "crates/log-search/src",
     "crates/cluster/src",
+    "crates/databases/src",
     "crates/nemesis/src",
     "harness/src",
 ];
@@ -223,6 +226,7 @@ fn the_raft_core_and_the_replica_do_no_io() {
 fn nothing_that_judges_depends_on_what_acts_or_on_the_database_under_test() {
     let acting = [
         "cluster",
+        "databases",
         "nemesis",
         "sandbox",
         "clients",
@@ -231,15 +235,23 @@ fn nothing_that_judges_depends_on_what_acts_or_on_the_database_under_test() {
         "simulator",
     ]
     .as_slice();
+    let helpers = [acting, &["checker", "workloads", "records"]].concat();
 
     for (package, strangers) in [
-        ("crates/base", acting),
-        ("crates/util", acting),
+        ("crates/safe-text", helpers.as_slice()),
+        ("crates/stdx", &helpers),
+        ("crates/sandbox-types", &helpers),
+        ("crates/console", &helpers),
         ("crates/records", acting),
         ("crates/verdict", acting),
         ("crates/report", acting),
         ("checker", acting),
         ("crates/cluster", &["verdict", "node", "simulator"]),
+        (
+            "crates/log-search",
+            &["verdict", "cluster", "node", "simulator"],
+        ),
+        ("crates/databases", &["verdict", "node", "simulator"]),
         ("crates/nemesis", &["verdict", "node", "simulator"]),
         // Its program `ordeal-node` needs `node`. The next test looks at all other files.
         ("harness", &["simulator"]),
@@ -324,17 +336,23 @@ fn programs_of_a_run_begin_with_its_environment() {
         "commands/tour.rs",
         "doctor/mod.rs",
         "doctor/steps.rs",
-        "databases/hosts.rs",
-        "databases/file/image_builds.rs",
-        "databases/file/images.rs",
-        "databases/file/mod.rs",
-        "databases/server_user.rs",
+        "databases/src/hosts.rs",
+        "databases/src/file/image_builds.rs",
+        "databases/src/file/images.rs",
+        "databases/src/file/mod.rs",
+        "databases/src/server_user.rs",
         "os/processor.rs",
         "recall/published.rs",
         "scheduler/process.rs",
     ];
     let except = [&["network/addresses.rs"], &others[..]].concat();
-    for folder in ["crates/cluster/src", "crates/nemesis/src", "harness/src"] {
+    for folder in [
+        "crates/log-search/src",
+        "crates/cluster/src",
+        "crates/databases/src",
+        "crates/nemesis/src",
+        "harness/src",
+    ] {
         refuse(folder, &["Command::new"], &except);
     }
 }

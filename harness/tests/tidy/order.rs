@@ -6,9 +6,6 @@ use std::path::Path;
 
 use super::{code, is_test, sources, workspace};
 
-/// Stands for all modules that an order does not name. They may import each other.
-const OTHERS: &str = "*";
-
 /// Modules of a crate or of a parent module, the lowest first.
 struct Layers {
     /// Folder of the modules, relative to the workspace.
@@ -59,12 +56,27 @@ const LAYERS: &[Layers] = &[
     Layers {
         folder: "crates/cluster/src",
         prefix: "crate::",
-        order: &["os", OTHERS, "databases", "copies", "proof"],
+        order: &[
+            "os",
+            "tools",
+            "network",
+            "sdk",
+            "deployment",
+            "nodes",
+            "disks",
+            "diagnosis",
+            "health",
+            "members",
+            "copies",
+        ],
     },
     Layers {
         folder: "crates/verdict/src",
         prefix: "crate::",
-        order: &["failures", "checks", "findings", "accounts", "record"],
+        order: &[
+            "metrics", "scratch", "keep", "repeats", "failures", "checks", "findings", "accounts",
+            "record",
+        ],
     },
     Layers {
         folder: "checker/src",
@@ -143,15 +155,12 @@ fn modules_import_only_from_lower_ones() {
         let imports = imports(layers);
 
         for name in layers.order {
-            assert!(
-                *name == OTHERS || imports.contains_key(*name),
-                "{folder} has no {name}"
-            );
+            assert!(imports.contains_key(*name), "{folder} has no {name}");
         }
 
         let position = |name: &str| layers.order.iter().position(|known| *known == name);
         let place = |name: &str| {
-            let place = position(name).or(position(OTHERS));
+            let place = position(name);
             place.unwrap_or_else(|| panic!("{folder}/{name} has no place in {}", file!()))
         };
 

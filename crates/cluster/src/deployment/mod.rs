@@ -3,21 +3,34 @@
 //! A [`Deployment`] starts nodes and creates clients. Fixed facts about it are plain data, in a [`Profile`]. All else is
 //! optional: a small trait among the [`Protocols`], which its user asks for.
 
+pub mod actions;
+pub mod backups;
 mod client;
+pub mod code_patterns;
 mod profile;
+pub mod programs;
 mod protocols;
 mod queries;
+pub mod recipe;
+pub mod storage;
+pub mod suite;
+pub mod white_box;
 
 use std::future::Future;
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
+use crate::network::addresses::RunAddresses;
+use console::exit;
 use records::node::NodeId;
-use records::observation::NodeStatus;
+use records::plan::Plan;
+use records::run::observation::NodeStatus;
 
 pub use client::{Client, Error, Pinning};
-pub use profile::{Lifecycle, NodeProfile, Profile, Restart};
+pub use profile::{Lifecycle, NodeProfile, Profile, RECOVERY_BOUND, Restart};
 pub use protocols::{
     Administration, AppliedLogs, BulkLoad, Change, Hosts, Journal, Library, Members, Membership,
     Probes, Protocols, Reconfiguration, Remarks, Reports, SavedFiles, Supervision, Witness,
@@ -25,6 +38,17 @@ pub use protocols::{
 
 /// Boxed future, as a method of a trait object can return it.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// Creates the deployments of a database: one for a run, and one for each of its copies.
+pub trait Deployer: Send + Sync {
+    /// Creates a deployment. `binary` is the program that the run uses.
+    fn deploy(
+        &self,
+        addresses: Arc<RunAddresses>,
+        plan: &Plan,
+        binary: PathBuf,
+    ) -> Result<Box<dyn Deployment>, exit::Error>;
+}
 
 /// Database under test in one cluster: it starts nodes and creates clients.
 pub trait Deployment: Send + Sync {

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::coverage::CodePatterns;
-use crate::log_search::Patterns;
-use crate::programs::Program;
-use crate::recovery;
-use util::exit::RunVerdict;
+use crate::deployment::code_patterns::CodePatterns;
+use crate::deployment::programs::Program;
+use console::exit::RunVerdict;
+use log_search::Patterns;
+
+/// Usual time limit for the recovery. It is generous, because an election takes well under a second.
+pub const RECOVERY_BOUND: Duration = Duration::from_secs(15);
 
 /// Facts about a database that hold for a whole run.
 pub struct Profile {
@@ -31,7 +33,7 @@ pub struct Profile {
 impl Default for Profile {
     fn default() -> Profile {
         Profile {
-            recovers_within: recovery::BOUND,
+            recovers_within: RECOVERY_BOUND,
             verdict_of_failed_start: RunVerdict::NodeFailed,
             preloads: false,
             declines_tracing: false,

@@ -11,16 +11,16 @@ use sandbox::process::Pipes;
 
 use super::BoxFuture;
 use crate::Cluster;
-use crate::actions::Operator;
-use crate::backups::Backups;
-use crate::storage::Storage;
-use crate::suite::Suite;
-use crate::white_box::WhiteBox;
-use records::account::NodeSetup;
+use crate::deployment::actions::Operator;
+use crate::deployment::backups::Backups;
+use crate::deployment::storage::Storage;
+use crate::deployment::suite::Suite;
+use crate::deployment::white_box::WhiteBox;
 use records::node::NodeId;
-use records::not_tested::NotTested;
-use records::old_data::DataSet;
-use records::run_end::AppliedLog;
+use records::result::account::NodeSetup;
+use records::result::not_tested::NotTested;
+use records::run::old_data::DataSet;
+use records::run::run_end::AppliedLog;
 
 /// The protocols that a deployment implements. No flag repeats this: code that needs one looks for it here.
 #[derive(Clone, Copy, Default)]

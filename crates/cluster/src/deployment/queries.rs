@@ -2,8 +2,8 @@
 
 use crate::Cluster;
 use crate::deployment::{Members, Profile, Protocols, Reports, Witness};
-use records::account::NodeSetup;
 use records::node::NodeId;
+use records::result::account::NodeSetup;
 
 impl Cluster {
     /// Returns the facts about the database that hold for the whole run.

@@ -16,10 +16,10 @@ use crate::network::http_ports::HttpRoute;
 use crate::os::environment::{self, Variables};
 use crate::os::{orphans, temporary};
 use crate::tools::Tools;
-use records::crash_states::Place;
-use records::layout::Layout;
+use console::exit::{self, Error};
 use records::node::{CLIENTS, NodeId};
-use util::exit::{self, Error};
+use records::plan::layout::Layout;
+use records::run::crash_states::Place;
 
 /// Ports for runs. They lie below the ports that the system uses for outgoing connections.
 const PORTS: std::ops::Range<u16> = 20_000..32_000;
@@ -153,12 +153,12 @@ impl RunAddresses {
     }
 
     /// Returns the files on which a copy starts. `None` for the run's own cluster.
-    pub(crate) fn origin(&self) -> Option<Origin> {
+    pub fn origin(&self) -> Option<Origin> {
         self.origin
     }
 
     /// Returns the directory in which programs find the data of the nodes.
-    pub(crate) fn visible_nodes(&self) -> &Path {
+    pub fn visible_nodes(&self) -> &Path {
         &self.visible_nodes
     }
 

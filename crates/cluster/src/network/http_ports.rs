@@ -4,8 +4,8 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 
 use crate::network::addresses::RunAddresses;
-use records::layout::HttpPort;
 use records::node::{CLIENTS, NodeId};
+use records::plan::layout::HttpPort;
 
 /// Listener that one caller dials in place of a server's port. It is at the server's host, so only the port differs.
 #[derive(Debug)]

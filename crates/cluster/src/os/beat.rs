@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use util::clock::nanos;
+use stdx::clock::nanos;
 
 /// Sleeps until the next multiple of `interval` since a moment that all callers share.
 ///

@@ -11,7 +11,7 @@ use std::{env, fs, io};
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 
-use util::stdout;
+use console::stdout;
 
 /// Files that an installed harness carries inside itself: their names and contents.
 pub type Carried = &'static [(&'static str, &'static str)];

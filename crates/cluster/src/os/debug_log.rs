@@ -13,8 +13,8 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
 
-use util::program;
-use util::sync::lock;
+use console::program;
+use stdx::sync::lock;
 
 /// Length of the longest line, in characters. An answer can have a list of any length.
 const LONGEST: usize = 2000;

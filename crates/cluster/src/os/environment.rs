@@ -9,7 +9,9 @@ use std::path::Path;
 
 use clap::Args;
 
-use util::exit::{self, Error};
+use console::exit::{self, Error};
+
+use log_search::BACKTRACES;
 
 /// The flags that add variables to the environment of nodes and helper programs.
 #[derive(Clone, Debug, Default, Args)]
@@ -30,16 +32,6 @@ const OWN_PREFIX: &str = "ORDEAL_";
 /// Variables with the same value in every program of every run. `HOME` is not among them, because
 /// it is a folder of the run.
 pub const FIXED: [(&str, &str); 2] = [("LANG", "C.UTF-8"), ("TZ", "UTC")];
-
-/// Variables that ask the runtime of a server for the stack trace of a crash. Go and Java print it unasked.
-///
-/// A Rust library would take a trace for each error that it creates, which slows the server down.
-pub const BACKTRACES: [(&str, &str); 4] = [
-    ("RUST_BACKTRACE", "1"),
-    ("RUST_LIB_BACKTRACE", "0"),
-    ("PYTHONFAULTHANDLER", "1"),
-    ("UBSAN_OPTIONS", "print_stacktrace=1"),
-];
 
 /// Gives a program those of the [`BACKTRACES`] that it has no other value for.
 pub fn ask_for_backtraces(command: &mut std::process::Command) {

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use crate::os::memory;
 use nix::time::{ClockId, clock_gettime};
-use records::host_facts::{BUILD, FINISHED, KERNEL};
+use records::run::host_facts::{BUILD, FINISHED, KERNEL};
 use sandbox::isolation;
 
 /// Returns the facts as pairs of label and value, for people. `build` is the version that the

@@ -10,8 +10,8 @@ use std::sync::OnceLock;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use util::exit::{self, Error};
-use util::stdout::print_line;
+use console::exit::{self, Error};
+use console::stdout::print_line;
 
 /// The variable that identifies the harness. Its value has the harness's process ID, its start
 /// time, and the PID namespace in which the ID is valid.

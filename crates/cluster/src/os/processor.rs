@@ -6,7 +6,7 @@ use std::io::Read as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use util::exit::{self, Error};
+use console::exit::{self, Error};
 
 /// Refuses a program that this machine cannot execute. A shell would otherwise take it for a script, and its node
 /// would seem to crash.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use records::assertions::Counterexample;
-use records::failure::output::cause_in_details;
+use records::result::failure::output::cause_in_details;
+use records::run::assertions::Counterexample;
 
 /// Most counterexamples that are kept only because their details have other words.
 const MOST_VARIANTS: usize = 16;

@@ -9,8 +9,8 @@ use sandbox::util::lease;
 
 use super::tally::Tally;
 use super::{create, create_directory};
-use records::assertions::Origin;
-use util::counts::counted;
+use console::counts::counted;
+use records::run::assertions::Origin;
 
 /// Largest record, in bytes.
 const LONGEST: usize = 16 << 20;

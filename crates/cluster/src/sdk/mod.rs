@@ -22,15 +22,16 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::os::writes::Writes;
+use console::exit::Error;
 use inbox::Inbox;
-use records::assertions::{Assertion, Origin};
+use records::Lines;
 use records::node::NodeId;
-use records::{Lines, calls};
+use records::run::assertions::{Assertion, Origin};
+use records::run::calls;
 use scripts::ScriptOutput;
+use stdx::clock::nanos;
+use stdx::sync::lock;
 use tally::Tally;
-use util::clock::nanos;
-use util::exit::Error;
-use util::sync::lock;
 
 pub use calm::{Calm, Permission};
 

@@ -10,7 +10,7 @@ use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use super::create_directory;
 use super::inbox::{Replaced, Tail};
 use super::tally::Tally;
-use records::assertions::Origin;
+use records::run::assertions::Origin;
 
 const NAME: &str = "sdk.jsonl";
 
@@ -95,7 +95,7 @@ impl ScriptOutput {
 #[test]
 fn a_file_that_came_and_went_between_two_looks_counts_as_lost() {
     use records::Lines;
-    use records::assertions::Assertions;
+    use records::run::assertions::Assertions;
 
     for looks in [true, false] {
         let run = tempfile::tempdir().unwrap();

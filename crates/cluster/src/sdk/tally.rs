@@ -9,10 +9,10 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::sdk::examples::Examples;
+use console::excerpt::excerpt;
+use console::exit::Error;
 use records::Lines;
-use records::assertions::{Assertion, Claim, Counterexample, Line, Malformed, Origin};
-use util::excerpt::excerpt;
-use util::exit::Error;
+use records::run::assertions::{Assertion, Claim, Counterexample, Line, Malformed, Origin};
 
 /// Largest number of different assertions in a run.
 const MOST_ASSERTIONS: usize = 10_000;
@@ -242,7 +242,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use records::assertions::Assertions;
+    use records::run::assertions::Assertions;
 
     fn read(lines: impl IntoIterator<Item = String>) -> Assertions {
         let run = tempfile::tempdir().unwrap();

@@ -6,12 +6,12 @@ use std::io::Write as _;
 use std::path::Path;
 use std::time::{Instant, SystemTime};
 
-use records::cause::LogLine;
-use records::logs::OF_ACTIONS;
 use records::node::NodeId;
+use records::run::cause::LogLine;
+use records::run::logs::OF_ACTIONS;
 
 use super::Tool;
-use crate::log_search::{Found, Kinds, Place, Rule};
+use log_search::{Found, Kinds, Place, Rule};
 
 /// Something that a command has printed or done, and that fails the run.
 #[derive(Clone, Debug)]

@@ -19,10 +19,10 @@ use std::time::{Duration, Instant};
 use records::node::NodeId;
 use sandbox::disk::Disk;
 use sandbox::process::{Exit, ProcessTree, Surroundings};
-use util::sync::lock;
+use stdx::sync::lock;
 
-use crate::log_search::Patterns;
 use log::ToolLog;
+use log_search::Patterns;
 
 pub(crate) use log::Report;
 pub use output::{Output, Printed};
@@ -116,7 +116,7 @@ impl Tools {
     }
 
     /// Sets the patterns of the system file and the directory of the nodes, before the first command.
-    pub(crate) fn set_up(&self, patterns: &Patterns, nodes: &Path) {
+    pub fn set_up(&self, patterns: &Patterns, nodes: &Path) {
         self.patterns.get_or_init(|| patterns.clone());
         self.nodes.get_or_init(|| nodes.into());
     }
@@ -247,7 +247,7 @@ impl Tools {
     }
 
     /// Adds a line to `nodes/actions.log`.
-    pub(crate) fn note(&self, line: &str) {
+    pub fn note(&self, line: &str) {
         lock(&self.log).append(line, &self.folder);
     }
 

@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use records::cause::Status;
+use console::terminal::without_controls;
+use records::run::cause::Status;
 use sandbox::process::{Exit, last_lines};
+use stdx::sync::lock;
 use tokio::net::unix::pipe;
-use util::sync::lock;
-use util::terminal::without_controls;
 
 use super::{Tool, Tools};
-use crate::log_search::{CommandSearch, Found, Rule};
+use log_search::{CommandSearch, Found, Rule};
 
 /// Bytes that are kept of the beginning of an output.
 const HEAD_BYTES: usize = 1 << 20;
@@ -74,7 +74,7 @@ pub struct Output {
 
 impl Output {
     /// Begins an output whose bytes the caller gets, and passes to [`Output::add`].
-    pub(crate) fn new(tools: &Arc<Tools>, tool: Tool) -> Output {
+    pub fn new(tools: &Arc<Tools>, tool: Tool) -> Output {
         Output {
             tools: tools.clone(),
             tool,
@@ -128,7 +128,7 @@ impl Output {
         new
     }
 
-    pub(crate) fn add(&mut self, bytes: &[u8]) {
+    pub fn add(&mut self, bytes: &[u8]) {
         self.printed.add(bytes);
         for found in self.search.add(bytes, self.tools.patterns()) {
             self.report(found);
@@ -139,7 +139,7 @@ impl Output {
     ///
     /// # Errors
     /// `exit` fails, or the harness is out of descriptors.
-    pub(crate) async fn follow(
+    pub async fn follow(
         &mut self,
         within: Duration,
         exit: impl Fn() -> io::Result<Option<Exit>>,
@@ -175,7 +175,7 @@ impl Output {
     ///
     /// # Errors
     /// The command cannot be started.
-    pub(crate) fn wait_for(&mut self, mut command: Command) -> io::Result<ExitStatus> {
+    pub fn wait_for(&mut self, mut command: Command) -> io::Result<ExitStatus> {
         let is_in_container = sandbox::container::is_runtime(&command);
         let (mut reader, writer) = io::pipe()?;
         command.stdin(Stdio::null()).stdout(writer.try_clone()?);

@@ -1,8 +1,8 @@
 //! Operator actions of a system file as faults. All share one record, and each has the name of its table.
 
 use super::prelude::*;
-use cluster::actions::{Action, On, Scope, TRANSFER_LEADER, Trouble};
 use cluster::deployment::Reports;
+use cluster::deployment::actions::{Action, On, Scope, TRANSFER_LEADER, Trouble};
 use records::plan::FaultPlan;
 
 /// The record of every action.

@@ -8,7 +8,7 @@ use super::damage::{self, Damaged};
 use super::on_disk;
 use super::prelude::*;
 use super::stage::Stage;
-use cluster::crash_states::Suspension;
+use cluster::copies::crash_states::Suspension;
 
 /// A node with a bad disk, which may end because of that.
 pub(super) struct BadNode<'a> {

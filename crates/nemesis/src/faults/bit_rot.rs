@@ -8,8 +8,8 @@ use super::prelude::*;
 use super::rot::Rot;
 use super::spoiled::{ScatteredBits, Spoiled};
 use super::stage::{self, Props, Stage};
-use records::damage::{self, Damage, DamagePatterns};
-use util::counts::counted;
+use console::counts::counted;
+use records::faults::damage::{self, Damage, DamagePatterns};
 
 /// The fault `bit-rot`.
 pub const BIT_ROT: Fault = Fault {

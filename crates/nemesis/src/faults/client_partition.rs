@@ -6,8 +6,8 @@ use sandbox::links::{Impairment, Probability};
 
 use super::link_faults::{DIRECTION, Link, whose};
 use super::prelude::*;
+use console::counts::counted;
 use records::node::CLIENTS;
-use util::counts::counted;
 
 /// The fault `client-partition`.
 pub const CLIENT_PARTITION: Fault = Fault {

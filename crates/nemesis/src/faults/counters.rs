@@ -1,7 +1,7 @@
 //! Counters of the target nodes, read before a fault and at its heal to measure the effect.
 
+use console::counts::counted;
 use std::collections::BTreeMap;
-use util::counts::counted;
 
 use super::prelude::*;
 

@@ -8,7 +8,7 @@ use sandbox::disk::{DiskCall, Means, Step, Trap};
 use super::prelude::*;
 use super::traps;
 use super::values::Files;
-use records::observation::Harm;
+use records::run::observation::Harm;
 
 /// The fault `crash-point`.
 pub const CRASH_POINT: Fault = Fault {

@@ -13,7 +13,7 @@ use glob::Pattern;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
-use records::damage::Damage;
+use records::faults::damage::Damage;
 
 /// Number of bytes that are chosen on each node.
 pub(super) const BITS: usize = 8;

@@ -8,7 +8,7 @@ use sandbox::disk::{self, Loss, Trouble};
 use super::counters::on;
 use super::prelude::*;
 use super::values::Files;
-use records::half_working::HalfWorking;
+use records::faults::half_working::HalfWorking;
 
 /// What may happen to the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,9 +6,9 @@
 use super::link_faults::effect_on;
 use super::membership::restored;
 use super::prelude::*;
-use cluster::actions::OF_MEMBERS;
 use cluster::deployment::Change;
-use cluster::membership;
+use cluster::deployment::actions::OF_MEMBERS;
+use cluster::members::membership;
 
 /// The fault `evict`.
 pub const EVICT: Fault = Fault {

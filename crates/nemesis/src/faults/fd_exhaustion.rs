@@ -6,7 +6,7 @@ use sandbox::process::Limit;
 use tokio::net::TcpStream;
 
 use super::prelude::*;
-use util::pattern::Pattern;
+use console::pattern::Pattern;
 
 /// The fault `fd-exhaustion`.
 pub const FD_EXHAUSTION: Fault = Fault {

@@ -2,7 +2,7 @@
 
 use super::link_faults::{DIRECTION, direction, effect_on, whose};
 use super::prelude::*;
-use util::counts::counted;
+use console::counts::counted;
 
 /// The fault `flaky`.
 pub const FLAKY: Fault = Fault {

@@ -14,11 +14,11 @@ use serde_json::{Value, json};
 use crate::faults::{Settings, View};
 use cluster::Cluster;
 use cluster::deployment::BoxFuture;
-use records::injection::Injection;
 use records::node::NodeId;
 use records::plan::FaultPlan;
-use util::sync::lock;
-use util::word::Word;
+use records::run::injection::Injection;
+use stdx::sync::lock;
+use stdx::word::Word;
 
 /// Result of a heal: the measured effect in words, or `None` if there was none that could be measured.
 pub type Healed = Result<Option<String>, String>;

@@ -4,7 +4,7 @@ use sandbox::links::Impairment;
 
 use super::link_faults::{DIRECTION, Disturbance, LINKS, on_links};
 use super::prelude::*;
-use util::counts::counted;
+use console::counts::counted;
 
 /// The fault `latency`.
 pub const LATENCY: Fault = Fault {

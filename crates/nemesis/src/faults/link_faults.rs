@@ -4,7 +4,7 @@ use sandbox::links::LinkBackend;
 
 use super::prelude::*;
 use cluster::LinkControl;
-use util::counts::counted;
+use console::counts::counted;
 
 /// A directed link, as sender and receiver.
 pub(super) type Link = (NodeId, NodeId);

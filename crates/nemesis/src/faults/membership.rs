@@ -3,10 +3,10 @@
 //! The heal makes all nodes voters again.
 
 use super::prelude::*;
-use cluster::actions::OF_MEMBERS;
 use cluster::deployment::Change;
-use cluster::membership;
-use util::counts::counted;
+use cluster::deployment::actions::OF_MEMBERS;
+use cluster::members::membership;
+use console::counts::counted;
 
 /// Time limit for a change of members. It may take several attempts, because other faults may be in
 /// the way.

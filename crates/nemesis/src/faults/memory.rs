@@ -14,8 +14,8 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::prelude::*;
-use util::counts::counted;
-use util::sync::lock;
+use console::counts::counted;
+use stdx::sync::lock;
 
 /// The fault `memory`.
 pub const MEMORY: Fault = Fault {

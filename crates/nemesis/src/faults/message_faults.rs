@@ -7,7 +7,7 @@ use sandbox::links::{Impairment, Probability};
 
 use super::link_faults::{DIRECTION, Disturbance, on_links};
 use super::prelude::*;
-use util::counts::counted;
+use console::counts::counted;
 
 /// The fault `corrupt` flips one bit in single messages. Frame checksums must detect it.
 pub const CORRUPT: Fault = Fault {

@@ -111,7 +111,7 @@ impl Disturbance for Messages {
             kinds: Some(self.kinds.kinds),
             only_if: self
                 .last_piece_only
-                .then_some(records::frames::is_last_piece),
+                .then_some(records::built_in::frames::is_last_piece),
             ..Impairment::default()
         };
         match self.what {

@@ -17,12 +17,12 @@ mod values;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
-use cluster::actions::{Actions, OF_MEMBERS};
-use records::layout::Layout;
+use cluster::deployment::actions::{Actions, OF_MEMBERS};
+use console::closest::no_such;
 use records::node::NodeId;
 use records::plan::TimeLimits;
-use records::promises::Promises;
-use util::closest::no_such;
+use records::plan::layout::Layout;
+use records::plan::promises::Promises;
 
 mod action;
 mod bad_node;
@@ -70,7 +70,7 @@ mod traps;
 
 pub(super) use action::takes_turns;
 pub use clock_skew::CLOCK_SKEW;
-pub use cluster::recipe::Theme;
+pub use cluster::deployment::recipe::Theme;
 pub use crash_point::CRASH_POINT;
 pub use disk_full::DISK_FULL;
 pub use failpoint::{FAILPOINT, foreign_address};
@@ -115,14 +115,14 @@ mod prelude {
     pub(super) use super::{Fault, Theme, Trace, Weights};
     pub(super) use super::{Kind, Setting, Settings, TARGETS, View, list, was, weighted};
     pub(super) use cluster::Cluster;
-    pub(super) use records::fault_spec::{Role, Shape, Value};
+    pub(super) use records::built_in::frames::amount;
     pub(super) use records::faults as facts;
     pub(super) use records::faults::Capability;
-    pub(super) use records::frames::amount;
     pub(super) use records::node::NodeId;
     pub(super) use records::plan::CrashModel;
+    pub(super) use records::plan::fault_spec::{Role, Shape, Value};
     pub(super) use sandbox::links::{Counters, Rule};
-    pub(super) use util::word::{Word as _, word_enum};
+    pub(super) use stdx::word::{Word as _, word_enum};
 }
 
 /// Facts about the cluster that a fault may use when it chooses its targets.
@@ -293,9 +293,9 @@ pub(super) fn parsed(text: &str) -> Settings {
 mod tests {
     use super::*;
     use rand::SeedableRng as _;
-    use records::fault_spec::Chosen;
     use records::faults::schedule::in_smaller_cluster;
     use records::plan::ScheduledFault;
+    use records::plan::fault_spec::Chosen;
 
     fn view(nodes: u16) -> View {
         View {

@@ -4,7 +4,7 @@ use super::link_faults::{Link, effect_on, senders};
 use super::prelude::*;
 use super::targets::important;
 
-use util::counts::counted;
+use console::counts::counted;
 
 /// Probability that a partition resets connections, as a firewall may. Otherwise it drops all
 /// messages without notice.

@@ -1,7 +1,7 @@
 //! The fault `pause` stops nodes with SIGSTOP. The heal continues them with SIGCONT.
 
 use super::prelude::*;
-use util::counts::counted;
+use console::counts::counted;
 
 /// The fault `pause`.
 pub const PAUSE: Fault = Fault {

@@ -8,7 +8,7 @@ use sandbox::disk::Loss;
 use super::prelude::*;
 use super::settings::draw_time;
 use cluster::Tally;
-use util::counts::counted;
+use console::counts::counted;
 
 /// Signal that ends a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

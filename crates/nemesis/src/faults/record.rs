@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::faults::injector::{AnyInjector, Injector};
 use crate::faults::{SERVICE, Setting, Settings, TARGETS, Theme, View};
+use records::faults::half_working::HalfWorking;
 use records::faults::{self as facts, Facts};
-use records::half_working::HalfWorking;
 
 /// A type of fault.
 ///

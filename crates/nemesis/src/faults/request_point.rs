@@ -14,8 +14,8 @@ use tokio::time::timeout;
 use super::prelude::*;
 use super::values::Files;
 use super::{KILL, traps};
-use records::layout::FaultClass;
 use records::node::CLIENTS;
+use records::plan::layout::FaultClass;
 
 /// The fault `request-point`.
 pub const REQUEST_POINT: Fault = Fault {

@@ -2,7 +2,7 @@
 
 use super::link_faults::{DIRECTION, direction, whose};
 use super::prelude::*;
-use util::counts::counted;
+use console::counts::counted;
 
 /// The fault `reset`.
 pub const RESET: Fault = Fault {

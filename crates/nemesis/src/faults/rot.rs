@@ -17,9 +17,9 @@ use super::prelude::*;
 use super::stage::Stage;
 use super::values::Files;
 use super::{idle_logs, on_disk};
-use records::damage::{Damage, DamagePatterns};
-use records::not_tested::NotTested;
-use util::sync::lock;
+use records::faults::damage::{Damage, DamagePatterns};
+use records::result::not_tested::NotTested;
+use stdx::sync::lock;
 
 /// Number of acknowledged writes between the choice of bytes and their damage. A power loss may tear the last records of
 /// a log, so a database rightly drops them when they are damaged.

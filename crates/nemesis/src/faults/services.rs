@@ -2,10 +2,10 @@
 
 use super::prelude::*;
 use super::targets::needs_roles;
-use cluster::databases::Capabilities;
+use console::closest::closest;
+use databases::Capabilities;
 use records::faults::Family;
-use records::layout::{FaultClass, Layout, ONLY, Service};
-use util::closest::closest;
+use records::plan::layout::{FaultClass, Layout, ONLY, Service};
 
 /// The setting `service`, which every fault has.
 pub const SERVICE: Setting =
@@ -258,8 +258,8 @@ pub mod tests {
 
     use super::*;
     use crate::faults::FAULTS;
-    use records::layout::HttpPort;
     use records::plan::FaultPlan;
+    use records::plan::layout::HttpPort;
 
     /// n1 to n3 are `db`, n4 to n6 the group `store`, n7 is a `router`, n8 is spared, and n9 exempt.
     pub fn layout() -> Layout {

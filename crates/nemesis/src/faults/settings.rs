@@ -10,11 +10,11 @@ use rand::rngs::StdRng;
 use crate::faults::link_faults::Link;
 use crate::faults::values::{Files, Millis};
 use crate::faults::{Fault, PROGRAM, SERVICE, TARGETS, View, partition};
-use records::fault_spec::{Role, Value};
+use console::pattern::Pattern;
 use records::node::NodeId;
+use records::plan::fault_spec::{Role, Value};
 use records::plan::{FaultPlan, FaultSpec};
-use util::pattern::Pattern;
-use util::word::Word;
+use stdx::word::Word;
 
 /// A fault with valid settings, and with the defaults of those that the user left out. [`FaultSpec::check`] makes it.
 ///

@@ -3,8 +3,8 @@
 //! The nodes behave as if other processes had taken most of the processor.
 
 use super::prelude::*;
-use records::half_working::HalfWorking;
-use util::counts::counted;
+use console::counts::counted;
+use records::faults::half_working::HalfWorking;
 
 /// The fault `slow-cpu`.
 pub const SLOW_CPU: Fault = Fault {

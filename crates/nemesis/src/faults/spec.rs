@@ -9,10 +9,10 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::faults::{self, Fault, Settings};
-use records::fault_spec::{Chosen, FaultSpec, Files, Role, Shape, Value, cut};
-use util::closest::closest;
-use util::values::seconds;
-use util::word::Word as _;
+use console::closest::closest;
+use console::values::seconds;
+use records::plan::fault_spec::{Chosen, FaultSpec, Files, Role, Shape, Value, cut};
+use stdx::word::Word as _;
 
 /// A setting of a fault.
 #[derive(Clone, Copy, Debug)]

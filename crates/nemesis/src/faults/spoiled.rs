@@ -10,7 +10,7 @@ use super::damage::{BITS, Damaged, Place, anywhere, flip, restore};
 use super::on_disk;
 use super::prelude::*;
 use super::values::Files;
-use util::sync::lock;
+use stdx::sync::lock;
 
 /// The fault `bit-flip`.
 pub const BIT_FLIP: Fault = Fault {

@@ -9,9 +9,9 @@ use sandbox::links::LinkBackend;
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::faults::prelude::*;
-use cluster::cores::Standstill;
-use cluster::recovery;
-use records::observation::NodeStatus;
+use cluster::health::cores::Standstill;
+use cluster::health::recovery;
+use records::run::observation::NodeStatus;
 
 /// Pause between two looks for an event.
 pub(super) const LOOK: Duration = Duration::from_millis(5);

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::faults::Settings;
-use records::fault_spec::Value;
 use records::faults::Family;
+use records::plan::fault_spec::Value;
 
 /// Setting that says how far a fault moves a clock.
 const BY: &str = "by";

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(super) use records::fault_spec::{Files, Frames, kinds};
 use records::node::{CLIENTS, NodeId};
+pub(super) use records::plan::fault_spec::{Files, Frames, kinds};
 
 /// A time in milliseconds, with a fraction of three digits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]

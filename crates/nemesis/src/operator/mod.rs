@@ -13,9 +13,9 @@ use tokio::task::JoinHandle;
 use crate::{Nemesis, sleep};
 use cluster::Cluster;
 use cluster::sdk::Permission;
-use records::injection::{BY_OPERATOR, Injection};
 use records::node::NodeId;
-use util::sync::lock;
+use records::run::injection::{BY_OPERATOR, Injection};
+use stdx::sync::lock;
 
 pub use crate::operator::upgrade::Upgrade;
 

@@ -8,10 +8,10 @@ use serde_json::json;
 
 use crate::operator::{LOOK, Step, Work, has_answered};
 use cluster::Cluster;
-use cluster::actions::{Action, On, Trouble};
 use cluster::deployment::Reports;
+use cluster::deployment::actions::{Action, On, Trouble};
 use records::node::NodeId;
-use util::sync::lock;
+use stdx::sync::lock;
 
 /// Age up to which a status still counts.
 const FRESH: Duration = Duration::from_secs(1);

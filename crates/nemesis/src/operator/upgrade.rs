@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use crate::operator::{LOOK, Step, Work, has_answered};
 use crate::sleep;
 use records::node::NodeId;
-use records::upgrade::{NAME, Versions};
+use records::run::upgrade::{NAME, Versions};
 
 /// Time that a node gets to end. Then it is killed, as a service manager does.
 const ENDS_WITHIN: Duration = Duration::from_secs(10);

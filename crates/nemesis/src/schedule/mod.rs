@@ -10,15 +10,15 @@ use serde::Deserialize;
 
 use crate::faults::Parse as _;
 use crate::faults::{self, View};
-use cluster::actions;
-use records::fault_spec::Chosen;
+use cluster::deployment::actions;
+use console::closest::no_such;
+use console::exit::{self, Error};
 pub use records::faults::schedule::kinds;
-use records::injection::Injection;
-use records::layout::Layout;
 use records::node::NodeId;
+use records::plan::fault_spec::Chosen;
+use records::plan::layout::Layout;
 use records::plan::{FaultPlan, FaultSpec, ScheduledFault};
-use util::closest::no_such;
-use util::exit::{self, Error};
+use records::run::injection::Injection;
 
 pub use named::{NAMED, Named, find, names};
 
@@ -88,7 +88,7 @@ fn parse(
             .map_or(1, |span| text[..span.start].lines().count().max(1));
         format!(
             "line {line}: {}",
-            util::closest::with_nearest_field(error.message())
+            console::closest::with_nearest_field(error.message())
         )
     })?;
     if file.fault.is_empty() {
@@ -238,7 +238,7 @@ fn moment(key: &str, text: &str) -> Result<Duration, String> {
 /// faults.
 pub fn replay(folder: &Path) -> Result<Vec<ScheduledFault>, Error> {
     let path = folder.join(records::INJECTIONS);
-    if !path.exists() && records::keep::judged_and_deleted(folder).is_some() {
+    if !path.exists() && records::result::verdict::judged_and_deleted(folder).is_some() {
         let text = format!(
             "--keep figures deleted the faults of {}: use --keep failed for runs that you want to replay",
             folder.display()

@@ -16,11 +16,11 @@ use super::shares::has_own_theme;
 use super::{Swarm, weights};
 use crate::faults::Parse as _;
 use crate::faults::{self, Fault, KILL, POWER_LOSS};
-use cluster::recipe::{Theme, one};
-use records::fault_spec::Chosen;
+use cluster::deployment::recipe::{Theme, one};
 use records::faults::{BASIC, Family};
+use records::plan::fault_spec::Chosen;
 use records::plan::{FaultSpec, Plan};
-use records::verdict::FaultFigures;
+use records::result::verdict::FaultFigures;
 
 /// Most kinds in an episode. With the restarts, each has a lane of its own.
 const MOST_KINDS: usize = crate::FAST_LANES - 1;

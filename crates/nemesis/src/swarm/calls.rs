@@ -9,10 +9,10 @@ use rand::seq::IndexedRandom as _;
 use super::Swarm;
 use super::theme::Turn;
 use crate::faults;
-use cluster::suite::Template;
-use records::calls::Prefix;
+use cluster::deployment::suite::Template;
 use records::faults::Capability;
 use records::plan::Plan;
+use records::run::calls::Prefix;
 
 /// Numbers of parallel drivers.
 const AT_ONCE: [u8; 6] = [1, 2, 3, 4, 4, 8];

@@ -1,7 +1,7 @@
 //! The load that a database can serve, as the survey has measured it and later episodes have corrected it.
 
 use super::profile::cores;
-use records::seen::{Seen, Undisturbed};
+use records::run::seen::{Seen, Undisturbed};
 
 /// Peak rate for which the recipes' rates are right. A faster database gets more in proportion.
 const USUAL_PEAK: f64 = 500.0;

@@ -16,10 +16,10 @@ use crate::faults::{
     NEW_MEMBERS, PAUSE, PROGRAM, REQUEST_POINT, SCENARIO, SERVICE, View,
 };
 use crate::{ending, schedule};
-use cluster::recipe::{Load, Recipe, Theme, one};
-use records::fault_spec::{Chosen, Shape};
+use cluster::deployment::recipe::{Load, Recipe, Theme, one};
+use records::plan::fault_spec::{Chosen, Shape};
 use records::plan::{FaultSpec, MaxDown, Plan, Stimulus};
-use util::clock::whole_seconds;
+use stdx::clock::whole_seconds;
 
 /// Share of the faults that reach only one of several programs. As many stay with one of several services.
 const ONLY_ONE: f64 = 0.5;

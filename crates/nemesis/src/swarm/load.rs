@@ -7,7 +7,7 @@ use rand::rngs::StdRng;
 use workloads::mix;
 
 use super::{Swarm, has_core, sizes};
-use cluster::recipe::{Load, Theme, one};
+use cluster::deployment::recipe::{Load, Theme, one};
 use records::plan::Plan;
 
 /// Fewest clients of a load that is cut down for its cost. A mix keeps twice as many.

@@ -28,14 +28,14 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::faults::Parse as _;
 use crate::faults::{self, Theme, View, Weights};
-use cluster::databases::{Features, Varied};
-use cluster::recipe::Recipe;
-use cluster::suite::Template;
-use cluster::white_box::WhiteBox;
-use records::fault_spec::Chosen;
+use cluster::deployment::recipe::Recipe;
+use cluster::deployment::suite::Template;
+use cluster::deployment::white_box::WhiteBox;
+use console::counts::counted;
+use databases::{Features, Varied};
+use records::plan::fault_spec::Chosen;
 use records::plan::{Cadence, FaultSpec, Plan, Stimulus};
-use records::seen::{Earlier, Seen};
-use util::counts::counted;
+use records::run::seen::{Earlier, Seen};
 
 pub use breadth::Effects;
 pub use profile::{Profile, Usage};
@@ -97,7 +97,7 @@ pub struct Swarm {
     pub profile: Profile,
     /// What they leave for the next one.
     pub earlier: Earlier,
-    /// The [combinations](records::tried::combinations) that they have tried.
+    /// The [combinations](records::series::tried::combinations) that they have tried.
     pub combinations: BTreeSet<String>,
     /// The effect that each kind of fault has had in them.
     pub effects: Effects,

@@ -9,10 +9,10 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::{Swarm, has_core, sizes};
-use cluster::databases::Features;
-use cluster::recipe::Theme;
-use records::old_data::{BYTES_OF_KEY, Effort, LEAST_READING_IN_SWARM, Preload};
+use cluster::deployment::recipe::Theme;
+use databases::Features;
 use records::plan::{Plan, Stimulus};
+use records::run::old_data::{BYTES_OF_KEY, Effort, LEAST_READING_IN_SWARM, Preload};
 
 /// Largest share of the episodes' time.
 const TIME_SHARE: f64 = 0.2;

@@ -8,8 +8,8 @@ use super::capacity::Capacity;
 use super::old_data::OldDataBudget;
 use cluster::os::memory;
 use records::plan::Plan;
-use records::seen::Seen;
-use util::median::median;
+use records::run::seen::Seen;
+use stdx::median::median;
 
 /// Shortest episode. A fast database still needs some seconds for enough operations.
 const SHORTEST: f64 = 8.0;

@@ -11,7 +11,7 @@ use super::Swarm;
 use super::episode::main_fault;
 use super::theme::usual;
 use crate::faults::{MEMBERSHIP, REQUEST_POINT};
-use cluster::recipe::{Recipe, Theme};
+use cluster::deployment::recipe::{Recipe, Theme};
 use records::plan::Plan;
 
 /// Each theme with its weight for a cluster, and for a single server.

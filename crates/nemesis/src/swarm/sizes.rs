@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
-use cluster::recipe::one;
+use cluster::deployment::recipe::one;
 
 /// Largest size that an episode's usual rate can carry. Recipes draw no more, so every client that pads must take it.
 pub const SMALL: usize = 1100;

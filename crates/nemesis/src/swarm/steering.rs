@@ -7,13 +7,13 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::Swarm;
 use crate::faults::{self, Theme};
-use records::failure::Needs;
 use records::faults::Power;
-use records::observation::Harm;
 use records::plan::{CrashModel, Plan};
-use records::seen::Kinds;
-use records::tried::{self, Tried};
-use records::verdict::FaultFigures;
+use records::result::failure::Needs;
+use records::result::verdict::FaultFigures;
+use records::run::observation::Harm;
+use records::run::seen::Kinds;
+use records::series::tried::{self, Tried};
 
 /// Number of draws in which an episode looks for an untried combination. With many more, the weights would count for nothing.
 const DRAWS: usize = 4;

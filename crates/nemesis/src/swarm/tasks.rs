@@ -15,8 +15,8 @@ use super::episode::whole_millis;
 use super::theme::usual;
 use crate::faults;
 use crate::faults::Parse as _;
-use cluster::actions::Action;
-use cluster::recipe::{Load, Recipe, Theme, one};
+use cluster::deployment::actions::Action;
+use cluster::deployment::recipe::{Load, Recipe, Theme, one};
 use records::plan::{FaultSpec, Plan};
 
 /// A race with a task needs keys that change all the time, and a reader that notices at once.

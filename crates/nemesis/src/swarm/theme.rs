@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use workloads::mix;
 
 use super::tasks;
-use cluster::recipe::{self, Recipe, Theme, one};
+use cluster::deployment::recipe::{self, Recipe, Theme, one};
 
 /// Number of turns. Every number up to 16 divides it, and so do 20, 24, 28 and 32. So no cycle is cut short at its end.
 const TURNS: u64 = 720_720 * 16;

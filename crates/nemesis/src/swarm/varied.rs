@@ -4,7 +4,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
-use cluster::databases::Varied;
+use databases::Varied;
 use records::plan::Plan;
 
 /// Share of the episodes in which restarts draw again.

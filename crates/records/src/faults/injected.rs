@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use super::{Family, POWER_LOSS};
-use crate::injection::Injection;
-use crate::observation::{Harm, Observation};
+use crate::run::injection::Injection;
+use crate::run::observation::{Harm, Observation};
 
 /// Returns the times in which these faults have cut links.
 pub fn cuts_ns(injections: &[Injection]) -> impl Iterator<Item = Range<u64>> {

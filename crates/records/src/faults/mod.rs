@@ -1,5 +1,7 @@
 //! The facts about each fault that the readers of a run need. The crate `nemesis` has the code that injects it.
 
+pub mod damage;
+pub mod half_working;
 mod injected;
 mod kinds;
 pub mod names;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use util::sync::lock;
+use stdx::sync::lock;
 
 /// The names that Ordeal had before any file could have an action. Never add one.
 const RESERVED: &str = "bandwidth bit-flip bit-rot client-partition clock-rate clock-skew clock-strobe corrupt crash-point \

@@ -3,10 +3,10 @@
 //! A journal names an experiment only by its number. So these functions must keep refusing what they refuse.
 
 use super::{FAILPOINT, LINK_SCENARIO, NEW_MEMBERS, PARTITION, PAUSE, PROGRAM, SERVICE, TARGETS};
-use crate::fault_spec::{self, Chosen, FaultSpec, Role, Shape, Value};
-use crate::layout::Layout;
 use crate::plan::ScheduledFault;
-use util::word::Word as _;
+use crate::plan::fault_spec::{self, Chosen, FaultSpec, Role, Shape, Value};
+use crate::plan::layout::Layout;
+use stdx::word::Word as _;
 
 /// The settings that name nodes, each with the separator of its parts.
 const WITH_ROLES: [(&str, &str); 3] = [(TARGETS, "+"), ("cut", ","), ("links", ",")];

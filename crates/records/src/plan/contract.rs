@@ -1,11 +1,11 @@
 //! The part of a plan that says what the database must survive, and by what it is judged. The user chooses it, so a
 //! repeat of a finding takes today's.
 
-use base::disk::DiskModel;
+use sandbox_types::disk::DiskModel;
 
 use crate::plan::TimeLimits;
-use crate::promises::Promises;
-use util::word::word_enum;
+use crate::plan::promises::Promises;
+use stdx::word::word_enum;
 
 /// The terms between the user and the database.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -2,8 +2,14 @@
 //!
 //! A plan has a part for each party that chooses, and a field's part decides what happens to it when the run is done again.
 
+pub mod client_load;
 mod contract;
+pub mod culprits;
+pub mod fault_spec;
+pub mod layout;
 mod limits;
+pub mod promises;
+pub mod replication;
 mod stimulus;
 mod stored;
 mod target;
@@ -11,19 +17,19 @@ mod target;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use base::disk::DiskModel;
 use checker::Checker;
+use sandbox_types::disk::DiskModel;
 use serde::{Deserialize, Serialize};
 use workloads::allowances::Allowances;
 use workloads::lasting;
 
-use crate::calls::{self, CommandLoad};
-use crate::layout::{Layout, Service};
-use crate::promises::{Promises, Quorum};
-use crate::replication::{AckGuarantee, Replication};
+use crate::plan::layout::{Layout, Service};
+use crate::plan::promises::{Promises, Quorum};
+use crate::plan::replication::{AckGuarantee, Replication};
+use crate::run::calls::{self, CommandLoad};
 use stored::StoredPlan;
 
-pub use crate::fault_spec::FaultSpec;
+pub use crate::plan::fault_spec::FaultSpec;
 pub use contract::{Contract, CrashModel};
 pub use limits::TimeLimits;
 pub use stimulus::{
@@ -223,9 +229,9 @@ impl Plan {
     /// Returns true if a crash of all nodes may take no acknowledged write. A single node has no failover.
     pub fn keeps_writes_through_crash(&self) -> bool {
         let may_lose = match self.promised().lost_writes {
-            crate::promises::When::Never => false,
-            crate::promises::When::AtFailover => self.stimulus.nodes > 1,
-            crate::promises::When::Always => true,
+            crate::plan::promises::When::Never => false,
+            crate::plan::promises::When::AtFailover => self.stimulus.nodes > 1,
+            crate::plan::promises::When::Always => true,
         };
         self.promise().keeps() && !may_lose
     }

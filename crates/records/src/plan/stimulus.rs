@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use base::disk::DiskModel;
+use sandbox_types::disk::DiskModel;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::calls::{self, CommandLoad};
-use crate::client_load::ClientLoad;
-use crate::culprits;
-use crate::layout::{Layout, Service};
 use crate::node::NodeId;
+use crate::plan::client_load::ClientLoad;
+use crate::plan::culprits;
+use crate::plan::layout::{Layout, Service};
 use crate::plan::{FaultSpec, TimeLimits};
-use util::word::word_enum;
+use crate::run::calls::{self, CommandLoad};
+use stdx::word::word_enum;
 
 /// The cluster, the load and the faults of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -97,7 +97,7 @@ pub struct MilderCrashes {
     pub never_tears: bool,
 }
 
-/// Files that power losses leave alone, by their [patterns](base::disk::pattern).
+/// Files that power losses leave alone, by their [patterns](sandbox_types::disk::pattern).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Spared {

@@ -6,20 +6,20 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use base::disk::DiskModel;
-use base::links::LinkBackend;
+use sandbox_types::disk::DiskModel;
+use sandbox_types::links::LinkBackend;
 use serde::{Deserialize, Serialize};
 
-use crate::calls::CommandLoad;
-use crate::client_load::ClientLoad;
-use crate::layout::Service;
-use crate::old_data::Preload;
+use crate::plan::client_load::ClientLoad;
+use crate::plan::layout::Service;
+use crate::plan::promises::Promises;
+use crate::plan::replication::Replication;
 use crate::plan::{
     Cadence, Contract, CrashModel, FaultSpec, MaxDown, MilderCrashes, Origin, Plan, ScheduledFault,
     Spared, Stimulus, Target, TimeLimits,
 };
-use crate::promises::Promises;
-use crate::replication::Replication;
+use crate::run::calls::CommandLoad;
+use crate::run::old_data::Preload;
 
 /// The fields of `plan.json`.
 #[derive(Serialize, Deserialize)]

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use base::links::LinkBackend;
+use sandbox_types::links::LinkBackend;
 
-use crate::replication::Replication;
+use crate::plan::replication::Replication;
 
 /// The database under test, as the user has set it up.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -1,7 +1,7 @@
 //! Says which nodes and links worked while a healthy core broke a promise.
 
-use records::account::Account;
-use records::half_working;
+use records::faults::half_working;
+use records::result::account::Account;
 
 /// Most links that a clause names.
 const MOST_LINKS: usize = 12;

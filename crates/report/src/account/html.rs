@@ -5,8 +5,8 @@ use maud::{Markup, Render, html};
 use crate::account::{core, request_words, words};
 use crate::html::Table;
 use crate::units;
-use records::account::{Account, Incident, PowerLoss, Role};
-use records::calls;
+use records::result::account::{Account, Incident, PowerLoss, Role};
+use records::run::calls;
 
 /// Returns why an incident is a failure, with the output or the line of the log that says more.
 pub fn explanation(incident: &Incident) -> Markup {

@@ -1,12 +1,12 @@
 //! The failed requests of an account, for the terminal, the pages and `report.md`.
 
-use base::http::Means;
 use maud::{Markup, html};
+use sandbox_types::http::Means;
 
 use crate::html::Table;
 use crate::units::moment;
-use records::account::{Account, FailedRequest, Request};
-use util::markdown::{cell, code};
+use console::markdown::{cell, code};
+use records::result::account::{Account, FailedRequest, Request};
 
 /// Returns the lines of the likeliest suspect.
 pub fn lines(account: &Account) -> Vec<String> {

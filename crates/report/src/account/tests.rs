@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use crate::account::words;
 use crate::render;
-use records::account::{Account, Blame, Held, Kind, Outcome, Role};
-use records::observation::Observation;
+use records::result::account::{Account, Blame, Held, Kind, Outcome, Role};
+use records::run::observation::Observation;
 use verdict::accounts;
 use verdict::fixture;
 use verdict::fixture::register::{SECOND, account_of, run_of, vanished_key};

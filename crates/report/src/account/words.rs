@@ -1,14 +1,14 @@
 //! An account in words. The terminal, the pages and `report.md` share these sentences.
 
-use base::disk::{Change, LostChange};
+use sandbox_types::disk::{Change, LostChange};
 
 use crate::units::{count, counted, duration, moment};
-use records::account::{
+use records::result::account::{
     Account, Blame, Fault, FaultList, Held, Incident, Kind, Leader, Operation, Outcome, PowerLoss,
     Role,
 };
-use records::failure::old;
-use records::verdict::LOST_WRITE;
+use records::result::failure::old;
+use records::result::verdict::LOST_WRITE;
 
 /// Most changes of a power loss that a sentence names.
 const NAMED: usize = 3;

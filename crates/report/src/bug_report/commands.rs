@@ -1,9 +1,9 @@
 //! Describes the user's commands in a bug report.
 
 use crate::bug_report::{paragraphs, quotation};
-use records::account::Account;
-use records::calls::{Prefix, SCRIPTS};
-use util::markdown::{cell, code};
+use console::markdown::{cell, code};
+use records::result::account::Account;
+use records::run::calls::{Prefix, SCRIPTS};
 
 /// Lists the commands in their order. The reader does not know what their prefixes mean.
 pub(super) fn steps(account: &Account) -> String {

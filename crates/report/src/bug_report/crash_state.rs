@@ -1,7 +1,7 @@
 //! Tells the makers of a database how to see a failure on the saved files of a crash state.
 
-use records::crash_states::{self, CrashState, Moment};
-use util::markdown::{block, cell, code};
+use console::markdown::{block, cell, code};
+use records::run::crash_states::{self, CrashState, Moment};
 
 pub(super) fn markdown(state: &CrashState) -> String {
     let files = state.files();

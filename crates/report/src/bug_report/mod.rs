@@ -11,13 +11,13 @@ use checker::terminal;
 
 use crate::account::words;
 use crate::{cause, story};
+use console::markdown::{block, cell, code};
 use records::PLOTS;
-use records::account::Account;
-use records::campaign::PICTURE;
-use records::crash_states::CrashState;
 use records::faults;
 use records::plan::Spared;
-use util::markdown::{block, cell, code};
+use records::result::account::Account;
+use records::run::crash_states::CrashState;
+use records::series::campaign::PICTURE;
 use verdict::failures::{Class, RunFailure, Symptom};
 use verdict::findings::{Claim, Finding};
 

@@ -6,8 +6,8 @@ use crate::account::words::{self, Row};
 use crate::bug_report::{paragraphs, quotation};
 use crate::units::{counted, moment};
 use crate::{stacks, story};
-use records::account::{Account, Kind, Operation, Outcome, PowerLoss, Role};
-use util::markdown::{cell, code};
+use console::markdown::{cell, code};
+use records::result::account::{Account, Kind, Operation, Outcome, PowerLoss, Role};
 
 /// Returns what the run showed, beyond the first screen and the steps.
 pub(super) fn evidence(account: &Account) -> String {

@@ -3,13 +3,13 @@
 use crate::account::words;
 use crate::bug_report::{commands, observed, paragraphs, quotation};
 use crate::units::moment;
-use records::account::{Account, Load, NodeSetup};
+use console::counts::counted;
+use console::markdown::{cell, code};
 use records::faults;
-use records::observation::Harm;
 use records::plan::{Plan, ScheduledFault};
-use util::counts::counted;
-use util::markdown::{cell, code};
-use util::word::Word as _;
+use records::result::account::{Account, Load, NodeSetup};
+use records::run::observation::Harm;
+use stdx::word::Word as _;
 use verdict::findings::Finding;
 
 /// Most faults of a plan that the report lists.

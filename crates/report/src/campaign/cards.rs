@@ -10,8 +10,8 @@ use crate::campaign::CampaignPage;
 use crate::html::Table;
 use crate::story::{self, LONGEST_HEADLINE, to_copy};
 use crate::{cause, stacks};
-use records::campaign::BUG_REPORT;
-use util::counts::counted;
+use console::counts::counted;
+use records::series::campaign::BUG_REPORT;
 use verdict::findings::{Claim, Counts, Finding, State, Summary};
 
 /// Number of cards that begin unfolded. The others take a line each, so that many findings fit on a screen.

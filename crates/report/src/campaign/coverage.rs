@@ -6,8 +6,8 @@ use maud::{Markup, html};
 
 use crate::campaign::{CampaignPage, grouped, list};
 use crate::html::Table;
-use records::assertions::Reach;
-use records::record::Record;
+use records::run::assertions::Reach;
+use records::series::record::Record;
 use verdict::failures::{Known, Standing};
 
 /// Row of the runs that had no fault.

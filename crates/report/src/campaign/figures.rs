@@ -7,8 +7,8 @@ use maud::{Markup, Render, html};
 use crate::campaign::{CampaignPage, grouped};
 use crate::html::Table;
 use crate::units;
-use records::verdict::Figures;
-use util::median::median;
+use records::result::verdict::Figures;
+use stdx::median::median;
 use verdict::findings::Summary;
 
 /// Returns the table of the worst outages, by fault and database.

@@ -4,9 +4,9 @@ use maud::{Markup, Render, html};
 
 use crate::campaign::{CampaignPage, IdleFaults, tally, work};
 use crate::story;
-use util::counts::counted;
-use util::excerpt::excerpt;
-use util::exit::RunVerdict;
+use console::counts::counted;
+use console::excerpt::excerpt;
+use console::exit::RunVerdict;
 use verdict::findings::{State, Tolerance};
 
 /// Most characters of a run's sentence in the heading.

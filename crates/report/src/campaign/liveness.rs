@@ -8,9 +8,9 @@ use maud::{Markup, html};
 use crate::campaign::{CampaignPage, grouped, list};
 use crate::html::Table;
 use crate::units;
-use records::half_working;
-use records::liveness::{Breach, Rule};
-use records::record::Record;
+use records::faults::half_working;
+use records::result::liveness::{Breach, Rule};
+use records::series::record::Record;
 use verdict::findings::Summary;
 
 /// Name of the row without a half-working fault.

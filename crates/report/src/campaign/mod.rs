@@ -17,8 +17,8 @@ use std::path::Path;
 use maud::{Markup, PreEscaped, Render, html};
 
 use crate::small_page::frame;
-use records::campaign::Shard;
-use records::record::Record;
+use records::series::campaign::Shard;
+use records::series::record::Record;
 use verdict::findings::Summary;
 
 pub use code::{coverage_json, coverage_lines};

@@ -8,9 +8,9 @@ use crate::campaign::{CampaignPage, grouped};
 use crate::html::Table;
 use crate::small_page::verdict;
 use crate::units::count;
-use records::metrics::proportion;
-use records::record::Record;
-use util::exit::RunVerdict;
+use console::exit::RunVerdict;
+use records::series::record::Record;
+use verdict::metrics::proportion;
 
 /// Most runs that the page lists.
 const MOST_LISTED: usize = 200;

@@ -1,8 +1,8 @@
 //! Tests of the page on scripted nights.
 
 use super::*;
-use records::verdict::{FaultFigures, Figures};
-use util::exit::RunVerdict;
+use console::exit::RunVerdict;
+use records::result::verdict::{FaultFigures, Figures};
 use verdict::failures::{Class, Known};
 use verdict::findings::Night;
 use verdict::findings::scripted::{Database, failed, valid};

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::units::{bytes, count, counted};
-use records::record::Record;
-use records::verdict::Figures;
+use records::result::verdict::Figures;
+use records::series::record::Record;
 
 /// Time from which a sentence counts in minutes.
 const LONG_S: f64 = 120.0;

@@ -3,8 +3,8 @@
 
 use crate::embed::columns::Column;
 use crate::units;
-use records::messages::{Message, Messages};
-use records::metrics::outages::Outages;
+use records::run::messages::{Message, Messages};
+use verdict::metrics::outages::Outages;
 
 /// Maximum number of messages in the page.
 const MOST: usize = 60_000;

@@ -24,12 +24,12 @@ use crate::embed::operations::{Op, Operations};
 use crate::fault_groups::FaultGroup;
 use crate::palette::Colour;
 use crate::{fault_styles, plots, units};
-use records::metrics::leaders::Role;
-use records::metrics::operations::Answer;
-use records::metrics::rollbacks;
-use records::upgrade;
-use util::secrets;
+use console::secrets;
+use records::run::upgrade;
 use verdict::accounts::focus;
+use verdict::metrics::leaders::Role;
+use verdict::metrics::operations::Answer;
+use verdict::metrics::rollbacks;
 
 /// Maximum size in bytes of the operations' descriptions, before compression.
 const WORDS: usize = 6_000_000;
@@ -155,7 +155,7 @@ pub fn embed(data: &Data<'_>) -> (Markup, Vec<String>) {
         "violations": violations.iter().map(|violation| reported(data, violation)).collect::<Vec<_>>(),
         "messages": said.chosen.len(),
         "nodeEvents": data.run.node_events.len(),
-        "kinds": records::messages::kinds(),
+        "kinds": records::run::messages::kinds(),
         "messages_left_out": said.left_out,
         "columns": lengths,
     });

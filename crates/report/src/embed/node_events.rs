@@ -1,7 +1,7 @@
 //! Events of the nodes as columns for the page.
 
 use crate::embed::columns::Column;
-use records::node_events::{NodeEvent, NodeEventKind};
+use records::run::node_events::{NodeEvent, NodeEventKind};
 
 /// Returns the columns with their names.
 pub fn columns(node_events: &[NodeEvent]) -> [(&'static str, Column); 5] {

@@ -4,8 +4,8 @@ use checker::availability::main_end_ns;
 use checker::{History, Operation, Outcome, Process, explain};
 use serde_json::Value;
 
-use records::metrics::names::Names;
-use records::metrics::operations::Answer;
+use verdict::metrics::names::Names;
+use verdict::metrics::operations::Answer;
 
 /// Maximum length of an operation's description in characters.
 const LONGEST: usize = 120;

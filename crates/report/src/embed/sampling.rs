@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::embed::operations::Op;
 use crate::units;
-use records::metrics::operations::Answer;
+use verdict::metrics::operations::Answer;
 
 /// Maximum number of operations for which the page contains all of them. Each takes about 13 bytes, and
 /// the rest of the main command's page takes over 1 MB of its 3 MB.

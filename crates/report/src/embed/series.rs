@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::data::Data;
 use crate::fault_styles;
 use records::faults::Family;
-use records::observation::Observation;
+use records::run::observation::Observation;
 
 /// Maximum number of points in a series. A longer series is divided into equal parts, and only the
 /// lowest and highest value of each part are kept.

@@ -7,7 +7,7 @@ use crate::plots::bins::Bins;
 use crate::plots::canvas::{Screen, seconds};
 use crate::plots::strip::{Bar, Row, Words, strip};
 use crate::units;
-use records::metrics::operations::Counts;
+use verdict::metrics::operations::Counts;
 
 /// Returns the plot, with a row for each node. `None` if there were no operations.
 pub fn panel(data: &Data<'_>) -> Option<Panel> {

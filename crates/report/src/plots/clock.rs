@@ -7,7 +7,7 @@ use crate::plots::bins::Bins;
 use crate::plots::canvas::{Axes, Screen, seconds};
 use crate::plots::strip::{Bar, Row, Words, strip};
 use records::faults::{self, DISK_FULL, Reported};
-use records::observation::{NodeStatus, Observation};
+use records::run::observation::{NodeStatus, Observation};
 
 /// Returns the plots of clock offsets and of full disks, each only if the run had such faults.
 pub fn panels(data: &Data<'_>) -> Vec<Panel> {

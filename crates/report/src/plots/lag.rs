@@ -6,7 +6,7 @@ use crate::plots::Panel;
 use crate::plots::bins::Bins;
 use crate::plots::canvas::{Axes, Screen};
 use crate::units;
-use records::observation::Observation;
+use records::run::observation::Observation;
 
 /// Returns the plot. For each period, it shows the largest number of entries that the leader had
 /// and a follower's disk did not have. `None` if no leader reported its followers.

@@ -5,7 +5,7 @@ use crate::palette::Colour;
 use crate::plots::Panel;
 use crate::plots::canvas::{Axes, Screen, seconds};
 use crate::units;
-use records::metrics::operations::{Answer, Counts, Sample};
+use verdict::metrics::operations::{Answer, Counts, Sample};
 
 /// Maximum number of marks in a plot.
 const MARKS: usize = 3_000;

@@ -6,7 +6,7 @@ use crate::plots::bins::Bins;
 use crate::plots::canvas::{Axes, Screen};
 use crate::plots::{Panel, latency};
 use crate::units;
-use records::metrics::operations::quantile;
+use verdict::metrics::operations::quantile;
 
 /// Returns the plot of the median, the 95th and the 99th percentile of served operations. `None` if
 /// no operation was served.

@@ -6,7 +6,7 @@ use crate::plots::Panel;
 use crate::plots::bins::Bins;
 use crate::plots::canvas::{self, Axes, Screen};
 use crate::units;
-use records::metrics::operations::{Answer, Counts};
+use verdict::metrics::operations::{Answer, Counts};
 
 /// Returns the plot. `None` if there were no operations.
 pub fn panel(data: &Data<'_>) -> Option<Panel> {

@@ -5,7 +5,7 @@ use crate::palette::Colour;
 use crate::plots::Panel;
 use crate::plots::canvas::{Screen, seconds};
 use crate::plots::strip::{Bar, Row, Words, strip};
-use records::metrics::leaders::Role;
+use verdict::metrics::leaders::Role;
 
 /// Returns the plot, with a row for each node. Bars show when the node was leader (with its term),
 /// candidate or down. `None` if no roles are known.

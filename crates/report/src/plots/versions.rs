@@ -5,7 +5,7 @@ use crate::palette::Colour;
 use crate::plots::Panel;
 use crate::plots::canvas::{Screen, seconds};
 use crate::plots::strip::{Bar, Row, Words, strip};
-use records::upgrade;
+use records::run::upgrade;
 
 /// Returns the plot, with a row for each node. `None` if no node was upgraded.
 pub fn panel(data: &Data<'_>) -> Option<Panel> {

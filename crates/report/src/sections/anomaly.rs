@@ -9,8 +9,8 @@ use crate::data::Data;
 use crate::html::Table;
 use crate::sections::{self, crashes, lost};
 use crate::{operation, story, units};
-use records::account::Incident;
-use records::verdict::LOST_WRITE;
+use records::result::account::Incident;
+use records::result::verdict::LOST_WRITE;
 use verdict::accounts;
 
 /// Maximum number of violations that are shown in full.

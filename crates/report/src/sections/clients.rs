@@ -10,7 +10,7 @@ use crate::html::Table;
 use crate::operation;
 use crate::sections::{count, duration};
 use crate::units;
-use records::metrics::operations::{Counts, Sample, latencies, quantile};
+use verdict::metrics::operations::{Counts, Sample, latencies, quantile};
 
 /// Maximum number of errors in the table.
 const ERRORS: usize = 10;

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use crate::account::{html, words};
 use crate::data::Data;
 use crate::units;
-use records::account::{Incident, Kind};
+use records::result::account::{Incident, Kind};
 use verdict::accounts::losses;
 
 /// Returns an article for each node that is down or has reported a bug, or for a cluster that did not recover.

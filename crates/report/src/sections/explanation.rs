@@ -9,9 +9,9 @@ use maud::{Markup, Render};
 use crate::account::{html, words};
 use crate::data::Data;
 use crate::units;
-use records::account::Incident;
-use records::metrics::outages::Outage;
+use records::result::account::Incident;
 use verdict::checks::catalogue;
+use verdict::metrics::outages::Outage;
 
 /// Maximum number of keys that are named.
 const NAMED: usize = 10;

@@ -8,9 +8,9 @@ use crate::fault_groups::FaultGroup;
 use crate::html::Table;
 use crate::sections::{count, duration};
 use crate::{fault_styles, units};
-use records::injection::Injection;
-use records::metrics::fault_windows::{Felt, Window, complement, union};
-use records::metrics::operations::quantile;
+use records::run::injection::Injection;
+use verdict::metrics::fault_windows::{Felt, Window, complement, union};
+use verdict::metrics::operations::quantile;
 
 /// Maximum number of faults in the table of single faults.
 const ROWS: usize = 1_000;

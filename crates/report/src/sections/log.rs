@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use crate::data::Data;
 use crate::html::Table;
 use crate::units;
-use records::metrics::rollbacks::ranges;
+use verdict::metrics::rollbacks::ranges;
 
 /// Maximum number of rollbacks in the table.
 const ROWS: usize = 100;

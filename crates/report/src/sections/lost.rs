@@ -5,8 +5,8 @@ use maud::{Markup, Render, html};
 use crate::data::Data;
 use crate::html::Table;
 use crate::units;
-use records::details::Kept;
-use records::verdict::LostWrite;
+use records::result::details::Kept;
+use records::result::verdict::LostWrite;
 use verdict::checks::catalogue;
 
 /// Maximum number of lost writes in a table.

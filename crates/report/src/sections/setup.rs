@@ -6,7 +6,7 @@ use maud::{Markup, Render, html};
 use crate::data::Data;
 use crate::html::Table;
 use crate::units;
-use records::observation::Observation;
+use records::run::observation::Observation;
 
 /// Maximum number of stalls in the table.
 const STALLS: usize = 20;

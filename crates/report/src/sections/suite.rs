@@ -8,8 +8,8 @@ use maud::{Markup, Render, html};
 use crate::data::Data;
 use crate::html::Table;
 use crate::{sections, units};
-use records::assertions::Assertions;
-use records::calls;
+use records::run::assertions::Assertions;
+use records::run::calls;
 
 /// Most rows of the table of assertions.
 const ROWS: usize = 1000;

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use crate::data::Data;
 use crate::units;
-use records::metrics::operations::Latencies;
+use verdict::metrics::operations::Latencies;
 
 /// Returns the tiles that apply to the run. Each has a title, a figure and a short explanation.
 pub fn tiles(data: &Data<'_>) -> Markup {

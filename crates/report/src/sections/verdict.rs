@@ -9,12 +9,12 @@ use crate::data::Data;
 use crate::sections::explanation::answers;
 use crate::sections::tiles::tiles;
 use crate::{bug_report, plots, stacks, story, units};
-use records::account::Account;
+use console::exit::{self, RunVerdict};
 use records::built_in::BUGS;
-use records::host_facts;
-use records::liveness::Liveness;
 use records::plan::Plan;
-use util::exit::{self, RunVerdict};
+use records::result::account::Account;
+use records::result::liveness::Liveness;
+use records::run::host_facts;
 use verdict::checks::plain;
 
 const MAY_DIFFER: &str =

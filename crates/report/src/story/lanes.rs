@@ -8,9 +8,11 @@ use crate::fault_styles;
 use crate::story::text::clipped;
 use crate::story::wording;
 use crate::units::counted;
-use records::account::{Account, Cut, Fault, Kind, NodeState, Outcome, Request, Role, State};
-use records::crash_states::Moment;
 use records::faults::Family;
+use records::result::account::{
+    Account, Cut, Fault, Kind, NodeState, Outcome, Request, Role, State,
+};
+use records::run::crash_states::Moment;
 
 /// Most faults that are drawn.
 const MOST_FAULTS: usize = 4;

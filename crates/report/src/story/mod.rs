@@ -18,7 +18,7 @@ use maud::{Markup, html};
 
 use crate::account::words;
 use crate::pictures;
-use records::account::Account;
+use records::result::account::Account;
 
 pub(super) use text::clipped;
 pub(super) use wording::{

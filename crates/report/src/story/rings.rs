@@ -7,7 +7,7 @@ use maud::{Markup, html};
 
 use crate::palette::Colour;
 use crate::story::text::{self, Font, LINE};
-use records::account::Cut;
+use records::result::account::Cut;
 
 /// Width and height of the diagram of a partition.
 pub(super) const DIAGRAM: i32 = 76;

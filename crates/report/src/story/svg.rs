@@ -12,7 +12,7 @@ use crate::story::layout::{self, BAR, Placed};
 use crate::story::rings::{self, DIAGRAM};
 use crate::story::text::{self, Font, LINE};
 use crate::units::moment;
-use records::account::{Account, State};
+use records::result::account::{Account, State};
 
 /// Room at the edges of the picture, and at those of a lane.
 const MARGIN: i32 = 10;

@@ -10,8 +10,8 @@ use serde_json::json;
 
 use super::*;
 use crate::{bug_report, render};
-use records::account::{Cut, Kind, Role};
-use records::observation::Observation;
+use records::result::account::{Cut, Kind, Role};
+use records::run::observation::Observation;
 use verdict::failures::{Class, Symptom};
 use verdict::fixture;
 use verdict::fixture::register::{account_of, vanished_key};
@@ -90,7 +90,7 @@ fn a_command_is_headed_by_its_output_whatever_the_check_says() {
     account.incident.kind = Kind::OwnTest("driver.py gave up".into());
 
     for (has_exited, expected) in [(true, "row 7 is gone"), (false, "driver.py gave up on n1")] {
-        account.incident.said = Some(records::account::OwnWords::Output {
+        account.incident.said = Some(records::result::account::OwnWords::Output {
             text: "row 7 is gone".into(),
             has_exited,
         });

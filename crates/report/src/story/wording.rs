@@ -5,7 +5,7 @@ use checker::AnomalyKind;
 use crate::account::words;
 use crate::story::text::clipped;
 use crate::units::{count, counted, duration, moment, shortened};
-use records::account::{
+use records::result::account::{
     Account, Blame, FaultList, Incident, Kind, Operation, Outcome, OwnWords, PowerLoss, Role,
 };
 use verdict::failures::{self, Class, Symptom};

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::data::Data;
 use crate::timeline::events::Event;
-use records::logs::Log;
+use records::run::logs::Log;
 use verdict::accounts::lines::excerpt::Excerpt;
 use verdict::accounts::lines::focus::{Focus, SECOND, striking};
 

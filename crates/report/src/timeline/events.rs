@@ -3,10 +3,10 @@
 use crate::account::words;
 use crate::data::Data;
 use crate::{fault_styles, operation, units};
-use records::account::{self, Incident};
-use records::metrics::leaders::Role;
-use records::observation::Observation;
+use records::result::account::{self, Incident};
+use records::run::observation::Observation;
 use verdict::accounts::losses;
+use verdict::metrics::leaders::Role;
 
 /// Most incidents that have rows.
 const INCIDENTS: usize = 20;

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::tests::{contains, page};
 use crate::{Run, render, terminal, units};
-use records::logs::Log;
+use records::run::logs::Log;
 use verdict::fixture;
 
 const MS: u64 = 1_000_000;

@@ -7,10 +7,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-pub use base::coverage::{Function, Program, Rule, is_address};
-pub(crate) use base::coverage::{IN_FILE, OR};
 pub(crate) use hits::Hits;
 pub use ledger::{Ledger, News};
+pub use sandbox_types::coverage::{Function, Program, Rule, is_address};
+pub(crate) use sandbox_types::coverage::{IN_FILE, OR};
 
 /// A program that ran without breakpoints. None of its functions is known to be unreached.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

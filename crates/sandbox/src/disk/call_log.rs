@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
-pub use base::disk::{LoggedCall, Outcome, StackFrame, WHOLE_DISK};
+pub use sandbox_types::disk::{LoggedCall, Outcome, StackFrame, WHOLE_DISK};
 
 use super::lost::text;
 use super::patterns::pattern;

@@ -44,9 +44,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-use base::disk::{lost, patterns};
 use fuser::{BackgroundSession, Config, FopenFlags, MountOption, Session, SessionACL};
 use nix::mount::{MntFlags, umount2};
+use sandbox_types::disk::{lost, patterns};
 
 use crate::isolation;
 use crate::util::sync::lock;

@@ -39,7 +39,7 @@
 
 use std::time::Duration;
 
-pub use base::disk::DiskModel;
+pub use sandbox_types::disk::DiskModel;
 
 /// Time after which the kernel has written a change back without a sync: a page is due after 30 s,
 /// and the kernel looks every 5 s (`dirty_expire_centisecs`, `dirty_writeback_centisecs`).

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use super::patterns::pattern;
 use crate::util::sync::lock;
 
-pub use base::disk::DiskCall;
+pub use sandbox_types::disk::DiskCall;
 
 /// Most patterns of names that a disk tells apart. A program may make up ever new names without digits.
 const MOST_PATTERNS: usize = 2000;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-pub use base::disk::SyncCounts;
+pub use sandbox_types::disk::SyncCounts;
 
 use super::call_log::{Entry, Outcome, WHOLE_DISK};
 use super::patterns::pattern;

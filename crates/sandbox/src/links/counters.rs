@@ -6,7 +6,7 @@ use std::ops::{AddAssign, Sub};
 
 use serde::{Deserialize, Serialize};
 
-pub use base::links::Traffic;
+pub use sandbox_types::links::Traffic;
 
 use crate::links::LinkId;
 

@@ -10,7 +10,7 @@
 //!
 //! A program that sends such frames gets faults on single messages. Links know no meaning of kinds or payloads.
 
-pub use base::links::Frame;
+pub use sandbox_types::links::Frame;
 
 use crate::links::rule::KINDS;
 

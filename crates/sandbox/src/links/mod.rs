@@ -40,7 +40,7 @@ pub use crate::links::frame::Frame;
 pub use crate::links::impairment::{Impairment, Probability};
 pub use crate::links::rule::{Kinds, Rule};
 pub use crate::links::stats::FrameRecord;
-pub use base::links::{LinkBackend, LinkId};
+pub use sandbox_types::links::{LinkBackend, LinkId};
 
 /// The address at which a link's proxy listens, and the address to which it forwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use base::links::{KINDS, Kinds};
+pub use sandbox_types::links::{KINDS, Kinds};
 
 use crate::links::impairment::{Impairment, Probability};
 

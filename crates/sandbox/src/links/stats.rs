@@ -4,7 +4,7 @@
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-pub use base::links::FrameRecord;
+pub use sandbox_types::links::FrameRecord;
 
 use crate::links::counters::{Counters, Traffic};
 use crate::links::frame::{Frames, Piece};

@@ -19,8 +19,8 @@ use std::fmt;
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
-pub use base::stacks::Missing;
 use nix::unistd::Pid;
+pub use sandbox_types::stacks::Missing;
 use serde::{Deserialize, Serialize};
 
 use crate::executable;

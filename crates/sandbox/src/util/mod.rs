@@ -4,7 +4,7 @@ pub(crate) mod kernel;
 pub mod lease;
 pub mod temporary;
 
-pub use base::{files, sync, word};
+pub use stdx::{files, sync, word};
 
 /// Prints why a test is skipped. Panics if `NOTHING_LEFT_OUT` is set, as in CI.
 #[cfg(test)]

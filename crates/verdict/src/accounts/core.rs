@@ -2,9 +2,9 @@
 
 use crate::accounts::Run;
 use crate::checks::catalogue::{CALM, OUTAGES};
-use records::account::Incident;
-use records::cores::Period;
-use records::observation::Observation;
+use records::result::account::Incident;
+use records::run::cores::Period;
+use records::run::observation::Observation;
 
 /// Returns the worst period of a breach, with the names that readers know. `None` for other incidents.
 pub(super) fn during(run: &Run, incident: &Incident) -> Option<Period> {

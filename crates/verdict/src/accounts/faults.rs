@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::accounts::Run;
-use records::account::Fault;
+use crate::metrics::fault_windows::Window;
+use console::excerpt::shortened;
 use records::faults;
-use records::injection::LEFT_OUT;
-use records::metrics::fault_windows::Window;
-use records::observation::{Harm, Observation};
-use util::excerpt::shortened;
+use records::result::account::Fault;
+use records::run::injection::LEFT_OUT;
+use records::run::observation::{Harm, Observation};
 
 /// Most characters of a fault's effect. That of an action is a program's output.
 const LONGEST_EFFECT: usize = 300;

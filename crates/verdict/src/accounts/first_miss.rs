@@ -6,7 +6,7 @@ use checker::{AnomalyKind, Involved, Outcome};
 use crate::accounts::transactions::{self, Step};
 use crate::accounts::{Run, faults, operations};
 use crate::failures::operations::{describe, value};
-use records::account::{Incident, Kind, Role};
+use records::result::account::{Incident, Kind, Role};
 
 /// Most operations that the search looks ahead.
 const REACH: usize = 100_000;

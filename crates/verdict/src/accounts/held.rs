@@ -3,8 +3,8 @@
 use checker::Outcome;
 
 use crate::accounts::Run;
-use records::account::{Held, Incident};
-use records::details;
+use records::result::account::{Held, Incident};
+use records::result::details;
 
 /// Returns the best guarantee that the checker has proven. That another check has passed proves none.
 pub(super) fn guarantees(run: &Run, incident: &Incident) -> Vec<Held> {

@@ -1,9 +1,9 @@
 //! Finds the nodes that claimed to lead at the time of an incident.
 
 use crate::accounts::Run;
-use records::account::{Incident, Kind, Leader};
-use records::metrics::leaders::{Leaders, Reign, Role};
+use crate::metrics::leaders::{Leaders, Reign, Role};
 use records::node::NodeId;
+use records::result::account::{Incident, Kind, Leader};
 
 /// Most claims of an account.
 const MOST: usize = 5;

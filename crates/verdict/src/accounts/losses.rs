@@ -1,10 +1,10 @@
 //! Finds the power losses of a run, and those that may explain an incident.
 
-use base::disk::{Change, Lost, LostChange};
+use sandbox_types::disk::{Change, Lost, LostChange};
 
 use crate::accounts::Run;
-use records::account::{Incident, Kind, PowerLoss};
-use records::observation::Observation;
+use records::result::account::{Incident, Kind, PowerLoss};
+use records::run::observation::Observation;
 
 /// Most suspects, and most other power losses, of an account.
 const MOST: usize = 3;

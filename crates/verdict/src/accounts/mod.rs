@@ -26,13 +26,13 @@ mod wrong_reply;
 use std::collections::BTreeSet;
 
 use crate::failures::RunFailure;
-use records::account::{
+use crate::metrics::fault_windows::Window;
+use console::secrets;
+use records::result::account::{
     Account, Fault, Incident, Load, OfFailure, OtherSuspect, ProcessChange, Scene, Setup,
 };
-use records::host_facts;
-use records::metrics::fault_windows::Window;
-use records::observation::Observation;
-use util::secrets;
+use records::run::host_facts;
+use records::run::observation::Observation;
 
 pub use run::Run;
 

@@ -4,9 +4,9 @@ use checker::{Valid, Verdict, terminal};
 
 use crate::accounts::Run;
 use crate::checks::{catalogue, plain};
-use records::account::Kind;
 use records::faults;
-use records::node_names::NodeNames;
+use records::result::account::Kind;
+use records::result::node_names::NodeNames;
 
 /// Most characters of a summary that explains an incident.
 const LONGEST: usize = 4_000;

@@ -7,7 +7,7 @@ use checker::{History, Involved};
 use crate::accounts::Run;
 use crate::accounts::transactions::Conflict;
 use crate::failures::operations::{describe, on_key};
-use records::account::{Incident, Operation, Role};
+use records::result::account::{Incident, Operation, Role};
 
 /// Most operations of the contradiction itself. A chain of compare-and-sets can have thousands.
 const MOST_INVOLVED: usize = 8;

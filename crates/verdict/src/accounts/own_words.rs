@@ -3,9 +3,9 @@
 use serde::Deserialize as _;
 
 use crate::accounts::Run;
-use records::account::{Incident, Kind, OwnWords};
-use records::assertions::Assertions;
-use records::calls::CallValue;
+use records::result::account::{Incident, Kind, OwnWords};
+use records::run::assertions::Assertions;
+use records::run::calls::CallValue;
 
 /// Returns the output of an incident's call, or the details of its assertion. `None` if there are none.
 pub(super) fn of(run: &Run, incident: &Incident) -> Option<OwnWords> {

@@ -4,15 +4,15 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use base::http::{AROUND, Exchange, Means};
 use checker::{Involved, Outcome};
+use sandbox_types::http::{AROUND, Exchange, Means};
 
 use crate::accounts::Run;
 use crate::accounts::{operations, transactions};
 use crate::failures::operations::on_key;
-use records::account::{FailedRequest, Incident, Request};
 use records::node::{CLIENTS, NodeId};
-use records::observation::Observation;
+use records::result::account::{FailedRequest, Incident, Request};
+use records::run::observation::Observation;
 
 /// Most failed requests of an account.
 const MOST: usize = 2;

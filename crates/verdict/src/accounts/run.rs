@@ -8,20 +8,20 @@ use checker::{History, Verdict, Violation};
 use crate::accounts::{first_miss, focus, own_words, suspect, wrong_reply};
 use crate::checks::JudgedRun;
 use crate::failures::{self, Records, RunFailure, operations};
-use records::account::{CommandSetup, Incident, NodeSetup};
-use records::cause::{Kind, LogLine};
-use records::injection::Injection;
-use records::load::{self, StoredRun};
-use records::logs::Log;
-use records::messages::Messages;
-use records::node_events::{self, NodeEvent};
-use records::not_tested::NotTested;
-use records::observation::Observation;
+use crate::repeats;
+use console::exit::{Error, RunVerdict};
 use records::plan::Plan;
-use records::repeats;
-use records::stacks::{self, Dump};
-use records::verdict::{Evidence, VerdictFile};
-use util::exit::{Error, RunVerdict};
+use records::result::account::{CommandSetup, Incident, NodeSetup};
+use records::result::not_tested::NotTested;
+use records::result::verdict::{Evidence, VerdictFile};
+use records::run::cause::{Kind, LogLine};
+use records::run::injection::Injection;
+use records::run::load::{self, StoredRun};
+use records::run::logs::Log;
+use records::run::messages::Messages;
+use records::run::node_events::{self, NodeEvent};
+use records::run::observation::Observation;
+use records::run::stacks::{self, Dump};
 
 /// Input of a report. All of it comes from the run's folder, so the report can be drawn again
 /// later.

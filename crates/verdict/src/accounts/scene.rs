@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
 
 use crate::accounts::Run;
-use records::account::{Account, Cut, NodeState, Scene, State};
-use records::details;
-use records::metrics::leaders::{Leaders, Role};
+use crate::metrics::leaders::{Leaders, Role};
 use records::node::NodeId;
-use records::observation::{self, Observation};
+use records::result::account::{Account, Cut, NodeState, Scene, State};
+use records::result::details;
+use records::run::observation::{self, Observation};
 
 /// Most states of an account.
 const MOST_STATES: usize = 40;

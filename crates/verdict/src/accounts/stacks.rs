@@ -1,8 +1,8 @@
 //! Chooses the stacks that say most about where a node waited or crashed.
 
 use crate::accounts::Run;
-use records::account::{self, Incident};
-use records::stacks::{Dump, Frame, Group, Kind, Occasion};
+use records::result::account::{self, Incident};
+use records::run::stacks::{Dump, Frame, Group, Kind, Occasion};
 
 /// Most dumps that an account shows. The file has all.
 const MOST_DUMPS: usize = 2;

@@ -6,8 +6,8 @@ use checker::{History, Involved, Operation};
 use serde_json::Value;
 
 use crate::failures::operations::value;
-use records::details;
 use records::plan::Plan;
+use records::result::details;
 
 /// Most steps of a transaction.
 const MOST_STEPS: usize = 5;

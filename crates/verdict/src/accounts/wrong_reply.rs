@@ -4,7 +4,7 @@ use checker::{Involved, Outcome};
 
 use crate::accounts::{Run, operations};
 use crate::failures::operations::{on_key, words};
-use records::account::{self, Incident};
+use records::result::account::{self, Incident};
 
 /// Gives an incident the key of its wrong reply. A check that compares two keys may have named the other one.
 pub(super) fn take_key(run: &Run, incident: &mut Incident) {

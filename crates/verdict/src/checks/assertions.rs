@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use crate::checks::{Output, catalogue};
 use crate::failures::Detection;
-use records::assertions::{Assertion, Assertions, Claim, Counterexample};
-use records::injection::Injection;
-use records::verdict::FAULTS_THEN;
-use util::counts::counted;
+use console::counts::counted;
+use records::result::verdict::FAULTS_THEN;
+use records::run::assertions::{Assertion, Assertions, Claim, Counterexample};
+use records::run::injection::Injection;
 
 /// Returns `None` if there was no record. `gap` describes what is missing of their file.
 pub fn check(found: &Assertions, faults: &[Injection], gap: Option<&str>) -> Option<Output> {

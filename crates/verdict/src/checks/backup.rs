@@ -8,10 +8,10 @@ use serde_json::json;
 use crate::checks::copies::{self, Assessment, Debts};
 use crate::checks::{Input, Output, catalogue, excuses};
 use crate::failures::Detection;
-use records::backups::{Backup, BackupsFile, Flaw};
-use records::copies::FlawKind;
-use records::not_tested::NotTested;
-use util::counts::counted;
+use console::counts::counted;
+use records::result::not_tested::NotTested;
+use records::run::backups::{Backup, BackupsFile, Flaw};
+use records::run::copies::FlawKind;
 
 /// Results of all restores.
 #[derive(Default)]

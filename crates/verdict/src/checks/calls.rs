@@ -7,11 +7,11 @@ use serde_json::json;
 
 use crate::checks::{Input, Output, excuses, failed_calls};
 use crate::failures::Detection;
-use records::calls::{self, Prefix};
-use records::load::StoredRun;
-use records::observation::{ActionRun, Observation};
-use util::counts::counted;
-use util::exit::{self, Error};
+use console::counts::counted;
+use console::exit::{self, Error};
+use records::run::calls::{self, Prefix};
+use records::run::load::StoredRun;
+use records::run::observation::{ActionRun, Observation};
 
 /// Returns the run as its clients saw it, if it has both loads. To their checks, a call would be an unknown operation.
 pub(super) fn hidden(run: &StoredRun) -> Result<Option<StoredRun>, Error> {

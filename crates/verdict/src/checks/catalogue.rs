@@ -6,7 +6,7 @@ use crate::checks::{
     slo, status, upgrade,
 };
 use crate::failures::Class;
-use util::exit::RunVerdict;
+use console::exit::RunVerdict;
 
 /// The names that Ordeal had before any file could have a check. Never add one: a user's check may have it already.
 const RESERVED: &str = "workload assertions commands own-checks kept convergence revisions rollback promises enough recovery \

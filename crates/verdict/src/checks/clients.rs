@@ -11,8 +11,8 @@ use crate::checks::{
     Input, MAX_BUDGET, Output, catalogue, failed_operations, kept, plain, redelivery, vanished,
 };
 use crate::failures::{Class, Detection};
-use records::excuse::Excuse;
-use util::counts::counted;
+use console::counts::counted;
+use records::result::excuse::Excuse;
 
 pub(super) fn workload(input: &Input<'_>) -> Vec<Output> {
     let (history, budget) = (&input.run.history, input.budget);

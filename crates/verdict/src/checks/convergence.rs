@@ -6,7 +6,7 @@ use workloads::allowances::When;
 use workloads::ledger::Difference;
 
 use crate::checks::{Input, verdict};
-use util::counts::counted;
+use console::counts::counted;
 
 /// Most keys that the verdict explains.
 const EXPLAINED: usize = 10;

@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
-use base::disk::LOST_PAGE;
+use sandbox_types::disk::LOST_PAGE;
 use serde_json::json;
 
 use crate::checks::copies::{self, Debts};
 use crate::checks::{Input, Output};
 use crate::failures::Detection;
-use records::copies::FlawKind;
-use records::crash_states::{Counts, CrashState, CrashStatesFile, Replies};
+use console::counts::{count, counted};
 use records::faults::{self, Capability};
 use records::plan::Plan;
-use util::counts::{count, counted};
+use records::run::copies::FlawKind;
+use records::run::crash_states::{Counts, CrashState, CrashStatesFile, Replies};
 
 /// Returns no result if no copy has started.
 pub(super) fn check(input: &Input<'_>) -> Option<Output> {

@@ -15,8 +15,8 @@ use checker::{Valid, Verdict};
 use crate::checks::gaps::Gaps;
 use crate::checks::{Checked, catalogue, whitebox};
 use crate::failures::{Detection, Records};
-use records::evidence::EXTENSION;
-use records::verdict::VerdictFile;
+use records::result::verdict::VerdictFile;
+use records::run::evidence::EXTENSION;
 
 /// Reads the verdict that the folder already has. `None` if there is none, or if it cannot be read.
 pub(super) fn read(folder: &Path) -> Option<VerdictFile> {

@@ -1,16 +1,16 @@
-//! Finds the excuses that a fault's damage to files gives. `records::excuse` has the table of all excuses.
+//! Finds the excuses that a fault's damage to files gives. `records::result::excuse` has the table of all excuses.
 
 use std::sync::LazyLock;
 
 use regex::Regex;
 
 use crate::failures::Records;
-use records::cause::{Cause, Sign};
-use records::excuse::Excuse;
-use records::failure::wording;
 use records::faults;
-use records::injection::Injection;
-use records::logs;
+use records::result::excuse::Excuse;
+use records::result::failure::wording;
+use records::run::cause::{Cause, Sign};
+use records::run::injection::Injection;
+use records::run::logs;
 
 /// Words with which a store says that it has found bytes other than those it wrote.
 static DAMAGE: LazyLock<Regex> = LazyLock::new(|| {
@@ -76,7 +76,7 @@ mod tests {
 
     use super::*;
     use crate::fixture;
-    use records::observation::{Harm, Observation};
+    use records::run::observation::{Harm, Observation};
 
     /// Damages a log of n2, from a kill at 20 to the heal at 30.
     fn bit_rot() -> Injection {

@@ -7,8 +7,8 @@ use smol_str::SmolStr;
 
 use crate::checks::assertions::faults_between;
 use crate::failures::Detection;
-use records::calls::{self, CallValue};
-use records::injection::Injection;
+use records::run::calls::{self, CallValue};
+use records::run::injection::Injection;
 
 /// Most different outputs of one cause that are kept for the patterns of known failures.
 const MOST_OUTPUTS: usize = 10;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use checker::history::{MISMATCH, Operation, Outcome};
 use checker::{AnomalyKind, History, Involved, Kind, Process, Valid, Verdict, Violation};
 
-use records::verdict::DOUBT;
+use records::result::verdict::DOUBT;
 
 /// Largest number of events that are checked again for one violation.
 const MOST_EVENTS: usize = 500_000;

@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::checks::StoredRun;
-use records::injection::Injection;
-use records::observation::Observation;
-use records::role::NodeRole;
+use records::run::injection::Injection;
+use records::run::observation::Observation;
+use records::run::role::NodeRole;
 
 /// Reply of a node to a status request.
 struct Report<'a> {

@@ -4,8 +4,8 @@ use checker::{Valid, Verdict};
 
 use crate::checks::verdict;
 use records::faults;
-use records::injection::Injection;
 use records::plan::Plan;
+use records::run::injection::Injection;
 
 /// Returns the verdict unknown if a fault did not act or heal as planned. If faults only had no effect or a guessed
 /// target, the verdict is valid and names them. `None` if there is nothing to say.

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::checks::{Output, excuses};
 use crate::failures::{Detection, Records};
-use records::cause::{self, Cause, Sign};
+use records::run::cause::{self, Cause, Sign};
 
 /// Returns no verdict if the logs have none. Most builds cannot print such a line, so that shows little.
 pub(super) fn check(run: Records<'_>) -> Option<Output> {

@@ -7,9 +7,9 @@ use std::path::Path;
 use checker::{History, Process};
 
 use crate::checks::catalogue;
-use records::load::StoredRun;
-use records::observation::time_ns;
-use records::verdict::VerdictFile;
+use records::result::verdict::VerdictFile;
+use records::run::load::StoredRun;
+use records::run::observation::time_ns;
 
 /// Incomplete files that checks need, each with a description of what is wrong.
 #[derive(Debug, Default)]

@@ -2,9 +2,9 @@
 
 use workloads::allowances::Excuses;
 
-use records::excuse::Excuse;
-use records::replication::AckGuarantee;
-use records::run_end::AppliedLog;
+use records::plan::replication::AckGuarantee;
+use records::result::excuse::Excuse;
+use records::run::run_end::AppliedLog;
 
 /// Rule for lost writes.
 #[derive(Clone, Copy)]

@@ -7,10 +7,10 @@ use checker::{Valid, Verdict};
 
 use crate::checks::{Output, catalogue};
 use crate::failures::{Class, Detection};
-use records::excuse::Excuse;
-use records::load::StoredRun;
-use records::observation::Observation;
-use util::exit::RunVerdict;
+use console::exit::RunVerdict;
+use records::result::excuse::Excuse;
+use records::run::load::StoredRun;
+use records::run::observation::Observation;
 
 /// Total length of stalls from which a verdict mentions them. Shorter stalls explain nothing.
 const WORTH_NAMING: Duration = Duration::from_millis(500);

@@ -52,19 +52,19 @@ use crate::checks::gaps::Gaps;
 use crate::checks::losses::Losses;
 use crate::checks::whitebox::WhiteboxResult;
 use crate::failures::{self, Detection, Records, RunFailure};
-use records::assertions::Assertions;
-use records::excuse::Excused;
-use records::load;
-use records::metrics::summary;
-use records::obligations::{NotTested, Obligation};
-use records::old_data::OldData;
+use crate::metrics::summary;
+use console::exit::{self, Error, RunVerdict};
 use records::plan::Plan;
-use records::run_end::RunEnd;
-use records::verdict::{Evidence, FORMAT, VerdictFile};
-use util::exit::{self, Error, RunVerdict};
+use records::result::excuse::Excused;
+use records::result::obligations::{NotTested, Obligation};
+use records::result::verdict::{Evidence, FORMAT, VerdictFile};
+use records::run::assertions::Assertions;
+use records::run::load;
+use records::run::old_data::OldData;
+use records::run::run_end::RunEnd;
 
 pub use crate::checks::output::Output;
-pub use records::load::{StoredRun, injections, observations};
+pub use records::run::load::{StoredRun, injections, observations};
 
 /// Factor for the limits of searches, unless the user asks for more.
 pub const USUAL_BUDGET: u32 = 1;
@@ -241,7 +241,7 @@ fn sort(verdicts: &mut [Verdict], failures: &[RunFailure], plan: &Plan) {
             let mut reports = failure.direct_reports();
             reports.any(|report| report.check == verdict.checker)
         });
-        let gravest = records::record::gravest(own).unwrap_or(RunVerdict::Valid);
+        let gravest = records::series::record::gravest(own).unwrap_or(RunVerdict::Valid);
 
         // The headline of a valid run says what the promises allowed.
         let is_loss = verdict.valid == Valid::No && verdict.checker == catalogue::KEPT.name;
@@ -299,7 +299,7 @@ pub fn beside_evidence<T>(
     work: impl FnOnce(&StoredRun, Inside<'_>) -> Result<T, Error>,
 ) -> Result<(StoredRun, T, Option<WhiteboxResult>), Error> {
     let (plan, ending) = (load::plan(folder)?, load::ending(folder)?);
-    records::scratch::spill_if_long(folder);
+    crate::scratch::spill_if_long(folder);
     let (nodes, is_expected) = (plan.stimulus.nodes, whitebox::is_expected(&plan));
     let (end, result) = (ending.clone(), OnceLock::new());
     let judge = || whitebox::judge(folder, nodes, is_expected, end.as_ref());

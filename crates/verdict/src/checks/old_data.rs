@@ -8,17 +8,17 @@ mod room;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use base::disk::DiskModel;
 use checker::isolation::Model;
 use checker::{AnomalyKind, Valid};
+use sandbox_types::disk::DiskModel;
 use serde_json::json;
 use workloads::allowances::When;
 
 use crate::checks::{Input, Output, verdict};
 use crate::failures::Detection;
+use console::counts::{count, counted};
 use reads::Leeway;
-use records::old_data::{Change, OldData, OldKey, Reads, SuspectRead, WrongAnswer};
-use util::counts::{count, counted};
+use records::run::old_data::{Change, OldData, OldKey, Reads, SuspectRead, WrongAnswer};
 
 pub(super) use room::Full;
 

@@ -4,7 +4,7 @@ use checker::{Valid, Verdict};
 use serde_json::{Value, json};
 
 use crate::failures::{Class, Detection};
-use records::excuse::Excuse;
+use records::result::excuse::Excuse;
 
 /// Result of one check.
 pub struct Output {

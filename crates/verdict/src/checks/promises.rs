@@ -8,8 +8,8 @@ use serde_json::json;
 use workloads::allowances::{Allowances, Allowed, When};
 
 use crate::checks::{Input, StoredRun, failovers, verdict};
-use records::details::{self, Kept};
-use util::clock::nanos;
+use records::result::details::{self, Kept};
+use stdx::clock::nanos;
 
 /// Returns the anomalies that this run may have.
 pub(super) fn allowances(run: &StoredRun) -> Allowances {

@@ -6,10 +6,10 @@ use checker::{AnomalyKind, Verdict};
 use serde_json::Value;
 use workloads::native_queue::REDELIVERED_WITHIN;
 
-use records::cause::Unrecovered;
-use records::injection::Injection;
-use records::load::StoredRun;
-use util::counts::counted;
+use console::counts::counted;
+use records::run::cause::Unrecovered;
+use records::run::injection::Injection;
+use records::run::load::StoredRun;
 
 pub(super) fn lost_after(run: &StoredRun) -> Duration {
     let ending = run.ending.as_ref();
@@ -70,7 +70,7 @@ mod tests {
 
     use super::*;
     use crate::fixture;
-    use records::run_end::{Drain, RunEnd};
+    use records::run::run_end::{Drain, RunEnd};
 
     #[test]
     fn held_messages_are_late_also_if_the_recovery_failed_for_another_reason() {

@@ -13,7 +13,7 @@ use smol_str::{SmolStr, ToSmolStr};
 use crate::checks::kept::Log;
 use crate::checks::losses::Losses;
 use crate::checks::{Input, verdict};
-use records::observation::Observation;
+use records::run::observation::Observation;
 
 pub(super) fn check(input: &Input<'_>) -> Option<Verdict> {
     let run = input.run;
@@ -143,7 +143,7 @@ mod tests {
 
     use super::*;
     use crate::fixture;
-    use records::run_end::AppliedLog;
+    use records::run::run_end::AppliedLog;
 
     /// Judges a run in which n3 dropped entry 5@3, which a client had written. At the end, `terms` are the first
     /// entries of each term.

@@ -5,12 +5,12 @@ use serde_json::json;
 
 use crate::checks::{Output, StoredRun};
 use crate::failures::{Class, Detection, Records};
-use records::cause::{self, Cause, Kind};
-use records::failure::old::damaged_directory;
-use records::metrics::rivals;
-use records::obligations::{NotTested, Obligation, Shortfall, Subject};
-use records::run_end::RunEnd;
-use util::counts::counted;
+use crate::metrics::rivals;
+use console::counts::counted;
+use records::result::failure::old::damaged_directory;
+use records::result::obligations::{NotTested, Obligation, Shortfall, Subject};
+use records::run::cause::{self, Cause, Kind};
+use records::run::run_end::RunEnd;
 
 /// Checks that the recovery after the last heal did not fail. [`recovery_observed`] says whether anybody saw it.
 pub(super) fn recovery(run: Records<'_>) -> Option<Output> {

@@ -10,8 +10,8 @@ use serde_json::json;
 
 use crate::checks::{Input, Output, verdict};
 use crate::failures::Detection;
-use records::metrics::summary::{self, Service};
-use util::exit::{self, Error};
+use crate::metrics::summary::{self, Service};
+use console::exit::{self, Error};
 
 /// Limits on the service. `None` means that there is no limit.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -11,9 +11,9 @@ use tempfile::TempDir;
 use crate::checks::clients::with_budget_hint;
 use crate::checks::{USUAL_BUDGET, judge_folder};
 use crate::fixture;
-use records::run_end::{self, AppliedLog, RunEnd};
-use records::verdict::VerdictFile;
-use util::exit::RunVerdict;
+use console::exit::RunVerdict;
+use records::result::verdict::VerdictFile;
+use records::run::run_end::{self, AppliedLog, RunEnd};
 
 const MS: u64 = 1_000_000;
 /// Value of the machine's clock when the run begins, in nanoseconds.
@@ -70,7 +70,7 @@ fn run(wrong: Wrong) -> TempDir {
     let p99_ms = if wrong == Wrong::Service { 0.1 } else { 1e3 };
     write(records::SLO, vec![json!({ "p99_ms": p99_ms })]);
     for node in 1..=2 {
-        write(&records::evidence::name(node), evidence(node, wrong));
+        write(&records::run::evidence::name(node), evidence(node, wrong));
     }
     let log = |node: &str| AppliedLog {
         node: node.into(),

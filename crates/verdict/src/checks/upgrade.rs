@@ -3,10 +3,10 @@
 use checker::{Valid, Verdict};
 
 use crate::checks::verdict;
-use records::injection::Injection;
+use console::counts::counted;
 use records::plan::Plan;
-use records::upgrade;
-use util::counts::counted;
+use records::run::injection::Injection;
+use records::run::upgrade;
 
 /// Returns the verdict unknown if the upgrade did not finish. `None` if the run had none.
 pub(super) fn check(plan: &Plan, faults: &[Injection]) -> Option<Verdict> {

@@ -10,7 +10,7 @@ use checker::{AnomalyKind, History, Involved, Operation, Outcome, Verdict, Viola
 use smol_str::SmolStr;
 
 use crate::checks::Input;
-use util::clock::nanos;
+use stdx::clock::nanos;
 
 /// Longest time for which clients may still find a value after the overwrite has broken off. A replica may be paused or
 /// cut off meanwhile.

@@ -13,10 +13,11 @@ use serde_json::json;
 
 use crate::checks::{Output, catalogue};
 use crate::failures::{Class, Detection};
-use records::evidence::{file, name};
 use records::plan::Plan;
-use records::run_end::RunEnd;
-use records::{details, node_events};
+use records::result::details;
+use records::run::evidence::{file, name};
+use records::run::node_events;
+use records::run::run_end::RunEnd;
 
 /// Number of violations that are quoted with their lines.
 const QUOTED: usize = 20;

@@ -1,9 +1,9 @@
 //! The failures of backups.
 
 use crate::failures::{Class, Detection, output, wording};
-use records::backups::Flaw;
-use records::copies::FlawKind;
-use records::failure::keys::with_cause;
+use records::result::failure::keys::with_cause;
+use records::run::backups::Flaw;
+use records::run::copies::FlawKind;
 
 impl Detection {
     pub fn backup(flaw: &Flaw) -> Detection {

@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use base::disk::{Lost, pattern};
+use sandbox_types::disk::{Lost, pattern};
 
 use crate::failures::scope::{Reach, Scope};
 use crate::failures::{Circumstances, Class, Detection, Records, RunFailure, versions};
-use records::host_facts::BUILD;
-use records::injection::Injection;
-use records::observation::{Harm, Observation};
-use records::upgrade;
-use records::verdict::Figures;
-use util::system_name;
+use console::system_name;
+use records::result::verdict::Figures;
+use records::run::host_facts::BUILD;
+use records::run::injection::Injection;
+use records::run::observation::{Harm, Observation};
+use records::run::upgrade;
 
 /// This fault stops a node for milliseconds at a time, which nobody would call a pause.
 const SLOW_CPU: &str = "slow-cpu";

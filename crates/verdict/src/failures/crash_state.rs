@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use base::disk::pattern;
+use sandbox_types::disk::pattern;
 
 use crate::failures::{Class, Detection, RunFailure, Symptom, output, wording};
-use records::account::Blame;
-use records::copies::FlawKind;
-use records::crash_states::{Crash, CrashState, StartedState};
-use records::failure::Occasion;
-use records::failure::keys::with_cause;
-use records::observation::Harm;
+use records::result::account::Blame;
+use records::result::failure::Occasion;
+use records::result::failure::keys::with_cause;
+use records::run::copies::FlawKind;
+use records::run::crash_states::{Crash, CrashState, StartedState};
+use records::run::observation::Harm;
 
 impl Detection {
     /// Describes a flaw of a copy. `said` has the database's own words.

@@ -10,14 +10,16 @@ use checker::{AnomalyKind, Violation, terminal};
 
 use crate::failures::anomalies::Loss;
 use crate::failures::{Alias, Class, Records, Report, Symptom, incidents, legacy, output, wording};
-use records::account::{self, Incident};
-use records::assertions::Counterexample;
-use records::cause::{Cause, End, Kind, LogLine, Obstacle, Sign, Site, Status, Unrecovered};
-use records::details::Kept;
-use records::excuse::{Excuse, Excused};
-use records::failure::keys::{IN_PLACE, anomaly_symptom, call_key, obstacle_key, with_cause};
-use records::injection::Injection;
-use records::liveness::{Breach, Rule};
+use records::result::account::{self, Incident};
+use records::result::details::Kept;
+use records::result::excuse::{Excuse, Excused};
+use records::result::failure::keys::{
+    IN_PLACE, anomaly_symptom, call_key, obstacle_key, with_cause,
+};
+use records::result::liveness::{Breach, Rule};
+use records::run::assertions::Counterexample;
+use records::run::cause::{Cause, End, Kind, LogLine, Obstacle, Sign, Site, Status, Unrecovered};
+use records::run::injection::Injection;
 
 /// Length in bytes of the longest line that an entry's pattern sees.
 const LONGEST_LINE: usize = 2000;

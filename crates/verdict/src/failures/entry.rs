@@ -10,9 +10,9 @@ use crate::failures::versions::Range;
 use crate::failures::{
     Alias, Circumstances, Class, Needs, Report, RunFailure, Symptom, legacy, wording,
 };
-use util::pattern::Pattern;
-use util::secrets;
-use util::system_name;
+use console::pattern::Pattern;
+use console::secrets;
+use console::system_name;
 
 /// Description of a failure. Each field that it has narrows it.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -340,7 +340,7 @@ impl Entry {
 /// Returns true if a file of an entry describes damaged files, which a pattern stands for. It may lack their directories.
 fn names_file(file: &str, damaged: &str) -> bool {
     let glob = glob::Pattern::new(file);
-    let without_numbers = base::disk::pattern(file.as_ref());
+    let without_numbers = sandbox_types::disk::pattern(file.as_ref());
     let tails = damaged.match_indices('/').map(|(at, _)| &damaged[at + 1..]);
 
     [damaged].into_iter().chain(tails).any(|path| {

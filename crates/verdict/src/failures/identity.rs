@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::failures::{Alias, Class, KeyPattern, RunFailure, Symptom, wording};
-use records::cause::Site;
+use records::run::cause::Site;
 
 /// All by which a failure is recognized in another run.
 #[derive(Clone, Debug, Serialize, Deserialize)]

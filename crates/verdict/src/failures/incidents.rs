@@ -11,10 +11,10 @@ use checker::{History, Involved, Verdict, terminal};
 use crate::failures::detection::Source;
 use crate::failures::operations::{self, Pair};
 use crate::failures::{Detection, Records, Symptom, anomalies, scope};
-use records::account::{Incident, Kind, Role};
-use records::calls;
-use records::cause::{self, Cause};
-use records::node_names::NodeNames;
+use records::result::account::{Incident, Kind, Role};
+use records::result::node_names::NodeNames;
+use records::run::calls;
+use records::run::cause::{self, Cause};
 
 /// Most characters of an explanation.
 const LONGEST: usize = 4_000;

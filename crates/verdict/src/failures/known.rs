@@ -7,7 +7,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use crate::failures::{Entry, RunFailure};
-use util::exit::{self, Error};
+use console::exit::{self, Error};
 
 /// Version of the file's format.
 const FORMAT: u32 = 1;
@@ -164,7 +164,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Entry>, (usize, String)> {
         let offset = error.span().map_or(0, |span| span.start);
         (
             line_at(offset),
-            util::closest::with_nearest_field(error.message()),
+            console::closest::with_nearest_field(error.message()),
         )
     })?;
     if let Some(format) = content.format.filter(|format| *format.get_ref() != FORMAT) {

@@ -8,16 +8,16 @@ use serde_json::json;
 
 use crate::failures::detection::node_symptom;
 use crate::failures::{Alias, Class, Detection, Records, Report, Symptom, wording};
-use records::assertions::{Assertion, Assertions};
-use records::backups::Flaw;
-use records::cause::{self, Cause, End, Kind, LogLine, Sign, Status};
-use records::details::Kept;
-pub use records::failure::old::{class_of_check, end_of, obstacle_in, output_in};
-use records::injection::Injection;
-use records::liveness::{Breach, Liveness};
-use records::load;
 use records::plan::Plan;
-use records::verdict::{LOST_WRITE, VerdictFile};
+use records::result::details::Kept;
+pub use records::result::failure::old::{class_of_check, end_of, obstacle_in, output_in};
+use records::result::liveness::{Breach, Liveness};
+use records::result::verdict::{LOST_WRITE, VerdictFile};
+use records::run::assertions::{Assertion, Assertions};
+use records::run::backups::Flaw;
+use records::run::cause::{self, Cause, End, Kind, LogLine, Sign, Status};
+use records::run::injection::Injection;
+use records::run::load;
 
 /// The first release called every failure so that had neither an anomaly nor a log line.
 pub(super) const UNNAMED: &str = "failed";

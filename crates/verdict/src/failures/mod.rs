@@ -31,17 +31,17 @@ use std::path::Path;
 use checker::{History, Verdict};
 
 use crate::failures::detection::Source;
-use records::account::{self, Incident};
-use records::calls::Prefix;
-use records::failure::Report;
-use records::injection::Injection;
-use records::load::StoredRun;
-use records::node_names::NodeNames;
-use records::observation::Observation;
+use console::exit::RunVerdict;
 use records::plan::Plan;
-use records::run_end::RunEnd;
-use records::verdict::{Figures, VerdictFile};
-use util::exit::RunVerdict;
+use records::result::account::{self, Incident};
+use records::result::failure::Report;
+use records::result::node_names::NodeNames;
+use records::result::verdict::{Figures, VerdictFile};
+use records::run::calls::Prefix;
+use records::run::injection::Injection;
+use records::run::load::StoredRun;
+use records::run::observation::Observation;
+use records::run::run_end::RunEnd;
 
 pub use detection::Detection;
 pub use entry::Entry;
@@ -52,8 +52,10 @@ pub use offer::Offer;
 #[cfg(test)]
 pub use offer::entry_for;
 pub use output::message_in_output;
-pub use records::failure::{Alias, Circumstances, Class, Needs, RunFailure, Symptom, Witness};
-use records::failure::{anomalies, output, wording};
+pub use records::result::failure::{
+    Alias, Circumstances, Class, Needs, RunFailure, Symptom, Witness,
+};
+use records::result::failure::{anomalies, output, wording};
 pub use standing::Standing;
 pub use varying::KeyPattern;
 pub(crate) use wording::with_exception_names;

@@ -6,8 +6,8 @@ use std::fmt;
 use checker::terminal;
 
 use crate::failures::{Class, Entry, KeyPattern, Needs, Report, RunFailure};
-use records::cause::{DID_NOT_ANSWER, Unrecovered};
-use records::culprits;
+use records::plan::culprits;
+use records::run::cause::{DID_NOT_ANSWER, Unrecovered};
 
 /// An entry that makes a failure known.
 pub struct Offer<'a> {

@@ -3,11 +3,11 @@
 use checker::{AnomalyKind, History, Involved, Violation};
 use serde_json::Value;
 
-use records::account::{Kind, Operation, Outcome, Role};
-use records::metrics::operations::{mentions, only_reads};
-use records::node_names::NodeNames;
-use records::promises::Reads;
-use util::excerpt::shortened;
+use crate::metrics::operations::{mentions, only_reads};
+use console::excerpt::shortened;
+use records::plan::promises::Reads;
+use records::result::account::{Kind, Operation, Outcome, Role};
+use records::result::node_names::NodeNames;
 
 /// Most operations of all keys that a search looks back.
 const REACH: usize = 100_000;

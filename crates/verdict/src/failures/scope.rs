@@ -5,11 +5,11 @@ use std::ops::RangeInclusive;
 
 use crate::failures::detection::Source;
 use crate::failures::{Class, Detection, Records, Symptom};
-use records::cause::{Kind, LogLine};
-use records::injection::Injection;
-use records::logs::Log;
-use records::observation::{Harm, NodeStatus, Observation};
-use records::run_end::Clue;
+use records::run::cause::{Kind, LogLine};
+use records::run::injection::Injection;
+use records::run::logs::Log;
+use records::run::observation::{Harm, NodeStatus, Observation};
+use records::run::run_end::Clue;
 
 /// The harness notes the time of a line at most this much later, unless the machine is overloaded.
 const STAMPED_WITHIN_NS: u64 = 250_000_000;

@@ -1,9 +1,9 @@
 //! What a run means for its job, once the known failures are excused.
 
 use crate::failures::Known;
-use records::obligations::Unmet;
-use records::record::{Record, gravest};
-use util::exit::RunVerdict;
+use console::exit::RunVerdict;
+use records::result::obligations::Unmet;
+use records::series::record::{Record, gravest};
 
 /// What a run means for the job, once the known failures are excused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 
 use crate::failures::detection::Source;
 use crate::failures::{Class, Detection, incidents};
-use records::cause::{Cause, Sign};
+use records::run::cause::{Cause, Sign};
 
 /// Signals that a program brings on itself. Others, such as SIGKILL, may come from the machine.
 const FATAL_SIGNALS: [Signal; 6] = [
@@ -52,7 +52,7 @@ fn is_crash(cause: &Cause) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use records::cause::{End, Kind, LogLine, Status};
+    use records::run::cause::{End, Kind, LogLine, Status};
 
     fn cause(status: Option<Status>, sign: Sign) -> Cause {
         Cause {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::failures::{Class, RunFailure, Witness};
-use records::failure::keys::IN_PLACE;
+use records::result::failure::keys::IN_PLACE;
 
 /// Stands between the messages of a key.
 const BETWEEN_MESSAGES: &str = "; ";
@@ -345,7 +345,7 @@ mod tests {
     use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
-    use util::pattern::Pattern;
+    use console::pattern::Pattern;
 
     fn learned(first: &str, second: &str) -> Option<KeyPattern> {
         KeyPattern::exact(&RunFailure::example(Class::Crash, first))?.widened(second, 1)

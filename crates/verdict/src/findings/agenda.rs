@@ -10,7 +10,7 @@ use crate::findings::finding::{Counts, Finding, State};
 use crate::findings::night::Night;
 use crate::findings::words;
 use records::plan::Stimulus;
-use records::record::Purpose;
+use records::series::record::Purpose;
 
 /// Number of gone findings that a night repeats. They take turns.
 const REGRESSIONS: usize = 3;

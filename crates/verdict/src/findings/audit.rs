@@ -11,10 +11,10 @@ use crate::findings::night::Night;
 use crate::findings::originals::first_plans;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::with_faults;
-use records::observation::Harm;
 use records::plan::{Plan, ScheduledFault, Stimulus};
-use records::record::{Freedom, Purpose, Record};
-use util::word::Word as _;
+use records::run::observation::Harm;
+use records::series::record::{Freedom, Purpose, Record};
+use stdx::word::Word as _;
 
 /// Most audits of one finding in a night.
 const MOST_RUNS: u32 = 3;

@@ -4,8 +4,8 @@ use crate::failures::{Known, Needs};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 use crate::findings::night::Night;
-use records::record::{Purpose, Record};
-use util::counts::counted;
+use console::counts::counted;
+use records::series::record::{Purpose, Record};
 
 /// Share of the search's time from which a finding is avoided. To avoid a rare bug would gain nothing, and hide its neighbours.
 const COSTLY: f64 = 0.05;

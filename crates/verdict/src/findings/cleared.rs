@@ -1,12 +1,12 @@
 //! Takes the suspects that experiments have cleared out of a finding's account.
 
-use base::disk::{LostChange, pattern};
+use sandbox_types::disk::{LostChange, pattern};
 
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 use crate::findings::inquiry::Inquiry;
-use records::account::{Account, Blame};
-use records::culprits;
+use records::plan::culprits;
+use records::result::account::{Account, Blame};
 
 impl Finding {
     /// Returns true if it has failed under this control.

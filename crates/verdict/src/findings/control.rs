@@ -1,6 +1,6 @@
 //! Controls: a failing plan with one thing changed. They show what a failure needs.
 
-use base::disk::DiskModel;
+use sandbox_types::disk::DiskModel;
 use serde::{Deserialize, Serialize};
 
 use crate::failures::{Circumstances, Needs};
@@ -9,7 +9,7 @@ use crate::findings::reduction::{is_by_roles, resized, with_faults};
 use records::faults::schedule;
 use records::faults::{KILL, POWER_LOSS, TERM};
 use records::plan::{Plan, Stimulus};
-use records::record::Freedom;
+use records::series::record::Freedom;
 
 /// Faults that take unsynced writes.
 const POWER_LOSSES: [&str; 1] = [POWER_LOSS.name];

@@ -6,10 +6,10 @@ use crate::failures::{Entry, Offer, RunFailure};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 use crate::findings::summary::Summary;
-use records::crash_states::Crash;
-use records::culprits;
-use records::failure::Circumstances;
-use records::observation::Harm;
+use records::plan::culprits;
+use records::result::failure::Circumstances;
+use records::run::crash_states::Crash;
+use records::run::observation::Harm;
 
 /// Most narrower entries that are offered for one entry.
 const MOST_NARROWER: usize = 10;

@@ -7,9 +7,9 @@ use crate::failures::Witness;
 use crate::findings::control::Control;
 use crate::findings::experiment::{Answer, Question};
 use crate::findings::finding::Finding;
-use records::exercise::{Doubt, Exercise};
 use records::plan::Contract;
-use records::record::{Purpose, Record};
+use records::series::exercise::{Doubt, Exercise};
+use records::series::record::{Purpose, Record};
 
 /// A machine is busy from this mean number of runs on, however idle a failing run was.
 const LEAST_CROWD: f64 = 1.5;

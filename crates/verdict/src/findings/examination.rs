@@ -10,7 +10,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use base::disk::DiskModel;
+use sandbox_types::disk::DiskModel;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::failures::RunFailure;
@@ -24,8 +24,8 @@ use crate::findings::originals;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::{self, Reduction};
 use records::plan::{Plan, Stimulus};
-use records::record::{ExperimentOrder, Freedom, Reproducer};
-use util::clock::whole_seconds;
+use records::series::record::{ExperimentOrder, Freedom, Reproducer};
+use stdx::clock::whole_seconds;
 
 /// Most original plans that take turns until one fails again. A failed run gives up to three.
 const MOST_ORIGINALS: usize = 12;

@@ -7,9 +7,9 @@ use crate::findings::control::Control;
 use crate::findings::inquiry::Trial;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::Reduction;
-use records::exercise::{Doubt, Exercise};
 use records::plan::Plan;
-use records::record::Record;
+use records::series::exercise::{Doubt, Exercise};
+use records::series::record::Record;
 
 /// Rates are measured in rounds of this many runs. A failing run may end sooner than a valid one, so a part of a
 /// round would be biased.

@@ -11,7 +11,7 @@ use crate::findings::experiment::Question;
 use crate::findings::finding::{Finding, Occurrence, State};
 use crate::findings::identity::Onset;
 use crate::findings::night::Night;
-use records::record::{Purpose, Record};
+use records::series::record::{Purpose, Record};
 
 impl Night {
     /// Returns the position of the finding with this ID.

@@ -10,10 +10,10 @@ use crate::findings::examination::Examination;
 use crate::findings::experiment::{Answer, MOST_INCONCLUSIVE};
 use crate::findings::identity::Onset;
 use crate::findings::inquiry::RootCause;
-use records::build::Build;
-use records::exercise::Doubt;
-use records::record::{Purpose, Record};
-use util::word::word_enum;
+use records::run::build::Build;
+use records::series::exercise::Doubt;
+use records::series::record::{Purpose, Record};
+use stdx::word::word_enum;
 
 /// Number of earlier nights that a finding remembers.
 const NIGHTS: usize = 13;

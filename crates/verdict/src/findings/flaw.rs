@@ -1,14 +1,14 @@
 //! Names the flaw in the files of a cause. A file whose loss causes a failure may still have had its sync.
 
-use base::disk::{DiskCall, LoggedCall, Outcome, SyncCounts, WHOLE_DISK, pattern};
+use sandbox_types::disk::{DiskCall, LoggedCall, Outcome, SyncCounts, WHOLE_DISK, pattern};
 
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 use crate::findings::guesses::fails_request;
 use crate::findings::inquiry::RootCause;
 use crate::findings::rate::{CHANCE, Rate};
-use records::account::Fault;
-use records::inspection::CrashCalls;
+use records::result::account::Fault;
+use records::run::inspection::CrashCalls;
 
 /// Number of syncs of a file that show a habit. A single one may belong to its creation.
 const HABIT: usize = 2;

@@ -4,20 +4,20 @@
 
 use std::time::Duration;
 
-use base::disk::pattern;
-use base::http::Means;
+use sandbox_types::disk::pattern;
+use sandbox_types::http::Means;
 
 use crate::checks::catalogue;
 use crate::failures::{Class, RunFailure};
 use crate::findings::reduction::{self, MARGIN};
-use records::account::{Account, Fault};
-use records::fault_spec::{Chosen, Shape};
 use records::faults::Capability;
 use records::faults::{CRASH_POINT, POWER_LOSS, SERVICE, TARGETS};
+use records::plan::fault_spec::{Chosen, Shape};
 use records::plan::{FaultSpec, ScheduledFault, Stimulus};
-use records::record::{Freedom, Reproducer};
-use util::clock::whole_seconds;
-use util::word::Word as _;
+use records::result::account::{Account, Fault};
+use records::series::record::{Freedom, Reproducer};
+use stdx::clock::whole_seconds;
+use stdx::word::Word as _;
 
 /// Most guesses from one run.
 pub(super) const MOST: usize = 8;

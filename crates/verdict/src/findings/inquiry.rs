@@ -16,10 +16,10 @@ use crate::findings::experiment::{Answer, Case};
 use crate::findings::rate::{CHANCE, Rate};
 use crate::findings::same_code;
 use crate::findings::suspects::{Step, Suspects};
-use records::culprits;
-use records::inspection::Inspection;
+use records::plan::culprits;
 use records::plan::{Plan, Spared, Stimulus};
-use records::record::ExperimentOrder;
+use records::run::inspection::Inspection;
+use records::series::record::ExperimentOrder;
 
 /// Most trials of one inquiry, before its inspection.
 const MOST_TRIALS: u32 = 40;

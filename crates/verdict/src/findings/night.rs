@@ -10,8 +10,8 @@ use crate::findings::coverage::Coverage;
 use crate::findings::experiment::Answer;
 use crate::findings::finding::{Finding, Occurrence, State};
 use records::plan::Spared;
-use records::record::{Purpose, Record, Reproducer};
-use records::tried::Tried;
+use records::series::record::{Purpose, Record, Reproducer};
+use records::series::tried::Tried;
 
 /// Most findings that a night takes over. Gone ones are forgotten first, and then those that were seen longest ago.
 const MOST_FINDINGS: usize = 200;

@@ -5,9 +5,9 @@
 use std::fmt;
 
 use crate::checks::catalogue;
-use records::calls::Prefix;
-use records::obligations::{Subject, Unmet};
-use records::record::{Purpose, Record};
+use records::result::obligations::{Subject, Unmet};
+use records::run::calls::Prefix;
+use records::series::record::{Purpose, Record};
 
 /// Most subjects that the sentence names.
 const NAMED: usize = 5;

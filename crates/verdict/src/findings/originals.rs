@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::failures::RunFailure;
 use crate::findings::reduction::{self, Reduction};
 use records::plan::{Plan, ScheduledFault};
-use records::record::Reproducer;
+use records::series::record::Reproducer;
 
 /// Time for which a plan goes on after the moment of its failure.
 const AFTER_FAILURE: Duration = Duration::from_secs(1);

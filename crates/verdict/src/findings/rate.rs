@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use records::metrics::proportion;
+use crate::metrics::proportion;
 
 /// A claim needs a result that chance gives less often than this.
 pub const CHANCE: f64 = 0.05;

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use records::faults::schedule;
 use records::plan::{MaxDown, ScheduledFault, Stimulus};
-use records::record::Freedom;
-use util::clock::whole_seconds;
+use records::series::record::Freedom;
+use stdx::clock::whole_seconds;
 
 /// Time for which clients work before the first fault, and after the last one.
 pub(super) const MARGIN: Duration = Duration::from_secs(1);

@@ -6,10 +6,10 @@
 
 use std::path::Path;
 
-use base::disk::{DiskCall, StackFrame, pattern};
+use sandbox_types::disk::{DiskCall, StackFrame, pattern};
 
-use records::culprits;
-use records::inspection::CrashCalls;
+use records::plan::culprits;
+use records::run::inspection::CrashCalls;
 
 /// Returns true if the same code writes the files of both patterns.
 pub(super) fn writes_both(crash: Option<&CrashCalls>, file: &str, other: &str) -> bool {

@@ -3,19 +3,19 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use base::disk::{DiskCall, LoggedCall, Outcome, StackFrame};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use sandbox_types::disk::{DiskCall, LoggedCall, Outcome, StackFrame};
 
 use crate::failures::{Class, Known, RunFailure};
 use crate::findings::{Agenda, Memory, Night, with_faults};
 use crate::fixture;
-use records::build::Build;
-use records::inspection::{CrashCalls, Inspection};
+use console::exit::RunVerdict;
 use records::plan::{FaultSpec, Plan, ScheduledFault, Stimulus};
-use records::record::{ExperimentOrder, Freedom, Purpose, Record, Reproducer};
-use util::exit::RunVerdict;
-use util::word::Word as _;
+use records::run::build::Build;
+use records::run::inspection::{CrashCalls, Inspection};
+use records::series::record::{ExperimentOrder, Freedom, Purpose, Record, Reproducer};
+use stdx::word::Word as _;
 
 /// Name of the scripted system.
 pub const SYSTEM: &str = "db";

@@ -8,10 +8,10 @@ use crate::failures::{Entry, Known, Standing};
 use crate::findings::finding::{Finding, State};
 use crate::findings::night::Night;
 use crate::findings::obligations::Undecided;
-use records::obligations::{NotTested, Subject, Unmet};
-use records::record::{DRAWN_WORKLOAD, Purpose, Record};
-use util::counts::counted;
-use util::exit::{self, RunVerdict};
+use console::counts::counted;
+use console::exit::{self, RunVerdict};
+use records::result::obligations::{NotTested, Subject, Unmet};
+use records::series::record::{DRAWN_WORKLOAD, Purpose, Record};
 
 /// How many runs may prove nothing in a job that passes. No tolerance covers a missing check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,9 +9,9 @@ use crate::findings::control::Claim;
 use crate::findings::experiment::{Experiment, Question};
 use crate::findings::finding::{Finding, Sighting, State};
 use crate::findings::summary::Summary;
+use console::counts::counted;
+use console::program::{self, quoted_path};
 use records::plan::{Plan, ScheduledFault, Spared, Stimulus};
-use util::counts::counted;
-use util::program::{self, quoted_path};
 
 /// Name of the directory that has a directory for each finding.
 pub const DIRECTORY: &str = "findings";

@@ -3,11 +3,11 @@
 use clap::Args;
 
 use crate::commands::args::{RunArgs, usage};
-use cluster::databases::Database;
-use records::calls::{self, CommandLoad, MOST_AT_ONCE};
-use util::closest::no_such;
-use util::exit::{self, Error};
-use util::values::whole;
+use console::closest::no_such;
+use console::exit::{self, Error};
+use console::values::whole;
+use databases::Database;
+use records::run::calls::{self, CommandLoad, MOST_AT_ONCE};
 use verdict::checks::catalogue;
 
 /// Number of parallel drivers without a flag.

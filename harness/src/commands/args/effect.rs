@@ -12,16 +12,16 @@ use sandbox::isolation::Wanted;
 
 use crate::commands::args::plan::{named, usual_kill};
 use crate::commands::args::{RunArgs, usage};
-use cluster::databases::Database;
+use console::counts::counted;
+use console::exit::Error;
+use databases::Database;
 use nemesis::faults::Parse as _;
 use nemesis::faults::View;
 use nemesis::support;
 use records::node::NodeId;
+use records::plan::promises::Promises;
 use records::plan::{Cadence, FaultSpec, Plan};
-use records::promises::Promises;
-use util::counts::counted;
-use util::exit::Error;
-use util::word::Word as _;
+use stdx::word::Word as _;
 
 /// Flags that have an effect together with `--replay`. All others follow from the
 /// plan of the earlier run.

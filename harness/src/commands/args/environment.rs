@@ -4,12 +4,11 @@ use std::ffi::OsStr;
 
 use sandbox::shim;
 
-use cluster::databases;
 use cluster::os::environment::{FIXED, HOME, Variables};
 use cluster::os::orphans;
+use console::exit::{self, Error};
 use records::faults::Capability;
 use records::plan::Plan;
-use util::exit::{self, Error};
 
 /// Records in the plan which variables the programs of the run get. Variables that the user set are
 /// recorded by name only, because their values may be secrets.

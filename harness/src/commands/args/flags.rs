@@ -10,10 +10,10 @@ use clap::Args;
 use crate::commands::args::limits::LimitArgs;
 use crate::commands::args::load::LoadArgs;
 use cluster::os::environment::EnvArgs;
-use records::campaign::{DISK_LIMIT_MB, Shard};
-use records::keep::Keep;
+use console::values::{address, rate, time, whole};
 use records::plan::MOST_KEYS;
-use util::values::{address, rate, time, whole};
+use records::series::campaign::{DISK_LIMIT_MB, Shard};
+use verdict::keep::Keep;
 
 /// Shortest and longest budget of a campaign, in seconds.
 pub const BUDGET: [f64; 2] = [10.0, 30.0 * 86_400.0];

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 
+use console::values::time;
 use records::plan::TimeLimits;
-use util::values::time;
 
 /// Flags that replace the time limits of a system file.
 #[derive(Clone, Debug, Args)]

@@ -6,13 +6,13 @@ use checker::isolation::Model;
 use clap::Args;
 
 use crate::commands::args::{plan, usage};
-use cluster::databases::Database;
-use cluster::databases::isolation::Isolation;
-use records::client_load::ClientLoad;
-use records::old_data::{self, Preload};
+use console::exit::{self, Error};
+use console::values::{time, whole};
+use databases::Database;
+use databases::isolation::Isolation;
 use records::plan::Contract;
-use util::exit::{self, Error};
-use util::values::{time, whole};
+use records::plan::client_load::ClientLoad;
+use records::run::old_data::{self, Preload};
 
 /// Usual size of the values of old keys, in bytes.
 const OLD_VALUE_SIZE: usize = 100;

@@ -32,20 +32,19 @@ use crate::run::FailedState;
 use crate::run::options::{OutputOptions, RunOptions};
 use crate::run::progress::Style;
 use crate::run::repeat_command::RepeatCommand;
-use cluster::databases;
 use cluster::os::build;
 use cluster::os::debug_log;
 use cluster::os::environment::Variables;
+use console::exit::{self, Error};
+use console::program;
+use console::stdout::{self, print_line};
 use nemesis::swarm::Swarm;
 use nemesis::{crash_states, support};
-use records::keep::Keep;
-use records::layout::FaultClass;
 use records::plan::Plan;
-use util::exit::{self, Error};
-use util::program;
-use util::stdout::{self, print_line};
+use records::plan::layout::FaultClass;
 use verdict::checks::slo;
 use verdict::checks::{MAX_BUDGET, USUAL_BUDGET};
+use verdict::keep::Keep;
 
 pub use crate::commands::args::bench::{BenchArgs, Load};
 pub use crate::commands::args::effect::Given;
@@ -339,7 +338,7 @@ fn fresh_plan(
     // A client that has only a queue, locks, sets or transactions cannot run the usual workload.
     if !given.has("workload") {
         if can.verbs.is_empty() && can.has_own_load() {
-            args.workload = records::calls::WORKLOAD.into();
+            args.workload = records::run::calls::WORKLOAD.into();
         } else if let Some(first) = can.workloads().next()
             && !(workloads::uses_keys(first) && can.speaks("read"))
         {

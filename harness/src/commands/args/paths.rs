@@ -5,7 +5,6 @@ use std::path::Path;
 use clap::{Args as _, Command, ValueHint};
 
 use crate::commands::args::RunArgs;
-use cluster::databases;
 use nemesis::schedule;
 
 /// Returns the value of a run's flag as seen from here. `name` has no dashes before it.

@@ -10,20 +10,20 @@ use sandbox::links::LinkBackend;
 
 use super::flags::RunArgs;
 use super::{calls, load, swarm, usage};
-use cluster::backups::BACKUP;
-use cluster::databases::{Database, STORE};
+use cluster::deployment::backups::BACKUP;
+use console::closest::no_such;
+use console::exit::{self, Error};
+use databases::{Database, STORE};
 use nemesis::faults::Move;
 use nemesis::faults::Parse as _;
 use nemesis::support::{self, Unsupported};
 use nemesis::{crash_states, faults, schedule};
 use records::faults::names::is_reserved;
+use records::plan::replication::Replication;
 use records::plan::{
     Cadence, Contract, CrashModel, FaultSpec, MaxDown, Origin, Plan, Stimulus, Target,
 };
-use records::replication::Replication;
-use util::closest::no_such;
-use util::exit::{self, Error};
-use util::word::Word;
+use stdx::word::Word;
 
 /// Returns the plan that the flags describe.
 ///
@@ -32,7 +32,7 @@ use util::word::Word;
 /// exit code 69. The schedule cannot be read: exit code 66.
 pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan, Error> {
     let links = links(args, system, sandbox)?;
-    if args.workload != records::calls::WORKLOAD {
+    if args.workload != records::run::calls::WORKLOAD {
         check_workload(&args.workload, system)?;
     }
 
@@ -332,7 +332,7 @@ pub(super) fn upgrade_to(args: &RunArgs, system: &dyn Database) -> Result<Option
         )));
     }
     // Nodes start in another folder.
-    Ok(Some(cluster::databases::file::images::absolute(binary)))
+    Ok(Some(databases::file::images::absolute(binary)))
 }
 
 fn unavailable(text: String) -> Error {

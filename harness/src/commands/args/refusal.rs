@@ -5,7 +5,7 @@ use std::error::Error as _;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use util::closest;
+use console::closest;
 
 /// Returns a sentence that names the mistake and what to do about it. `command` is the subcommand that was given.
 pub fn sentence(error: &clap::Error, command: &str) -> String {

@@ -11,15 +11,15 @@ use super::{Given, Planned, RunArgs, calls, environment, load, plan};
 use crate::commands::morning::directory;
 use crate::run::FailedState;
 use crate::series::{self, Misfit};
-use cluster::databases::file::{images, variants};
-use cluster::databases::{self, Database};
 use cluster::os::environment::Variables;
-use records::keep::Keep;
+use console::exit::{self, Error};
+use console::stdout;
+use databases::Database;
+use databases::file::{images, variants};
 use records::plan::{Contract, Plan, Target};
-use records::repeats;
-use util::exit::{self, Error};
-use util::stdout;
 use verdict::findings::Finding;
+use verdict::keep::Keep;
+use verdict::repeats;
 
 /// Plans the replay of the run or the finding in `directory`. Its binary and its limits become defaults in `args`.
 ///

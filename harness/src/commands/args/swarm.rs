@@ -7,7 +7,8 @@ use sandbox::isolation::Wanted;
 use crate::commands::args::effect::Given;
 use crate::commands::args::{RunArgs, usage};
 use crate::scheduler::short_jobs;
-use cluster::databases::Database;
+use console::exit::Error;
+use databases::Database;
 use nemesis::faults::Parse as _;
 use nemesis::faults::{FaultSpec, View, record, survivable};
 use nemesis::support;
@@ -15,7 +16,6 @@ use nemesis::swarm::{self, Swarm};
 use records::faults::Capability;
 use records::faults::Power;
 use records::plan::{CrashModel, Plan};
-use util::exit::Error;
 
 /// Length of an episode of the built-in store, which starts in less than a second.
 const EPISODE: Duration = Duration::from_secs(8);

@@ -17,8 +17,8 @@ use crate::commands::bench::generator::Target;
 use crate::commands::bench::wire::{Grpc, Http1, Wire};
 use cluster::network::addresses::RunAddresses;
 use cluster::os::memory;
+use console::exit::{self, Error, RunVerdict};
 use records::node::NodeId;
-use util::exit::{self, Error, RunVerdict};
 
 const NODES: u16 = 3;
 /// Longest time that a cluster may take to elect a leader.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::args::Load;
 use crate::commands::bench::generator::Seen;
-use records::metrics::operations::quantile;
+use verdict::metrics::operations::quantile;
 
 /// The whole benchmark.
 #[derive(Debug, Serialize, Deserialize)]
@@ -125,7 +125,7 @@ impl Row {
 
 /// Returns the median, and 0 without values.
 pub fn median(values: impl IntoIterator<Item = f64>) -> f64 {
-    util::median::median(values).unwrap_or_default()
+    stdx::median::median(values).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -23,10 +23,9 @@ use crate::commands::bench::figures::{Cpu, Figures, Measured, Row, Snapshot};
 use crate::commands::bench::generator::{Extent, Work};
 use crate::commands::bench::wire::VALUE;
 use crate::run::binaries;
-use cluster::databases;
 use cluster::os::host_info;
-use util::exit::{self, Error, RunVerdict};
-use util::stdout::print_line;
+use console::exit::{self, Error, RunVerdict};
+use console::stdout::print_line;
 
 /// Number of keys for all loads.
 const KEYS: u64 = 10_000;

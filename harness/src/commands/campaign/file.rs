@@ -9,13 +9,12 @@ use toml::de::{DeTable, DeValue};
 
 use crate::commands::args::{self, BUDGET, paths};
 use crate::commands::campaign::mistakes::Mistakes;
-use cluster::databases;
+use console::closest::no_such;
+use console::exit::{self, Error};
+use console::values::{time, whole};
 use nemesis::faults::survivable;
 use nemesis::support;
 use records::plan::FaultSpec;
-use util::closest::no_such;
-use util::exit::{self, Error};
-use util::values::{time, whole};
 
 /// Version of the format that this harness reads.
 const FORMAT: &str = "1";
@@ -91,7 +90,7 @@ pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, 
     let (table, errors) = DeTable::parse_recoverable(text);
     for error in errors {
         let at = error.span().map_or(0, |span| span.start);
-        reader.mistake(at, util::closest::with_nearest_field(error.message()));
+        reader.mistake(at, console::closest::with_nearest_field(error.message()));
     }
     let table = table.into_inner();
     for (key, _) in &table {

@@ -1,7 +1,7 @@
 //! Mistakes in a campaign file. All of them are named at once.
 
-use util::exit::{self, Error};
-use util::stdout;
+use console::exit::{self, Error};
+use console::stdout;
 
 /// Mistakes in a campaign file, each with its line. Line 0 stands for the file as a whole.
 pub struct Mistakes<'a> {

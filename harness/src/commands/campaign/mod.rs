@@ -20,19 +20,18 @@ use crate::commands::morning::Morning;
 use crate::commands::swarm::{idle_faults, print_gaps, print_idle};
 use crate::scheduler::{Limits, Scheduler, usual_jobs};
 use crate::series::{self, Break, Budget, CoverageWatch, Retention};
-use cluster::databases;
+use console::exit::{self, Error, RunVerdict};
+use console::stdout::{self, print_line};
 use file::CampaignFile;
 use plan::{Combination, Combinations};
 use queue::Queue;
-use records::campaign::Description;
-use records::journal::Journal;
-use records::keep::Keep;
-use records::record::Record;
+use records::series::campaign::Description;
+use records::series::journal::Journal;
+use records::series::record::Record;
 use report::counted;
 use source::{Campaign, Settings};
-use util::exit::{self, Error, RunVerdict};
-use util::stdout::{self, print_line};
 use verdict::findings::{Agenda, Night, Summary, Tolerance};
+use verdict::keep::Keep;
 
 /// Time that a campaign needs beyond the plan of a single run.
 const AROUND: Duration = Duration::from_secs(15);

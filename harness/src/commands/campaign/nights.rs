@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::commands::campaign::released;
-use records::campaign::{Description, JOURNAL};
-use records::journal::{self, Journal, Recorded};
-use records::record::{Purpose, Record};
-use records::verdict::Figures;
-use util::exit::{self, Error, RunVerdict};
-use util::median::median;
+use console::exit::{self, Error, RunVerdict};
+use records::result::verdict::Figures;
+use records::series::campaign::{Description, JOURNAL};
+use records::series::journal::{self, Journal, Recorded};
+use records::series::record::{Purpose, Record};
+use stdx::median::median;
 use verdict::findings::{Memory, Night, State};
 
 /// Number of earlier nights whose medians stay, for the trends on the page.

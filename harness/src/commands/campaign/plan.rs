@@ -9,17 +9,16 @@ use crate::commands::campaign::mistakes::Mistakes;
 use crate::run;
 use crate::run::options::RunOptions;
 use crate::series::Draws;
-use cluster::databases;
-use cluster::databases::Database;
+use console::exit::{self, Error};
+use databases::Database;
 use nemesis::swarm;
 use nemesis::{faults, support};
-use records::calls;
-use records::keep::Keep;
 use records::plan::FaultSpec;
 use records::plan::{Origin, Plan};
-use records::record::DRAWN_WORKLOAD;
+use records::run::calls;
+use records::series::record::DRAWN_WORKLOAD;
 use std::sync::Arc;
-use util::exit::{self, Error};
+use verdict::keep::Keep;
 
 /// A database, a workload and faults that are tested together.
 pub struct Combination {

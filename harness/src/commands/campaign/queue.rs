@@ -7,7 +7,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
 use nemesis::swarm;
-use records::campaign::Shard;
+use records::series::campaign::Shard;
 
 /// Run that the campaign will do.
 #[derive(Clone, Debug, PartialEq, Eq)]

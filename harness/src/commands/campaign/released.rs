@@ -8,9 +8,9 @@ use serde_json::Value;
 
 use crate::commands::args;
 use crate::series::{self, record};
-use records::load;
 use records::plan::Plan;
-use records::record::{ExperimentOrder, Record, Reproducer};
+use records::run::load;
+use records::series::record::{ExperimentOrder, Record, Reproducer};
 use verdict::findings::{Memory, State};
 
 /// Flags of a stored command that are about its machine. Each has a value.

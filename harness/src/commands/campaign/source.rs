@@ -11,11 +11,11 @@ use crate::commands::campaign::queue::Queue;
 use crate::commands::morning::Morning;
 use crate::scheduler::{Outcome, short_jobs, usual_jobs};
 use crate::series::{self, Budget, CoverageWatch, Job, Retention, Slot, Source};
-use records::assertions::Reach;
+use console::exit::Error;
+use console::stdout;
 use records::plan::{Plan, Stimulus};
-use records::record::{Purpose, Record};
-use util::exit::Error;
-use util::stdout;
+use records::run::assertions::Reach;
+use records::series::record::{Purpose, Record};
 use verdict::failures::Known;
 use verdict::findings::{Agenda, Finding, FollowUp, Night, Summary};
 

@@ -8,9 +8,8 @@ use std::path::{Path, PathBuf};
 
 use crate::run::build_watch;
 use crate::series;
-use cluster::databases;
 use records::plan::Plan;
-use util::digest;
+use stdx::digest;
 
 /// Returns a digest of the labels of these plans, and of the programs that they, their system files and those scripts name.
 pub fn digest<'a>(plans: impl IntoIterator<Item = &'a Plan>) -> u32 {

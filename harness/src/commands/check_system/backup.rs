@@ -1,11 +1,11 @@
 //! The step of `check-system` that takes and restores backups.
 
 use super::{QUICK, SLOW, Trials, report};
-use cluster::backups::BACKUP;
-use cluster::databases::Database;
-use records::verdict::VerdictFile;
-use util::exit::{Error, RunVerdict};
-use util::stdout::print_line;
+use cluster::deployment::backups::BACKUP;
+use console::exit::{Error, RunVerdict};
+use console::stdout::print_line;
+use databases::Database;
+use records::result::verdict::VerdictFile;
 use verdict::checks::catalogue;
 
 impl Trials<'_> {

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use super::{Done, Pace, Trials, report};
-use cluster::databases::Capabilities;
+use console::exit::{Error, RunVerdict};
+use console::stdout::print_line;
+use databases::Capabilities;
 use nemesis::faults::Parse as _;
 use nemesis::faults::{FaultSpec, View};
 use nemesis::faults::{HEALTHY_CORE, healthy_core};
-use records::half_working::{HalfWorking, Kinds};
-use records::observation::Observation;
-use util::clock::whole_seconds;
-use util::exit::{Error, RunVerdict};
-use util::stdout::print_line;
-use util::word::Word as _;
+use records::faults::half_working::{HalfWorking, Kinds};
+use records::run::observation::Observation;
+use stdx::clock::whole_seconds;
+use stdx::word::Word as _;
 
 /// The fault lasts for as long as it needs, so the run's own time only has to let it begin.
 const ONCE: Pace = Pace {

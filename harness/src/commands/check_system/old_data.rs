@@ -1,9 +1,9 @@
 //! The step of `check-system` that loads old data, with the command of `[preload]` if the file has one.
 
 use super::{QUICK, Trials, report};
+use console::exit::Error;
+use console::stdout::print_line;
 use records::plan::Plan;
-use util::exit::Error;
-use util::stdout::print_line;
 
 impl Trials<'_> {
     /// `plan` is that of an earlier step.

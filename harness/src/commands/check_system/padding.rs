@@ -1,11 +1,11 @@
 //! The step that tries the largest values.
 
 use super::{Pace, QUICK, SLOW, Trials, report};
-use cluster::databases::Capabilities;
+use console::exit::{Error, RunVerdict};
+use console::stdout::print_line;
+use databases::Capabilities;
 use nemesis::swarm::sizes;
-use records::calls;
-use util::exit::{Error, RunVerdict};
-use util::stdout::print_line;
+use records::run::calls;
 
 /// Large values come at a low rate, so a verdict takes longer.
 const FOR_LARGE: Pace = Pace {

@@ -6,12 +6,12 @@ use std::path::Path;
 
 use checker::terminal;
 
-use records::assertions::Unreached;
+use console::exit::{Error, RunVerdict};
+use console::stdout::print_line;
+use console::{markdown, secrets};
 use records::cannot_write;
+use records::run::assertions::Unreached;
 use report::{CiFinding, CiJob, CiRun};
-use util::exit::{Error, RunVerdict};
-use util::stdout::print_line;
-use util::{markdown, secrets};
 
 /// Environment variable with the path of the file to which GitHub Actions expects a summary to be added.
 const SUMMARY: &str = "GITHUB_STEP_SUMMARY";

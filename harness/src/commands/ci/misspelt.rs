@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::series;
-use cluster::databases::Database;
+use console::closest::closest;
+use databases::Database;
 use nemesis::faults::{self, FAULTS};
 use records::plan::Target;
-use records::upgrade;
-use util::closest::closest;
+use records::run::upgrade;
 use verdict::failures::{Entry, Known};
 
 /// Returns a sentence for each name that no system of its entry has. Entries for other systems than these are left alone.

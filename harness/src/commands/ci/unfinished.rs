@@ -6,10 +6,10 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::commands::ci::github;
+use console::exit::{self, Error};
+use console::program;
 use records::write_whole;
 use report::{CiJob, CiRun, junit};
-use util::exit::{self, Error};
-use util::program;
 
 /// Outputs that a command line asks for.
 pub struct Outputs {

@@ -9,14 +9,15 @@ use std::path::{Path, PathBuf};
 use checker::History;
 
 use crate::commands::redraw;
-use records::metrics::mann_whitney::mann_whitney;
-use records::metrics::summary::{EachInjection, PerSecond};
-use records::summary::{self, Summary};
-use records::verdict::Figures;
-use records::{keep, load};
-use util::exit::{self, Error, RunVerdict};
-use util::median::median;
-use util::stdout::print_line;
+use console::exit::{self, Error, RunVerdict};
+use console::stdout::print_line;
+use records::result::summary::{self, Summary};
+use records::result::verdict::Figures;
+use records::result::verdict::judged_and_deleted;
+use records::run::load;
+use stdx::median::median;
+use verdict::metrics::mann_whitney::mann_whitney;
+use verdict::metrics::summary::{EachInjection, PerSecond};
 
 /// Probability of a chance result below which a difference is marked.
 const RARE: f64 = 0.01;
@@ -64,7 +65,7 @@ fn read(folder: &Path) -> Result<Compared, Error> {
         );
         Error::new(exit::MISSING, text)
     })?;
-    if let Some(verdict) = keep::judged_and_deleted(folder) {
+    if let Some(verdict) = judged_and_deleted(folder) {
         return Ok(Compared {
             label: summary.name.clone(),
             summary,
@@ -78,7 +79,7 @@ fn read(folder: &Path) -> Result<Compared, Error> {
     let history: History = redraw::history(folder)?;
     let injections = load::injections(folder)?;
     let observations = load::observations(folder)?;
-    let (figures, seconds) = records::metrics::summary::measured(
+    let (figures, seconds) = verdict::metrics::summary::measured(
         &history,
         &injections,
         &observations,
@@ -259,7 +260,7 @@ mod tests {
             latency_us,
             faults: &["kill"],
         });
-        let (figures, seconds) = records::metrics::summary::measured(
+        let (figures, seconds) = verdict::metrics::summary::measured(
             &run.history,
             &run.injections,
             &run.observations,

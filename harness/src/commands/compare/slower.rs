@@ -4,10 +4,10 @@
 //! outages of a run with those of a run that is known to be good.
 
 use super::{Compared, letter};
-use records::keep::NO_HISTORY;
-use records::metrics::mann_whitney::mann_whitney;
-use util::exit::RunVerdict;
-use util::median::median;
+use console::exit::RunVerdict;
+use records::result::verdict::NO_HISTORY;
+use stdx::median::median;
+use verdict::metrics::mann_whitney::mann_whitney;
 
 /// Probability of a chance result below which outages count as longer.
 const RARE: f64 = 0.001;

@@ -18,14 +18,13 @@ use sandbox::shim::Library;
 
 use crate::commands::list;
 use crate::run::binaries;
-use cluster::databases;
 use cluster::os::build;
+use console::exit::{self, Error, RunVerdict};
+use console::stdout::print_line;
 use nemesis::faults::FAULTS;
 use nemesis::needs::{Facility, ways};
 use nemesis::support;
 use records::faults::Capability;
-use util::exit::{self, Error, RunVerdict};
-use util::stdout::print_line;
 
 /// Result of one trial.
 struct Finding {

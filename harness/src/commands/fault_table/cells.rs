@@ -11,8 +11,7 @@ use crate::run::options::RunOptions;
 use nemesis::faults::{self, FAULTS, survivable};
 use nemesis::support;
 
-use cluster::databases;
-use util::exit::{self, Error};
+use console::exit::{self, Error};
 
 /// One fault on one database.
 pub struct Cell {

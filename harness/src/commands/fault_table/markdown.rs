@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use crate::commands::fault_table::trial::Trial;
-use util::markdown::cell;
+use console::markdown::cell;
 
 /// Head of the table with a line for each run.
 pub const HEAD: &str =

@@ -13,17 +13,16 @@ use crate::commands::args::TableArgs;
 use crate::scheduler::{Limits, Outcome, Scheduler};
 use crate::series::{self, Break, Job, Slot, Source};
 use cells::Cell;
-use cluster::databases;
 use cluster::os::host_info;
-use records::journal::{self, Journal};
-use records::record::Record;
+use console::counts::counted;
+use console::exit::{self, Error, RunVerdict};
+use console::stdout::{self, print_line};
+use records::series::journal::{self, Journal};
+use records::series::record::Record;
 use records::{cannot_write, write_whole};
 use trial::{Measured, Trial};
-use util::counts::counted;
-use util::exit::{self, Error, RunVerdict};
-use util::stdout::{self, print_line};
 
-use util::digest;
+use stdx::digest;
 
 /// Runs each fault that works with a database, each in its own process. Prints a row for each run
 /// and returns the worst verdict. When all runs have ended, also writes the table to a file. An

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use records::injection::Injection;
-use records::run_end::RunEnd;
-use util::exit::{Error, RunVerdict};
+use console::exit::{Error, RunVerdict};
+use records::run::injection::Injection;
+use records::run::run_end::RunEnd;
 
 /// One fault on one database, a cell of the table.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ impl Measured {
     /// # Errors
     /// Exit code 66 if the run's files are missing, 65 if they are damaged.
     pub fn of(folder: &Path) -> Result<Measured, Error> {
-        let injections = records::load::injections(folder)?;
+        let injections = records::run::load::injections(folder)?;
         let ending: RunEnd = records::read_json(&folder.join(records::ENDING))?;
         let count =
             |wanted: &dyn Fn(&Injection) -> bool| injections.iter().filter(|i| wanted(i)).count();

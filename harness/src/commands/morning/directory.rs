@@ -7,16 +7,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::morning::write;
 use crate::run::FailedState;
+use console::exit::{self, Error};
 use nemesis::portable;
-use records::calls::SCRIPTS;
-pub use records::campaign::SCHEDULE;
-use records::campaign::{BUG_REPORT, FINDING, PICTURE};
-use records::crash_states::{self, CrashState};
-use records::inspection::{DATA, PROOF, SCRIPT};
+use records::cannot_write;
 use records::plan::Plan;
-use records::{cannot_write, logs};
-use util::exit::{self, Error};
-use util::files;
+use records::run::calls::SCRIPTS;
+use records::run::crash_states::{self, CrashState};
+use records::run::inspection::{DATA, PROOF, SCRIPT};
+use records::run::logs;
+pub use records::series::campaign::SCHEDULE;
+use records::series::campaign::{BUG_REPORT, FINDING, PICTURE};
+use stdx::files;
 use verdict::findings::{Finding, is_by_roles};
 
 /// Files without which a finding is of no use elsewhere.

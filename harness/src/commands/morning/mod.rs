@@ -9,13 +9,14 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use crate::run::options::RunOptions;
-use records::campaign::{self, Shard};
-use records::journal::Recorded;
-use records::record::Record;
-use records::{cannot_write, culprits};
+use console::exit::{Error, RunVerdict};
+use records::cannot_write;
+use records::plan::culprits;
+use records::series::campaign::{self, Shard};
+use records::series::journal::Recorded;
+use records::series::record::Record;
 use report::{CampaignPage, IdleFaults};
-use util::exit::{Error, RunVerdict};
-use util::files;
+use stdx::files;
 use verdict::failures::KeyPattern;
 use verdict::findings::{Finding, Summary, words};
 

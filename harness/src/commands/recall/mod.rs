@@ -14,13 +14,13 @@ use std::time::Duration;
 use crate::commands::args::{self, RecallArgs};
 use crate::run::options::RunOptions;
 use cluster::os::host_info;
-use records::journal::Journal;
-use records::recall::Try;
+use console::exit::{Error, RunVerdict};
+use console::markdown::code;
+use console::stdout::{self, print_line};
+use records::series::journal::Journal;
+use records::series::recall::Try;
 use records::{cannot_write, write_whole};
 use tries::{Hunt, Tries};
-use util::exit::{Error, RunVerdict};
-use util::markdown::code;
-use util::stdout::{self, print_line};
 
 /// File of all tries. A later call adds to it.
 const JOURNAL: &str = "recall.jsonl";

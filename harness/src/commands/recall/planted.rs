@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use super::tries::{Goal, Hunt};
 use crate::commands::args::RecallArgs;
 use crate::run::binaries;
-use cluster::databases::STORE;
-use records::recall::{HEALTHY, Try};
-use util::closest::no_such;
-use util::exit::{self, Error};
+use console::closest::no_such;
+use console::exit::{self, Error};
+use databases::STORE;
+use records::series::recall::{HEALTHY, Try};
 
 /// Builds or finds the healthy node and the one with planted bugs. No try should pay for that.
 pub(super) fn programs() -> Result<[PathBuf; 2], Error> {

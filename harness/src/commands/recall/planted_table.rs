@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use cluster::databases::STORE;
-use records::recall::{HEALTHY, Try};
-use util::markdown::cell;
-use util::median::median;
+use console::markdown::cell;
+use databases::STORE;
+use records::series::recall::{HEALTHY, Try};
+use stdx::median::median;
 use verdict::checks::catalogue;
 
 /// Share of the tries that must find a bug, so that it counts as found.

@@ -9,12 +9,11 @@ use serde::Deserialize;
 
 use super::tries::{Goal, Hunt};
 use crate::commands::args::{RecallArgs, paths};
-use cluster::databases;
 use cluster::os::servers;
-use records::recall::Finding;
-use util::closest::no_such;
-use util::exit::{self, Error};
-use util::stdout;
+use console::closest::no_such;
+use console::exit::{self, Error};
+use console::stdout;
+use records::series::recall::Finding;
 use verdict::failures::{Entry, RunFailure};
 
 /// Largest file in bytes.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::published::Bug;
-use records::recall::{Finding, Try};
-use util::markdown::cell;
-use util::median::median;
+use console::markdown::cell;
+use records::series::recall::{Finding, Try};
+use stdx::median::median;
 
 /// Returns the page, and whether a control has shown its bug.
 pub(super) fn markdown(bugs: &[Bug], tries: &[Try]) -> (String, bool) {

@@ -12,16 +12,18 @@ use crate::commands::args::RecallArgs;
 use crate::run::options::RunOptions;
 use crate::scheduler::{Limits, Outcome, Scheduler};
 use crate::series::{self, Episodes, Job, Observer, record};
-use records::journal::{self, Journal};
-use records::keep::{self, Keep};
-use records::recall::{self, Finding, Try};
-use records::record::Record;
-use records::{account, cannot_write};
+use console::exit::Error;
+use console::stdout;
+use records::cannot_write;
+use records::result::account;
+use records::series::journal::{self, Journal};
+use records::series::recall::{self, Finding, Try};
+use records::series::record::Record;
 use report::{counted, terminal};
-use util::exit::Error;
-use util::sync::lock;
-use util::{files, stdout};
+use stdx::files;
+use stdx::sync::lock;
 use verdict::checks::catalogue;
+use verdict::keep::{self, Keep};
 
 /// A search that each try repeats.
 pub(super) struct Hunt {

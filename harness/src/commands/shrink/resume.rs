@@ -6,10 +6,10 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::commands::morning::directory;
-use records::campaign::JOURNAL;
-use records::journal;
-use records::record::ExperimentOrder;
-use util::exit::Error;
+use console::exit::Error;
+use records::series::campaign::JOURNAL;
+use records::series::journal;
+use records::series::record::ExperimentOrder;
 use verdict::failures::Known;
 use verdict::findings::Finding;
 

@@ -10,7 +10,7 @@ use sandbox::process::Exit;
 
 use super::output::Output;
 use cluster::Cluster;
-use cluster::guests::Guest;
+use cluster::nodes::guests::Guest;
 use cluster::os::environment::ask_for_backtraces;
 use cluster::sdk::{InboxId, Sdk, Writer};
 use cluster::tools::Tool;

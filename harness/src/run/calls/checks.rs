@@ -15,15 +15,15 @@ use super::LOOK_EVERY;
 use super::output::Output;
 use crate::run::progress::Progress;
 use cluster::Cluster;
-use cluster::actions::On;
+use cluster::deployment::actions::On;
+use cluster::deployment::suite::Suite;
 use cluster::network::addresses::RunAddresses;
 use cluster::sdk::{Sdk, Writer};
-use cluster::suite::Suite;
 use cluster::tools::Tool;
-use records::calls::CheckResult;
 use records::node::NodeId;
 use records::plan::Plan;
-use records::run_end::RunEnd;
+use records::run::calls::CheckResult;
+use records::run::run_end::RunEnd;
 
 /// Time in which a check that cannot decide is tried again. Its node may still be catching up.
 const RETRY_WITHIN: Duration = Duration::from_secs(5);

@@ -18,9 +18,9 @@ use crate::run::interpreter::CallEvent;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use cluster::Cluster;
-use records::not_tested::{NotTested, Omission};
-use records::obligations::{Obligation, Shortfall, Subject};
 use records::plan::Plan;
+use records::result::not_tested::{NotTested, Omission};
+use records::result::obligations::{Obligation, Shortfall, Subject};
 use runner::Runner;
 
 /// Time between two looks at the calls.

@@ -6,11 +6,10 @@ use std::path::Path;
 
 use sandbox::process::last_lines;
 
-use cluster::log_search;
 use cluster::network::addresses::RunAddresses;
 use cluster::tools::{self, Tool};
-use records::calls;
-use util::excerpt::excerpt;
+use console::excerpt::excerpt;
+use records::run::calls;
 
 /// Bytes of the log that one call gets. Its last lines follow them.
 const PER_CALL: usize = 1 << 20;

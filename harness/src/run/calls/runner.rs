@@ -22,14 +22,14 @@ use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use after_faults::Awaited;
 use cluster::Cluster;
+use cluster::deployment::suite::{Suite, Template, TestCommand};
 use cluster::sdk::{Writer, mixed};
-use cluster::suite::{Suite, Template, TestCommand};
-use records::calls::{CallValue, Prefix};
+use console::counts::counted;
 use records::node::NodeId;
-use records::node_names::NodeNames;
-use records::obligations::{Obligation, Shortfall, Subject};
 use records::plan::Plan;
-use util::counts::counted;
+use records::result::node_names::NodeNames;
+use records::result::obligations::{Obligation, Shortfall, Subject};
+use records::run::calls::{CallValue, Prefix};
 use verdict::checks::catalogue;
 
 /// Most drivers that begin in a second. Each is a new process.

@@ -7,10 +7,10 @@ use std::process::Command;
 
 use super::Commands;
 use cluster::Cluster;
-use cluster::suite::TestCommand;
-use records::account::CommandSetup;
-use records::calls::SCRIPTS;
+use cluster::deployment::suite::TestCommand;
 use records::plan::Plan;
+use records::result::account::CommandSetup;
+use records::run::calls::SCRIPTS;
 
 /// Most scripts that a run keeps.
 const MOST_SCRIPTS: usize = 50;

@@ -3,7 +3,7 @@
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
-use records::calls::Prefix;
+use records::run::calls::Prefix;
 
 /// Order of the drivers. A command is its position in `prefixes`.
 pub(super) struct Turns {

@@ -6,17 +6,17 @@ use std::time::{Duration, Instant};
 
 use super::{Copies, Extent, Order};
 use cluster::Cluster;
-use cluster::actions::On;
-use cluster::backups::{BACKUP, Backups};
 use cluster::copies::Origin;
-use records::backups::{Backup, BackupsFile, DIRECTORY, Flaw, Restore};
-use records::copies::{CopyResult, Outcome};
+use cluster::deployment::actions::On;
+use cluster::deployment::backups::{BACKUP, Backups};
+use console::exit::Error;
 use records::node::NodeId;
-use records::not_tested::NotTested;
-use records::run_end::RunEnd;
-use records::verdict::VerdictFile;
-use util::exit::Error;
-use util::files;
+use records::result::not_tested::NotTested;
+use records::result::verdict::VerdictFile;
+use records::run::backups::{Backup, BackupsFile, DIRECTORY, Flaw, Restore};
+use records::run::copies::{CopyResult, Outcome};
+use records::run::run_end::RunEnd;
+use stdx::files;
 use verdict::checks::copies::Debts;
 
 /// Further restores begin for half of the run's time. Outside a swarm, they get at least this.
@@ -82,7 +82,7 @@ impl Copies<'_> {
                 ending.not_tested.push(untested("none reported success"));
             } else if plan.is_aimed() {
                 let binary = self.options.binary.as_deref();
-                let lack = self.copier.database.missing_backup_tools(binary);
+                let lack = self.database.missing_backup_tools(binary);
                 ending.not_tested.extend(lack.as_deref().map(untested));
             }
             return Ok(());

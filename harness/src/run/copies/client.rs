@@ -11,7 +11,7 @@ use crate::run::phases::Testbed;
 use crate::run::worker::FINAL_PATIENCE;
 use cluster::Cluster;
 use cluster::deployment::{Client, Error, Pinning};
-use records::copies::{Contents, Outcome};
+use records::run::copies::{Contents, Outcome};
 
 /// Time between two tries of an operation.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -18,15 +18,15 @@ use crate::run::phases::Testbed;
 use crate::run::watchers::Watchers;
 use cluster::Cluster;
 use cluster::copies::{Copier, Origin};
-use cluster::databases::Database;
-use records::cause::{self, Cause, Kind};
-use records::copies::{CopyResult, Outcome};
-use records::inspection::Inspection;
-use records::load::{self, StoredRun};
+use console::exit::Error;
+use databases::Database;
 use records::node::NodeId;
-use records::observation::Observation;
+use records::run::cause::{self, Cause, Kind};
+use records::run::copies::{CopyResult, Outcome};
+use records::run::inspection::Inspection;
+use records::run::load::{self, StoredRun};
+use records::run::observation::Observation;
 use steps::Steps;
-use util::exit::Error;
 use verdict::checks::copies::{Debts, Demands};
 
 /// Starts the copies of one run.
@@ -34,6 +34,7 @@ pub(super) struct Copies<'a> {
     /// The run's own cluster, whose nodes have ended.
     first: Testbed<'a>,
     options: &'a RunOptions,
+    database: &'a dyn Database,
     copier: Copier<'a>,
 }
 
@@ -87,6 +88,7 @@ impl<'a> Copies<'a> {
         Copies {
             first,
             options,
+            database,
             copier,
         }
     }
@@ -97,7 +99,7 @@ impl<'a> Copies<'a> {
     }
 
     fn read_run(&self) -> Result<StoredRun, Error> {
-        records::scratch::spill_if_long(self.first.directory);
+        verdict::scratch::spill_if_long(self.first.directory);
         StoredRun::read(self.first.directory)
     }
 
@@ -121,7 +123,7 @@ impl<'a> Copies<'a> {
         fill: impl FnOnce(&Path) -> io::Result<()>,
     ) -> Result<CopyResult, Error> {
         let directory = self.copier.directory();
-        let _layers = images::place_layers(self.options, self.copier.database, &directory)?;
+        let _layers = images::place_layers(self.options, self.database, &directory)?;
         let measures_coverage = order.extent == Extent::Whole;
         let copy = self.copier.create(order.origin, measures_coverage, fill)?;
         let cluster = &copy.cluster;
@@ -171,7 +173,7 @@ impl Drop for Copies<'_> {
     fn drop(&mut self) {
         // Ignore errors: they only leave files behind. The parent stays if it has logs.
         let directory = self.copier.directory();
-        let _ = util::files::remove(&directory);
+        let _ = stdx::files::remove(&directory);
         let _ = directory.parent().map(std::fs::remove_dir);
     }
 }

@@ -14,13 +14,13 @@ use super::{Extent, Order, no_start};
 use crate::run::calls::checks::Checks;
 use crate::run::phases::Testbed;
 use crate::run::{final_reads, start};
-use cluster::backups::BACKUP;
 use cluster::copies::Origin;
+use cluster::deployment::backups::BACKUP;
 use cluster::deployment::{Pinning, Reports};
-use cluster::recovery;
-use records::copies::{CopyResult, Outcome, Reading};
+use cluster::health::recovery;
 use records::node::NodeId;
-use records::observation::Harm;
+use records::run::copies::{CopyResult, Outcome, Reading};
+use records::run::observation::Harm;
 use verdict::checks::copies::NewWrite;
 
 /// Holds nodes of the copy down. It has no faults that could use the same number.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use records::node::NodeId;
-use records::old_data::OldKey;
 use records::plan::Plan;
+use records::run::old_data::OldKey;
 use workloads::final_reads::Unreadable;
 
 use super::reader::Reader;
@@ -172,7 +172,7 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
     use cluster::deployment::{BoxFuture, Client, Error};
-    use records::old_data::{DataSet, Preload};
+    use records::run::old_data::{DataSet, Preload};
     use workloads::{Found, Op, ReadWriteReply, ReadWriteTxn, Reply, Step};
 
     use super::super::batch::Batch;

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use records::old_data::{DataSet, OldKey};
 use records::plan::Plan;
+use records::run::old_data::{DataSet, OldKey};
 use workloads::{
     Act, ConditionalReply, ConditionalTxn, Found, Op, ReadWriteReply, ReadWriteTxn, Reply, Step,
     Transaction,

@@ -13,15 +13,16 @@ use futures_util::future::try_join_all;
 use regex::bytes::Regex;
 use tracing::debug;
 
-use cluster::databases::prepared::mentions;
 use cluster::deployment::SavedFiles;
-use cluster::{Cluster, SUPERVISOR, recovery};
+use cluster::health::recovery;
+use cluster::{Cluster, SUPERVISOR};
+use databases::prepared::mentions;
 use nemesis::support;
 use records::faults::Capability;
 use records::node::NodeId;
-use records::old_data::{COPIES, DataSet};
 use records::plan::Plan;
-use util::files;
+use records::run::old_data::{COPIES, DataSet};
+use stdx::files;
 
 /// Most copies at a time: one for the search, one for tasks, and one for the experiments on a finding.
 const MOST_COPIES: usize = 3;

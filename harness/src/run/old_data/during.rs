@@ -6,16 +6,16 @@
 use std::time::{Duration, Instant};
 
 use checker::Kind;
-use cluster::behaviour::Cue;
 use cluster::deployment::Pinning;
+use cluster::health::behaviour::Cue;
 use cluster::os::beat::tick;
 use futures_util::future::join_all;
 use nemesis::Nemesis;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use records::node::NodeId;
-use records::old_data::{Change, OldKey};
-use util::sync::lock;
+use records::run::old_data::{Change, OldKey};
+use stdx::sync::lock;
 use workloads::Op;
 
 use super::batch::Batch;

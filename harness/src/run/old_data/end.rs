@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use cluster::recovery::Problem;
+use cluster::health::recovery::Problem;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
-use records::cause::{Obstacle, Unrecovered};
 use records::node::NodeId;
-use records::old_data::Reads;
-use util::sync::lock;
+use records::run::cause::{Obstacle, Unrecovered};
+use records::run::old_data::Reads;
+use stdx::sync::lock;
 
 use super::ask::{Answers, Patience, Question, SAMPLE, ask};
 use super::reader::Reader;
@@ -82,7 +82,7 @@ impl OldKeys<'_> {
             return Vec::new();
         }
 
-        let injections = records::load::injections(self.cluster.addresses().folder());
+        let injections = records::run::load::injections(self.cluster.addresses().folder());
         let injections = injections.unwrap_or_default();
         let was_damaged = |node: &NodeId| {
             let name = node.to_string();

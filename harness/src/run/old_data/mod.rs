@@ -22,21 +22,22 @@ use workloads::allowances::When;
 use workloads::{Op, Reply};
 
 use crate::run::progress::Progress;
+use cluster::Cluster;
 use cluster::deployment::{self, Client};
-use cluster::{Cluster, recovery};
+use cluster::health::recovery;
+use console::counts::counted;
+use console::exit::{Error, RunVerdict};
 use copy::SharedCopy;
 pub(super) use copy::replace_in_texts;
 use order::Order;
 use records::node::NodeId;
-use records::old_data::{
+use records::plan::Plan;
+use records::run::old_data::{
     Change, DataSet, Effort, LEAST_READING_IN_SWARM, OldData, OldKey, Reads, SuspectRead,
 };
-use records::plan::Plan;
-use records::seen;
+use records::run::seen;
+use stdx::sync::lock;
 use suspects::{Suspect, Suspects};
-use util::counts::counted;
-use util::exit::{Error, RunVerdict};
-use util::sync::lock;
 
 /// Time that a reading of all keys gets outside a swarm, however quick their loading was.
 const LEAST_READING: Duration = Duration::from_secs(10);

@@ -5,8 +5,8 @@ use std::time::Duration;
 use cluster::Cluster;
 use cluster::deployment::{Client, Error, Pinning};
 use records::node::NodeId;
-use records::old_data::OldKey;
 use records::plan::Plan;
+use records::run::old_data::OldKey;
 use workloads::{Op, Reply};
 
 use super::batch::{self, Batch};

@@ -8,7 +8,7 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use records::node::NodeId;
-use records::old_data::OldKey;
+use records::run::old_data::OldKey;
 
 use super::ask::{Answers, Question};
 use super::reader::Reader;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use records::node::NodeId;
-use records::old_data::OldKey;
+use records::run::old_data::OldKey;
 
 const MOST_KEPT: usize = 500;
 /// At first, one answer of each node and kind is kept for each period of this length.
@@ -70,12 +70,12 @@ impl Suspects {
 #[test]
 fn a_flood_of_stale_answers_leaves_room_for_other_times_and_kinds() {
     const SECOND_NS: u64 = 1_000_000_000;
-    let preload = records::old_data::Preload {
+    let preload = records::run::old_data::Preload {
         keys: 1,
         value_size: 0,
         seed: 1,
     };
-    let key = records::old_data::DataSet::new(preload, "register").untouched(0);
+    let key = records::run::old_data::DataSet::new(preload, "register").untouched(0);
 
     let mut suspects = Suspects::default();
     let mut add = |value, ended_ns| {

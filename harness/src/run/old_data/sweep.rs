@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use records::node::NodeId;
-use records::old_data::OldKey;
-use util::sync::lock;
+use records::run::old_data::OldKey;
+use stdx::sync::lock;
 
 use super::ask::{Answers, Question};
 use super::reader::Reader;

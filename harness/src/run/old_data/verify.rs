@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use console::counts::counted;
 use records::node::NodeId;
-use records::old_data::OldKey;
-use util::counts::counted;
-use util::sync::lock;
+use records::run::old_data::OldKey;
+use stdx::sync::lock;
 
 use super::OldKeys;
 use super::ask::{Answers, Patience, Question, ask};

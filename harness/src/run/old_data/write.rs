@@ -11,7 +11,7 @@ use workloads::{ConditionalReply, Op, ReadWriteReply, Reply};
 use super::batch::Batch;
 use super::{OldKeys, Spare, invoke};
 use cluster::deployment::{Client, Error};
-use util::sync::lock;
+use stdx::sync::lock;
 
 /// Number of clients with transactions, and without. Single writes must share their syncs to be quick.
 const FEW_CLIENTS: usize = 3;

@@ -6,8 +6,8 @@ use checker::whitebox::Judge;
 use checker::whitebox::lines::Merged;
 
 use super::Violations;
-use records::evidence;
-use util::whole_lines::WholeLines;
+use records::run::evidence;
+use stdx::whole_lines::WholeLines;
 
 /// Age in nanoseconds from which events are judged. By then other nodes have usually written their earlier events.
 const SETTLED_NS: u64 = 200_000_000;

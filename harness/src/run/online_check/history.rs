@@ -14,7 +14,7 @@ use workloads::native_queue;
 
 use super::Violations;
 use records::plan::Plan;
-use util::whole_lines::WholeLines;
+use stdx::whole_lines::WholeLines;
 use verdict::checks::revisions;
 use verdict::failures::Known;
 
@@ -107,7 +107,7 @@ impl<'a> HistoryCheck<'a> {
 fn record(online: &mut Online, plan: &Plan, line: &[u8]) -> Option<()> {
     let event = (plan.stimulus.commands.as_ref())
         .and_then(|_| serde_json::from_slice::<checker::Event>(line).ok());
-    match event.filter(|event| records::calls::is_call(&event.f)) {
+    match event.filter(|event| records::run::calls::is_call(&event.f)) {
         Some(call) => online.record(&call.into_note()).ok(),
         None => online.record_line(line).ok(),
     }

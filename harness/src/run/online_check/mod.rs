@@ -19,7 +19,7 @@ use cluster::os::host_info;
 use evidence::EvidenceCheck;
 use history::HistoryCheck;
 use records::plan::Plan;
-use util::sync::lock;
+use stdx::sync::lock;
 use verdict::checks::{catalogue, whitebox};
 
 /// Shortest pause between two checks.

@@ -122,7 +122,7 @@ fn a_broken_invariant_is_reported_once_its_event_has_settled() {
     let record = |number: u64, event: Value| {
         let line = json!({"s": number, "t": number * SECOND, "e": event});
         append(
-            &records::evidence::file(folder.path(), 1),
+            &records::run::evidence::file(folder.path(), 1),
             &format!("{line}\n"),
         );
     };

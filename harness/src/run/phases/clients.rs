@@ -16,11 +16,11 @@ use crate::run::pacing::Shared;
 use crate::run::readers::Readers;
 use crate::run::stop::Stoppable;
 use crate::run::worker::{self, Done, Job};
+use console::exit::{self, Error};
 use nemesis::Note;
-use records::calls::CommandLoad;
-use records::history::Recorder;
 use records::node::NodeId;
-use util::exit::{self, Error};
+use records::run::calls::CommandLoad;
+use records::run::history::Recorder;
 
 /// When the operations of a load begin.
 #[derive(Clone, Copy)]

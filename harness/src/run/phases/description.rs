@@ -2,7 +2,7 @@
 
 use super::Testbed;
 use crate::run::calls::{self, Commands};
-use records::account::{CommandSetup, NodeSetup};
+use records::result::account::{CommandSetup, NodeSetup};
 
 /// Most services whose start is described.
 const MOST_SERVICES: usize = 3;

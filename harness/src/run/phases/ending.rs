@@ -9,12 +9,12 @@ use super::reads::{DoneReads, Reads};
 use super::recovery::{Outcome, Recovery};
 use super::shutdown::Logs;
 use crate::run::calls::Commands;
-use cluster::recovery::FailedRecovery;
-use records::calls::CheckResult;
-use records::not_tested::NotTested;
-use records::old_data::OldData;
-use records::run_end::{AppliedLog, MachineTrouble, RunEnd};
-use util::clock::nanos;
+use cluster::health::recovery::FailedRecovery;
+use records::result::not_tested::NotTested;
+use records::run::calls::CheckResult;
+use records::run::old_data::OldData;
+use records::run::run_end::{AppliedLog, MachineTrouble, RunEnd};
+use stdx::clock::nanos;
 
 /// The records that the phases of one cluster have returned so far, in their order.
 #[derive(Clone)]
@@ -170,7 +170,7 @@ mod tests {
 
     use super::*;
     use crate::run::phases::recovery::Demands;
-    use cluster::recovery::Problem;
+    use cluster::health::recovery::Problem;
 
     fn recovered() -> PhaseRecords {
         let mut recorded = PhaseRecords::after(MainPhase {

@@ -17,14 +17,15 @@ use crate::run::pacing::UnlessQuiet;
 use crate::run::sought::Sought;
 use crate::run::stop::when_unwritable;
 use crate::run::{early_stop, known_deadline, ticker};
+use cluster::Cluster;
+use cluster::members::membership;
 use cluster::os::host_info;
-use cluster::{Cluster, membership};
+use console::exit::Error;
 use nemesis::operator::AtWork;
 use nemesis::{Nemesis, backoff};
 use records::Lines;
-use records::cores::Period;
-use util::clock::nanos;
-use util::exit::Error;
+use records::run::cores::Period;
+use stdx::clock::nanos;
 
 /// Longest time that clients continue after the last heal, if aimed faults have left too few operations for a verdict.
 const LONGEST_TAIL: Duration = Duration::from_secs(10);

@@ -8,9 +8,9 @@ use std::time::Duration;
 use sandbox::process::{Exit, ProcessTree, Surroundings};
 
 use cluster::Cluster;
-use cluster::white_box::WhiteBox;
+use cluster::deployment::white_box::WhiteBox;
 use records::node::NodeId;
-use util::sparse_files;
+use stdx::sparse_files;
 
 /// Record of the data directories.
 #[derive(Clone, Default)]

@@ -34,14 +34,14 @@ use crate::run::watchers::Watchers;
 use clients::Clients;
 use cluster::Cluster;
 use cluster::deployment::Reports;
+use console::exit::{self, Error, RunVerdict};
 use ending::PhaseRecords;
 use faults::{Faults, Injected};
 use nemesis::Nemesis;
 use nemesis::operator::Upgrade;
 use reads::Reads;
-use records::not_tested::NotTested;
 use records::plan::Plan;
-use util::exit::{self, Error, RunVerdict};
+use records::result::not_tested::NotTested;
 use verdict::failures::Class;
 
 /// Time that clients continue after the last heal. The history then shows the recovery from it too.

@@ -13,12 +13,12 @@ use crate::run::after_heals::only_read;
 use crate::run::final_reads;
 use crate::run::old_data::OldKeys;
 use cluster::Cluster;
-use cluster::recovery::FailedRecovery;
-use records::cause::Unrecovered;
+use cluster::health::recovery::FailedRecovery;
+use console::counts::counted;
 use records::plan::Plan;
-use records::run_end::{AppliedLog, Drain};
-use util::counts::counted;
-use util::sync::lock;
+use records::run::cause::Unrecovered;
+use records::run::run_end::{AppliedLog, Drain};
+use stdx::sync::lock;
 
 /// Most final reads that are repeated under each leader.
 const MOST_TO_REPEAT: u64 = 2000;

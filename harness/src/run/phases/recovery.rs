@@ -9,10 +9,11 @@ use super::clients::{Clients, Pace};
 use super::{TAIL, Testbed};
 use crate::run::calls::Calls;
 use crate::run::known_deadline::{self, KnownDeadline};
+use cluster::Cluster;
 use cluster::deployment::Reports;
-use cluster::recovery::writes::{self, Writes};
-use cluster::recovery::{self, FailedRecovery, Problem};
-use cluster::{Cluster, membership};
+use cluster::health::recovery::writes::{self, Writes};
+use cluster::health::recovery::{self, FailedRecovery, Problem};
+use cluster::members::membership;
 
 /// Pause without faults and new operations, in which open operations can end.
 const QUIET: Duration = Duration::from_millis(300);
@@ -192,7 +193,7 @@ async fn keep_restoring_members(testbed: Testbed<'_>) -> Outcome {
     loop {
         tokio::time::sleep(TAIL).await;
         if testbed.plan.changes_members() {
-            let _ = membership::restore(testbed.cluster, recovery::BOUND).await;
+            let _ = membership::restore(testbed.cluster, cluster::deployment::RECOVERY_BOUND).await;
         }
     }
 }

@@ -1,12 +1,12 @@
 //! The end of the nodes, and the search of their logs.
 
 use cluster::Cluster;
-use cluster::recovery::FailedRecovery;
-use records::cause::{Cause, Unrecovered};
+use cluster::health::recovery::FailedRecovery;
 use records::node::NodeId;
-use records::not_tested::NotTested;
-use records::run_end::Clue;
-use records::stacks::Occasion;
+use records::result::not_tested::NotTested;
+use records::run::cause::{Cause, Unrecovered};
+use records::run::run_end::Clue;
+use records::run::stacks::Occasion;
 
 /// Record of the search of the logs.
 #[derive(Clone, Default)]

@@ -7,8 +7,8 @@ use super::Testbed;
 use crate::run::old_data::OldKeys;
 use crate::run::{failed_start, start};
 use cluster::deployment::Reports;
-use util::counts::counted;
-use util::exit::Error;
+use console::counts::counted;
+use console::exit::Error;
 
 /// Starts all nodes and waits for the first leader.
 ///

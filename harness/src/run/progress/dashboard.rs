@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::run::progress::snapshot::{Counts, ProgressSnapshot};
-use util::stdout;
+use console::stdout;
 
 /// Number of rates that the sparkline shows.
 const REMEMBERED: usize = 48;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::http_server::{self, Answer, Route};
 use crate::run::progress::Progress;
-use util::exit::Error;
+use console::exit::Error;
 
 const PAGE: &str = include_str!("live_page.html");
 

@@ -30,8 +30,8 @@ use tokio::sync::broadcast;
 
 use crate::run::progress::dashboard::Dashboard;
 use cluster::os::debug_log;
-use util::sync::lock;
-use util::{stdout, terminal};
+use console::{stdout, terminal};
+use stdx::sync::lock;
 
 pub(crate) use crate::run::progress::dashboard::bar;
 pub use crate::run::progress::snapshot::{Counts, NodeNow, ProgressSnapshot};

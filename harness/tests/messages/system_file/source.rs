@@ -14,7 +14,13 @@ use syn::{Attribute, Expr, GenericArgument, Item, Lit, Meta, PathArguments, Toke
 use super::shape::{Bounds, Field, ROOT, Shape, Table};
 
 /// Directories that define the types.
-const SOURCES: [&str; 3] = ["crates/cluster/src", "crates/records/src", "workloads/src"];
+const SOURCES: [&str; 5] = [
+    "crates/databases/src",
+    "crates/cluster/src",
+    "crates/log-search/src",
+    "crates/records/src",
+    "workloads/src",
+];
 /// Attributes of serde that [`Reader`] follows, or that do not change what a file may have.
 const KNOWN_ATTRIBUTES: [&str; 8] = [
     "default",

@@ -6,9 +6,9 @@ use std::time::Instant;
 
 use crate::faults::prelude::*;
 use crate::faults::traps::lot;
-use cluster::behaviour::Behaviour;
-use records::seen::Function;
-use util::sync::lock;
+use cluster::health::behaviour::Behaviour;
+use records::run::seen::Function;
+use stdx::sync::lock;
 
 /// Share of a phase's times from which a function counts as a part of each.
 const USUAL: f64 = 0.15;

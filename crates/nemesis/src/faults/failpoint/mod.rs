@@ -12,11 +12,11 @@ use std::sync::OnceLock;
 use super::kill::POWER_LOSS;
 use super::prelude::*;
 use super::{KILL, PARTITION, PAUSE};
-use cluster::actions;
+use cluster::deployment::actions;
+use console::closest::no_such;
+use console::pattern::Pattern;
 use play::Play;
 use records::plan::Stimulus;
-use util::closest::no_such;
-use util::pattern::Pattern;
 
 /// The fault `failpoint`.
 pub const FAILPOINT: Fault = Fault {

@@ -12,8 +12,8 @@ use super::choice::{Choice, Hit, Wanted};
 use super::{Phase, Point, Then};
 use crate::faults::action;
 use crate::faults::prelude::*;
-use util::pattern::Pattern;
-use util::sync::lock;
+use console::pattern::Pattern;
+use stdx::sync::lock;
 
 const LOOK: Duration = Duration::from_millis(3);
 /// Time in which the load reaches its functions. Those that come later belong to an event or to background work.

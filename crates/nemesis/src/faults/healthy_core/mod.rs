@@ -13,12 +13,12 @@ use sandbox::links::Impairment;
 
 use super::prelude::*;
 use super::stage::{self, Props, Stage};
-use cluster::cores::MOST_LATENCY;
-use records::half_working::HalfWorking;
-use records::promises::Promises;
+use cluster::health::cores::MOST_LATENCY;
+use records::faults::half_working::HalfWorking;
+use records::plan::promises::Promises;
 use service::{CYCLES, Core, fail_handover, let_all_catch_up};
+use stdx::word::Word;
 use trouble::{Outside, Trouble};
-use util::word::Word;
 
 pub use service::core_time;
 

@@ -14,8 +14,8 @@ use crate::faults::prelude::*;
 use crate::faults::slow_cpu::{self, SLOW_CPU};
 use crate::faults::stage::Stage;
 use crate::faults::{DISK_FULL, KILL, PARTITION};
-use records::half_working::HalfWorking;
-use util::counts::counted;
+use console::counts::counted;
+use records::faults::half_working::HalfWorking;
 
 /// Longest delay of a bad link.
 const SLOWEST_LINK: Duration = Duration::from_secs(2);

@@ -16,7 +16,7 @@ use crate::faults::rot::{self, Rot};
 use crate::faults::stage::Stage;
 use crate::faults::traps;
 use crate::faults::values::Files;
-use records::observation::Harm;
+use records::run::observation::Harm;
 
 word_enum! {
     /// Kind of disk failure that the scenario `bad-disk` injects.

@@ -6,8 +6,8 @@ use sandbox::links::Impairment;
 use crate::faults::prelude::*;
 use crate::faults::stage::Stage;
 use crate::faults::traps;
-use cluster::actions::{self, On};
-use cluster::transfers::Transfers;
+use cluster::deployment::actions::{self, On};
+use cluster::nodes::transfers::Transfers;
 
 /// What a node does while a trap of these scenarios waits.
 const PHASE: &str = "catch-up";

@@ -7,7 +7,7 @@ use crate::faults::link_scenario::followers;
 use crate::faults::prelude::*;
 use crate::faults::stage::Stage;
 use cluster::deployment::Change;
-use cluster::membership;
+use cluster::members::membership;
 
 /// Nodes leave and join while the cluster splits and its nodes restart.
 pub(super) async fn new_members(stage: &mut Stage<'_>) -> Result<(), String> {

@@ -15,7 +15,7 @@ use super::rot::Rot;
 use super::values::Files;
 
 use super::stage::{self, Props, Stage};
-use cluster::actions::ADD_MEMBER;
+use cluster::deployment::actions::ADD_MEMBER;
 use disks::Failing;
 pub(super) use followers::run_an_action;
 
@@ -308,7 +308,7 @@ impl LinkScenario {
 
 #[test]
 fn disks_fail_only_as_far_as_the_promises_allow() {
-    use records::promises::Promises;
+    use records::plan::promises::Promises;
     let drawn = |has_disks, promises: &str| {
         let view = View {
             nodes: (1..=3).map(NodeId).collect(),

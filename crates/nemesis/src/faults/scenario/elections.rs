@@ -7,8 +7,8 @@ use sandbox::links::{Impairment, Probability};
 use super::Stage;
 use super::roles::{Played, ROUND_TRIP, SOME_WORK, leads};
 use super::wiring::{HEARTBEATS, PRE_VOTES, VOTES, Wiring};
-use records::observation::NodeStatus;
-use records::role::NodeRole;
+use records::run::observation::NodeStatus;
+use records::run::role::NodeRole;
 
 fn has_timed_out(status: &NodeStatus) -> bool {
     status.role != NodeRole::Follower

@@ -8,7 +8,7 @@ use super::roles::{Played, leads};
 use super::wiring::{LEADS, VOTES, Wiring};
 use crate::faults::evict;
 use cluster::deployment::Change;
-use cluster::membership;
+use cluster::members::membership;
 
 /// Time in which a group that has a quorum elects a leader and works, in election timeouts.
 const CHANCE: f64 = 3.5;

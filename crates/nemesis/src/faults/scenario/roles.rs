@@ -8,7 +8,7 @@ use crate::faults::stage::Stage;
 use cluster::Cluster;
 
 use records::node::NodeId;
-use records::observation::NodeStatus;
+use records::run::observation::NodeStatus;
 
 /// Pause between two requests for the status of a node.
 const LOOK: Duration = Duration::from_millis(6);

@@ -110,7 +110,7 @@ mod tests {
         match wiring.rule((NodeId(from), NodeId(to))) {
             Rule::Shaped(shapes) => (0..32)
                 .filter(|kind| !shapes[0].kinds.unwrap().contains(*kind))
-                .map(records::frames::kind_name)
+                .map(records::built_in::frames::kind_name)
                 .collect::<Vec<_>>()
                 .join(", "),
             rule => format!("{rule:?}"),

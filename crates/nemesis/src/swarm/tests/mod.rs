@@ -3,13 +3,13 @@
 use super::*;
 use crate::schedule;
 use crate::support;
-use cluster::databases::STORE;
-use records::failure::Needs;
+use databases::STORE;
 use records::fixture;
-use records::old_data::{Effort, Preload};
 use records::plan::CrashModel;
-use records::tried::Tried;
-use records::verdict::FaultFigures;
+use records::result::failure::Needs;
+use records::result::verdict::FaultFigures;
+use records::run::old_data::{Effort, Preload};
+use records::series::tried::Tried;
 
 mod admission;
 mod breadth;
@@ -96,8 +96,8 @@ fn requests_get_a_third_of_the_time_until_the_proxy_proves_blind() {
     let mut swarm = surveyed(0.3);
     swarm.faults.push(faults::REQUEST_POINT.name.into());
     let mut base = fixture::usual_plan();
-    base.stimulus.services = vec![records::layout::Service {
-        http: vec![records::layout::HttpPort::Client],
+    base.stimulus.services = vec![records::plan::layout::Service {
+        http: vec![records::plan::layout::HttpPort::Client],
         ..Default::default()
     }];
 
@@ -530,8 +530,8 @@ fn episodes_aim_at_services_and_resize_only_the_tested_one() {
 
 #[test]
 fn episodes_vary_the_drivers_and_have_one_last_command() {
-    use cluster::suite::TestCommand;
-    use records::calls::{CommandLoad, Prefix};
+    use cluster::deployment::suite::TestCommand;
+    use records::run::calls::{CommandLoad, Prefix};
     let command = |name: &str| TestCommand {
         name: name.into(),
         prefix: Prefix::of(name).unwrap(),

@@ -7,7 +7,7 @@ mod terminal;
 #[cfg(test)]
 mod tests;
 
-use base::coverage::Rule;
+use sandbox_types::coverage::Rule;
 
 use crate::counted;
 use verdict::findings::Night;

@@ -1,12 +1,12 @@
 //! The section of the page: for each program, a bar for each part. The script adds the functions and the search.
 
-use base::coverage::Rule;
 use maud::{Markup, html};
+use sandbox_types::coverage::Rule;
 
 use crate::campaign::CampaignPage;
 use crate::campaign::code::{curve, gaps};
 use crate::units::{count, counted};
-use records::campaign::COVERAGE;
+use records::series::campaign::COVERAGE;
 use verdict::findings::coverage::{Listing, Status, Tally};
 
 /// Number of parts that show at first.

@@ -7,7 +7,7 @@ use std::iter::Peekable;
 use std::ops::Range;
 
 use crate::accounts::lines::line;
-use records::logs::{Log, Stamp};
+use records::run::logs::{Log, Stamp};
 
 /// Longest line that is kept whole, in bytes.
 pub const LONGEST: u64 = 2_000;

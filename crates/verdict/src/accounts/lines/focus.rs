@@ -6,8 +6,8 @@ use std::ops::RangeInclusive;
 
 use crate::accounts::lines::line::{self, Severity};
 use crate::accounts::{Run, focus, losses};
-use records::account::{Incident, Kind};
-use records::metrics::fault_windows::Window;
+use crate::metrics::fault_windows::Window;
+use records::result::account::{Incident, Kind};
 
 pub const SECOND: u64 = 1_000_000_000;
 

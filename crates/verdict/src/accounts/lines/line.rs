@@ -29,7 +29,7 @@ pub const ERROR_WORDS: [&str; 8] = [
 /// Returns a line as plain text. It drops the terminal's escape sequences and blanks at the end.
 /// Other control characters and invalid UTF-8 become U+FFFD.
 pub fn plain(bytes: &[u8]) -> String {
-    let bytes = util::terminal::without_controls(bytes);
+    let bytes = console::terminal::without_controls(bytes);
     let text = String::from_utf8_lossy(&bytes);
     let text = text.trim_end();
     if text.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {

@@ -10,12 +10,12 @@ use crate::accounts::Run;
 use crate::accounts::lines::excerpt::{Excerpt, Wanted};
 use crate::accounts::lines::focus::{Focus, striking};
 use crate::accounts::lines::line::Severity;
-use records::account::{Incident, Kind, Line};
-use records::cause::LogLine;
-use records::logs::{Log, Source};
-use records::node_names::NodeNames;
-use records::observation::Observation;
-use util::excerpt::shortened;
+use console::excerpt::shortened;
+use records::result::account::{Incident, Kind, Line};
+use records::result::node_names::NodeNames;
+use records::run::cause::LogLine;
+use records::run::logs::{Log, Source};
+use records::run::observation::Observation;
 
 /// Bytes of each log that the search reads, around the moments of the incident.
 const BYTES: u64 = 400_000;

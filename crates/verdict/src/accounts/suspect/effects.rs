@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base::disk::Lost;
+use sandbox_types::disk::Lost;
 
 use crate::accounts::suspect::interval::Interval;
 use crate::accounts::{Run, losses};
+use crate::metrics::fault_windows::Window;
 use records::faults::{self, Capability, Facts, Family};
-use records::metrics::fault_windows::Window;
-use records::observation::{Harm, Observation};
+use records::run::observation::{Harm, Observation};
 
 /// A fault with a measured effect.
 pub(super) struct Effect<'a> {

@@ -7,12 +7,12 @@ use checker::{Involved, Outcome};
 use crate::accounts::Run;
 use crate::accounts::suspect::effects::Effect;
 use crate::failures::operations::on_key;
-use records::account::{Incident, Kind, Operation};
-use records::details::Kept;
-use records::metrics::leaders::{Leaders, Reign, Role};
-use records::metrics::operations::only_reads;
+use crate::metrics::leaders::{Leaders, Reign, Role};
+use crate::metrics::operations::only_reads;
 use records::node::NodeId;
-use records::observation::Observation;
+use records::result::account::{Incident, Kind, Operation};
+use records::result::details::Kept;
+use records::run::observation::Observation;
 
 /// A node reports its status before it has read all its files and met its peers. So its first answers show no health.
 const SETTLES_WITHIN_NS: u64 = 2_000_000_000;

@@ -9,10 +9,10 @@ mod interval;
 mod tests;
 
 use crate::accounts::{Run, faults, requests};
+use crate::metrics::fault_windows::Window;
 use effects::Effect;
 use interval::{Interval, Intervals};
-use records::account::{Blame, FaultList, Incident};
-use records::metrics::fault_windows::Window;
+use records::result::account::{Blame, FaultList, Incident};
 
 /// Most faults that an incident lists.
 const MOST_LISTED: usize = 10;

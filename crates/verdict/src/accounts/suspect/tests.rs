@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 
 use crate::accounts::{self, Run};
 use crate::fixture;
-use records::account::{Blame, Incident, Kind};
-use records::injection::Injection;
-use records::observation::{Harm, Observation};
+use records::result::account::{Blame, Incident, Kind};
+use records::run::injection::Injection;
+use records::run::observation::{Harm, Observation};
 
 const MS: u64 = 1_000_000;
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
@@ -464,7 +464,7 @@ fn an_account_quotes_the_new_error_of_its_interval() {
 #[test]
 fn a_failed_upgrade_that_restarted_the_node_has_a_link_to_its_crash() {
     let mut run = run_of(&[write(90, "n1", 1)], &[fault("upgrade", "n1", 100, 200)]);
-    run.injections[0].shape = records::injection::BY_OPERATOR.into();
+    run.injections[0].shape = records::run::injection::BY_OPERATOR.into();
     run.injections[0].effect = None;
     run.observations = vec![process(120, "ended"), process(150, "started")];
 

@@ -6,8 +6,8 @@ use serde_json::Value;
 use workloads::ledger::Effect;
 
 use super::writes::{self, Fate, NEVER, Write, Writes};
-use records::copies::{Contents, FlawKind};
-use util::counts::{count, counted};
+use console::counts::{count, counted};
+use records::run::copies::{Contents, FlawKind};
 
 /// The demands on one copy.
 #[derive(Clone, Copy)]

@@ -10,23 +10,23 @@ mod writes;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use base::disk::pattern;
 use checker::Valid;
+use sandbox_types::disk::pattern;
 use workloads::allowances::When;
 
 use crate::checks::{Input, catalogue, failovers};
 use crate::failures::Class;
 use compare::compare;
-use records::backups::Backup;
-use records::copies::{Contents, CopyResult, FlawKind, Outcome, Reading};
-use records::crash_states::{CrashState, Moment};
-use records::failure::output::message_in_output;
-use records::failure::wording;
-use records::load::StoredRun;
-use records::old_data::OldData;
-use records::run_end::RunEnd;
-use util::clock::nanos;
-use util::excerpt::excerpt;
+use console::excerpt::excerpt;
+use records::result::failure::output::message_in_output;
+use records::result::failure::wording;
+use records::run::backups::Backup;
+use records::run::copies::{Contents, CopyResult, FlawKind, Outcome, Reading};
+use records::run::crash_states::{CrashState, Moment};
+use records::run::load::StoredRun;
+use records::run::old_data::OldData;
+use records::run::run_end::RunEnd;
+use stdx::clock::nanos;
 use writes::Writes;
 
 pub use compare::Demands;
@@ -293,7 +293,7 @@ fn place_of(reading: &Reading) -> String {
 fn reason_in(output: &str) -> &str {
     let first_error = output
         .lines()
-        .find(|line| records::failure::output::is_error(line));
+        .find(|line| records::result::failure::output::is_error(line));
     first_error
         .or(message_in_output(output))
         .unwrap_or("it printed nothing")

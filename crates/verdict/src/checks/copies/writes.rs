@@ -10,9 +10,9 @@ use serde_json::Value;
 use workloads::Op;
 use workloads::ledger::{self, Effect};
 
-use records::copies::Contents;
-use records::old_data::OldKey;
-use util::clock::nanos;
+use records::run::copies::Contents;
+use records::run::old_data::OldKey;
+use stdx::clock::nanos;
 
 /// Stands for the end of a write that may take effect at any time.
 pub(super) const NEVER: u64 = u64::MAX;

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{Search, missing};
 use crate::checks::losses::Losses;
-use records::verdict::LostWrite;
+use records::result::verdict::LostWrite;
 
 /// Looks up every acknowledged value in the journal as it was at the end. Each value is written
 /// only once, so another write cannot hide a lost one.
@@ -57,7 +57,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use records::replication::{AckGuarantee, Replication};
+    use records::plan::replication::{AckGuarantee, Replication};
 
     fn history(values: &[i64]) -> History {
         let mut events = Vec::new();

@@ -17,9 +17,9 @@ use serde_json::json;
 use super::{Search, missing};
 use crate::checks::losses::Losses;
 use crate::checks::verdict;
-use records::observation::Observation;
-use records::run_end::AppliedLog;
-use records::verdict::LostWrite;
+use records::result::verdict::LostWrite;
+use records::run::observation::Observation;
+use records::run::run_end::AppliedLog;
 
 /// Splits the name of an entry into index and term.
 fn parse(entry: &str) -> Option<(u64, u64)> {
@@ -228,8 +228,8 @@ mod tests {
     use checker::{Event, Process};
 
     use super::*;
-    use records::excuse::Excuse;
-    use records::replication::{AckGuarantee, Replication};
+    use records::plan::replication::{AckGuarantee, Replication};
+    use records::result::excuse::Excuse;
 
     fn acknowledged(entries: &[&str]) -> History {
         let event = |(number, entry): (usize, &&str)| {

@@ -23,8 +23,8 @@ use crate::checks::{Input, Output, vanished, verdict};
 use crate::failures::{Class, Detection};
 pub(super) use log::Log;
 pub(super) use old_values::name_old_values;
-use records::details::Kept;
-use records::verdict::LostWrite;
+use records::result::details::Kept;
+use records::result::verdict::LostWrite;
 
 pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let (run, ending, losses) = (input.run, input.run.ending.as_ref()?, input.losses);

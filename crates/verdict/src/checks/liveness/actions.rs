@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Evidence, Found, although, from_to};
-use records::cores::Period;
-use records::liveness::Rule;
-use records::observation::{ActionOutcome, ActionRun};
-use util::clock::nanos;
-use util::excerpt::excerpt;
+use console::excerpt::excerpt;
+use records::result::liveness::Rule;
+use records::run::cores::Period;
+use records::run::observation::{ActionOutcome, ActionRun};
+use stdx::clock::nanos;
 
 /// Fewest tries of a breach.
 const FEWEST: usize = 3;

@@ -5,11 +5,11 @@ use std::ops::Range;
 
 use super::Evidence;
 use super::standstills::{Service, gaps, is_write, node_of};
-use records::cores::Span;
-use records::excuse::Excuse;
-use records::metrics::operations::{Answer, Sample};
-use records::observation::Observation;
-use util::clock::nanos;
+use crate::metrics::operations::{Answer, Sample};
+use records::result::excuse::Excuse;
+use records::run::cores::Span;
+use records::run::observation::Observation;
+use stdx::clock::nanos;
 
 /// The last success before an action may come this much earlier than its start.
 const STOPS_WITHIN_NS: u64 = 1_000_000_000;

@@ -6,13 +6,13 @@
 use std::ops::Range;
 
 use super::{Evidence, Found, although, doubts, from_to, seconds};
-use records::cause::Unrecovered;
-use records::cores::Span;
-use records::excuse::Excuse;
-use records::liveness::Rule;
 use records::node::NodeId;
-use records::observation::NodeStatus;
-use util::clock::nanos;
+use records::result::excuse::Excuse;
+use records::result::liveness::Rule;
+use records::run::cause::Unrecovered;
+use records::run::cores::Span;
+use records::run::observation::NodeStatus;
+use stdx::clock::nanos;
 
 /// Age up to which the answer of a leader counts.
 const FRESH_NS: u64 = 2_000_000_000;

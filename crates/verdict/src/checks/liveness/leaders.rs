@@ -7,11 +7,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::{Evidence, Found, although, from_to};
-use records::cores::Span;
-use records::excuse::Excuse;
-use records::liveness::Rule;
-use records::observation::ASK_EVERY;
-use util::clock::nanos;
+use records::result::excuse::Excuse;
+use records::result::liveness::Rule;
+use records::run::cores::Span;
+use records::run::observation::ASK_EVERY;
+use stdx::clock::nanos;
 
 /// Fewest losses of a breach.
 const FEWEST: usize = 4;

@@ -23,16 +23,16 @@ use serde_json::json;
 
 use crate::checks::{Output, StoredRun};
 use crate::failures::{Detection, Records};
-use records::cores::{Duty, Period, Span, Terms, Timeline, Voters};
-use records::excuse::Excuse;
-use records::half_working;
-use records::liveness::{self, Breach, Liveness, Rule};
-use records::metrics::operations::Samples;
-use records::metrics::pauses::Pauses;
-use records::observation::{self, ActionRun, NodeStatus, Observation};
-use util::clock::nanos;
-use util::counts::counted;
-use util::median::median;
+use crate::metrics::operations::Samples;
+use crate::metrics::pauses::Pauses;
+use console::counts::counted;
+use records::faults::half_working;
+use records::result::excuse::Excuse;
+use records::result::liveness::{self, Breach, Liveness, Rule};
+use records::run::cores::{Duty, Period, Span, Terms, Timeline, Voters};
+use records::run::observation::{self, ActionRun, NodeStatus, Observation};
+use stdx::clock::nanos;
+use stdx::median::median;
 
 /// Most breaches in a verdict.
 const MOST_BREACHES: usize = 20;

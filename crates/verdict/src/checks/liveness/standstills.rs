@@ -12,14 +12,14 @@ use std::ops::Range;
 use checker::Operation;
 
 use super::{Evidence, Found, although, doubts, from_to, seconds};
-use records::cores::{Span, Terms};
-use records::excuse::Excuse;
-use records::half_working::{self, HalfWorking};
-use records::liveness::Rule;
-use records::metrics::operations::{KEEP_ALIVE, Sample, only_reads};
-use records::promises::Quorum;
-use util::clock::nanos;
-use util::word::Word as _;
+use crate::metrics::operations::{KEEP_ALIVE, Sample, only_reads};
+use records::faults::half_working::{self, HalfWorking};
+use records::plan::promises::Quorum;
+use records::result::excuse::Excuse;
+use records::result::liveness::Rule;
+use records::run::cores::{Span, Terms};
+use stdx::clock::nanos;
+use stdx::word::Word as _;
 
 /// Fewest writes that the core must have left unserved.
 const FEWEST_WRITES: usize = 3;

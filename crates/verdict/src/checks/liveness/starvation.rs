@@ -6,10 +6,10 @@
 use std::ops::Range;
 
 use super::Evidence;
-use records::metrics::pauses::Pauses;
-use records::observation::ASK_EVERY;
-use records::observation::{self, Observation};
-use util::clock::nanos;
+use crate::metrics::pauses::Pauses;
+use records::run::observation::ASK_EVERY;
+use records::run::observation::{self, Observation};
+use stdx::clock::nanos;
 
 /// Length of the parts in which an overload is examined.
 const SLICE_NS: u64 = 250_000_000;

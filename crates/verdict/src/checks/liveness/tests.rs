@@ -10,12 +10,12 @@ use serde_json::Value;
 
 use super::*;
 use crate::fixture;
-use records::cores::Voters;
-use records::half_working::HalfWorking::{self, OneWayCut, SlowDisk};
-use records::observation::ActionOutcome;
-use records::old_data::Preload;
-use records::role::NodeRole;
-use records::run_end::RunEnd;
+use records::faults::half_working::HalfWorking::{self, OneWayCut, SlowDisk};
+use records::run::cores::Voters;
+use records::run::observation::ActionOutcome;
+use records::run::old_data::Preload;
+use records::run::role::NodeRole;
+use records::run::run_end::RunEnd;
 
 const TENTH: u64 = 100_000_000;
 const END: u64 = 600;

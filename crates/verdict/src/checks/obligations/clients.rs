@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use workloads::Workload;
 
 use crate::checks::Input;
-use records::load::StoredRun;
-use records::obligations::{Obligation, Shortfall, Subject};
-use util::counts::counted;
+use console::counts::counted;
+use records::result::obligations::{Obligation, Shortfall, Subject};
+use records::run::load::StoredRun;
 
 pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
     if input.workload.is_none() {

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use checker::{History, Operation, Outcome};
 
 use crate::checks::Input;
-use records::calls::{self, Prefix};
-use records::load::StoredRun;
-use records::not_tested::{NotTested, Omission};
-use records::obligations::{Obligation, Shortfall, Subject};
-use util::counts::counted;
+use console::counts::counted;
+use records::result::not_tested::{NotTested, Omission};
+use records::result::obligations::{Obligation, Shortfall, Subject};
+use records::run::calls::{self, Prefix};
+use records::run::load::StoredRun;
 
 pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
     if input.run.plan.stimulus.commands.is_none() {

@@ -6,8 +6,8 @@ use workloads::conditions::is_mismatch;
 use workloads::transactions::Transactions;
 
 use super::Coverage;
-use records::load::StoredRun;
-use records::obligations::{NotTested, Shortfall, Subject};
+use records::result::obligations::{NotTested, Shortfall, Subject};
+use records::run::load::StoredRun;
 
 /// Number of refusals of "only if unchanged" from which one must have been accepted. In a race, somebody wins.
 const MANY_REFUSALS: u64 = 50;

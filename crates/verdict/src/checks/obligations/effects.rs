@@ -1,14 +1,14 @@
 //! Answers whether the faults had a measured effect.
 
-use base::links::LinkBackend;
+use sandbox_types::links::LinkBackend;
 
 use crate::checks::faults::why_no_effect;
+use console::counts::counted;
 use records::faults::Capability;
 use records::faults::{SERVICE, find};
-use records::injection::Injection;
-use records::obligations::{Obligation, Shortfall, Subject};
 use records::plan::Plan;
-use util::counts::counted;
+use records::result::obligations::{Obligation, Shortfall, Subject};
+use records::run::injection::Injection;
 
 /// Fault that must have an effect. One that names a service needs an effect there.
 #[derive(PartialEq, Eq)]

@@ -11,10 +11,10 @@ use serde_json::Value;
 use workloads::NO_LEASE;
 
 use super::{load, service};
-use records::injection::Injection;
-use records::load::StoredRun;
-use records::obligations::{NotTested, Obligation, Shortfall, Subject};
-use util::counts::counted;
+use console::counts::counted;
+use records::result::obligations::{NotTested, Obligation, Shortfall, Subject};
+use records::run::injection::Injection;
+use records::run::load::StoredRun;
 
 /// A kind without any success makes the run unknown if the others' share promised it so many. Chance gives that once in 20,000 runs.
 const EXPECTED_FOR_UNKNOWN: f64 = 10.0;

@@ -9,14 +9,14 @@ use checker::{Operation, Outcome};
 
 use super::{commands, kinds};
 use crate::checks::Input;
-use records::calls::Prefix;
+use console::counts::counted;
 use records::faults;
-use records::injection::Injection;
-use records::load::StoredRun;
-use records::obligations::{Obligation, Shortfall, Subject};
-use records::observation::{Observation, time_ns};
-use util::clock::nanos;
-use util::counts::counted;
+use records::result::obligations::{Obligation, Shortfall, Subject};
+use records::run::calls::Prefix;
+use records::run::injection::Injection;
+use records::run::load::StoredRun;
+use records::run::observation::{Observation, time_ns};
+use stdx::clock::nanos;
 
 /// Time after the last heal that still belongs to the load.
 const AFTER_HEAL_NS: u64 = 1_000_000_000;

@@ -16,13 +16,13 @@ use checker::{Valid, Verdict};
 
 use crate::checks::{Input, assertions, catalogue, plain, run_end, verdict};
 use crate::failures::RunFailure;
-use records::calls::Prefix;
-use records::excuse::Excused;
-use records::load::StoredRun;
-use records::obligations::{Answer, Obligation, Shortfall, Subject, Unmet};
+use console::exit::RunVerdict;
 use records::plan::Plan;
-use records::record::gravest;
-use util::exit::RunVerdict;
+use records::result::excuse::Excused;
+use records::result::obligations::{Answer, Obligation, Shortfall, Subject, Unmet};
+use records::run::calls::Prefix;
+use records::run::load::StoredRun;
+use records::series::record::gravest;
 
 pub(super) use clients::details;
 pub(super) use commands::without_result;
@@ -223,8 +223,9 @@ fn of_check(run: &StoredRun, name: &str, valid: Valid, summary: &str) -> Option<
         return matches!(subject, Subject::Check(_)).then(|| subject.met(summary));
     }
 
-    let is_skipped =
-        |ending: &records::run_end::RunEnd| ending.interrupted && !ending.checks.contains_key(name);
+    let is_skipped = |ending: &records::run::run_end::RunEnd| {
+        ending.interrupted && !ending.checks.contains_key(name)
+    };
     let own_result = run
         .ending
         .as_ref()

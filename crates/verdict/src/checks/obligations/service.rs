@@ -2,8 +2,8 @@
 
 use super::Coverage;
 use records::faults;
-use records::load::StoredRun;
-use records::obligations::{NotTested, Shortfall, Subject};
+use records::result::obligations::{NotTested, Shortfall, Subject};
+use records::run::load::StoredRun;
 
 pub(super) fn examine(run: &StoredRun, coverage: &mut Coverage) {
     let plan = &run.plan;

@@ -7,8 +7,8 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::*;
 use crate::failures::{Class, Symptom};
 use crate::fixture;
-use records::excuse::Excuse;
-use records::run_end::RunEnd;
+use records::result::excuse::Excuse;
+use records::run::run_end::RunEnd;
 
 fn run() -> StoredRun {
     let mut plan = fixture::calm().plan;

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use checker::AnomalyKind;
-use records::old_data::{Change, SuspectRead};
+use records::run::old_data::{Change, SuspectRead};
 use workloads::allowances::{Allowances, When};
 
 use super::{Fate, MayLose};

@@ -2,14 +2,14 @@
 
 use std::sync::LazyLock;
 
-use records::excuse::Excuse;
-use records::failure::wording;
+use console::exit::RunVerdict;
 use records::faults;
-use records::injection::Injection;
-use records::load::StoredRun;
-use records::observation::{Harm, Observation};
+use records::result::excuse::Excuse;
+use records::result::failure::wording;
+use records::run::injection::Injection;
+use records::run::load::StoredRun;
+use records::run::observation::{Harm, Observation};
 use regex::Regex;
-use util::exit::RunVerdict;
 
 use crate::failures::Detection;
 

@@ -11,8 +11,8 @@ use serde_json::json;
 
 use crate::checks::losses::Losses;
 use crate::checks::verdict;
+use console::counts::counted;
 use records::plan::Plan;
-use util::counts::counted;
 
 /// Most violations of each kind that the verdict describes. After a loss, many later writes contradict earlier ones.
 const DESCRIBED: usize = 10;

@@ -11,9 +11,9 @@ use checker::{NO_EVENT, Violation};
 
 use crate::checks::{Input, Output};
 use crate::failures::{Class, Detection};
-use records::load::StoredRun;
-use records::not_tested::NotTested;
-use records::replica::StatusRule;
+use records::result::not_tested::NotTested;
+use records::run::load::StoredRun;
+use records::run::replica::StatusRule;
 use rules::{Breach, Outcome};
 
 /// Result for the statuses of all groups.

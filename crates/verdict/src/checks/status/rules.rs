@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::samples::Sample;
-use records::replica::{Configuration, StatusRule};
-use records::role::NodeRole;
+use records::run::replica::{Configuration, StatusRule};
+use records::run::role::NodeRole;
 
 /// Result of a rule for the statuses of one group.
 pub(super) enum Outcome<'a> {

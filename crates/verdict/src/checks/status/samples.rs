@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use records::observation::{NodeStatus, Observation};
-use records::replica::Replica;
+use records::run::observation::{NodeStatus, Observation};
+use records::run::replica::Replica;
 
 /// One status of a node.
 #[derive(Clone, Copy, Debug)]

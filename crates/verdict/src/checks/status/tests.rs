@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 
 use super::rules::{self, Outcome};
 use super::samples;
-use records::observation::{NodeStatus, Observation};
-use records::replica::StatusRule;
-use util::word::Word as _;
+use records::run::observation::{NodeStatus, Observation};
+use records::run::replica::StatusRule;
+use stdx::word::Word as _;
 
 /// Creates a status. `fields` has those of the status and of its replica side by side.
 fn status(node: &str, fields: Value) -> Observation {

@@ -8,8 +8,8 @@ use regex::Regex;
 
 use crate::failures::events::NOTICED_WITHIN_NS;
 use crate::failures::{Detection, Records, output, wording};
-use records::calls::Prefix;
-use records::observation::Observation;
+use records::run::calls::Prefix;
+use records::run::observation::Observation;
 
 /// Longest time from a crash until a call that it has cut off ends.
 const ENDS_WITHIN_NS: u64 = 2_000_000_000;

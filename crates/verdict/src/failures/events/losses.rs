@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::failures::anomalies::Loss;
 use crate::failures::detection::Source;
 use crate::failures::{Class, Detection, Records, Symptom};
-use records::observation::Observation;
+use records::run::observation::Observation;
 
 /// The moments at which a run has lost writes, or may have.
 struct Losses {

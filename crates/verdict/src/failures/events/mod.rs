@@ -15,7 +15,7 @@ use checker::isolation::Model;
 
 use crate::failures::detection::Source;
 use crate::failures::{Alias, Class, Detection, KeyPattern, Records, Report, Symptom, anomalies};
-use records::failure::keys::{IN_PLACE, with_cause};
+use records::result::failure::keys::{IN_PLACE, with_cause};
 
 /// Most occurrences of a failure that keep their lines. No entry with a pattern excuses a further one.
 const MOST_REPORTS: usize = 100;

@@ -10,9 +10,9 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 
 use super::*;
-use records::layout::Service;
-use records::observation::Observation;
 use records::plan::Plan;
+use records::plan::layout::Service;
+use records::run::observation::Observation;
 
 const SECOND: u64 = 1_000_000_000;
 const LOSS: &str = "an acknowledged write is lost";

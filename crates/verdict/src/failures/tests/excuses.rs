@@ -86,7 +86,7 @@ fn deleting_the_accounts_changes_no_exit_code() {
         let (directory, run) = judged(&[(2, 4)], &[(loss_at, "log")]);
         let path = directory.path();
         let accounts = crate::accounts::of_failures(&crate::accounts::Run::new(run, path));
-        records::account::write(path, &accounts).unwrap();
+        records::result::account::write(path, &accounts).unwrap();
         let is_failed = || fails(&directory, &["needs = ['power-loss']"]);
         assert_eq!(is_failed(), is_new);
 

@@ -9,12 +9,12 @@ use std::sync::LazyLock;
 use serde_json::{Value, json};
 
 use super::*;
-use records::cause::{Obstacle, Unrecovered};
-use records::host_facts::BUILD;
 use records::plan::Plan;
-use records::run_end::RunEnd;
-use records::upgrade;
-use records::verdict::{FaultFigures, Figures, LOST_WRITE};
+use records::result::verdict::{FaultFigures, Figures, LOST_WRITE};
+use records::run::cause::{Obstacle, Unrecovered};
+use records::run::host_facts::BUILD;
+use records::run::run_end::RunEnd;
+use records::run::upgrade;
 
 /// Returns the root of the workspace.
 fn sources() -> &'static Path {
@@ -138,7 +138,7 @@ fn entry(fields: &str) -> Known {
 fn pasted(failures: &[RunFailure]) -> Known {
     assert_eq!(failures.len(), 1, "{failures:#?}");
     let text = entry_for(&failures[0], &Needs::default());
-    let lines = Vec::from_iter(text.lines().map(util::stdout::shown));
+    let lines = Vec::from_iter(text.lines().map(console::stdout::shown));
     let known = entry(&lines[1..lines.len() - 1].join("\n"));
     assert!(known.excuses(failures), "{text}");
     known
@@ -176,7 +176,7 @@ fn a_pasted_entry_excuses_its_failure_and_no_other() {
 fn patterns_and_versions_narrow_an_entry() {
     let known = entry("check = 'nodes'\nline = 'wal.go.*page 5 '\nversions = '>=2.9, <=2.10'");
     let upgraded = Run {
-        shape: records::injection::BY_OPERATOR,
+        shape: records::run::injection::BY_OPERATOR,
         ..RUN
     };
     for new in [

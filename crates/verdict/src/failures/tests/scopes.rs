@@ -1,8 +1,8 @@
 //! Tests of which faults, clues and files count among the circumstances of a crash or a hang.
 
 use super::*;
-use records::cause::Cause;
-use records::run_end::Clue;
+use records::run::cause::Cause;
+use records::run::run_end::Clue;
 
 const SECOND: u64 = 1_000_000_000;
 

@@ -1,7 +1,7 @@
 //! Tests of the files in `known/`: each entry excuses its own bug, and no near miss.
 
 use super::*;
-use util::pattern::Pattern;
+use console::pattern::Pattern;
 
 const SEGFAULT: &str = "killed by signal 11 (SIGSEGV)";
 
@@ -90,7 +90,10 @@ impl Bug {
                 .into_iter()
                 .flat_map(|line| self.clues_in(line))
                 .collect(),
-            damaged_files: Vec::from_iter(self.file.map(|path| base::disk::pattern(path.as_ref()))),
+            damaged_files: Vec::from_iter(
+                self.file
+                    .map(|path| sandbox_types::disk::pattern(path.as_ref())),
+            ),
             ..Circumstances::default()
         };
         failure
@@ -98,7 +101,7 @@ impl Bug {
 
     /// Returns the names of the system file's clues that match a line.
     fn clues_in(self, line: &str) -> Vec<String> {
-        let (name, _) = util::system_name::split(self.system);
+        let (name, _) = console::system_name::split(self.system);
         let text = std::fs::read_to_string(sources().join(format!("systems/{name}.toml")));
         let file: toml::Table = toml::from_str(&text.unwrap()).unwrap();
 

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use base::coverage::Function;
+use sandbox_types::coverage::Function;
 use serde::Serialize;
 
 use crate::findings::coverage::BuildCoverage;

@@ -8,11 +8,11 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use base::coverage::{Function, Program, Rule, is_address};
+use sandbox_types::coverage::{Function, Program, Rule, is_address};
 use serde::{Deserialize, Serialize};
 
-use records::packed::{self, Packed};
-use records::reached::{FirstRuns, NotMeasured, Reached};
+use records::series::packed::{self, Packed};
+use records::series::reached::{FirstRuns, NotMeasured, Reached};
 
 pub use listing::{Listing, Part, Status, Tally};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::*;
 use crate::findings::{Night, scripted};
-use records::record::Record;
+use records::series::record::Record;
 
 /// Returns a run in which a build starts and reaches some functions. Those whose names end in `?` may be inlined.
 pub fn run(build: &str, functions: &str, reached: &str, second: u32) -> Record {

@@ -6,7 +6,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::scripted::{after, program, run, run_of, with_gap};
 use super::*;
 use crate::findings::{Night, scripted};
-use records::record::{Purpose, Record};
+use records::series::record::{Purpose, Record};
 
 fn names(night: &Night, status: Status) -> Vec<String> {
     let listings = night.coverage.listings();

@@ -1,14 +1,14 @@
 //! Tests that an examination takes the short way to a cause, and says of it only what it has shown.
 
-use base::disk::{Change, LostChange, SyncCounts};
+use sandbox_types::disk::{Change, LostChange, SyncCounts};
 
 use super::identity::culprits;
 use super::*;
 use crate::findings::flaw::Flaw;
 use crate::fixture::register::{account_of, vanished_key};
-use records::account::{Blame, Fault, FaultList, PowerLoss};
 use records::plan::FaultSpec;
-use records::record::ExperimentOrder;
+use records::result::account::{Blame, Fault, FaultList, PowerLoss};
+use records::series::record::ExperimentOrder;
 
 /// Gives a failed run an account that suspects its power loss, which took `wal` and `trace`.
 fn with_account(mut record: Record) -> Record {

@@ -9,9 +9,9 @@ use super::{ALL, states};
 use crate::failures::Class;
 use crate::findings::scripted::{Database, failed, valid};
 use crate::findings::{Answer, Night, Rate, State};
-use records::build::Build;
-use records::exercise::{Doubt, Exercise};
-use records::record::{Purpose, Record};
+use records::run::build::Build;
+use records::series::exercise::{Doubt, Exercise};
+use records::series::record::{Purpose, Record};
 
 /// Returns true if one of 90 nights calls an unfixed bug gone. Only its repeats meet it, and each night has a new build.
 fn is_ever_gone(share: f64, seed: u64) -> bool {

@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::failures::RunFailure;
-use records::cause::{Site, SourceLine};
-use records::crash_states::{Crash, CrashState, Moment};
-use records::failure::Occasion;
 use records::plan::Stimulus;
+use records::result::failure::Occasion;
+use records::run::cause::{Site, SourceLine};
+use records::run::crash_states::{Crash, CrashState, Moment};
 
 fn pasted(entries: impl IntoIterator<Item = String>) -> Known {
     let text = Vec::from_iter(entries).join("\n");
@@ -442,7 +442,7 @@ fn the_entry_of_a_failed_crash_state_needs_only_its_crash() {
         crash: Crash::PowerLoss,
         moment: Moment::Step {
             node: "n1".into(),
-            call: base::disk::DiskCall::Write,
+            call: sandbox_types::disk::DiskCall::Write,
             path: "wal".into(),
         },
         lost: Default::default(),

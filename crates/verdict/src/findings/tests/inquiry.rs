@@ -10,7 +10,7 @@ use crate::failures::{Class, RunFailure};
 use crate::findings::inquiry::{Gap, Inquiry};
 use crate::findings::{Answer, Case, Claim, Control, Rate};
 use records::plan::{Plan, Spared};
-use records::record::{ExperimentOrder, Record};
+use records::series::record::{ExperimentOrder, Record};
 
 /// Files that power losses often hit, and that no failure needs.
 const INNOCENT: [&str; 6] = ["log", "pid", "stats", "tmp*", "lock", "cache/*"];

@@ -16,9 +16,9 @@ use super::scripted::{
 use super::*;
 use crate::failures::{Class, Known};
 use crate::findings::scripted;
-use records::obligations::{Shortfall, Subject};
-use records::record::{Purpose, Record};
-use util::exit::RunVerdict;
+use console::exit::RunVerdict;
+use records::result::obligations::{Shortfall, Subject};
+use records::series::record::{Purpose, Record};
 
 const ALL: usize = usize::MAX;
 

@@ -6,11 +6,11 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::failures::{Class, Known, RunFailure};
 use crate::findings::scripted::{failed, valid};
 use crate::findings::{Night, Summary, Tolerance};
-use records::not_tested::NotTested;
-use records::obligations::{Shortfall, Subject};
-use records::record::{Purpose, Record};
-use records::replica::StatusRule;
-use util::exit::{self, RunVerdict};
+use console::exit::{self, RunVerdict};
+use records::result::not_tested::NotTested;
+use records::result::obligations::{Shortfall, Subject};
+use records::run::replica::StatusRule;
+use records::series::record::{Purpose, Record};
 
 fn known_crash() -> Known {
     Known::from_text(

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use super::{Runner, Running};
 use crate::run::calls::call::Ending;
-use records::calls::Prefix;
-use records::obligations::{Shortfall, Subject};
+use records::result::obligations::{Shortfall, Subject};
+use records::run::calls::Prefix;
 
 /// Time limit of calls after the run was stopped.
 const AFTER_STOP: Duration = Duration::from_secs(3);

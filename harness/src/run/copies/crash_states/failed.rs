@@ -9,13 +9,16 @@ use serde::{Deserialize, Serialize};
 use crate::run::build_watch::digest_of_program;
 use crate::run::copies::{Copies, Extent};
 use crate::run::old_data::replace_in_texts;
-use cluster::start_script::Binary;
-use records::crash_states::{self, CrashState, CrashStatesFile, DIRECTORY, RECORDS, StartedState};
+use cluster::disks::start_script::Binary;
+use console::exit::{self, Error, RunVerdict};
+use records::cannot_write;
 use records::plan::Target;
-use records::run_end::{self, RunEnd};
-use records::{cannot_write, load};
-use util::exit::{self, Error, RunVerdict};
-use util::files;
+use records::run::crash_states::{
+    self, CrashState, CrashStatesFile, DIRECTORY, RECORDS, StartedState,
+};
+use records::run::load;
+use records::run::run_end::{self, RunEnd};
+use stdx::files;
 use verdict::checks::copies::Debts;
 
 /// The records from which the writes and the promises of a run follow.
@@ -123,11 +126,13 @@ impl Copies<'_> {
         let run = cluster.addresses().folder();
         let directory = run.join(state.files());
 
-        let installed = self.first.plan.target.binary.clone().or(self
-            .copier
-            .database
-            .executable()
-            .path);
+        let installed = self
+            .first
+            .plan
+            .target
+            .binary
+            .clone()
+            .or(self.database.executable().path);
         let binary = Binary {
             in_run: &self.copier.binary,
             installed: installed.as_ref().unwrap_or(&self.copier.binary),

@@ -11,16 +11,16 @@ use tracing::debug;
 
 use super::{Copies, Extent, Order};
 use crate::run::build_watch::digest_of_program;
+use cluster::copies::crash_states::Candidate;
 use cluster::copies::{Origin, lay_out};
-use cluster::crash_states::Candidate;
-use records::copies::{CopyResult, Outcome};
-use records::crash_states::{self, CrashState, CrashStatesFile, Moment, StartedState};
+use console::counts::counted;
+use console::exit::Error;
 use records::node::NodeId;
-use records::not_tested::NotTested;
 use records::plan::Plan;
-use records::run_end::RunEnd;
-use util::counts::counted;
-use util::exit::Error;
+use records::result::not_tested::NotTested;
+use records::run::copies::{CopyResult, Outcome};
+use records::run::crash_states::{self, CrashState, CrashStatesFile, Moment, StartedState};
+use records::run::run_end::RunEnd;
 use verdict::checks::copies::{Debts, Flaws};
 
 /// A single run gives its states at least the time of one that is this long.

@@ -22,10 +22,10 @@ use serde_json::Value;
 use workloads::ledger::Audit;
 
 use crate::checks::Input;
-use records::injection::Injection;
-use records::metrics::fault_windows::Window;
-use records::metrics::leaders::{Leaders, Role};
-use records::observation::Observation;
+use crate::metrics::fault_windows::Window;
+use crate::metrics::leaders::{Leaders, Role};
+use records::run::injection::Injection;
+use records::run::observation::Observation;
 
 const STALE: AnomalyKind = AnomalyKind::StaleRead;
 const LOST: AnomalyKind = AnomalyKind::LostWrite;

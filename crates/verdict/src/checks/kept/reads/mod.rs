@@ -23,9 +23,9 @@ use workloads::ledger::{self, Audit, Dated, Effect, Lost};
 
 use super::{Search, missing};
 use crate::checks::losses::Losses;
-use records::run_end::RunEnd;
-use records::verdict::LostWrite;
-use util::excerpt::excerpt;
+use console::excerpt::excerpt;
+use records::result::verdict::LostWrite;
+use records::run::run_end::RunEnd;
 
 /// Most violations that the verdict explains. Its details list all lost writes.
 const EXPLAINED: usize = 10;

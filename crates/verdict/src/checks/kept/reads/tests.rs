@@ -5,8 +5,8 @@ use checker::{Event, Kind, Process};
 use super::*;
 use crate::checks::kept::join;
 use crate::checks::verdict;
-use records::replication::{AckGuarantee, Replication};
-use records::run_end::AppliedLog;
+use records::plan::replication::{AckGuarantee, Replication};
+use records::run::run_end::AppliedLog;
 
 const KEYS: i64 = 100;
 const ELEMENTS: i64 = 300;

@@ -15,13 +15,13 @@ use workloads::NO_LEASE;
 use self::stretches::{Kind, Part, Stretch, Try};
 use super::standstills::{gaps, is_write, node_of, owed_from};
 use super::{Evidence, Found, although, doubts, from_to, seconds};
-use records::cores::{Period, Span};
-use records::excuse::Excuse;
-use records::half_working::HalfWorking;
-use records::liveness::Rule;
-use records::metrics::operations::KEEP_ALIVE;
+use crate::metrics::operations::KEEP_ALIVE;
+use records::faults::half_working::HalfWorking;
 use records::node::NodeId;
-use util::clock::nanos;
+use records::result::excuse::Excuse;
+use records::result::liveness::Rule;
+use records::run::cores::{Period, Span};
+use stdx::clock::nanos;
 
 /// Verbs whose outcome depends on what their client still holds, such as a lock or a stream.
 const STATEFUL: [&str; 5] = ["watch", "renew", "release", "ack", KEEP_ALIVE];

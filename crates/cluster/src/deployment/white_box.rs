@@ -1,0 +1,75 @@
+//! Knowledge of a database's insides: the frames of its messages, its events, its planted bugs, the formats of
+//! its files and the flags that depend on each other. Only the built-in store offers it.
+
+use std::fmt::Debug;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use sandbox::links::Kinds;
+
+use crate::deployment::recipe::{Recipe, Theme};
+pub use records::built_in::PlantedBug;
+use records::plan::FaultSpec;
+
+/// Database whose insides the harness knows. Its nodes record events for the white-box check, and proxies can
+/// select the frames between them by kind.
+pub trait WhiteBox: Debug + Sync {
+    /// Returns the package of this workspace that builds the nodes.
+    fn package(&self) -> &'static str;
+    /// Returns the bugs that a special build can switch on.
+    fn planted_bugs(&self) -> PlantedBugs;
+    /// Makes a command of the nodes' program verify the data folder of a node that has ended. It fails if the
+    /// files are damaged.
+    fn verify(&self, program: &mut Command, data: &Path);
+    /// Chooses a byte in the data folder of a stopped node. If any bit of this byte changes, the node must refuse
+    /// to start. `draw` is a random number that decides the choice. `None` if there is no such byte yet.
+    fn corruptible_byte(&self, data: &Path, draw: u64) -> Option<(PathBuf, u64)>;
+    /// Returns the kinds of frame after which a fault at the sender or the receiver does the most harm.
+    fn critical_frames(&self) -> Vec<Kinds>;
+    /// Returns the cluster sizes for the swarm. One that is there twice is drawn twice as often.
+    fn sizes(&self) -> Vec<u16>;
+    /// Returns the recipes of the swarm with their shares of the time. Some themes exist only for this database.
+    fn recipes(&self) -> Vec<(Recipe, u32)>;
+    /// Draws the flags of all nodes for a theme. `given` has the flags that are set already, which come last.
+    fn draw_flags(&self, theme: Theme, given: &[String], rng: &mut StdRng) -> Vec<String>;
+    /// Fits the fault of a theme that it has added to these flags.
+    fn fit(&self, spec: FaultSpec, flags: &[String], rng: &mut StdRng) -> FaultSpec;
+    /// Returns the time of a failover with these flags.
+    fn failover(&self, flags: &[String]) -> Duration;
+    /// Returns true if a node of an earlier release would refuse this flag. `--binary` may name such a node.
+    fn is_recent(&self, flag: &str) -> bool;
+}
+
+/// Planted bugs of a database, and the runs that find them.
+#[derive(Clone, Copy)]
+pub struct PlantedBugs {
+    /// All bugs, sorted by name.
+    pub all: &'static [PlantedBug],
+    /// Flags that reveal bugs, sorted by the names of the bugs.
+    pub demonstrations: &'static [Demonstration],
+    /// Bugs that prove the effect of a fault. A run with that fault alone finds the bug, and a run with
+    /// `--nemesis none` does not.
+    pub prove_a_fault: &'static [&'static str],
+}
+
+impl PlantedBugs {
+    /// Returns the bug with this name.
+    pub fn find(self, name: &str) -> Option<&'static PlantedBug> {
+        self.all.iter().find(|bug| bug.name == name)
+    }
+
+    /// Returns the names of all bugs.
+    pub fn names(self) -> impl Iterator<Item = &'static str> {
+        self.all.iter().map(|bug| bug.name)
+    }
+}
+
+/// Flags of a run that reveals planted bugs. The run takes at most a minute.
+pub struct Demonstration {
+    /// Names of the bugs, as `--bug` takes them.
+    pub bugs: &'static str,
+    /// All other flags.
+    pub flags: &'static str,
+}

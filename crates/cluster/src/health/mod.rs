@@ -1,0 +1,7 @@
+//! Watches whether the cluster serves clients, which nodes form its healthy core, and whether it recovers.
+
+pub mod behaviour;
+pub mod cores;
+pub mod monitor;
+pub mod recovery;
+pub mod serving;

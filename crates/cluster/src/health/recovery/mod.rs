@@ -1,0 +1,322 @@
+//! Check that a cluster recovers by itself after all faults are healed, without new writes.
+
+pub mod writes;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::time::{Duration, Instant};
+
+use crate::Cluster;
+use crate::deployment::Reports;
+use records::node::NodeId;
+use records::plan::layout::Group;
+use records::run::cause::{Cause, DID_NOT_ANSWER, Kind, Obstacle, Unrecovered};
+use records::run::observation::NodeStatus;
+
+/// Time limit for the recovery if a node stays down after a crash. The cluster can then recover only in part.
+const BOUND_IN_PART: Duration = Duration::from_secs(2);
+
+/// Why a cluster has not recovered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    /// The reasons as values.
+    pub obstacles: Vec<Obstacle>,
+    /// The same for people.
+    pub words: String,
+}
+
+impl Problem {
+    fn new(state: Unrecovered, node: impl Display, words: String) -> Problem {
+        let obstacle = Obstacle {
+            state,
+            node: Some(node.to_string()),
+            error: None,
+        };
+        Problem {
+            obstacles: vec![obstacle],
+            words,
+        }
+    }
+
+    fn and(mut self, other: Problem) -> Problem {
+        self.obstacles.extend(other.obstacles);
+        self.words = format!("{}; {}", self.words, other.words);
+        self
+    }
+}
+
+/// A [`Problem`] with the diagnosis of the nodes.
+#[derive(Clone)]
+pub struct FailedRecovery {
+    /// The problem.
+    pub problem: Problem,
+    /// Causes from the nodes' logs and probes.
+    pub causes: Vec<Cause>,
+    /// Nodes that did not answer.
+    pub silent: Vec<String>,
+}
+
+impl FailedRecovery {
+    /// Diagnoses a cluster that has not recovered since a moment.
+    pub async fn of(problem: Problem, cluster: &Cluster, since: Instant) -> FailedRecovery {
+        let silent = cluster.diagnosis().waits(since).await.into_iter();
+
+        FailedRecovery {
+            problem,
+            silent: silent.map(|(node, _)| node.to_string()).collect(),
+            causes: cluster
+                .diagnosis()
+                .why_not_ready(Kind::FailedRecovery, since)
+                .await,
+        }
+    }
+}
+
+/// Waits until all nodes follow the same leader and have applied all its entries. Returns how long
+/// that took. If the database reports less, it waits for as much as the database reports.
+///
+/// # Errors
+/// The cluster has not recovered within `bound`.
+pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Problem> {
+    let (began, mut goals) = (Instant::now(), BTreeMap::<String, Goal>::new());
+    loop {
+        let of_group = |group: Group| {
+            let fresh = cluster.members().statuses_among(&group.nodes, began);
+            let reports = cluster.reports_of(group.nodes[0]);
+            let goal = goals.entry(group.name.clone()).or_default();
+            let behind = || goal.behind(&fresh).filter(|_| reports == Reports::Position);
+            let mut problem = refusals(cluster, &group.nodes, &fresh)
+                .or_else(|| missing(&group.nodes, &fresh, reports))
+                .or_else(behind)?;
+            if cluster.addresses().layout().has_several() {
+                problem.words = format!("in {}, {}", group.name, problem.words);
+            }
+            Some(problem)
+        };
+        let problem = match cluster
+            .groups()
+            .into_iter()
+            .filter_map(of_group)
+            .reduce(Problem::and)
+        {
+            None => return Ok(began.elapsed()),
+            Some(problem) => problem,
+        };
+        let is_whole = !cluster
+            .nodes()
+            .iter()
+            .any(|node| cluster.diagnosis().stays_down(*node));
+        let bound = match is_whole {
+            true => bound,
+            false => bound.min(BOUND_IN_PART),
+        };
+        if began.elapsed() > bound {
+            return Err(problem);
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Names the nodes whose status shows more than a running process. `None` if that of all nodes does.
+pub fn asked(cluster: &Cluster) -> Option<Vec<String>> {
+    let nodes = cluster.groups().into_iter().flat_map(|group| group.nodes);
+    let (asked, others): (Vec<_>, Vec<_>) = nodes.partition(|node| cluster.witness(*node).asks());
+    (!others.is_empty()).then(|| asked.iter().map(ToString::to_string).collect())
+}
+
+/// Position that the leader had when it was first seen, with its name and term. Its present position would
+/// be no goal, because many databases write in the background.
+#[derive(Default)]
+struct Goal(Option<((NodeId, u64), u64)>);
+
+impl Goal {
+    /// Names a node that has not reached the goal. `None` if all have.
+    fn behind(&mut self, statuses: &[(NodeId, NodeStatus)]) -> Option<Problem> {
+        let (leader, leads) = leader(statuses)?;
+        let reign = (*leader, leads.term);
+        self.0.take_if(|(known, _)| *known != reign);
+        let (_, goal) = *self.0.get_or_insert((reign, leads.last));
+        let (node, status) = statuses.iter().find(|(_, status)| status.last < goal)?;
+        let words = format!(
+            "{node} has not caught up with {leader}: it is at position {} of {goal}",
+            status.last
+        );
+        Some(Problem::new(Unrecovered::Behind, node, words))
+    }
+}
+
+fn leader(statuses: &[(NodeId, NodeStatus)]) -> Option<&(NodeId, NodeStatus)> {
+    let claims = statuses.iter().filter(|(_, s)| s.role.leads());
+    claims.max_by_key(|(_, s)| s.term)
+}
+
+/// Describes the nodes without a status, if each of them answers its probes with an error. Beside a silent node, the others
+/// may only complain about that one.
+fn refusals(
+    cluster: &Cluster,
+    nodes: &[NodeId],
+    statuses: &[(NodeId, NodeStatus)],
+) -> Option<Problem> {
+    let probes = cluster.protocols().probes?;
+    let lacks_status = |node: &&NodeId| statuses.iter().all(|(known, _)| known != *node);
+
+    let mut names = Vec::new();
+    let mut obstacles = Vec::new();
+    for &node in nodes.iter().filter(lacks_status) {
+        names.push(node.to_string());
+        obstacles.push(Obstacle {
+            state: Unrecovered::Refuses,
+            node: Some(node.to_string()),
+            error: Some(probes.refusal(node)?),
+        });
+    }
+
+    let words = format!("{} answered only with errors", names.join(", "));
+    (!names.is_empty()).then_some(Problem { obstacles, words })
+}
+
+/// Describes the first thing that is missing for a recovered cluster. `None` if nothing is.
+pub fn missing(
+    nodes: &[NodeId],
+    statuses: &[(NodeId, NodeStatus)],
+    reports: Reports,
+) -> Option<Problem> {
+    let silent: Vec<String> = nodes
+        .iter()
+        .filter(|node| !statuses.iter().any(|(known, _)| known == *node))
+        .map(ToString::to_string)
+        .collect();
+    if !silent.is_empty() {
+        let words = format!("{} {DID_NOT_ANSWER}", silent.join(", "));
+        return Some(Problem::new(Unrecovered::Silent, &silent[0], words));
+    }
+    if reports == Reports::Nothing {
+        return None;
+    }
+    let Some((leader, leads)) = leader(statuses) else {
+        return Some(Problem::new(
+            Unrecovered::NoLeader,
+            nodes.first()?,
+            "no node leads".into(),
+        ));
+    };
+    if reports < Reports::Log {
+        return None;
+    }
+    for (node, status) in statuses {
+        if status.term != leads.term
+            || (node != leader && status.leader.as_deref() != Some(&leader.to_string()))
+        {
+            let words = format!("{node} does not follow {leader} in term {}", leads.term);
+            return Some(Problem::new(Unrecovered::Behind, node, words));
+        }
+        if status.disk_full {
+            let words = format!("{node} still says that its disk is full");
+            return Some(Problem::new(Unrecovered::DiskFull, node, words));
+        }
+    }
+    let applied: BTreeSet<u64> = statuses.iter().map(|(_, status)| status.applied).collect();
+    if applied.len() > 1 {
+        let words = format!("nodes have applied up to different indices: {applied:?}");
+        return Some(Problem::new(Unrecovered::Behind, leader, words));
+    }
+    (leads.commit != leads.last || leads.applied != leads.commit).then(|| {
+        let words = format!(
+            "{leader} has applied {} of {} entries",
+            leads.applied, leads.last
+        );
+        Problem::new(Unrecovered::Behind, leader, words)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn status(role: &str, leader: &str, applied: u64) -> NodeStatus {
+        NodeStatus {
+            role: role.into(),
+            term: 3,
+            leader: Some(leader.into()),
+            commit: 9,
+            applied,
+            last: 9,
+            clock_offset_ms: None,
+            disk_full: false,
+            followers: Vec::new(),
+            replica: None,
+        }
+    }
+
+    fn judge(statuses: &[(u16, NodeStatus)]) -> Option<String> {
+        let statuses: Vec<_> = statuses
+            .iter()
+            .map(|(node, s)| (NodeId(*node), s.clone()))
+            .collect();
+        missing(&[NodeId(1), NodeId(2)], &statuses, Reports::Log).map(|problem| problem.words)
+    }
+
+    #[test]
+    fn a_whole_cluster_misses_nothing() {
+        assert_eq!(
+            judge(&[
+                (1, status("leader", "n1", 9)),
+                (2, status("follower", "n1", 9))
+            ]),
+            None
+        );
+    }
+
+    #[test]
+    fn a_database_that_reports_less_needs_less() {
+        let follower = (NodeId(1), status("follower", "n1", 9));
+        let leader = (NodeId(1), status("leader", "", 0));
+        let judge = |status: &(NodeId, NodeStatus), reports| {
+            missing(&[NodeId(1)], std::slice::from_ref(status), reports)
+        };
+        assert_eq!(judge(&follower, Reports::Nothing), None);
+        assert!(judge(&follower, Reports::Leader).is_some(), "no leader");
+        assert_eq!(judge(&leader, Reports::Leader), None);
+        assert!(judge(&leader, Reports::Log).is_some(), "no log");
+    }
+
+    #[test]
+    fn a_standby_must_reach_the_position_that_its_leader_had() {
+        let at = |node, role, last| {
+            (
+                NodeId(node),
+                NodeStatus {
+                    last,
+                    ..status(role, "", 0)
+                },
+            )
+        };
+        let mut goal = Goal::default();
+        let said = goal.behind(&[at(1, "leader", 9), at(2, "follower", 0)]);
+        assert!(said.unwrap().words.contains("position 0 of 9"));
+        assert_eq!(
+            goal.behind(&[at(1, "leader", 20), at(2, "follower", 9)]),
+            None
+        );
+        let other_leader = [at(1, "follower", 20), at(2, "leader", 30)];
+        assert!(goal.behind(&other_leader).is_some());
+    }
+
+    #[test]
+    fn a_silent_node_a_missing_leader_and_a_laggard_are_named() {
+        let said = judge(&[(1, status("leader", "n1", 9))]).unwrap();
+        assert!(said.contains("n2"), "{said}");
+        let said = judge(&[
+            (1, status("follower", "n2", 9)),
+            (2, status("follower", "n1", 9)),
+        ])
+        .unwrap();
+        assert!(said.contains("leads"), "{said}");
+        let said = judge(&[
+            (1, status("leader", "n1", 9)),
+            (2, status("follower", "n1", 5)),
+        ])
+        .unwrap();
+        assert!(said.contains("different"), "{said}");
+    }
+}

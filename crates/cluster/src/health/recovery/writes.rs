@@ -1,0 +1,80 @@
+//! Waits until writes work again. A node can report a role and serve reads, and yet refuse every write.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use workloads::ledger::Ledger;
+
+use crate::health::recovery::Problem;
+use records::run::cause::{Obstacle, Unrecovered};
+use stdx::sync::lock;
+
+/// Result of the wait.
+pub enum Writes {
+    /// A write succeeded.
+    Work,
+    /// The workload has no writes, or the user has stopped it.
+    Untried,
+    /// None succeeded, but none failed either, as when every compare-and-set finds another value.
+    Undecided,
+    /// They fail.
+    Fail(Problem),
+}
+
+/// Lets clients work until a write has succeeded that began at `since` or later. If all `nodes` took writes at first, none
+/// may keep refusing them.
+///
+/// `work` runs the workload for a moment and returns when that began, or `None` if the run was stopped. It runs until one
+/// round has begun after `until`. All times are since the run began.
+pub async fn wait(
+    ledger: &Mutex<Ledger>,
+    nodes: u16,
+    [since, until]: [Duration; 2],
+    mut work: impl AsyncFnMut() -> Option<Duration>,
+) -> Writes {
+    let mut round = since;
+    loop {
+        let state = state(&lock(ledger), nodes, since, round);
+        if matches!(state, Writes::Work | Writes::Untried) || round > until {
+            return state;
+        }
+        match work().await {
+            Some(began) => round = began,
+            None => return Writes::Untried,
+        }
+    }
+}
+
+fn state(ledger: &Ledger, nodes: u16, since: Duration, round: Duration) -> Writes {
+    let writers = ledger.writers();
+    let (some_work, all_must) = (
+        writers.succeeded(since),
+        writers.all_took_writes(nodes.into()),
+    );
+    // A node that clients no longer ask cannot show that it works again.
+    let failing = writers
+        .failing(since)
+        .filter(|(_, at, _)| !some_work || all_must && *at >= round);
+    match (failing.max_by_key(|(_, at, _)| *at), some_work) {
+        _ if writers.is_empty() => Writes::Untried,
+        (None, true) => Writes::Work,
+        (None, false) => Writes::Undecided,
+        (Some((node, _, error)), _) => {
+            let words = if some_work {
+                format!("{node} takes no writes any more; its last error: {error}")
+            } else {
+                format!("no write succeeded any more; the last error, at {node}: {error}")
+            };
+            let obstacle = Obstacle {
+                state: Unrecovered::NoWrites,
+                node: Some(node.to_string()),
+                error: Some(error.to_string()),
+            };
+
+            Writes::Fail(Problem {
+                obstacles: vec![obstacle],
+                words,
+            })
+        }
+    }
+}

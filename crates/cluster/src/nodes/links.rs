@@ -1,0 +1,121 @@
+//! Links between the nodes, and to the clients.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use sandbox::links::{Counters, Kinds, LinkBackend, LinkId, Links, Route, Rule};
+
+use crate::LinkControl;
+use crate::deployment::Deployment;
+use crate::network::addresses::RunAddresses;
+use console::exit::{self, Error};
+use records::node::{CLIENTS, NodeId};
+use records::run::messages::Batch;
+use records::run::observation::Harm;
+
+impl LinkControl<'_> {
+    /// Runs a function in the node's network namespace, as if the node did it.
+    ///
+    /// # Errors
+    /// The function fails, or the namespace cannot be entered.
+    pub fn in_network_of<T: Send>(
+        self,
+        node: NodeId,
+        what: impl FnOnce() -> io::Result<T> + Send,
+    ) -> io::Result<T> {
+        self.0.links.within(node.0, what)
+    }
+
+    /// Sets the rule that `owner`, such as an injected fault, wants for a link. [`Rule::Pass`]
+    /// removes the owner's rule.
+    pub fn want(self, owner: u64, (from, to): (NodeId, NodeId), rule: Rule) {
+        if rule.cuts() && from != CLIENTS && to != CLIENTS {
+            self.0.record_harm(owner, from, Harm::Partition);
+            self.0.record_harm(owner, to, Harm::Partition);
+        }
+        if from != CLIENTS && to != CLIENTS {
+            self.0.record_block(owner, from, Some(to), rule.cuts());
+        }
+        self.0.cores.note_rule((from, to), &rule);
+        self.0.links.want(owner, from.0, to.0, rule);
+    }
+
+    /// Returns the sum of all traffic on these links since the run began.
+    pub fn crossed(self, links: &[(NodeId, NodeId)]) -> Counters {
+        let snapshot = self.0.links.counters();
+        let wanted = |id: LinkId| links.contains(&(NodeId(id.from), NodeId(id.to)));
+        snapshot.only(wanted).total()
+    }
+
+    /// Returns how many bytes each link between nodes has passed on.
+    pub(crate) fn bytes_passed(self) -> Vec<((NodeId, NodeId), u64)> {
+        let all = self.0.links.counters().0.into_iter();
+        let between = all.filter(|(link, _)| ![link.from, link.to].contains(&CLIENTS.0));
+        between
+            .map(|(link, counters)| ((NodeId(link.from), NodeId(link.to)), counters.passed.bytes))
+            .collect()
+    }
+
+    /// Returns how many messages of these kinds each link between nodes has passed on. Only messages of the
+    /// built-in store have known kinds. Each link takes one short lock.
+    pub fn arrived(self, kinds: Kinds) -> Vec<((NodeId, NodeId), u64)> {
+        let passed = self.0.links.passed(kinds).into_iter();
+        let between = passed.filter(|(link, _)| ![link.from, link.to].contains(&CLIENTS.0));
+        between
+            .map(|(link, count)| ((NodeId(link.from), NodeId(link.to)), count))
+            .collect()
+    }
+
+    /// Returns the messages between nodes since the last call with the same `known`, with one batch
+    /// for each link.
+    pub fn messages(self, known: &mut BTreeMap<LinkId, u64>) -> Vec<Batch> {
+        let news = self.0.links.news(known).into_iter();
+        let news = news.filter(|(link, ..)| ![link.from, link.to].contains(&CLIENTS.0));
+        news.map(|(link, seen, missed)| Batch::new(link, self.0.began, &seen, missed))
+            .collect()
+    }
+}
+
+/// Starts the links between the nodes, with the technique that the run's addresses are made for.
+pub(crate) fn start(addresses: &RunAddresses, deployment: &dyn Deployment) -> Result<Links, Error> {
+    match addresses.way() {
+        LinkBackend::Proxies => {}
+        LinkBackend::None => return Ok(Links::none()),
+        LinkBackend::Packets => {
+            let made = Links::of_packets(&Vec::from_iter(
+                addresses.nodes().map(|node| addresses.on_switch(node)),
+            ));
+            return made.map_err(|error| {
+                let text = format!("packet links cannot be made here: {error}; drop --links");
+                Error::new(exit::UNAVAILABLE, text)
+            });
+        }
+    }
+    let pairs = addresses
+        .nodes()
+        .flat_map(|from| addresses.nodes().map(move |to| (from, to)));
+    let mut routes: Vec<Route> = pairs
+        .filter(|(from, to)| from != to)
+        .map(|(from, to)| Route {
+            id: LinkId {
+                from: from.0,
+                to: to.0,
+            },
+            listen: addresses.link(from, to),
+            target: deployment
+                .node_profile(to)
+                .peer
+                .unwrap_or_else(|| addresses.dialled_by(from, addresses.peer(to))),
+        })
+        .collect();
+    let asked = addresses.nodes().filter(|_| addresses.has_client_links());
+    routes.extend(asked.map(|to| Route {
+        id: LinkId {
+            from: CLIENTS.0,
+            to: to.0,
+        },
+        listen: addresses.client_address(to),
+        target: addresses.dialled_by(CLIENTS, addresses.client(to)),
+    }));
+    Links::start(&routes).map_err(|error| Error::new(exit::UNAVAILABLE, error.to_string()))
+}

@@ -1,0 +1,900 @@
+//! System file: its fields.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::Ipv4Addr;
+use std::num::NonZeroU16;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
+use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
+
+use super::backup::BackupTable;
+use super::http_ports::Marks;
+use super::image_fields::Hook;
+use super::install::Install;
+use super::kernel_settings::Limit;
+use super::levels::Levels;
+use super::places::Places;
+use super::ports::{Peers, Ports};
+use super::programs::Program;
+use super::services::{Names, Stage};
+use super::settings::{Settings, Text, Vary};
+use super::suite::{CheckTable, CommandsTable};
+use cluster::deployment::Restart;
+use cluster::deployment::actions::Actions;
+use cluster::deployment::code_patterns::CodePatterns;
+use cluster::network::headers::Headers;
+use console::time::Time;
+use log_search::Patterns;
+use records::node::NodeId;
+use records::plan::TimeLimits;
+use records::plan::layout::{FaultClass, MOST_NODES};
+use records::plan::promises::Promises;
+
+/// Contents of a system file.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Config {
+    /// Version of the format: `1`.
+    pub format: u32,
+    /// One sentence about the database, for `ordeal list`.
+    #[serde(default)]
+    pub about: String,
+    /// The database's name for `scripts/install-databases`. Only with it does Ordeal find the programs that the script
+    /// keeps outside `PATH`.
+    pub install: Option<Install>,
+    /// Names of up to eight ports that each node has beside those for clients and peers, for `{port.NAME}`. A table gives
+    /// them fixed numbers.
+    #[serde(default)]
+    pub ports: Ports,
+    /// Values of the placeholders `{setting.NAME}`, which `--setting` changes.
+    #[serde(default)]
+    pub settings: Settings,
+    /// Values from which the swarm draws: for flags, whose names begin with a dash, and for settings.
+    #[serde(default)]
+    pub vary: Vary,
+    /// Name and description of each variant. The reader takes them out of the file before it reads the rest.
+    #[serde(skip)]
+    pub variants: Vec<(String, String)>,
+    /// Lines of the fields.
+    #[serde(skip)]
+    pub places: Places,
+    /// Remarks on the Compose file. The reader turns that file into tables before it reads the rest.
+    #[serde(skip)]
+    pub compose: super::compose::Remarks,
+    /// How a node starts.
+    ///
+    /// The reader moves it to `services`.
+    #[serde(rename = "node")]
+    pub node_table: Option<Node>,
+    /// Servers of several kinds, in place of `node`.
+    ///
+    /// The reader moves them to `services`.
+    #[serde(default, rename = "services")]
+    pub service_tables: BTreeMap<String, Node>,
+    /// All services, in the order of their nodes. Clients talk to the first.
+    #[serde(skip)]
+    pub services: Vec<Node>,
+    /// What the cluster needs as a whole.
+    #[serde(default)]
+    pub cluster: Cluster,
+    /// How clients reach the database. A list is the short form of `client.program`.
+    #[serde(default, deserialize_with = "client")]
+    pub client: Client,
+    /// How to find the leader. Without it or the client's verb `status`, faults on the leader hit a random node.
+    pub leader: Option<Leader>,
+    /// A quick way to load old data.
+    pub preload: Option<super::preload::PreloadTable>,
+    /// The operator's actions. Each of at most 32 becomes a fault.
+    #[serde(default)]
+    pub actions: Actions,
+    /// How to take a backup, and how to restore it.
+    pub(super) backup: Option<BackupTable>,
+    /// Programs that are the load, and that check the data.
+    #[serde(default)]
+    pub commands: CommandsTable,
+    /// Further checks, by name.
+    #[serde(default)]
+    pub checks: BTreeMap<String, CheckTable>,
+    /// Lines of the nodes' logs that matter. Each string is a regular expression.
+    #[serde(default)]
+    pub log: Patterns,
+    /// The database's own code, for coverage and failpoints.
+    #[serde(default)]
+    pub coverage: CodePatterns,
+    /// The guarantees that the database documents.
+    #[serde(default)]
+    pub promises: Promises,
+}
+
+impl Config {
+    /// Returns the time limits that the file sets.
+    pub fn limits(&self) -> TimeLimits {
+        TimeLimits {
+            command: None,
+            operation: self.client.timeout.map(|time| time.0),
+            start: self.cluster.starts_within.map(|time| time.0),
+            failover: self.cluster.fails_over_within.map(|time| time.0),
+            outage: None,
+        }
+    }
+}
+
+/// One service: how its nodes start. All texts may have placeholders.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Node {
+    /// Name of the service.
+    #[serde(skip)]
+    pub name: String,
+    /// Name of its table, for messages.
+    #[serde(skip)]
+    pub table: String,
+    /// Number of the service's nodes. With several services, the default is 1.
+    pub nodes: Option<Size>,
+    /// Name of the cluster that it forms with other services, with one majority and one leader. It works wherever a
+    /// service's name does.
+    pub group: Option<String>,
+    /// `false` exempts the service from faults.
+    #[serde(default = "yes")]
+    pub faults: bool,
+    /// `true` for a job, such as a migration. It must exit with 0 before the load begins, and gets no faults.
+    #[serde(default)]
+    pub once: bool,
+    /// `true` if exit code 0 is no crash, unless a fault has ended the node before or clients talk to it. For a Compose
+    /// file, Ordeal guesses it.
+    pub may_complete: Option<bool>,
+    /// `true` if its own command is the load, and reports assertions.
+    pub load: Option<bool>,
+    /// `true` if only faults that name the service may end it. That is the default for a container that runs the test.
+    pub spared: Option<bool>,
+    /// Kinds of faults that the service does not get.
+    #[serde(default)]
+    pub exempt_from: BTreeSet<FaultClass>,
+    /// When a node that has ended starts again. The default is `no`. Once the cluster is ready, a failure still counts as a
+    /// crash, and the node gets five restarts.
+    #[serde(default)]
+    pub restart: Restart,
+    /// Services that must be ready before this one first starts. A table chooses another stage.
+    #[serde(default)]
+    pub after: Names<Stage>,
+    /// Host name of a node. It may have `{id}` and `{name}`. The default is `{name}`, and in `[node]` that of the machine.
+    pub hostname: Option<String>,
+    /// Further names that resolve to a node. They may have `{id}` and `{name}`.
+    #[serde(default)]
+    pub aliases: Vec<String>,
+    /// Each name of a node also resolves as `NAME.DOMAIN`.
+    #[serde(default)]
+    pub domains: Vec<String>,
+    /// A fixed IPv4 address for each node, outside `10.77.0.0/24`.
+    #[serde(default)]
+    pub addresses: Vec<Ipv4Addr>,
+    /// Fixed port for clients.
+    pub client_port: Option<NonZeroU16>,
+    /// Fixed port for peers.
+    pub peer_port: Option<NonZeroU16>,
+    /// Further ports of this service. A table gives them fixed numbers.
+    ///
+    /// The reader adds those that all services have.
+    #[serde(default)]
+    pub ports: Ports,
+    /// Ports that speak HTTP, so that single requests can fail: `true` for that of clients, or up to eight names and
+    /// numbers. Known S3 images have one by default.
+    pub http: Option<Marks>,
+    /// How to find the leader of this service.
+    pub leader: Option<Leader>,
+    /// Lets the client send the verbs `setup` and `status` to this service too, with these changes to `client.settings`.
+    pub client_settings: Option<toml::Table>,
+    /// The program under test, if `command` begins with a wrapper such as a shell. `{binary}` is its path, and `--binary`
+    /// replaces it.
+    pub binary: Option<String>,
+    /// Program and arguments. A relative path starts at the system file. With an image, the default is its command, unless
+    /// `entrypoint` is set.
+    #[serde(default)]
+    pub command: Vec<String>,
+    /// Up to eight programs by name, in place of `command`. Not with an image.
+    #[serde(default)]
+    pub programs: BTreeMap<String, Program>,
+    /// The one of `programs` that gets `--binary`, `--node-flag` and `peer_arguments`.
+    pub tested: Option<String>,
+    /// `true` turns `--node-flag=--name=value` into the two arguments `--name` and `value`.
+    #[serde(default)]
+    pub split_flags: bool,
+    /// Faults that cannot work here. Go and Java reserve memory in advance, so `memory` does not reach them.
+    #[serde(default)]
+    pub without_faults: Vec<LimitFault>,
+    /// User that runs the node and its setup, if root runs Ordeal. With an image: `USER` or `USER:GROUP`, in place of the
+    /// image's.
+    pub user: Option<String>,
+    /// Environment variables. With an image, they add to the image's.
+    #[serde(default)]
+    pub environment: BTreeMap<String, String>,
+    /// Files to write before the first start: the content for each path below `{data}`.
+    #[serde(default)]
+    pub files: BTreeMap<String, String>,
+    /// Commands to run before the first start, such as `initdb`.
+    #[serde(default)]
+    pub setup: Vec<Vec<String>>,
+    /// Commands to run after each start, such as one that unseals the store. Each is repeated until it succeeds.
+    #[serde(default, deserialize_with = "commands")]
+    pub after_start: Vec<Vec<String>>,
+    /// How `{peers}` writes each node. The default is `{peer}`.
+    #[serde(default = "each")]
+    pub peer: String,
+    /// Separator of the nodes in `{peers}`. The default is a comma.
+    #[serde(default = "separator")]
+    pub peer_separator: String,
+    /// Arguments that the command gets for each node in `{peers}`, such as `["--peer", "{id}={peer}"]`.
+    #[serde(default)]
+    pub peer_arguments: Vec<String>,
+    /// `true` leaves the node itself out of `{peers}`.
+    #[serde(default)]
+    pub only_other_peers: bool,
+    /// Further lists of nodes, for `{peers.NAME}`.
+    #[serde(default)]
+    pub peers: BTreeMap<String, Peers>,
+    /// Command that succeeds once the node is ready. By default, a node is ready when it answers a read and a write. With
+    /// an image, it replaces `HEALTHCHECK`, and `[]` means none.
+    pub ready: Option<Vec<String>>,
+    /// Time limit of `ready`. The default is `cluster.starts_within`.
+    pub ready_timeout: Option<Time<1>>,
+    /// Pause between two tries of `ready`.
+    pub ready_interval: Option<Time<0>>,
+    /// Flag with which the program prints its version, for reports and known failures. A script that an interpreter starts needs `version_command`.
+    pub version_flag: Option<String>,
+    /// Command that prints the version, for a program without such a flag. Its only placeholder is `{binary}`.
+    #[serde(default)]
+    pub version_command: Vec<String>,
+    /// Flags that `--node-flag` must not set. With this field, each `--node-flag` must look like `--name` or
+    /// `--name=value`.
+    #[serde(default)]
+    pub fixed_flags: Vec<String>,
+    /// `true` runs a copy of the program, so that a rebuild cannot change it during a run. The program must need no files
+    /// beside it.
+    #[serde(default)]
+    pub copy_binary: bool,
+    /// `true` if a clean shutdown takes SIGINT in place of SIGTERM.
+    #[serde(default)]
+    pub stops_by_interrupt: bool,
+    /// Image that each node runs, in place of programs of the host.
+    pub image: Option<String>,
+    /// That image, once a run has begun.
+    #[serde(skip)]
+    pub unpacked: Option<std::sync::Arc<images::Image>>,
+    /// With an image: words before the command, in place of the image's.
+    pub entrypoint: Option<Vec<String>>,
+    /// With an image: the working directory, which is created if it is missing.
+    pub working_directory: Option<String>,
+    /// With an image: `true` lets process 1 only reap orphans and pass signals on.
+    #[serde(default)]
+    pub init: bool,
+    /// With an image: `true` if only mounts can be written.
+    #[serde(default)]
+    pub read_only: bool,
+    /// With an image: the signal for process 1, in place of the image's or SIGTERM.
+    pub stop_signal: Option<String>,
+    /// Further time for a clean shutdown. With an image: the time from the signal to SIGKILL, by default 10 s.
+    pub stop_within: Option<Time<0>>,
+    /// With an image: directories in memory, such as `/scratch:size=64m`.
+    #[serde(default)]
+    pub tmpfs: Vec<String>,
+    /// With an image: volumes and bind mounts, as `[SOURCE:]TARGET[:OPTIONS]`.
+    #[serde(default)]
+    pub volumes: Vec<String>,
+    /// With an image: whether a power loss reaches files outside volumes. By default it does, unless the container has data
+    /// in one.
+    pub root_at_risk: Option<bool>,
+    /// With an image: further groups of the user, by name or number.
+    #[serde(default)]
+    pub group_add: Vec<Text>,
+    /// With an image: commands that run in the container after each start. It is not ready before they end.
+    #[serde(default)]
+    pub post_start: Vec<Hook>,
+    /// With an image: limits such as `{ memlock = -1, nofile = { soft = 1024, hard = 4096 } }`. One above the machine's
+    /// hard limit is lowered, with a warning.
+    #[serde(default)]
+    pub ulimits: BTreeMap<String, Limit>,
+    /// With an image: kernel settings of the network or of IPC. One that the machine cannot set is left out, with a
+    /// warning.
+    #[serde(default)]
+    pub sysctls: BTreeMap<String, Text>,
+    /// With an image: `true` if standard input never ends, so that a shell waits.
+    #[serde(default)]
+    pub stdin_open: bool,
+    /// With an image: further entries of `/etc/hosts`, as `NAME=ADDRESS`.
+    #[serde(default)]
+    pub extra_hosts: Vec<String>,
+    /// With an image: `false` leaves port 53 to the container. That is the default if the image exposes this port.
+    pub name_server: Option<bool>,
+}
+
+impl Default for Node {
+    fn default() -> Node {
+        Node::deserialize(toml::Table::new()).expect("each field has a default")
+    }
+}
+
+/// Reads one command, or a list of commands.
+fn commands<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Vec<String>>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(
+        untagged,
+        expecting = "give a command as a list of words, such as [\"./unseal\", \"{client}\"], or a list of such commands"
+    )]
+    enum Commands {
+        Several(Vec<Vec<String>>),
+        One(Vec<String>),
+    }
+
+    Ok(match Commands::deserialize(input)? {
+        Commands::Several(commands) => commands,
+        Commands::One(command) => vec![command],
+    })
+}
+
+fn yes() -> bool {
+    true
+}
+
+/// Fault that lowers a limit of the nodes' processes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LimitFault {
+    /// The fault `fd-exhaustion`.
+    FdExhaustion,
+    /// The fault `memory`. Go and Java reserve much more than they use, so a limit does not reach them.
+    Memory,
+}
+
+/// What the cluster needs as a whole.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Cluster {
+    /// Services that get `--nodes`, `--binary`, `--upgrade-to` and `--node-flag`. They must run the same program. The
+    /// default is that of the clients, or else the largest.
+    pub tested: Vec<String>,
+    /// Number of nodes in runs without `--nodes`. The default is 5.
+    pub nodes: Option<Size>,
+    /// Smallest number of nodes that the file works for, also in a swarm.
+    pub min_nodes: Option<Size>,
+    /// Largest number of nodes that the file works for, also in a swarm.
+    pub max_nodes: Option<Size>,
+    /// Commands to run once, after all nodes have started. Each is repeated until it succeeds.
+    pub setup: Vec<Vec<String>>,
+    /// Node whose placeholders `setup` gets: `n1` (the default) or another name, `leader`, or `any` to try each in turn.
+    pub setup_on: SetupOn,
+    /// Time within which all nodes must be ready. The default is 60 s.
+    pub starts_within: Option<Time<1000>>,
+    /// Time that the cluster needs to replace its leader. Every second cut, kill or pause lasts this much longer.
+    pub fails_over_within: Option<Time<0>>,
+    /// Time to recover after the last heal, in addition to `fails_over_within`. The default is 60 s.
+    pub recovers_within: Time<0, { 30 * 86_400 }>,
+    /// Links of a run without `--links`. The default, `packets`, works even if nodes advertise their own addresses, but
+    /// needs the sandbox.
+    pub links: Links,
+    /// The culprit if the cluster does not start: the `file` (the default, exit code 69) or the `database` (exit code
+    /// 4).
+    pub blame_for_failed_start: Blame,
+}
+
+/// Links that a file prefers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Links {
+    /// Packets, where the machine allows them. They also work if nodes advertise their own addresses.
+    Packets,
+    /// Proxies.
+    Proxies,
+}
+
+/// What is at fault if a cluster does not start. It decides the exit code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Blame {
+    /// The system file, as usually while it is new.
+    File,
+    /// The database, because the file is known to work.
+    Database,
+}
+
+/// Number of nodes.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(try_from = "i64")]
+pub struct Size(pub u16);
+
+impl TryFrom<i64> for Size {
+    type Error = String;
+
+    fn try_from(nodes: i64) -> Result<Size, String> {
+        match u16::try_from(nodes) {
+            Ok(nodes @ 1..=MOST_NODES) => Ok(Size(nodes)),
+            _ => Err(format!(
+                "a cluster has 1 to {MOST_NODES} nodes, not {nodes}"
+            )),
+        }
+    }
+}
+
+/// Node that the setup commands of the cluster run against.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub enum SetupOn {
+    /// Always this one.
+    Node(NodeId),
+    /// The node that says that it leads.
+    Leader,
+    /// One node after the other, until the command succeeds.
+    Any,
+}
+
+impl TryFrom<String> for SetupOn {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<SetupOn, String> {
+        match (name.as_str(), NodeId::parse(&name)) {
+            ("leader", _) => Ok(SetupOn::Leader),
+            ("any", _) => Ok(SetupOn::Any),
+            (_, Some(node @ NodeId(1..=MOST_NODES))) => Ok(SetupOn::Node(node)),
+            _ => Err(format!(
+                "setup_on is '{name}': choose leader, any, or a node from n1 to n{MOST_NODES}"
+            )),
+        }
+    }
+}
+
+impl Default for Cluster {
+    fn default() -> Cluster {
+        Cluster {
+            tested: Vec::new(),
+            nodes: None,
+            min_nodes: None,
+            max_nodes: None,
+            setup: Vec::new(),
+            setup_on: SetupOn::Node(NodeId(1)),
+            starts_within: None,
+            fails_over_within: None,
+            // After a cut, TCP waits ever longer before it tries again.
+            recovers_within: Time(Duration::from_secs(60)),
+            links: Links::Packets,
+            blame_for_failed_start: Blame::File,
+        }
+    }
+}
+
+fn each() -> String {
+    "{peer}".into()
+}
+
+pub(super) fn separator() -> String {
+    ",".into()
+}
+
+/// How clients reach the database: by a client of Ordeal, by a program, or by HTTP requests.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Client {
+    /// Service or group that clients talk to. It is needed if there are several.
+    pub service: Option<String>,
+    /// Fixed port at which that service listens for clients.
+    pub port: Option<NonZeroU16>,
+    /// Name of a client that comes with Ordeal, such as `postgres`.
+    ///
+    /// It is one of [`DRIVERS`].
+    pub driver: Option<String>,
+    /// Program that speaks the client protocol on its standard input and output.
+    pub program: Option<Vec<String>>,
+    /// `true` if the node's own program speaks the client protocol, as for a library.
+    #[serde(default)]
+    pub in_node: bool,
+    /// Settings that the driver or the program gets in its first line. Values may have placeholders.
+    #[serde(default)]
+    pub settings: toml::Table,
+    /// Nodes that serve clients. The default is `any`.
+    #[serde(default)]
+    pub served_by: ServedBy,
+    /// Time limit of an operation. The default is 1 s.
+    pub timeout: Option<Time<10>>,
+    /// Levels for `--isolation`: `read-uncommitted`, `read-committed`, `repeatable-read` or `serializable`. Not with HTTP
+    /// requests.
+    #[serde(default)]
+    pub isolation: Levels,
+    /// HTTP request that reads a key.
+    pub read: Option<Request>,
+    /// HTTP request that writes a key.
+    pub write: Option<Request>,
+    /// HTTP request that sets a key if it holds an expected value.
+    pub cas: Option<Request>,
+    /// HTTP request that deletes a key.
+    pub delete: Option<Request>,
+    /// Size of the largest value that the database takes, up to 1,000,000 bytes. 0 turns padding off.
+    pub max_value_size: Option<usize>,
+}
+
+impl Client {
+    /// Returns true if the file describes a client.
+    pub fn is_given(&self) -> bool {
+        self.speaks_protocol() || self.requests().next().is_some()
+    }
+
+    /// Returns true if a program answers the requests.
+    pub(crate) fn speaks_protocol(&self) -> bool {
+        self.driver.is_some() || self.program.is_some() || self.in_node
+    }
+
+    /// Returns the HTTP requests that the file describes, each with its verb.
+    pub fn requests(&self) -> impl Iterator<Item = (&'static str, &Request)> {
+        let all = [
+            ("read", &self.read),
+            ("write", &self.write),
+            ("cas", &self.cas),
+            ("delete", &self.delete),
+        ];
+        all.into_iter()
+            .filter_map(|(verb, request)| Some((verb, request.as_ref()?)))
+    }
+}
+
+/// Nodes that serve clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ServedBy {
+    /// Every node answers, or refuses.
+    #[default]
+    Any,
+    /// Only the answers of the leader count.
+    Leader,
+}
+
+/// Reads the table `[client]`, or its short form: `client = ["python3", "client.py"]`.
+fn client<'de, D: Deserializer<'de>>(input: D) -> Result<Client, D::Error> {
+    struct TableOrProgram;
+    impl<'de> Visitor<'de> for TableOrProgram {
+        type Value = Client;
+
+        fn expecting(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+            to.write_str("a table, or a program with its arguments")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, table: A) -> Result<Client, A::Error> {
+            Client::deserialize(MapAccessDeserializer::new(table))
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, program: A) -> Result<Client, A::Error> {
+            Ok(Client {
+                program: Some(Vec::deserialize(SeqAccessDeserializer::new(program))?),
+                ..Client::default()
+            })
+        }
+    }
+    input.deserialize_any(TableOrProgram)
+}
+
+/// One kind of HTTP request, and what its replies mean. Any other reply is an unknown outcome.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Request {
+    /// The method. The default is `GET`.
+    #[serde(default = "get")]
+    pub method: String,
+    /// The path. It may have `{key}`; in a write `{value}`, and in a `cas` `{old}` and `{new}`.
+    pub path: String,
+    /// The body, which is sent as JSON. It has the same placeholders.
+    pub body: Option<String>,
+    /// Up to 32 headers. Values may have those placeholders, and `{setting.NAME}`.
+    #[serde(default)]
+    pub headers: Headers,
+    /// Status codes of success. The default is `[200]`. A code that no field lists leaves the outcome unknown.
+    #[serde(default = "ok")]
+    pub ok: Vec<u16>,
+    /// Status codes that mean that the key of a read or a delete is absent.
+    #[serde(default)]
+    pub absent: Vec<u16>,
+    /// Status codes of a `cas` that found another value.
+    #[serde(default)]
+    pub mismatch: Vec<u16>,
+    /// Status codes that mean that the operation did not happen and never will.
+    #[serde(default)]
+    pub not_done: Vec<u16>,
+    /// JSON pointer to the value in the reply of a read. A missing or `null` value means that the key is absent.
+    pub value: Option<String>,
+    /// JSON pointer to a field in the reply of a `cas` that is `true` on success, and `false` on a mismatch.
+    pub swapped: Option<String>,
+}
+
+fn get() -> String {
+    "GET".into()
+}
+
+fn ok() -> Vec<u16> {
+    vec![200]
+}
+
+/// How to find the leader.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Leader {
+    /// Service or group that has the leader. By default, that of the clients.
+    pub service: Option<String>,
+    /// One of `ports`. By default, the request goes to the port for clients.
+    pub port: Option<String>,
+    /// Path of a `GET` request that every node answers with JSON. Without it, the table only names a service.
+    pub path: Option<String>,
+    /// Headers of that request, with placeholders.
+    #[serde(default)]
+    pub headers: Headers,
+    /// JSON pointer to the node's role.
+    pub role: Option<String>,
+    /// The role of the leader.
+    #[serde(default)]
+    pub is: serde_json::Value,
+    /// JSON pointer to the term, if the database has one.
+    pub term: Option<String>,
+    /// JSON pointer to the position of the log, a number that grows with it.
+    pub position: Option<String>,
+    /// JSON pointer to the position up to which the node has applied its log.
+    pub applied: Option<String>,
+    /// JSON pointer to the leader that the node follows: its `{id}` or its `{name}`.
+    pub leader: Option<String>,
+    /// Values of the role at a node that asks for votes.
+    #[serde(default)]
+    pub candidate: Vec<serde_json::Value>,
+    /// JSON pointer to the commit index.
+    pub commit: Option<String>,
+    /// JSON pointer to the node that has this node's vote.
+    pub vote: Option<String>,
+    /// JSON pointer to a digest of the state at `applied`.
+    pub digest: Option<String>,
+    /// JSON pointer to the list of voters.
+    pub voters: Option<String>,
+    /// JSON pointer to the old voters of a joint configuration.
+    pub outgoing: Option<String>,
+    /// JSON pointer to the list of learners.
+    pub learners: Option<String>,
+    /// JSON pointer to the index of the log entry that has set the members.
+    pub members_index: Option<String>,
+    /// JSON pointer to a value that changes whenever the server starts.
+    pub incarnation: Option<String>,
+}
+
+/// Clients that come with Ordeal.
+pub const DRIVERS: &[&str] = &[
+    "etcd",
+    "mongodb",
+    "mysql",
+    "nats",
+    "node",
+    "postgres",
+    "rabbitmq",
+    "redis",
+    "s3",
+    "zookeeper",
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::isolation::Isolation;
+
+    fn read_text(text: &str) -> Result<Config, String> {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("my.toml");
+        std::fs::write(&path, text).unwrap();
+        super::super::reader::read(&path, None).map_err(|error| error.message)
+    }
+
+    const GOOD: &str = r#"
+        format = 1
+        [node]
+        command = ["./server", "--id", "{id}", "--peers", "{peers}"]
+        [client.read]
+        path = "/{key}"
+        value = "/value"
+        [client.write]
+        method = "PUT"
+        path = "/{key}"
+        body = '{"value":{value}}'
+    "#;
+
+    #[test]
+    fn a_mistake_is_named_with_its_file_and_line_or_field() {
+        assert!(read_text(GOOD).is_ok());
+        let marked = format!("\u{feff}{}", GOOD.replace('\n', "\r\n"));
+        assert!(read_text(&marked).is_ok(), "a byte-order mark and CRLF");
+        for (from, to, part) in [
+            (
+                "format = 1",
+                "format = 2",
+                "my.toml:2: format = 2: this harness reads format 1",
+            ),
+            (
+                "{id}",
+                "{port.rest}",
+                "my.toml:4: node.command: the placeholder {port.rest} is unknown",
+            ),
+            (
+                "format = 1",
+                "format = 1\nports = ['a', 'a']",
+                "my.toml:3: ports: 'a' is there twice",
+            ),
+            (
+                "[node]",
+                "ports = ['rest']\nleader = { port = 'rst', path = '/', role = '', is = 1 }\n[node]",
+                "my.toml:4: leader.port: there is no port named 'rst'",
+            ),
+            (
+                "[node]",
+                "cluster.starts_within = 'soon'\n[node]",
+                "my.toml:3: give a time from 1 s to 1 h",
+            ),
+            (
+                "[node]",
+                "cluster.setup_on = 'n0'\n[node]",
+                "my.toml:3: setup_on is 'n0': choose leader, any",
+            ),
+            (
+                "[client.read]",
+                "[node.programs.a]\ncommand = ['a']\n[client.read]",
+                "my.toml:4: node.command: the node also has programs",
+            ),
+            (
+                "command =",
+                "programs.a.command = ['a']\nprograms.b.command =",
+                "node.tested: it is missing: choose the program that gets --binary and --node-flag from a, b",
+            ),
+            (
+                "command =",
+                "programs.a.started_by = 'c'\nprograms.b.command =",
+                "my.toml:4: node.programs.a.started_by: there is no program with a command named 'c'",
+            ),
+            (
+                "command =",
+                "after_start = 'unseal'\ncommand =",
+                "my.toml:4: give a command as a list of words",
+            ),
+            (
+                "command =",
+                "after_start = [['unseal', '{sharde}/key']]\ncommand =",
+                "my.toml:4: node.after_start: the placeholder {sharde} is unknown",
+            ),
+            (
+                "method =",
+                "headers.X-Token = '{token}'\nmethod =",
+                "my.toml:9: client.write.headers: the placeholder {token} is unknown",
+            ),
+            (
+                "[node]",
+                "promises.partial_writes = true\n[node]",
+                "my.toml:3: promises.partial_writes: reads would see such a write come and go",
+            ),
+            ("command =", "comand =", "my.toml:4: unknown field `comand`"),
+            (
+                "{id}",
+                "{ID}",
+                "my.toml:4: node.command: the placeholder {ID} is unknown",
+            ),
+            (
+                "/{key}",
+                "/{keys}",
+                "my.toml:6: client.read.path: the placeholder {keys} is unknown",
+            ),
+            (
+                "value = \"/value\"",
+                "",
+                "my.toml:5: client.read.value: it is missing",
+            ),
+            (
+                "[client.write]",
+                "[client.cas]",
+                "client.write: it is missing",
+            ),
+            (
+                "\"PUT\"",
+                "\"P T\"",
+                "my.toml:9: client.write.method: 'P T' is no HTTP method",
+            ),
+            (
+                "[client.read]",
+                "[client]\nmax_value_size = 1000001\n[client.read]",
+                "client.max_value_size: it is too large",
+            ),
+            (
+                "[client.read]",
+                "[client]\nmax_value_size = 9\n[client.read]",
+                "{value_text}",
+            ),
+            (
+                "[client.read]",
+                "[client]\nprogram = [\"a\"]\n[client.read]",
+                "choose one",
+            ),
+            (
+                "[client.read]",
+                "[client]\ndriver = \"rediss\"\n[client.read]",
+                "my.toml:6: client.driver: there is no driver named 'rediss'",
+            ),
+            (
+                "[client.read]",
+                "[client.isolation.serializable]\npromise = \"serializable\"\n[client.read]",
+                "my.toml:5: client.isolation: requests over HTTP have no settings",
+            ),
+        ] {
+            let problem = read_text(&GOOD.replace(from, to)).unwrap_err();
+            assert!(problem.contains(part), "{to}: {problem}");
+        }
+    }
+
+    const LEVELS: &str = r#"
+        format = 1
+        [node]
+        command = ["./server"]
+        [client]
+        driver = "postgres"
+        [client.settings]
+        user = "me"
+        session = "SET weak"
+        [client.isolation.read-committed]
+        promise = "PL-2"
+        default = true
+        [client.isolation.serializable]
+        promise = "serializable"
+        settings = { session = "SET strong" }
+    "#;
+
+    #[test]
+    fn each_level_has_its_settings_and_its_promise() {
+        let client = read_text(LEVELS).unwrap().client;
+        let terms = |level| {
+            client
+                .terms(level)
+                .map(|terms| (terms.level, terms.promise))
+        };
+        let weak = (Some(Isolation::ReadCommitted), Some("read-committed"));
+        assert_eq!(terms(None), Ok(weak), "the default");
+        assert_eq!(terms(Some(Isolation::ReadCommitted)), Ok(weak));
+        let strong = (Some(Isolation::Serializable), Some("serializable"));
+        assert_eq!(terms(Some(Isolation::Serializable)), Ok(strong));
+        let problem = terms(Some(Isolation::RepeatableRead)).unwrap_err();
+        assert_eq!(
+            problem,
+            "it has no isolation level repeatable-read: choose from read-committed, serializable"
+        );
+        let session = |level| {
+            client.at(level).settings["session"]
+                .as_str()
+                .map(String::from)
+        };
+        assert_eq!(session(None).as_deref(), Some("SET weak"));
+        assert_eq!(session(Some("read-committed")).as_deref(), Some("SET weak"));
+        assert_eq!(session(Some("serializable")).as_deref(), Some("SET strong"));
+        assert_eq!(
+            client.at(Some("serializable")).settings["user"].as_str(),
+            Some("me")
+        );
+    }
+
+    #[test]
+    fn a_mistake_in_the_levels_is_named() {
+        for (from, to, part) in [
+            (
+                "isolation.read-committed",
+                "isolation.read-comitted",
+                "my.toml:10: client.isolation.read-comitted: there is no isolation level named 'read-comitted': did you mean 'read-committed'?",
+            ),
+            (
+                "PL-2",
+                "PL-9",
+                "my.toml:11: client.isolation.read-committed.promise: PL-9 is no consistency model",
+            ),
+            (
+                "settings =",
+                "default = true\nsettings =",
+                "client.isolation.serializable.default: read-committed is the default, too",
+            ),
+        ] {
+            let problem = read_text(&LEVELS.replace(from, to)).unwrap_err();
+            assert!(problem.contains(part), "{to}: {problem}");
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Promises of a database: the table `[promises]` of its system file, and its copy in `plan.json`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+use workloads::allowances::Allowances;
+pub use workloads::allowances::{Reads, When};
+
+use crate::faults::damage::DamagePatterns;
+use crate::faults::half_working::{HalfWorking, Kinds};
+use crate::plan::layout::Service;
+use crate::run::replica::StatusRule;
+use console::closest::no_such;
+use console::time::Time;
+use stdx::word::Word as _;
+
+/// Margin of a failover, unless the file names one.
+const USUAL_MARGIN: Duration = Duration::from_secs(3);
+
+/// Limits of a database's guarantees, as its makers document them. The default has no limits.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Promises {
+    /// Service or group whose failovers excuse anomalies, and for which `may_end_under` and `serves_with` hold. By default,
+    /// all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    /// Promises of single services or groups, by name. They replace the fields of the same names.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub services: BTreeMap<String, OfService>,
+    /// When an acknowledged write or message may be lost. The default is `never`, as for all anomalies.
+    #[serde(deserialize_with = "not_always")]
+    pub lost_writes: When,
+    /// When a read may return an earlier state.
+    pub stale_reads: When,
+    /// Guarantee for the reads of a key. With `read-after-write`, a write may come and go until it is acknowledged. The
+    /// default is `linearizable`.
+    #[serde(skip_serializing_if = "Reads::is_linearizable")]
+    pub reads: Reads,
+    /// `true` if a write that was never acknowledged may stay on some replicas only. It needs `read-after-write`, or stale
+    /// reads at all times.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub partial_writes: bool,
+    /// When a compare-and-set may get a mismatch although its condition is true.
+    #[serde(skip_serializing_if = "is_never")]
+    pub spurious_mismatches: When,
+    /// When a queue may deliver a message again.
+    pub duplicates: When,
+    /// When two consumers may acknowledge a message that both got before either had done so.
+    pub double_acks: When,
+    /// When a queue may deliver messages out of order.
+    pub reordering: When,
+    /// Time without faults before and after a change of the leader that belongs to the failover. The default is 3 s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failover_margin: Option<Time<1>>,
+    /// Largest difference between the wall clocks of two nodes that the database tolerates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clock_skew: Option<Time<1>>,
+    /// Faults and actions under which a node may exit, until `failover_margin` after their heal. Ordeal restarts it.
+    pub may_end_under: Vec<String>,
+    /// Faults and actions under which the database promises nothing, so the swarm skips them. With `power-loss`, a kill
+    /// keeps the page cache by default.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub void_under: Vec<String>,
+    /// Patterns of the files in which the database detects damage, under the keys `flip`, `zero` and `cut`. A plain list
+    /// means `flip`. Checksums of records rarely justify the other two, which can look like the end of a log.
+    #[serde(skip_serializing_if = "DamagePatterns::is_empty")]
+    pub detects_damage_in: DamagePatterns,
+    /// Nodes that must be up and connected for the database to serve clients. The default is `majority`.
+    pub serves_with: Quorum,
+    /// Faults of the other nodes through which a healthy core serves and stays calm. Unlike other promises, it demands
+    /// more.
+    ///
+    /// Without this field, the database promises only service, and only under kills, pauses and clean cuts.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "kinds")]
+    pub serves_through: Option<Kinds>,
+    /// Invariants of Raft that the nodes' statuses keep.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub invariants: BTreeSet<StatusRule>,
+}
+
+/// Promises in which services can differ. Clients see anomalies of the database as a whole.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct OfService {
+    /// Faults and actions under which a node of this service may exit.
+    pub may_end_under: Vec<String>,
+    /// Nodes of this service that must be up and connected.
+    pub serves_with: Quorum,
+}
+
+/// Nodes that a database needs to serve clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Quorum {
+    /// Any majority.
+    #[default]
+    Majority,
+    /// All, or all but one if the cluster was whole and had recovered when it lost that one.
+    AllButOne,
+    /// All. With fewer it may refuse a failover, or lack some data.
+    All,
+}
+
+impl Promises {
+    /// Returns those that hold for one service.
+    pub fn of(&self, service: &Service) -> OfService {
+        match (self.services.get(&service.name)).or(self.services.get(&service.group)) {
+            Some(own) => own.clone(),
+            None if self
+                .service
+                .as_ref()
+                .is_some_and(|name| !service.is_named(name)) =>
+            {
+                OfService::default()
+            }
+            None => OfService {
+                may_end_under: self.may_end_under.clone(),
+                serves_with: self.serves_with,
+            },
+        }
+    }
+
+    /// Returns true if there are none.
+    pub fn is_empty(&self) -> bool {
+        *self == Promises::default()
+    }
+
+    /// Returns those that excuse nothing. They let a run demand more.
+    #[must_use]
+    pub fn demands(&self) -> Promises {
+        Promises {
+            invariants: self.invariants.clone(),
+            serves_through: self.serves_through.clone(),
+            detects_damage_in: self.detects_damage_in.clone(),
+            ..Promises::default()
+        }
+    }
+
+    /// Returns true if they allow an anomaly that clients can see.
+    pub fn allow_anomalies(&self) -> bool {
+        self.allow_anomalies_at_times() || !self.reads.is_linearizable()
+    }
+
+    /// Returns true if a promise that names a time, such as `at-failover`, allows one.
+    pub fn allow_anomalies_at_times(&self) -> bool {
+        [
+            self.lost_writes,
+            self.stale_reads,
+            self.spurious_mismatches,
+            self.duplicates,
+            self.double_acks,
+            self.reordering,
+        ] != [When::Never; 6]
+    }
+
+    /// Returns the anomalies that they allow, for a run without failovers.
+    pub fn allowances(&self) -> Allowances {
+        Allowances {
+            lost_writes: self.lost_writes,
+            stale_reads: self.stale_reads,
+            reads: self.reads,
+            partial_writes: self.partial_writes,
+            duplicates: self.duplicates,
+            double_acks: self.double_acks,
+            reordering: self.reordering,
+            ..Allowances::default()
+        }
+    }
+
+    /// Returns true if the database promises nothing under the fault with this name.
+    pub fn are_void_under(&self, fault: &str) -> bool {
+        self.void_under.iter().any(|void| void == fault)
+    }
+
+    /// Returns the margin of a failover.
+    pub fn margin(&self) -> Duration {
+        self.failover_margin.map_or(USUAL_MARGIN, |time| time.0)
+    }
+}
+
+fn is_never(when: &When) -> bool {
+    *when == When::Never
+}
+
+/// A database that may lose any write at any time leaves nothing to check.
+fn not_always<'de, D: Deserializer<'de>>(input: D) -> Result<When, D::Error> {
+    match String::deserialize(input)?.as_str() {
+        "never" => Ok(When::Never),
+        "at-failover" => Ok(When::AtFailover),
+        other => Err(D::Error::custom(format!(
+            "lost_writes = \"{other}\": choose never or at-failover"
+        ))),
+    }
+}
+
+fn kinds<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Kinds>, D::Error> {
+    let kind = |name: &String| {
+        HalfWorking::named(name).ok_or_else(|| {
+            D::Error::custom(no_such("half-working fault", name, HalfWorking::WORDS))
+        })
+    };
+
+    let names = Vec::<String>::deserialize(input)?;
+    names.iter().map(kind).collect::<Result<_, _>>().map(Some)
+}

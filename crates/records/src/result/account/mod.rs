@@ -1,0 +1,494 @@
+//! The account of a failure: all that any output says about it (`accounts.json`).
+//!
+//! The module `accounts` builds it from the files of a run. A failure takes it along into the journal, so every list here has a
+//! limit. Times are nanoseconds since the run began, and nodes have the names that readers see.
+
+mod outline;
+mod requests;
+mod scene;
+mod setup;
+
+use std::path::Path;
+
+use checker::Verdict;
+use sandbox_types::disk::LostChange;
+use serde::{Deserialize, Serialize};
+
+use crate::result::failure::{Symptom, old};
+use crate::run::cause::LogLine;
+use crate::run::cores::Period;
+use crate::run::stacks::Dump;
+use console::exit::Error;
+use stdx::files;
+
+pub use requests::{FailedRequest, Request};
+pub use scene::{Cut, NodeState, Scene, State};
+pub use setup::{CommandSetup, Load, NodeSetup, Setup};
+
+/// Version of the format of `accounts.json`.
+const FORMAT: u32 = 1;
+
+/// What one run shows about one failure. It is observation: only experiments prove a cause.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Account {
+    /// What went wrong, where and when.
+    pub incident: Incident,
+    /// The operations that contradict each other and the last ones on their key, in the order of their starts.
+    pub operations: Vec<Operation>,
+    /// The last faults that began before the failure was certain, in the order of their starts.
+    pub faults: Vec<Fault>,
+    /// Number of faults before those.
+    pub earlier_faults: usize,
+    /// Number of faults that began after the failure was certain.
+    pub later_faults: usize,
+    /// The first of those.
+    pub next_fault: Option<Fault>,
+    /// The last starts and ends of nodes before the failure was certain.
+    pub processes: Vec<ProcessChange>,
+    /// Power losses that took something before the failure was certain, the likeliest suspect first.
+    pub losses: Vec<PowerLoss>,
+    /// HTTP requests that faults hit before the failure was certain, the likeliest suspect first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<FailedRequest>,
+    /// Nodes that claimed to lead at that time. `None` if no node of the run ever did.
+    pub leaders: Option<Vec<Leader>>,
+    /// The nodes and links that worked, if a healthy core broke a promise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub core: Option<Period>,
+    /// The state of nodes and links at that time. It is empty in the accounts of earlier releases.
+    #[serde(default)]
+    pub scene: Scene,
+    /// The decisive lines of the logs.
+    pub lines: Vec<Line>,
+    /// The one of them that says most, if the incident has no line of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quoted_line: Option<Line>,
+    /// Further occurrences of the failure that have another suspect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_suspects: Vec<OtherSuspect>,
+    /// Where its nodes waited or crashed: the most telling stacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stacks: Vec<Dump>,
+    /// Guarantees that the run did not break.
+    pub held: Vec<Held>,
+    /// What was tested.
+    pub setup: Setup,
+}
+
+/// One thing that went wrong, with as much as its headline needs. `verdict.json` has it too.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Incident {
+    /// Its kind.
+    pub kind: Kind,
+    /// Key or object that it concerns.
+    pub key: Option<String>,
+    /// Node on which it showed.
+    pub node: Option<String>,
+    /// The same as the records of the run call it: `n2`.
+    pub node_id: Option<String>,
+    /// Node that last had a lost write, named in that way.
+    pub holder_id: Option<String>,
+    /// Name of the check that found it.
+    #[serde(default)]
+    pub check: String,
+    /// Position of its violation in the result of that check.
+    pub violation: Option<usize>,
+    /// The moment to look at: the wrong reply, the crash, the last answer of a silent node, or the acknowledgement of a
+    /// write that is gone at the end.
+    pub at_ns: Option<u64>,
+    /// The first moment at which the failure was certain. A fault that began later cannot be its cause.
+    ///
+    /// That is the end of the wrong reply, the crash, or the end of the wait for a recovery. `None` if only the whole run
+    /// shows the failure.
+    pub certain_ns: Option<u64>,
+    /// The last moment at which its data was known to be right, if no operation of the history shows that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub right_ns: Option<u64>,
+    /// The operation whose reply is wrong.
+    pub wrong: Option<Operation>,
+    /// The latest operation that shows what the wrong one has missed.
+    pub missed: Option<Operation>,
+    /// The words of the check. `None` if `wrong` and `missed` say it all, and in `verdict.json` if the summary does.
+    pub explanation: Option<String>,
+    /// What further checks have added to that.
+    pub notes: Vec<String>,
+    /// Line of a log that says why.
+    pub line: Option<LogLine>,
+    /// The words of the user's command or assertion. Only an account knows that. Read it with [`Incident::own_words`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub said: Option<OwnWords>,
+    /// The last good and the first bad observation. Only an account knows them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval_ns: Option<[u64; 2]>,
+    /// The saved state on which a copy has shown it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash_state: Option<Box<crate::run::crash_states::CrashState>>,
+    /// Its suspect, or why it has none. Only an account knows that.
+    pub blame: Blame,
+}
+
+/// The words of a user's test that has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OwnWords {
+    /// A call of a command printed this last.
+    Output {
+        /// The end of its output.
+        text: String,
+        /// True if it chose its exit code. One that hung or was killed had no chance to say why.
+        has_exited: bool,
+    },
+    /// An assertion had these details.
+    Details(String),
+}
+
+/// Kind of an incident.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// Acknowledged writes are missing at the end.
+    Gone {
+        /// Their number.
+        lost: u64,
+        /// Number of all acknowledged writes.
+        acknowledged: u64,
+    },
+    /// The anomaly with this name shows that a write was undone.
+    Undone(String),
+    /// Replies contradict each other in the way that has this name.
+    Anomaly(String),
+    /// Replies fit no order, and no name describes that better.
+    NoOrder,
+    /// The nodes' own records break this invariant.
+    Invariant(String),
+    /// This assertion or command of the user failed.
+    OwnTest(String),
+    /// A node ended by itself.
+    Crash,
+    /// A node reported a bug in its log, and went on.
+    Logged,
+    /// The cluster did not start.
+    FailedStart,
+    /// A node, or the cluster, did not come back after the last heal.
+    NoRecovery,
+    /// Only the explanation describes it, as for an outage.
+    #[default]
+    Other,
+}
+
+/// The relation of an incident to the faults.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Blame {
+    /// The run had none.
+    NoFaults,
+    /// All began later.
+    BeforeAnyFault,
+    /// An experiment has failed without them. No file has this.
+    Cleared,
+    /// It showed in a copy, so the crash of that saved state comes before any fault.
+    CrashState,
+    /// Nothing tells when the incident happened.
+    #[default]
+    Unknown,
+    /// Only this one has a link to it. In accounts without an interval it is merely the nearest one.
+    Fault {
+        /// The fault.
+        fault: Fault,
+        /// Number of other faults with an effect in the interval.
+        others: usize,
+    },
+    /// Each of these has a link to it.
+    Several(FaultList),
+    /// None has a link to it. These had an effect elsewhere during the interval.
+    Unlinked(FaultList),
+}
+
+/// Faults of which none is the suspect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultList {
+    /// The faults, in the order of their starts.
+    pub faults: Vec<Fault>,
+    /// Number of further ones.
+    pub omitted: usize,
+}
+
+/// The suspect of a further occurrence of a failure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OtherSuspect {
+    /// Key of that occurrence.
+    pub key: Option<String>,
+    /// The fault.
+    pub fault: Fault,
+}
+
+impl Blame {
+    /// Returns the faults that are listed in place of a suspect.
+    pub fn listed(&self) -> &[Fault] {
+        match self {
+            Blame::Several(list) | Blame::Unlinked(list) => &list.faults,
+            _ => &[],
+        }
+    }
+
+    /// Returns the faults that have a link to the incident.
+    pub fn linked(&self) -> &[Fault] {
+        match self {
+            Blame::Fault { fault, .. } => std::slice::from_ref(fault),
+            Blame::Several(list) => &list.faults,
+            _ => &[],
+        }
+    }
+}
+
+/// An operation of a client.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Operation {
+    /// Its verb, argument and reply: `read → 3`.
+    pub words: String,
+    /// Number of its client.
+    pub process: u64,
+    /// Node that answered, or else the one that was asked.
+    pub node: Option<String>,
+    /// How it ended.
+    pub outcome: Outcome,
+    /// The error that its client got.
+    pub error: Option<String>,
+    /// Index of its first event in the history.
+    pub invoke: u64,
+    /// Index of its last event. `None` if the outcome is unknown.
+    pub complete: Option<u64>,
+    /// Its start.
+    pub start_ns: u64,
+    /// Its end. `None` if the outcome is unknown.
+    pub end_ns: Option<u64>,
+    /// Its part in the failure.
+    pub role: Role,
+}
+
+/// How an operation ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outcome {
+    /// It has changed something, and the database said so.
+    Acknowledged,
+    /// It has only read.
+    Answered,
+    /// It certainly had no effect.
+    Failed,
+    /// It may take effect at any later time, or never.
+    Unknown,
+}
+
+/// The part of an operation in a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Role {
+    /// Its reply completed the contradiction.
+    Wrong,
+    /// It is part of the contradiction.
+    Involved,
+    /// It only worked on the same key.
+    Context,
+}
+
+/// A fault, with the times at which it really acted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fault {
+    /// Its name, such as `partition`.
+    pub name: String,
+    /// A clause that can follow "while": `n1 was cut off from n2`.
+    pub words: String,
+    /// The nodes that it was aimed at.
+    #[serde(default)]
+    pub targets: Vec<String>,
+    /// Its measured effect. `None` if it had none.
+    pub effect: Option<String>,
+    /// Start of its injection.
+    pub from_ns: u64,
+    /// End of its heal. `None` if the run ended first.
+    pub to_ns: Option<u64>,
+}
+
+/// A start or an end of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProcessChange {
+    /// Its time.
+    pub at_ns: u64,
+    /// The node.
+    pub node: String,
+    /// True for a start.
+    pub is_up: bool,
+}
+
+/// A power loss of one node that took something.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PowerLoss {
+    /// Its time.
+    pub at_ns: u64,
+    /// The node.
+    pub node: String,
+    /// The changes that it took. Those of files that the failure's log line names come first.
+    pub changes: Vec<LostChange>,
+    /// Number of changes that this line names.
+    pub named_in_log: usize,
+    /// Number of further changes.
+    pub unlisted: u64,
+    /// True if it belongs to a fault that has a link to the failure.
+    pub is_suspect: bool,
+}
+
+/// A time in which a node claimed to lead.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leader {
+    /// The node.
+    pub node: String,
+    /// Its term. `None` if the database reports none.
+    pub term: Option<u64>,
+    /// Its first claim.
+    pub from_ns: u64,
+    /// When it gave up the claim. `None` if it never did.
+    pub to_ns: Option<u64>,
+    /// A node of its group that began to lead meanwhile.
+    pub rival: Option<String>,
+}
+
+/// A line of a log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Line {
+    /// Its time. `None` if the run did not record it.
+    pub at_ns: Option<u64>,
+    /// Its node, and perhaps its program.
+    pub source: String,
+    /// Its text.
+    pub text: String,
+}
+
+/// A guarantee that a failed run did not break.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Held {
+    /// None of so many reads returned an acknowledged value that had been overwritten.
+    ReadAfterWrite(u64),
+    /// None did so after its own client had overwritten it.
+    ReadYourWrites,
+    /// Earlier releases derived this and the following from a check that had passed. No output shows them.
+    Consistency,
+    /// See [`Held::Consistency`].
+    Durability,
+    /// See [`Held::Consistency`].
+    NoCrash,
+    /// See [`Held::Consistency`].
+    Recovery,
+}
+
+impl Incident {
+    /// Returns true if this is the result of the check that found it.
+    pub fn is_of(&self, verdict: &Verdict) -> bool {
+        self.check == verdict.checker
+    }
+
+    /// Returns the operation that last showed a write which was then lost. `None` for other incidents.
+    pub fn lost_write(&self) -> Option<&Operation> {
+        let is_loss = matches!(self.kind, Kind::Gone { .. } | Kind::Undone(_));
+        self.missed.as_ref().filter(|_| is_loss)
+    }
+
+    /// Returns what the user's command or assertion said. `None` if it said nothing, and for other incidents.
+    pub fn own_words(&self) -> Option<OwnWords> {
+        self.said.clone().or_else(|| old::own_words_in(self))
+    }
+
+    /// Returns the end of what its failed call printed.
+    pub fn output(&self) -> Option<String> {
+        match self.own_words()? {
+            OwnWords::Output { text, .. } => Some(text),
+            OwnWords::Details(_) => None,
+        }
+    }
+
+    /// Returns the time near which the cause lies. A lost write can show much later.
+    pub fn began_ns(&self) -> Option<u64> {
+        let last_seen_ns = self.lost_write().and_then(|write| write.end_ns);
+        last_seen_ns.or(self.at_ns)
+    }
+
+    /// Returns how far a period is from the moment at which it began.
+    pub fn distance_ns(&self, from_ns: u64, to_ns: u64) -> u64 {
+        let began_ns = self.began_ns().unwrap_or(u64::MAX);
+        began_ns
+            .saturating_sub(to_ns)
+            .max(from_ns.saturating_sub(began_ns))
+    }
+
+    /// Returns its suspect.
+    pub fn fault(&self) -> Option<&Fault> {
+        match &self.blame {
+            Blame::Fault { fault, .. } => Some(fault),
+            _ => None,
+        }
+    }
+}
+
+impl Fault {
+    /// Returns true if it has ended without a measured effect.
+    pub fn was_idle(&self) -> bool {
+        self.effect.is_none() && self.to_ns.is_some()
+    }
+
+    /// Returns true if it chose its victim by role while it acted. Its targets are then only the candidates.
+    pub fn is_by_role(&self) -> bool {
+        self.targets.len() > 2
+            && !self
+                .targets
+                .iter()
+                .any(|node| self.words.contains(node.as_str()))
+    }
+
+    /// Returns true if it acted at some time from `from_ns` to `to_ns`.
+    pub fn meets(&self, from_ns: u64, to_ns: u64) -> bool {
+        self.from_ns <= to_ns && self.to_ns.is_none_or(|end_ns| from_ns <= end_ns)
+    }
+}
+
+/// The account of the failure with this symptom.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OfFailure {
+    /// It identifies the failure in `verdict.json`.
+    pub symptom: Symptom,
+    /// Its account.
+    pub account: Account,
+}
+
+#[derive(Serialize, Deserialize)]
+struct File<T> {
+    format: u32,
+    accounts: T,
+}
+
+/// Reads the accounts of the run in `directory`. A run of an earlier release has none.
+pub fn read(directory: &Path) -> Vec<OfFailure> {
+    // A failure counts even without its account, and `ordeal report` writes the file again.
+    let file: Option<File<Vec<OfFailure>>> =
+        crate::read_json(&directory.join(crate::ACCOUNTS)).ok();
+
+    file.filter(|file| file.format == FORMAT)
+        .map(|file| file.accounts)
+        .unwrap_or_default()
+}
+
+/// Replaces the accounts of the run in `directory`. A run without failures has no such file.
+///
+/// # Errors
+/// Exit code 73 if the file cannot be written.
+pub fn write(directory: &Path, accounts: &[OfFailure]) -> Result<(), Error> {
+    let path = directory.join(crate::ACCOUNTS);
+    let written = if accounts.is_empty() {
+        files::remove(&path)
+    } else {
+        let format = FORMAT;
+        crate::write_json(&path, &File { format, accounts })
+    };
+
+    written.map_err(|error| crate::cannot_write(&path, &error))
+}

@@ -1,0 +1,59 @@
+//! The parts of the keys of failures. Users' files and journals have these keys, so none is ever reworded.
+
+use checker::AnomalyKind;
+
+use super::anomalies::{self, Loss};
+use super::{Class, Symptom, output, wording};
+use crate::run::calls::Prefix;
+use crate::run::cause::Obstacle;
+
+/// Fewest words of an error that names its cause without the name of its command.
+const TELLING_WORDS: usize = 4;
+
+/// Stands in a key between the message and the place.
+pub const IN_PLACE: &str = ", in ";
+
+pub fn anomaly_symptom(name: &str) -> Symptom {
+    match AnomalyKind::named(name) {
+        kind if Loss::shown_by(kind).is_certain() => Symptom::only(Class::LostWrite),
+        Some(kind) => Symptom::new(Class::Anomaly, anomalies::canonical(kind)),
+        None => Symptom::new(Class::Anomaly, name),
+    }
+}
+
+/// Returns the key of a failed call. `ending` has the command's name and its exit status.
+pub fn call_key(ending: &str, cause: &str) -> String {
+    // One lost table fails every driver, and which of them run is chance.
+    let is_drawn = matches!(Prefix::of(ending), Some(Prefix::Parallel | Prefix::Serial));
+
+    if is_drawn && is_telling(cause) {
+        cause.into()
+    } else {
+        with_cause(ending, cause)
+    }
+}
+
+/// Returns true if the error of a command names its cause without the name of the command.
+pub fn is_telling(cause: &str) -> bool {
+    cause.split(' ').count() >= TELLING_WORDS && !output::is_connection_error(cause)
+}
+
+pub fn obstacle_key(obstacle: &Obstacle) -> String {
+    // How a client fails to reach a node is chance.
+    let error = obstacle
+        .error
+        .as_deref()
+        .filter(|error| !output::is_connection_error(error));
+    with_cause(
+        &obstacle.state.to_string(),
+        &wording::key(error.unwrap_or_default()),
+    )
+}
+
+pub fn with_cause(name: &str, cause: &str) -> String {
+    if cause.is_empty() {
+        name.into()
+    } else {
+        format!("{name}: {cause}")
+    }
+}

@@ -1,0 +1,202 @@
+//! A failure as `verdict.json` and journals have it. The crate `verdict` makes it.
+
+mod alias;
+pub mod anomalies;
+pub mod keys;
+pub mod old;
+pub mod output;
+mod reports;
+mod subject;
+mod symptom;
+pub mod wording;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize, Serializer};
+
+use crate::plan::culprits;
+use crate::result::account::Account;
+use crate::run::cause::Site;
+use crate::run::crash_states::CrashState;
+
+pub use alias::Alias;
+pub use reports::Witness;
+pub use symptom::{Class, Symptom};
+
+/// One thing that went wrong in one run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct RunFailure {
+    /// What went wrong. It identifies the failure.
+    pub symptom: Symptom,
+    /// What was tested, and what was done to it.
+    pub circumstances: Circumstances,
+    /// What the checks said. The first report is a direct one.
+    pub reports: Vec<Report>,
+    /// Its first sign, in nanoseconds since the run began. For a lost write, that is the last reply that showed it.
+    pub began_ns: Option<u64>,
+    /// The moment at which it was certain. Its circumstances end there. `None` if only the whole run shows it.
+    pub certain_ns: Option<u64>,
+    /// Position of the incident in `verdict.json` that shows it best.
+    pub incident: Option<usize>,
+    /// What its run shows about it. No verdict rests on that. Runs and journals of earlier releases have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account: Option<Box<Account>>,
+}
+
+impl Serialize for RunFailure {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        RunFailure::serialize(self, serializer)
+    }
+}
+
+/// What one check said about one occurrence of a failure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    /// Name of the check.
+    pub check: String,
+    /// The check's own name for it, such as the anomaly.
+    pub what: String,
+    /// Its names in earlier releases, where they differ.
+    #[serde(flatten, with = "alias")]
+    pub aliases: Vec<Alias>,
+    /// Where a node or a command has failed, if its own words give the key. The oldest files lack it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub site: Option<Site>,
+    /// End of the node that crashed, such as `exited with 2`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exit: Option<String>,
+    /// The same without how it came about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status: Option<String>,
+    /// The log line, both quoted and raw, or else the explanation. Empty if the report stands for omitted ones.
+    pub lines: Vec<String>,
+    /// The explanation with the names of containers, if that differs. Entries of known failures match `lines`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shown: Option<String>,
+    /// True if the check saw only a consequence, such as a read that misses a lost write.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub follows: bool,
+}
+
+/// What was tested, and what was done to it before a failure. Journals of earlier releases lack some of this.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Circumstances {
+    /// Name of the database, or of its system file without directory, extension and variant.
+    pub system: String,
+    /// Variant of a user's file, empty if it ran without one. A shipped system has its variant in `system`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub variant: Option<String>,
+    /// Versions that ran, two in an upgrade. Empty unless all are known.
+    pub versions: Vec<String>,
+    /// Name of the workload.
+    pub workload: Option<String>,
+    /// Number of nodes, as `--nodes` counts them.
+    pub nodes: Option<usize>,
+    /// Settings of the system file that the user or the swarm has chosen.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<String, String>,
+    /// The faults that acted, and each harm that they did.
+    pub faults: BTreeSet<String>,
+    /// The faults of the whole run that had a measured effect.
+    pub effective: BTreeSet<String>,
+    /// Names of the system file's clues that a node has logged.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub clues: BTreeSet<String>,
+    /// True if the failure kept the cluster from starting.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_at_start: bool,
+    /// Patterns of the files from which power losses took something.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub damaged_files: Vec<String>,
+    /// The same of the other nodes, for a crash or a hang. No entry sees them, but an experiment may show that one matters.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub damaged_elsewhere: Vec<String>,
+    /// For single lost writes, the files that were damaged between the write and its loss, if these differ from `damaged_files`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub damaged_since_writes: BTreeSet<Vec<String>>,
+    /// The saved state on which a copy has shown the failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crash_state: Option<Box<CrashState>>,
+    /// If copies have shown the failure: the share of each, and of the run's own cluster, in `faults` and `damaged_files`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub occasions: BTreeSet<Occasion>,
+}
+
+/// The faults and the damage after which one cluster has shown a failure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Occasion {
+    pub faults: BTreeSet<String>,
+    pub damaged_files: Vec<String>,
+}
+
+impl Circumstances {
+    /// Returns the patterns of the files that any node lost changes to before the failure, its own node's first.
+    pub fn suspected_files(&self) -> Vec<String> {
+        [&self.damaged_files[..], &self.damaged_elsewhere].concat()
+    }
+
+    /// Returns the name of the system with its variant: `mydb:unsafe`.
+    pub fn full_system(&self) -> String {
+        match self.variant.as_deref() {
+            None | Some("") => self.system.clone(),
+            Some(variant) => format!("{}:{variant}", self.system),
+        }
+    }
+}
+
+/// Circumstances without which a failure does not occur.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Needs {
+    /// Exactly this number of nodes.
+    pub nodes: Option<usize>,
+    /// One of these faults. Empty if nothing is claimed.
+    pub faults: BTreeSet<String>,
+    /// The loss of a change to a file with one of these patterns. Empty if nothing is claimed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub files: BTreeSet<String>,
+}
+
+impl Needs {
+    /// Returns true if a run had all that is needed.
+    pub fn are_met_by(&self, circumstances: &Circumstances) -> bool {
+        let has_nodes = self.nodes.is_none() || self.nodes == circumstances.nodes;
+        let has_fault = self.faults.is_empty() || !self.faults.is_disjoint(&circumstances.faults);
+
+        let is_culprit = |lost: &String| {
+            self.files
+                .iter()
+                .any(|file| culprits::is_same_kind(file, lost))
+        };
+        let has_loss = self.files.is_empty() || circumstances.damaged_files.iter().any(is_culprit);
+
+        has_nodes && has_fault && has_loss
+    }
+
+    /// Returns each need on its own, the most telling first.
+    pub fn parts(&self) -> Vec<Needs> {
+        let mut parts = vec![Needs::default(); 3];
+        parts[0].files.clone_from(&self.files);
+        parts[1].faults.clone_from(&self.faults);
+        parts[2].nodes = self.nodes;
+
+        parts.retain(|part| *part != Needs::default());
+        parts
+    }
+
+    /// Returns the number of needs.
+    pub fn count(&self) -> usize {
+        self.parts().len()
+    }
+
+    /// Adds other needs. Their faults and files are further ones that will do.
+    pub fn add(&mut self, other: &Needs) {
+        self.nodes = self.nodes.or(other.nodes);
+        self.faults.extend(other.faults.iter().cloned());
+        self.files.extend(other.files.iter().cloned());
+    }
+}

@@ -1,0 +1,12 @@
+//! The files that the checks write: `verdict.json` and `accounts.json`.
+
+pub mod account;
+pub mod details;
+pub mod excuse;
+pub mod failure;
+pub mod liveness;
+pub mod node_names;
+pub mod not_tested;
+pub mod obligations;
+pub mod summary;
+pub mod verdict;

@@ -1,0 +1,314 @@
+//! Observations of the harness about the nodes and its own machine (`observations.jsonl`).
+
+use std::ops::Range;
+
+use sandbox_types::disk::Lost;
+use sandbox_types::http::Exchange;
+use serde::{Deserialize, Serialize};
+
+use crate::run::cores::Period;
+use crate::run::replica::Replica;
+use crate::run::role::NodeRole;
+use stdx::word::word_enum;
+
+/// Interval at which the harness asks each node for its status.
+pub const ASK_EVERY: std::time::Duration = std::time::Duration::from_millis(100);
+
+/// One observation, a line of `observations.jsonl`. `time_ns` is nanoseconds since the run began.
+/// The field `kind` names the variant, as in `rolled-back`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub enum Observation {
+    /// Reply of a node to a status request. The harness asks every node about ten times a second.
+    Status {
+        /// Time of the reply.
+        time_ns: u64,
+        /// Name of the node, such as `n1`.
+        node: String,
+        /// Status of the node. `None` if it did not reply.
+        status: Option<NodeStatus>,
+    },
+    /// Period in which the machine did not run the harness. If clients had to wait then, the
+    /// machine may be the cause.
+    Stall {
+        /// End of the period.
+        time_ns: u64,
+        /// Length of the period in nanoseconds.
+        duration_ns: u64,
+    },
+    /// Period in which a scenario kept the clients from beginning operations.
+    Quiet {
+        /// End of the period.
+        time_ns: u64,
+        /// Length of the period in nanoseconds.
+        duration_ns: u64,
+    },
+    /// Period in which the machine had more than ten runnable threads for each core.
+    Overload {
+        /// End of the period.
+        time_ns: u64,
+        /// Length of the period in nanoseconds.
+        duration_ns: u64,
+    },
+    /// Period in which programs waited for the machine's own disks nearly all the time.
+    BusyDisk {
+        /// End of the period.
+        time_ns: u64,
+        /// Length of the period in nanoseconds.
+        duration_ns: u64,
+    },
+    /// Moment at which the harness could open no more files. Its connections then failed whatever
+    /// the nodes did.
+    OutOfDescriptors {
+        /// Time of the failure.
+        time_ns: u64,
+        /// Number of files that the harness may have open.
+        limit: u64,
+    },
+    /// Change of a node's role, read from its log: `n2 follower -> leader term=4 leader=n2`.
+    Transition {
+        /// Time at which the harness read the line.
+        time_ns: u64,
+        /// Name of the node, such as `n2`.
+        node: String,
+        /// New role.
+        role: NodeRole,
+        /// Term after the change.
+        term: u64,
+        /// Leader that the node knows after the change. `None` if it knows none.
+        leader: Option<String>,
+    },
+    /// Log entries that a node dropped because they conflicted with those of the leader.
+    RolledBack {
+        /// Time at which the harness read the line.
+        time_ns: u64,
+        /// Name of the node that dropped the entries.
+        node: String,
+        /// Dropped entries, such as `5@3` (index 5, term 3).
+        entries: Vec<String>,
+    },
+    /// Power loss of a node whose disk the harness has mounted.
+    PowerLoss {
+        /// Time at which the harness took the unsynced changes.
+        time_ns: u64,
+        /// Name of the node, such as `n1`.
+        node: String,
+        /// Id of the injected fault.
+        fault: u64,
+        /// Which files lost what.
+        lost: Lost,
+    },
+    /// First time that an injected fault did this harm to a node.
+    Harm {
+        /// Time of the harm.
+        time_ns: u64,
+        /// Id of the injected fault.
+        fault: u64,
+        /// What it did.
+        harm: Harm,
+        /// Name of the node. Earlier releases recorded only the first harm to any node, without its name.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<String>,
+    },
+    /// Start or end of a node's pause, or of the cut of one link.
+    Block {
+        /// Time of the change.
+        time_ns: u64,
+        /// Id of the injected fault.
+        fault: u64,
+        /// The paused node, or the link's sender.
+        node: String,
+        /// The link's receiver. `None` for a pause.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        receiver: Option<String>,
+        /// True for the start.
+        is_blocked: bool,
+    },
+    /// HTTP request that a fault has hit, or a neighbour of it on the same path. Its caller 0 stands for the clients.
+    Request(Exchange),
+    /// Change of the healthy core, or of the faults outside it.
+    Majority(Period),
+    /// End of an operator's action whose effect the harness has waited for.
+    Action(ActionRun),
+    /// A read that was answered only after the time limit of the clients. The harness asks for one while they get no answer.
+    SlowRead {
+        /// Time of the answer.
+        time_ns: u64,
+        /// Time that it took, in nanoseconds.
+        duration_ns: u64,
+    },
+    /// A connected majority that had lost its leader has a new one, or has acknowledged a write.
+    Failover {
+        /// Time at which the harness saw that.
+        time_ns: u64,
+        /// Time since the loss of the leader, in nanoseconds.
+        duration_ns: u64,
+    },
+    /// Start or end of a node's process.
+    Process {
+        /// Time of the event.
+        time_ns: u64,
+        /// Name of the node, such as `n1`.
+        node: String,
+        /// Type of the event: `started`, `killed` (by a fault), `ended` (because of a fault) or
+        /// `exited` (by itself).
+        event: String,
+        /// Details in words, such as how the process ended.
+        detail: Option<String>,
+    },
+}
+
+impl Observation {
+    /// For the start or the end of a node, returns its time, the node, and whether that is up afterwards.
+    pub fn start_or_end(&self) -> Option<(u64, &str, bool)> {
+        let Observation::Process {
+            time_ns,
+            node,
+            event,
+            ..
+        } = self
+        else {
+            return None;
+        };
+
+        match event.as_str() {
+            "started" => Some((*time_ns, node, true)),
+            "killed" | "ended" | "exited" => Some((*time_ns, node, false)),
+            _ => None,
+        }
+    }
+}
+
+word_enum! {
+    /// What a fault or a scenario does to a node. Each has the name of the fault that does only this.
+    #[derive(PartialOrd, Ord)]
+    pub enum Harm {
+        /// A process is killed.
+        Kill = "kill",
+        /// A killed node loses what it had not synced.
+        PowerLoss = "power-loss",
+        /// A process is asked to end.
+        Term = "term",
+        /// A process is stopped for a while.
+        Pause = "pause",
+        /// A link between nodes is cut.
+        Partition = "partition",
+        /// Syncs do not return.
+        DiskStall = "disk-stall",
+        /// Writes fail for lack of space.
+        DiskFull = "disk-full",
+        /// Writes or syncs fail.
+        DiskError = "disk-error",
+    }
+}
+
+/// One run of an operator's action.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ActionRun {
+    /// Its end.
+    pub time_ns: u64,
+    /// Its length in nanoseconds.
+    pub duration_ns: u64,
+    /// Name of the action.
+    pub name: String,
+    /// Node that it ran on.
+    pub node: String,
+    /// Node that must lead afterwards, if it is a handover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub successor: Option<String>,
+    /// Its result.
+    pub outcome: ActionOutcome,
+}
+
+/// Result of an operator's action.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ActionOutcome {
+    /// It has done what it says.
+    Worked,
+    /// Its call succeeded, but its effect did not follow. The text says what the harness saw.
+    NoEffect(String),
+    /// Its call failed with this error.
+    Failed(String),
+}
+
+impl ActionRun {
+    /// Returns its time.
+    pub fn time_ns(&self) -> Range<u64> {
+        self.time_ns.saturating_sub(self.duration_ns)..self.time_ns
+    }
+}
+
+/// Status that a node reports about itself.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct NodeStatus {
+    /// Role that it says it has.
+    pub role: NodeRole,
+    /// Current term.
+    pub term: u64,
+    /// Leader that the node knows. `None` if it knows none.
+    pub leader: Option<String>,
+    /// Commit index.
+    pub commit: u64,
+    /// Applied index.
+    pub applied: u64,
+    /// Last index of its log.
+    pub last: u64,
+    /// Node's wall clock minus that of the harness, in milliseconds. It shows the effect of clock
+    /// faults. `None` if the database does not report its clock.
+    pub clock_offset_ms: Option<f64>,
+    /// True while the node's disk is full.
+    pub disk_full: bool,
+    /// Replication progress of each follower. Only a leader reports it.
+    pub followers: Vec<FollowerStatus>,
+    /// `None` unless the database promises invariants.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replica: Option<Box<Replica>>,
+}
+
+impl NodeStatus {
+    /// Returns how far the node has got: its applied index, or else the position of its log. 0 if it reports neither.
+    pub fn progress(&self) -> u64 {
+        if self.applied > 0 {
+            self.applied
+        } else {
+            self.last
+        }
+    }
+}
+
+/// Leader's view of a follower, similar to `pg_stat_replication` in PostgreSQL.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct FollowerStatus {
+    /// Name of the follower, such as `n3`.
+    pub node: String,
+    /// Last log index that the leader sent.
+    pub sent: u64,
+    /// Last log index that the leader knows to be on the follower's disk.
+    pub durable: u64,
+    /// Last log index that the leader knows to be applied by the follower.
+    pub applied: u64,
+}
+
+/// Returns the time of an observation, in nanoseconds since the run began.
+pub fn time_ns(observation: &Observation) -> u64 {
+    match observation {
+        Observation::Status { time_ns, .. }
+        | Observation::Stall { time_ns, .. }
+        | Observation::Quiet { time_ns, .. }
+        | Observation::Overload { time_ns, .. }
+        | Observation::BusyDisk { time_ns, .. }
+        | Observation::OutOfDescriptors { time_ns, .. }
+        | Observation::Transition { time_ns, .. }
+        | Observation::RolledBack { time_ns, .. }
+        | Observation::PowerLoss { time_ns, .. }
+        | Observation::Block { time_ns, .. }
+        | Observation::Harm { time_ns, .. }
+        | Observation::Majority(Period { time_ns, .. })
+        | Observation::Action(ActionRun { time_ns, .. })
+        | Observation::SlowRead { time_ns, .. }
+        | Observation::Failover { time_ns, .. }
+        | Observation::Process { time_ns, .. } => *time_ns,
+        Observation::Request(exchange) => exchange.end_ns,
+    }
+}
