@@ -14,17 +14,21 @@ use records::run::cause::Sign;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Patterns {
-    /// Lines that name the cause of a crash, at any level.
+    /// Lines that name the cause of a crash. Ordeal quotes them in preference to other lines, whatever their log level.
     pub causes: Vec<Pattern>,
-    /// Lines that are never quoted as a cause. A sanitizer's report that begins with one does not fail the run.
+    /// Lines that Ordeal never quotes as the cause of a crash. A sanitizer's report that begins with such a line does
+    /// not fail the run.
     pub harmless: Vec<Pattern>,
-    /// Lines after which the node needs a restart. The heal of a disk fault or of `fd-exhaustion` then restarts it.
+    /// Lines that mean that the node needs a restart. If a node logs such a line, the heal of a disk fault or of
+    /// `fd-exhaustion` restarts the node.
     pub needs_restart: Vec<Pattern>,
-    /// Named patterns. A known entry can require that a node has logged them.
+    /// Named patterns. The field `clues` of a known failure can require that a node has logged them.
     pub clues: BTreeMap<String, Pattern>,
-    /// Lines that fail the run, also if a command prints them. The group `key` marks the part that identifies the failure.
+    /// Lines that fail the run, whether a node or a command prints them. If a line contains data that varies, mark its
+    /// constant part with a capture group named `key`.
     pub never: Vec<Pattern>,
-    /// `false` does not trace the nodes, as a debugger or a set-user-ID program needs. That also turns coverage off.
+    /// If `false`, Ordeal does not attach to the nodes with ptrace. Set this to use a debugger or a set-user-ID
+    /// program. It also turns coverage off.
     pub crash_stacks: Option<bool>,
 }
 

@@ -49,11 +49,12 @@ pub fn faults(actions: &Actions) -> impl Iterator<Item = &str> {
 pub struct Action {
     /// One sentence for `ordeal list`.
     pub about: Option<String>,
-    /// Service or group that it runs on. By default, the one with the leader.
+    /// Service or group that the action runs on. By default, the service that has the leader.
     pub service: Option<String>,
-    /// Nodes that it runs on. The default is `any`, and `all` means one after the other.
+    /// Nodes that the action runs on. The default is `any`. With `all`, it runs on one node after another.
     pub on: Option<On>,
-    /// Program and arguments. It runs with the nodes' user and environment, and no network fault reaches it.
+    /// Program and arguments. The command runs with the nodes' user and environment, and network faults do not affect
+    /// it.
     pub command: Option<Vec<String>>,
     /// Method and path of an HTTP request, in place of a command: `POST /compact`. Status 200 to 299 is success.
     pub request: Option<String>,
@@ -62,28 +63,28 @@ pub struct Action {
     /// Headers of the request.
     #[serde(default)]
     pub headers: Headers,
-    /// One of `ports`, which gets the request in place of the port for clients.
+    /// Name of the port from `ports` that gets the request. By default, the client port.
     pub port: Option<String>,
     /// Time limit of each call, and of the wait for the effect. The default is 10 s.
     #[serde(default = "seconds::<10>", deserialize_with = "time")]
     pub timeout: Duration,
-    /// Evidence that it has worked: another node leads, or the members change. Without this field or `probe`, a successful
-    /// call counts.
+    /// What must change if the action has worked: another node becomes `leader`, or the `members` change. Without this
+    /// field and without `probe`, every successful call counts as an effect.
     pub effect: Option<Effect>,
-    /// Call whose output changes if the action has worked.
+    /// Command or request whose output must change if the action has worked.
     pub probe: Option<Call>,
-    /// Call that runs first. Its output is `{input}`.
+    /// Command or request that runs before the action. The action can use its output as `{input}`.
     pub input: Option<Call>,
-    /// Call that reverts the action at the heal. Ordeal retries it if it fails.
+    /// Command or request that reverts the action at the heal. Ordeal retries it if it fails.
     pub undo: Option<Call>,
     /// Restarts the node after the action. For `add-member`, it restarts the target.
     pub restart: Option<Restart>,
     /// For `remove-member`: `true` if the removed member may exit.
     #[serde(default)]
     pub ends_target: bool,
-    /// Makes the action a repair, which runs by itself in this condition.
+    /// Makes the action a repair, which Ordeal runs automatically when this condition holds.
     pub when: Option<Trouble>,
-    /// Time for which that condition must have held. The default is 3 s.
+    /// How long the condition in `when` must hold before the repair runs. The default is 3 s.
     #[serde(default = "seconds::<3>", deserialize_with = "time")]
     pub after: Duration,
 }
@@ -170,7 +171,7 @@ pub enum Trouble {
 pub struct Restart {
     /// `true` wipes the node's data, writes `files` again and repeats `setup`.
     pub empty: bool,
-    /// Flags that each start gets until the node has answered.
+    /// Extra flags for each start of the node, until the node has answered for the first time.
     pub flags: Vec<String>,
 }
 
@@ -187,9 +188,10 @@ pub struct Call {
     /// Headers of the request.
     #[serde(default)]
     pub headers: Headers,
-    /// Named port that gets the request. By default it is that for clients.
+    /// Name of the port from `ports` that gets the request. By default, the client port.
     pub port: Option<String>,
-    /// Regular expression for the part of the output that counts: its first group, or the whole match.
+    /// Regular expression that extracts the relevant part of the output: its first capture group, or else the whole
+    /// match.
     #[serde(default, deserialize_with = "pattern")]
     pub pattern: Option<Regex>,
 }

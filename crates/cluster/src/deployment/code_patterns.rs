@@ -16,9 +16,10 @@ const LONGEST_PATTERN: usize = 1000;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct CodePatterns {
-    /// Only this code counts: up to 64 regular expressions for functions, packages, source files, programs or libraries.
+    /// Up to 64 regular expressions for functions, packages, source files, programs or libraries. Only matching code
+    /// counts as the database's own code.
     own: NamePatterns,
-    /// Code that never counts, in the same form.
+    /// Regular expressions like those in `own`. Matching code never counts as the database's own code.
     ignore: NamePatterns,
 }
 

@@ -30,15 +30,16 @@ pub(crate) struct BackupTable {
     pub(super) restore_into: Destination,
     /// Where `take` runs: `leader`, `follower` or `any`, the default.
     on: Option<On>,
-    /// Service that has the data. The default is the one with the leader. All others start anew.
+    /// Service whose data is backed up. By default, the service that has the leader. After a restore, all other
+    /// services start without their old data.
     pub(super) service: Option<String>,
     /// Time limit of each command. The default is a minute.
     timeout: Option<Time<100, 600>>,
-    /// When a backup may lack earlier writes. The default is `never`.
+    /// When a backup may lack writes that were acknowledged before the backup began. The default is `never`.
     #[serde(default)]
     pub(super) may_lag: When,
-    /// Programs that need the server's version, and so must lie beside it, in `{tools}`. If one is missing, a swarm takes
-    /// no backups and says so.
+    /// Programs whose version must match the server's, and which must therefore be in the server's directory,
+    /// `{tools}`. If one of them is missing, a swarm takes no backups and says so.
     #[serde(default)]
     tools: Vec<String>,
 }

@@ -42,17 +42,18 @@ pub struct Config {
     /// One sentence about the database, for `ordeal list`.
     #[serde(default)]
     pub about: String,
-    /// The database's name for `scripts/install-databases`. Only with it does Ordeal find the programs that the script
-    /// keeps outside `PATH`.
+    /// The database's name for `scripts/install-databases`. Ordeal needs it to find the programs that this script
+    /// installs outside `PATH`.
     pub install: Option<Install>,
-    /// Names of up to eight ports that each node has beside those for clients and peers, for `{port.NAME}`. A table gives
-    /// them fixed numbers.
+    /// Names of up to eight extra ports of each node, in addition to the client port and the peer port. Use them as
+    /// `{port.NAME}`. To give them fixed numbers, write a table instead of a list.
     #[serde(default)]
     pub ports: Ports,
     /// Values of the placeholders `{setting.NAME}`, which `--setting` changes.
     #[serde(default)]
     pub settings: Settings,
-    /// Values from which the swarm draws: for flags, whose names begin with a dash, and for settings.
+    /// Lists of values from which the swarm picks at random for each episode. A name that begins with a dash is a flag
+    /// of the node, and any other name is a setting.
     #[serde(default)]
     pub vary: Vary,
     /// Name and description of each variant. The reader takes them out of the file before it reads the rest.
@@ -69,7 +70,7 @@ pub struct Config {
     /// The reader moves it to `services`.
     #[serde(rename = "node")]
     pub node_table: Option<Node>,
-    /// Servers of several kinds, in place of `node`.
+    /// The kinds of servers, if the system has several. Use this instead of `node`.
     ///
     /// The reader moves them to `services`.
     #[serde(default, rename = "services")]
@@ -77,31 +78,32 @@ pub struct Config {
     /// All services, in the order of their nodes. Clients talk to the first.
     #[serde(skip)]
     pub services: Vec<Node>,
-    /// What the cluster needs as a whole.
+    /// Size, setup and time limits of the whole cluster.
     #[serde(default)]
     pub cluster: Cluster,
     /// How clients reach the database. A list is the short form of `client.program`.
     #[serde(default, deserialize_with = "client")]
     pub client: Client,
-    /// How to find the leader. Without it or the client's verb `status`, faults on the leader hit a random node.
+    /// How to find the leader. Without this table and without the client's verb `status`, faults that target the leader
+    /// hit a random node.
     pub leader: Option<Leader>,
-    /// A quick way to load old data.
+    /// A command that preloads data faster than the client can.
     pub preload: Option<super::preload::PreloadTable>,
-    /// The operator's actions. Each of at most 32 becomes a fault.
+    /// Commands that an operator would run, by name. Ordeal can inject each action like a fault. At most 32.
     #[serde(default)]
     pub actions: Actions,
     /// How to take a backup, and how to restore it.
     pub(super) backup: Option<BackupTable>,
-    /// Programs that are the load, and that check the data.
+    /// Your own test commands, which generate load and check the data.
     #[serde(default)]
     pub commands: CommandsTable,
-    /// Further checks, by name.
+    /// Your own checks, by name.
     #[serde(default)]
     pub checks: BTreeMap<String, CheckTable>,
-    /// Lines of the nodes' logs that matter. Each string is a regular expression.
+    /// Log lines with a special meaning. Each string is a regular expression.
     #[serde(default)]
     pub log: Patterns,
-    /// The database's own code, for coverage and failpoints.
+    /// Which functions are the database's own code, for coverage and failpoints.
     #[serde(default)]
     pub coverage: CodePatterns,
     /// The guarantees that the database documents.
@@ -134,33 +136,37 @@ pub struct Node {
     pub table: String,
     /// Number of the service's nodes. With several services, the default is 1.
     pub nodes: Option<Size>,
-    /// Name of the cluster that it forms with other services, with one majority and one leader. It works wherever a
-    /// service's name does.
+    /// Name of a group of services that form one cluster, with one majority and one leader. You can use this name
+    /// wherever a service's name is allowed.
     pub group: Option<String>,
     /// `false` exempts the service from faults.
     #[serde(default = "yes")]
     pub faults: bool,
-    /// `true` for a job, such as a migration. It must exit with 0 before the load begins, and gets no faults.
+    /// `true` for a job that runs once, such as a migration. The job must exit with 0 before the load begins, and gets
+    /// no faults.
     #[serde(default)]
     pub once: bool,
-    /// `true` if exit code 0 is no crash, unless a fault has ended the node before or clients talk to it. For a Compose
-    /// file, Ordeal guesses it.
+    /// `true` if the service may finish, so that exit code 0 does not count as a crash. This does not apply if a fault
+    /// has stopped the node before, or if clients talk to it. For a Compose file, Ordeal guesses the value.
     pub may_complete: Option<bool>,
-    /// `true` if its own command is the load, and reports assertions.
+    /// `true` if the service's own command generates the load and reports assertions.
     pub load: Option<bool>,
-    /// `true` if only faults that name the service may end it. That is the default for a container that runs the test.
+    /// `true` if a fault may stop this service only when the fault names it. That is the default for a container that
+    /// runs the test commands.
     pub spared: Option<bool>,
     /// Kinds of faults that the service does not get.
     #[serde(default)]
     pub exempt_from: BTreeSet<FaultClass>,
-    /// When a node that has ended starts again. The default is `no`. Once the cluster is ready, a failure still counts as a
-    /// crash, and the node gets five restarts.
+    /// Restart policy for a node that exits, as in Docker. The default is `no`. Once the cluster is ready, an exit with
+    /// an error still counts as a crash, and the node is restarted at most five times.
     #[serde(default)]
     pub restart: Restart,
-    /// Services that must be ready before this one first starts. A table chooses another stage.
+    /// Services that must be ready before this service first starts. To wait for another stage than `ready`, write a
+    /// table.
     #[serde(default)]
     pub after: Names<Stage>,
-    /// Host name of a node. It may have `{id}` and `{name}`. The default is `{name}`, and in `[node]` that of the machine.
+    /// Host name of a node. It may contain `{id}` and `{name}`. The default is `{name}` for a service, and the
+    /// machine's host name in `[node]`.
     pub hostname: Option<String>,
     /// Further names that resolve to a node. They may have `{id}` and `{name}`.
     #[serde(default)]
@@ -180,33 +186,35 @@ pub struct Node {
     /// The reader adds those that all services have.
     #[serde(default)]
     pub ports: Ports,
-    /// Ports that speak HTTP, so that single requests can fail: `true` for that of clients, or up to eight names and
-    /// numbers. Known S3 images have one by default.
+    /// Ports that speak HTTP, on which `request-point` can make single requests fail: `true` for the client port, or up
+    /// to eight port names and numbers. For S3 images that Ordeal recognizes, the S3 port is the default.
     pub http: Option<Marks>,
     /// How to find the leader of this service.
     pub leader: Option<Leader>,
-    /// Lets the client send the verbs `setup` and `status` to this service too, with these changes to `client.settings`.
+    /// Changes to `client.settings` for this service. With this field, the client also sends the verbs `setup` and
+    /// `status` to this service.
     pub client_settings: Option<toml::Table>,
     /// The program under test, if `command` begins with a wrapper such as a shell. `{binary}` is its path, and `--binary`
     /// replaces it.
     pub binary: Option<String>,
-    /// Program and arguments. A relative path starts at the system file. With an image, the default is its command, unless
-    /// `entrypoint` is set.
+    /// Program and arguments. A path is relative to the system file's directory. With an image, the default is the
+    /// image's command, unless `entrypoint` is set.
     #[serde(default)]
     pub command: Vec<String>,
-    /// Up to eight programs by name, in place of `command`. Not with an image.
+    /// Up to eight programs by name, instead of `command`. Not available with an image.
     #[serde(default)]
     pub programs: BTreeMap<String, Program>,
-    /// The one of `programs` that gets `--binary`, `--node-flag` and `peer_arguments`.
+    /// Name of the program in `programs` that gets `--binary`, `--node-flag` and `peer_arguments`.
     pub tested: Option<String>,
     /// `true` turns `--node-flag=--name=value` into the two arguments `--name` and `value`.
     #[serde(default)]
     pub split_flags: bool,
-    /// Faults that cannot work here. Go and Java reserve memory in advance, so `memory` does not reach them.
+    /// Resource faults that cannot work on this program. For example, Go and Java reserve memory in advance, so
+    /// `memory` has no effect on them.
     #[serde(default)]
     pub without_faults: Vec<LimitFault>,
-    /// User that runs the node and its setup, if root runs Ordeal. With an image: `USER` or `USER:GROUP`, in place of the
-    /// image's.
+    /// User that runs the node and its setup, if Ordeal runs as root. With an image: `USER` or `USER:GROUP`, instead of
+    /// the image's user.
     pub user: Option<String>,
     /// Environment variables. With an image, they add to the image's.
     #[serde(default)]
@@ -220,13 +228,13 @@ pub struct Node {
     /// Commands to run after each start, such as one that unseals the store. Each is repeated until it succeeds.
     #[serde(default, deserialize_with = "commands")]
     pub after_start: Vec<Vec<String>>,
-    /// How `{peers}` writes each node. The default is `{peer}`.
+    /// Template for each node in the list `{peers}`. The default is `{peer}`.
     #[serde(default = "each")]
     pub peer: String,
     /// Separator of the nodes in `{peers}`. The default is a comma.
     #[serde(default = "separator")]
     pub peer_separator: String,
-    /// Arguments that the command gets for each node in `{peers}`, such as `["--peer", "{id}={peer}"]`.
+    /// Arguments that are added to the command once for each node in `{peers}`, such as `["--peer", "{id}={peer}"]`.
     #[serde(default)]
     pub peer_arguments: Vec<String>,
     /// `true` leaves the node itself out of `{peers}`.
@@ -235,47 +243,50 @@ pub struct Node {
     /// Further lists of nodes, for `{peers.NAME}`.
     #[serde(default)]
     pub peers: BTreeMap<String, Peers>,
-    /// Command that succeeds once the node is ready. By default, a node is ready when it answers a read and a write. With
-    /// an image, it replaces `HEALTHCHECK`, and `[]` means none.
+    /// Command that succeeds once the node is ready. By default, a node is ready when it answers a read and a write.
+    /// With an image, this command replaces `HEALTHCHECK`, and `[]` disables the health check.
     pub ready: Option<Vec<String>>,
     /// Time limit of `ready`. The default is `cluster.starts_within`.
     pub ready_timeout: Option<Time<1>>,
     /// Pause between two tries of `ready`.
     pub ready_interval: Option<Time<0>>,
-    /// Flag with which the program prints its version, for reports and known failures. A script that an interpreter starts needs `version_command`.
+    /// Flag that makes the program print its version, for reports and known failures. If an interpreter runs your
+    /// server as a script, use `version_command` instead.
     pub version_flag: Option<String>,
-    /// Command that prints the version, for a program without such a flag. Its only placeholder is `{binary}`.
+    /// Command that prints the version, for a program that has no `version_flag`. The only placeholder allowed is
+    /// `{binary}`.
     #[serde(default)]
     pub version_command: Vec<String>,
     /// Flags that `--node-flag` must not set. With this field, each `--node-flag` must look like `--name` or
     /// `--name=value`.
     #[serde(default)]
     pub fixed_flags: Vec<String>,
-    /// `true` runs a copy of the program, so that a rebuild cannot change it during a run. The program must need no files
-    /// beside it.
+    /// If `true`, Ordeal runs a copy of the program, so that a rebuild cannot change it during a run. The program must
+    /// not depend on other files in its directory.
     #[serde(default)]
     pub copy_binary: bool,
-    /// `true` if a clean shutdown takes SIGINT in place of SIGTERM.
+    /// `true` if the signal for a clean shutdown is SIGINT instead of SIGTERM.
     #[serde(default)]
     pub stops_by_interrupt: bool,
-    /// Image that each node runs, in place of programs of the host.
+    /// Container image that each node runs, instead of programs on the host.
     pub image: Option<String>,
     /// That image, once a run has begun.
     #[serde(skip)]
     pub unpacked: Option<std::sync::Arc<images::Image>>,
-    /// With an image: words before the command, in place of the image's.
+    /// With an image: the entry point, which replaces the image's entry point.
     pub entrypoint: Option<Vec<String>>,
     /// With an image: the working directory, which is created if it is missing.
     pub working_directory: Option<String>,
-    /// With an image: `true` lets process 1 only reap orphans and pass signals on.
+    /// With an image: `true` runs an init process as PID 1, which reaps orphans and forwards signals.
     #[serde(default)]
     pub init: bool,
-    /// With an image: `true` if only mounts can be written.
+    /// With an image: `true` makes the root file system read-only, so that only mounts are writable.
     #[serde(default)]
     pub read_only: bool,
-    /// With an image: the signal for process 1, in place of the image's or SIGTERM.
+    /// With an image: the signal that stops PID 1. By default, the image's stop signal, or else SIGTERM.
     pub stop_signal: Option<String>,
-    /// Further time for a clean shutdown. With an image: the time from the signal to SIGKILL, by default 10 s.
+    /// Extra time that a node gets for a clean shutdown. With an image: the time from the stop signal to SIGKILL, by
+    /// default 10 s.
     pub stop_within: Option<Time<0>>,
     /// With an image: directories in memory, such as `/scratch:size=64m`.
     #[serde(default)]
@@ -283,30 +294,32 @@ pub struct Node {
     /// With an image: volumes and bind mounts, as `[SOURCE:]TARGET[:OPTIONS]`.
     #[serde(default)]
     pub volumes: Vec<String>,
-    /// With an image: whether a power loss reaches files outside volumes. By default it does, unless the container has data
-    /// in one.
+    /// With an image: whether a power loss also discards unsynced writes outside volumes. By default it does, unless
+    /// the container keeps data in a volume.
     pub root_at_risk: Option<bool>,
     /// With an image: further groups of the user, by name or number.
     #[serde(default)]
     pub group_add: Vec<Text>,
-    /// With an image: commands that run in the container after each start. It is not ready before they end.
+    /// With an image: commands that run in the container after each start. The node is not ready until they have
+    /// finished.
     #[serde(default)]
     pub post_start: Vec<Hook>,
-    /// With an image: limits such as `{ memlock = -1, nofile = { soft = 1024, hard = 4096 } }`. One above the machine's
-    /// hard limit is lowered, with a warning.
+    /// With an image: resource limits such as `{ memlock = -1, nofile = { soft = 1024, hard = 4096 } }`. A limit above
+    /// the machine's hard limit is lowered, with a warning.
     #[serde(default)]
     pub ulimits: BTreeMap<String, Limit>,
-    /// With an image: kernel settings of the network or of IPC. One that the machine cannot set is left out, with a
-    /// warning.
+    /// With an image: kernel parameters for the network or for IPC. A parameter that cannot be set on this machine is
+    /// skipped, with a warning.
     #[serde(default)]
     pub sysctls: BTreeMap<String, Text>,
-    /// With an image: `true` if standard input never ends, so that a shell waits.
+    /// With an image: `true` keeps standard input open, so that a shell waits instead of exiting.
     #[serde(default)]
     pub stdin_open: bool,
     /// With an image: further entries of `/etc/hosts`, as `NAME=ADDRESS`.
     #[serde(default)]
     pub extra_hosts: Vec<String>,
-    /// With an image: `false` leaves port 53 to the container. That is the default if the image exposes this port.
+    /// With an image: `false` turns off Ordeal's name server in the container, so that the container can use port 53.
+    /// That is the default if the image exposes this port.
     pub name_server: Option<bool>,
 }
 
@@ -352,10 +365,10 @@ pub enum LimitFault {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Cluster {
-    /// Services that get `--nodes`, `--binary`, `--upgrade-to` and `--node-flag`. They must run the same program. The
-    /// default is that of the clients, or else the largest.
+    /// Services to which `--nodes`, `--binary`, `--upgrade-to` and `--node-flag` apply. They must all run the same
+    /// program. By default, the service that clients talk to, or else the largest service.
     pub tested: Vec<String>,
-    /// Number of nodes in runs without `--nodes`. The default is 5.
+    /// Number of nodes in runs without `--nodes`. The default is 5. The flag itself accepts only 1 to 9.
     pub nodes: Option<Size>,
     /// Smallest number of nodes that the file works for, also in a swarm.
     pub min_nodes: Option<Size>,
@@ -363,19 +376,21 @@ pub struct Cluster {
     pub max_nodes: Option<Size>,
     /// Commands to run once, after all nodes have started. Each is repeated until it succeeds.
     pub setup: Vec<Vec<String>>,
-    /// Node whose placeholders `setup` gets: `n1` (the default) or another name, `leader`, or `any` to try each in turn.
+    /// Node whose values the placeholders in `setup` get: a name such as `n1` (the default), `leader`, or `any` to try
+    /// each node in turn.
     pub setup_on: SetupOn,
     /// Time within which all nodes must be ready. The default is 60 s.
     pub starts_within: Option<Time<1000>>,
-    /// Time that the cluster needs to replace its leader. Every second cut, kill or pause lasts this much longer.
+    /// Time that the cluster needs to replace its leader. Half of all partitions, kills and pauses are extended by this
+    /// time, so that they cause a failover.
     pub fails_over_within: Option<Time<0>>,
     /// Time to recover after the last heal, in addition to `fails_over_within`. The default is 60 s.
     pub recovers_within: Time<0, { 30 * 86_400 }>,
-    /// Links of a run without `--links`. The default, `packets`, works even if nodes advertise their own addresses, but
-    /// needs the sandbox.
+    /// How network faults are injected in runs without `--links`. The default, `packets`, works even if nodes advertise
+    /// their own addresses, but needs the sandbox.
     pub links: Links,
-    /// The culprit if the cluster does not start: the `file` (the default, exit code 69) or the `database` (exit code
-    /// 4).
+    /// What to blame if the cluster does not start: this system `file` (the default, exit code 69) or the `database`
+    /// (exit code 4).
     pub blame_for_failed_start: Blame,
 }
 
@@ -475,7 +490,7 @@ pub(super) fn separator() -> String {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Client {
-    /// Service or group that clients talk to. It is needed if there are several.
+    /// Service or group that clients talk to. Required if the system has several services.
     pub service: Option<String>,
     /// Fixed port at which that service listens for clients.
     pub port: Option<NonZeroU16>,
@@ -488,7 +503,7 @@ pub struct Client {
     /// `true` if the node's own program speaks the client protocol, as for a library.
     #[serde(default)]
     pub in_node: bool,
-    /// Settings that the driver or the program gets in its first line. Values may have placeholders.
+    /// Settings that the client gets in the handshake. Values may contain placeholders.
     #[serde(default)]
     pub settings: toml::Table,
     /// Nodes that serve clients. The default is `any`.
@@ -496,8 +511,8 @@ pub struct Client {
     pub served_by: ServedBy,
     /// Time limit of an operation. The default is 1 s.
     pub timeout: Option<Time<10>>,
-    /// Levels for `--isolation`: `read-uncommitted`, `read-committed`, `repeatable-read` or `serializable`. Not with HTTP
-    /// requests.
+    /// Levels for `--isolation`: `read-uncommitted`, `read-committed`, `repeatable-read` or `serializable`. Not
+    /// available if the client consists of HTTP requests.
     #[serde(default)]
     pub isolation: Levels,
     /// HTTP request that reads a key.
@@ -508,7 +523,8 @@ pub struct Client {
     pub cas: Option<Request>,
     /// HTTP request that deletes a key.
     pub delete: Option<Request>,
-    /// Size of the largest value that the database takes, up to 1,000,000 bytes. 0 turns padding off.
+    /// Size of the largest value that the database accepts, up to 1,000,000 bytes. Ordeal pads values up to this size,
+    /// and 0 turns padding off.
     pub max_value_size: Option<usize>,
 }
 
@@ -578,14 +594,15 @@ pub struct Request {
     /// The method. The default is `GET`.
     #[serde(default = "get")]
     pub method: String,
-    /// The path. It may have `{key}`; in a write `{value}`, and in a `cas` `{old}` and `{new}`.
+    /// The path. It may contain `{key}`. A write may also use `{value}`, and a `cas` may use `{old}` and `{new}`.
     pub path: String,
-    /// The body, which is sent as JSON. It has the same placeholders.
+    /// The body, which is sent as JSON. It may contain the same placeholders as `path`.
     pub body: Option<String>,
-    /// Up to 32 headers. Values may have those placeholders, and `{setting.NAME}`.
+    /// Up to 32 headers. Values may contain the same placeholders as `path`, and `{setting.NAME}`.
     #[serde(default)]
     pub headers: Headers,
-    /// Status codes of success. The default is `[200]`. A code that no field lists leaves the outcome unknown.
+    /// Status codes that mean success. The default is `[200]`. If no field lists the status code of a reply, the
+    /// operation is indeterminate (`info`).
     #[serde(default = "ok")]
     pub ok: Vec<u16>,
     /// Status codes that mean that the key of a read or a delete is absent.
@@ -615,34 +632,35 @@ fn ok() -> Vec<u16> {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Leader {
-    /// Service or group that has the leader. By default, that of the clients.
+    /// Service or group that has the leader. By default, the service that clients talk to.
     pub service: Option<String>,
-    /// One of `ports`. By default, the request goes to the port for clients.
+    /// Name of the port from `ports` that gets the request. By default, the client port.
     pub port: Option<String>,
-    /// Path of a `GET` request that every node answers with JSON. Without it, the table only names a service.
+    /// Path of a `GET` request that every node answers with JSON. Without a path, this table only says which service
+    /// has the leader.
     pub path: Option<String>,
     /// Headers of that request, with placeholders.
     #[serde(default)]
     pub headers: Headers,
     /// JSON pointer to the node's role.
     pub role: Option<String>,
-    /// The role of the leader.
+    /// Value of the role that the leader reports.
     #[serde(default)]
     pub is: serde_json::Value,
     /// JSON pointer to the term, if the database has one.
     pub term: Option<String>,
-    /// JSON pointer to the position of the log, a number that grows with it.
+    /// JSON pointer to the node's log position, a number that grows with its log.
     pub position: Option<String>,
     /// JSON pointer to the position up to which the node has applied its log.
     pub applied: Option<String>,
     /// JSON pointer to the leader that the node follows: its `{id}` or its `{name}`.
     pub leader: Option<String>,
-    /// Values of the role at a node that asks for votes.
+    /// Values of the role that a candidate reports.
     #[serde(default)]
     pub candidate: Vec<serde_json::Value>,
     /// JSON pointer to the commit index.
     pub commit: Option<String>,
-    /// JSON pointer to the node that has this node's vote.
+    /// JSON pointer to the node that this node has voted for.
     pub vote: Option<String>,
     /// JSON pointer to a digest of the state at `applied`.
     pub digest: Option<String>,
@@ -652,7 +670,7 @@ pub struct Leader {
     pub outgoing: Option<String>,
     /// JSON pointer to the list of learners.
     pub learners: Option<String>,
-    /// JSON pointer to the index of the log entry that has set the members.
+    /// JSON pointer to the log index of the current membership configuration.
     pub members_index: Option<String>,
     /// JSON pointer to a value that changes whenever the server starts.
     pub incarnation: Option<String>,

@@ -14,7 +14,7 @@ use console::closest::no_such;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Level {
-    /// Consistency model that the database documents for the level, by Elle's name.
+    /// Consistency model that the database documents for this level. The names are those of Elle.
     pub promise: String,
     /// Settings of the clients at this level. They replace those of the same name in
     /// `client.settings`.

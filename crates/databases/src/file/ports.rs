@@ -19,7 +19,7 @@ pub type Ports = Names<Option<NonZeroU16>>;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Peers {
-    /// How the list writes each node, such as `{address}:{port.etcd}`.
+    /// Template for each node in the list, such as `{address}:{port.etcd}`.
     pub each: String,
     /// Separator of the nodes. The default is a comma.
     #[serde(default = "separator")]

@@ -24,9 +24,9 @@ const LINES: usize = 3;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PreloadTable {
-    /// Command that stores old data. Each line of its standard input has a key, a tab and a value.
+    /// Command that stores the preloaded data. Each line of its standard input has a key, a tab and a value.
     command: Vec<String>,
-    /// Its time limit. The default is 300 s.
+    /// Time limit of the command. The default is 300 s.
     timeout: Option<Time<1>>,
 }
 

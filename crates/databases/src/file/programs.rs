@@ -20,15 +20,16 @@ const MOST: usize = 8;
 pub struct Program {
     /// Program and arguments.
     pub command: Vec<String>,
-    /// User that it runs as, in place of the node's. This user owns `{data}/NAME`.
+    /// User that the program runs as, instead of the node's user. This user owns `{data}/NAME`.
     pub user: Option<String>,
-    /// Environment variables, beside the node's.
+    /// Environment variables, in addition to those of the node.
     pub environment: BTreeMap<String, String>,
-    /// One of `ports`. The program starts when the node accepts connections there.
+    /// Name of a port from `ports`. The program starts once the node accepts connections on that port.
     pub after_port: Option<String>,
-    /// Another program that starts and restarts this one. Ordeal finds its processes by their name in `ps`.
+    /// Name of another program that starts and restarts this program. Ordeal then finds this program's processes by
+    /// their name, as `ps` shows it.
     pub started_by: Option<String>,
-    /// `true` if a clean shutdown takes SIGINT. By default as for the node.
+    /// `true` if the signal for a clean shutdown is SIGINT. The default is the node's `stops_by_interrupt`.
     pub stops_by_interrupt: Option<bool>,
 }
 

@@ -38,9 +38,9 @@ pub type Vary = BTreeMap<String, Choices>;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(remote = "Self", deny_unknown_fields)]
 pub struct Choices {
-    /// The values. One that is listed twice is drawn twice as often.
+    /// The values to pick from. A value that is listed twice is picked twice as often.
     pub(super) values: Vec<Text>,
-    /// `true` if a restart of a node may draw again.
+    /// `true` if a node may get a different value each time it restarts.
     #[serde(default)]
     pub(super) restart: bool,
 }

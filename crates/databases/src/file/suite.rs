@@ -31,19 +31,22 @@ const PLACEHOLDERS: [&str; 4] = ["here", "work", "run", "history"];
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct CommandsTable {
-    /// Directory with the commands, or with a directory for each template. Without it, only the templates in images run.
+    /// Directory that contains the test commands, or one subdirectory for each template (a set of test commands).
+    /// Without this field, only the templates inside images run.
     pub directory: Option<PathBuf>,
-    /// Service on whose nodes they run; `node` names that of `[node]`. Without it, they run where clients do.
+    /// Service on whose nodes the commands run. `node` means the nodes of the table `[node]`. Without this field, the
+    /// commands run where the clients run.
     pub service: Option<String>,
     /// Environment variables of each call.
     environment: BTreeMap<String, String>,
-    /// Time limit of `first_`, `eventually_` and `finally_`, and of the calls that still run after the faults. The default
-    /// is 4 minutes.
+    /// Time limit of the `first_`, `eventually_` and `finally_` commands, and of commands that are still running when
+    /// the faults end. The default is 4 minutes.
     timeout: Option<Time<100, 86_400>>,
-    /// `true` begins only after a program has written the setup record. That is the default if an image has templates.
+    /// If `true`, the commands start only after a program has written the record `antithesis_setup`. That is the
+    /// default if an image has templates.
     wait_for_setup: Option<bool>,
-    /// Command that prints the version of a library that the commands test, within 5 s. Reports and known failures then go
-    /// by this version.
+    /// Command that prints, within 5 s, the version of the library that the commands test. Reports and known failures
+    /// then use this version.
     version_command: Vec<String>,
 }
 
@@ -53,14 +56,15 @@ pub struct CommandsTable {
 pub struct CheckTable {
     /// Program and arguments. Exit code 0 means valid, 1 invalid, and any other unknown.
     command: Vec<String>,
-    /// Nodes that it asks while they serve. Without it, the check runs after all nodes have stopped.
+    /// Nodes against which the check runs while they are still serving. Without this field, the check runs after all
+    /// nodes have stopped.
     on: Option<On>,
-    /// Service of those nodes.
+    /// Service from which `on` chooses the nodes.
     pub(super) service: Option<String>,
     /// Environment variables.
     #[serde(default)]
     environment: BTreeMap<String, String>,
-    /// Its time limit. The default is 4 minutes.
+    /// Time limit of the check. The default is 4 minutes.
     timeout: Option<Time<100, 86_400>>,
 }
 

@@ -23,11 +23,11 @@ const USUAL_MARGIN: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Promises {
-    /// Service or group whose failovers excuse anomalies, and for which `may_end_under` and `serves_with` hold. By default,
-    /// all.
+    /// Service or group whose failovers count for `at-failover`, and to which `may_end_under` and `serves_with` apply.
+    /// By default, all services.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
-    /// Promises of single services or groups, by name. They replace the fields of the same names.
+    /// Promises for single services or groups, by name. They override the fields of the same names in this table.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub services: BTreeMap<String, OfService>,
     /// When an acknowledged write or message may be lost. The default is `never`, as for all anomalies.
@@ -35,12 +35,12 @@ pub struct Promises {
     pub lost_writes: When,
     /// When a read may return an earlier state.
     pub stale_reads: When,
-    /// Guarantee for the reads of a key. With `read-after-write`, a write may come and go until it is acknowledged. The
-    /// default is `linearizable`.
+    /// Guarantee for the reads of a key. With `read-after-write`, reads must see every acknowledged write, but may
+    /// disagree about a write that is not acknowledged yet. The default is `linearizable`.
     #[serde(skip_serializing_if = "Reads::is_linearizable")]
     pub reads: Reads,
-    /// `true` if a write that was never acknowledged may stay on some replicas only. It needs `read-after-write`, or stale
-    /// reads at all times.
+    /// `true` if a write that was never acknowledged may remain on only some replicas. This requires `reads =
+    /// "read-after-write"` or `stale_reads = "always"`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub partial_writes: bool,
     /// When a compare-and-set may get a mismatch although its condition is true.
@@ -48,35 +48,38 @@ pub struct Promises {
     pub spurious_mismatches: When,
     /// When a queue may deliver a message again.
     pub duplicates: When,
-    /// When two consumers may acknowledge a message that both got before either had done so.
+    /// When two consumers may both acknowledge the same message, if both received it before either acknowledged it.
     pub double_acks: When,
     /// When a queue may deliver messages out of order.
     pub reordering: When,
-    /// Time without faults before and after a change of the leader that belongs to the failover. The default is 3 s.
+    /// How far the failover window extends before and after a leader change. Time during a fault does not count towards
+    /// this margin. The default is 3 s.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover_margin: Option<Time<1>>,
     /// Largest difference between the wall clocks of two nodes that the database tolerates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clock_skew: Option<Time<1>>,
-    /// Faults and actions under which a node may exit, until `failover_margin` after their heal. Ordeal restarts it.
+    /// Faults and actions during which a node is allowed to exit, until `failover_margin` after their heal. Ordeal then
+    /// restarts the node.
     pub may_end_under: Vec<String>,
-    /// Faults and actions under which the database promises nothing, so the swarm skips them. With `power-loss`, a kill
-    /// keeps the page cache by default.
+    /// Faults and actions under which the database guarantees nothing, so the swarm skips them. If `power-loss` is
+    /// listed, a kill does not discard unsynced writes by default.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub void_under: Vec<String>,
-    /// Patterns of the files in which the database detects damage, under the keys `flip`, `zero` and `cut`. A plain list
-    /// means `flip`. Checksums of records rarely justify the other two, which can look like the end of a log.
+    /// Patterns of the files in which the database detects corruption, for each kind of damage: `flip`, `zero` and
+    /// `cut`. A plain list means `flip`. Checksums on records are rarely enough to detect `zero` and `cut`, which can
+    /// look like the end of a log.
     #[serde(skip_serializing_if = "DamagePatterns::is_empty")]
     pub detects_damage_in: DamagePatterns,
     /// Nodes that must be up and connected for the database to serve clients. The default is `majority`.
     pub serves_with: Quorum,
-    /// Faults of the other nodes through which a healthy core serves and stays calm. Unlike other promises, it demands
-    /// more.
+    /// Gray failures of a minority of nodes that the healthy majority must survive without an outage or repeated
+    /// elections. Unlike the other promises, each entry makes the checks stricter.
     ///
     /// Without this field, the database promises only service, and only under kills, pauses and clean cuts.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "kinds")]
     pub serves_through: Option<Kinds>,
-    /// Invariants of Raft that the nodes' statuses keep.
+    /// Invariants of Raft that Ordeal checks against the status that each node reports.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub invariants: BTreeSet<StatusRule>,
 }

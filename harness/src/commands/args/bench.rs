@@ -42,7 +42,7 @@ pub struct BenchArgs {
     /// Numbers of clients, separated by commas.
     #[arg(long, default_value = "1,16,64,256", value_name = "NUMBERS", value_delimiter = ',', value_parser = whole::<usize>(1, 1000))]
     pub clients: Vec<usize>,
-    /// Most clients of etcd that share a connection. Clients of the node have one each.
+    /// Maximum number of etcd clients that share a connection. Each client of node has its own connection.
     #[arg(long, default_value = "8", value_name = "N", value_parser = whole::<usize>(1, 100))]
     pub per_connection: usize,
     /// Number of times that each load runs on each cluster, in turn.

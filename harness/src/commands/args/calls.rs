@@ -16,16 +16,17 @@ const USUAL_AT_ONCE: u8 = 4;
 /// Flags about commands.
 #[derive(Clone, Debug, Default, Args)]
 pub struct CallArgs {
-    /// Template whose commands run, if the system has several [default: the seed chooses].
+    /// Set of test commands (template) to run, if the system has several [default: chosen by the seed].
     #[arg(long, value_name = "NAME", hide_short_help = true)]
     pub template: Option<String>,
-    /// Leave out the command with this file name; may be given several times.
+    /// Skip the test command with this file name. May be repeated.
     #[arg(long = "skip-command", value_name = "NAME", hide_short_help = true)]
     pub skipped: Vec<String>,
-    /// Number of parallel drivers at the same time [default: 4, or --concurrency if there is no client].
+    /// Number of parallel_driver_ commands that run at the same time [default: 4, or --concurrency if there is no
+    /// client].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u8>(1, MOST_AT_ONCE.into()), hide_short_help = true)]
     pub drivers: Option<u8>,
-    /// Let all faults, also those of a swarm, kill these services although they run the test.
+    /// Allow all faults, including those of a swarm, to kill these services although they run the test commands.
     #[arg(
         long,
         value_name = "SERVICES",

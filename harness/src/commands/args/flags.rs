@@ -28,7 +28,8 @@ const STORE: &str = "Only for the built-in store";
 /// The flags of a run. `run -h` shows those that most runs need.
 #[derive(Debug, Args)]
 pub struct RunArgs {
-    /// The system under test: a name (`ordeal list systems`), a Compose file or a system file, perhaps with :VARIANT.
+    /// The system under test: a name (`ordeal list systems`), a Compose file or a system file. Append :VARIANT to
+    /// choose a variant.
     #[arg(long, default_value = "node", help_heading = TESTED)]
     pub system: String,
     /// Size of the cluster, 1 to 9.
@@ -37,14 +38,16 @@ pub struct RunArgs {
     /// The system's binary or image [default: built from this workspace, or found next to the harness].
     #[arg(long, value_name = "FILE", help_heading = TESTED)]
     pub binary: Option<PathBuf>,
-    /// Replace the binary or image of one node after the other by this one, while clients work and faults act.
+    /// Do a rolling upgrade to this binary or image, while clients work and faults are injected.
     #[arg(long, value_name = "FILE", hide_short_help = true, help_heading = TESTED)]
     pub upgrade_to: Option<PathBuf>,
-    /// Services of a system file to which --nodes, --binary, --upgrade-to and --node-flag apply [default: that of the clients].
+    /// Services of a system file to which --nodes, --binary, --upgrade-to and --node-flag apply [default: the service
+    /// that clients talk to].
     #[arg(long, value_name = "NAMES", value_delimiter = ',', hide_short_help = true, help_heading = TESTED)]
     pub service: Vec<String>,
-    /// When the leader answers a write: majority (after the commit), sync (after every node has it), semi-sync (after
-    /// one follower has it) or async (at once). PostgreSQL also has remote-apply.
+    /// When the leader acknowledges a write, for the systems node and postgres: majority (after the commit), sync
+    /// (after every node has the write), semi-sync (after one follower has it) or async (immediately). postgres also
+    /// has remote-apply.
     #[arg(long, default_value = "majority", value_name = "MODE", hide_short_help = true, help_heading = TESTED)]
     pub replication: String,
     /// Pass a flag to every node, as in --node-flag=--snapshot-every=20. May be repeated.
@@ -90,49 +93,51 @@ pub struct RunArgs {
     #[arg(long, allow_negative_numbers = true, value_parser = whole::<u64>(0, u64::MAX), help_heading = CLIENTS)]
     pub seed: Option<u64>,
     /// Faults to inject, separated by commas, or none. Each is NAME[:SETTING=VALUE…], such as
-    /// kill:leader:restart=5-400ms (`ordeal list faults`). `swarm` draws faults, cluster and load anew every few
-    /// seconds (docs/reference/swarm.md).
+    /// kill:leader:restart=5-400ms (`ordeal list faults`). `swarm` does many short runs, each with random faults,
+    /// cluster size and load (docs/reference/swarm.md).
     #[arg(long, default_value = "partition", value_name = "FAULTS", help_heading = FAULTS)]
     pub nemesis: String,
-    /// Time scale of faults: each lasts 0.2 to 1.6 times this, and so does the gap before the next
-    /// [default: 1s; with --cadence fast 250ms].
+    /// Time scale of faults: each fault, and each gap between faults, lasts 0.2 to 1.6 times this long [default: 1s;
+    /// with --cadence fast 250ms].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(0.05, 600.0), help_heading = FAULTS)]
     pub interval: Option<Duration>,
-    /// How densely faults follow each other: classic (at most two at a time), fast (at most four, shorter, often
-    /// aimed at the leader) or aimed (the same, also at important followers and right after elections).
+    /// How aggressive the nemesis is: classic (at most two faults at a time), fast (at most four shorter faults, which
+    /// often target the leader) or aimed (like fast, but faults also target the most and least up-to-date followers,
+    /// and follow elections).
     #[arg(long, default_value = "classic", value_name = "WHICH", hide_short_help = true, help_heading = FAULTS)]
     pub cadence: String,
-    /// Length of an episode of --nemesis swarm, which divides --time into such runs [default: fitted to the database;
-    /// 8s for node].
+    /// Length of each of the short runs (episodes) into which --nemesis swarm divides --time [default: fitted to the
+    /// database; 8s for node].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(1.0, 86_400.0), hide_short_help = true, help_heading = FAULTS)]
     pub episode: Option<Duration>,
-    /// Number of episodes of --nemesis swarm at the same time [default: as many as CPU and memory allow].
+    /// Number of concurrent episodes of --nemesis swarm [default: as many as CPU and memory allow].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u16>(1, 64), hide_short_help = true, help_heading = FAULTS)]
     pub jobs: Option<u16>,
     /// Do not record which functions the episodes of --nemesis swarm reach.
     #[arg(long, hide_short_help = true, help_heading = FAULTS)]
     pub no_coverage: bool,
-    /// Inject the faults listed in this TOML file at their times instead of random ones, or those of a schedule that
-    /// comes with Ordeal (`ordeal list schedules`; --interval stretches its times).
+    /// Instead of random faults, inject those of a schedule: a TOML file that lists faults with their times, or the
+    /// name of a schedule that comes with Ordeal (`ordeal list schedules`; --interval scales its times).
     #[arg(long, value_name = "FILE|NAME", hide_short_help = true, help_heading = FAULTS)]
     pub schedule: Option<PathBuf>,
     /// Repeat the plan of an earlier run, with the same faults on the same nodes at the same times. Flags that would
     /// change the plan are refused. The directory of a finding is repeated until it fails or is shown to be gone.
     #[arg(long, value_name = "RUN", help_heading = FAULTS)]
     pub replay: Option<PathBuf>,
-    /// Maximum number of nodes that faults may take down at once [default: one fault may take down all its targets;
-    /// several together leave a majority up].
+    /// Maximum number of nodes that faults may take down at once [default: a single fault may take down all its
+    /// targets; overlapping faults leave a majority up].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u16>(1, 9), hide_short_help = true, help_heading = FAULTS)]
     pub max_down: Option<u16>,
-    /// Let faults that overlap take down a majority.
+    /// Allow overlapping faults to take down a majority of the nodes.
     #[arg(long, conflicts_with = "max_down", hide_short_help = true, help_heading = FAULTS)]
     pub allow_quorum_loss: bool,
     /// What a kill simulates: power-loss (unsynced writes are lost) or process (the page cache survives)
     /// [default: power-loss where the system supports it, as node does].
     #[arg(long, alias = "kill-means", value_name = "WHAT", hide_short_help = true, help_heading = FAULTS)]
     pub crash_model: Option<String>,
-    /// File system whose power losses the disks imitate: journaled (names stay in order, unsynced data may be lost),
-    /// ext4 (with its default options) or posix (only a sync of its directory makes a name durable).
+    /// File system whose behaviour at a power loss Ordeal imitates: journaled (creations, renames and removals stay in
+    /// order, and unsynced data may be lost), ext4 (with its default options) or posix (a creation, rename or removal
+    /// is durable only after an fsync of its directory).
     #[arg(long, value_name = "FS", default_value = "journaled", hide_short_help = true, help_heading = FAULTS)]
     pub disk_model: String,
     /// Save what a kill or a power loss would leave at rare disk steps and at early replies, and start copies on that.
@@ -141,42 +146,47 @@ pub struct RunArgs {
     /// Leave crash states out of a swarm.
     #[arg(long, conflicts_with = "crash_states", hide_short_help = true, help_heading = FAULTS)]
     pub no_crash_states: bool,
-    /// Start nodes that end by themselves again after a moment, as a service manager does. The run still fails.
+    /// Restart a node shortly after it crashes, as a service manager does. The crash still fails the run.
     #[arg(long, hide_short_help = true, help_heading = FAULTS)]
     pub restart_crashed: bool,
-    /// Draw these flags and settings of the system file's `vary` again at each restart of a node: --vary-at-restart=--cache,threads.
+    /// At each restart of a node, pick new values for these flags and settings from the system file's `vary`, as in
+    /// --vary-at-restart=--cache,threads.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', hide_short_help = true, help_heading = FAULTS)]
     pub vary_at_restart: Vec<String>,
-    /// Demand an effect of one fault, not of each, as in an episode of the swarm. Needs --cadence aimed or a named schedule.
+    /// Require only one kind of fault to have an effect instead of every kind, as an episode of the swarm does. Needs
+    /// --cadence aimed or a named schedule.
     #[arg(long, hide_short_help = true, help_heading = FAULTS)]
     pub any_effect: bool,
-    /// Count every lost acknowledged write as a violation, even in modes that allow such losses.
+    /// Count every lost acknowledged write as a violation, even if the replication mode or a promise allows the loss.
     #[arg(long, hide_short_help = true, help_heading = JUDGED)]
     pub strict: bool,
     /// Stop the run as soon as a violation is certain or a node crashes.
     #[arg(long, hide_short_help = true, help_heading = JUDGED)]
     pub stop_on_violation: bool,
-    /// Exit code of an interrupted run: that of its verdict, or 2 (unknown) unless it is invalid.
+    /// Exit code of an interrupted run: verdict (the code of its verdict so far), or unknown (2, unless the run is
+    /// already invalid).
     #[arg(long, default_value = "verdict", value_name = "WHAT", hide_short_help = true, help_heading = JUDGED)]
     pub interrupted_is: InterruptedIs,
-    /// Limits on the service that clients get, in a JSON file: longest_outage_ms, outage_percent, p99_ms, recovery_ms.
+    /// JSON file with service level objectives that the run must meet: longest_outage_ms, outage_percent, p99_ms,
+    /// recovery_ms.
     #[arg(long, value_name = "FILE", hide_short_help = true, help_heading = JUDGED)]
     pub slo: Option<PathBuf>,
     /// Run the plan N times, each with the faults of the first run, and count the verdicts.
     #[arg(long, default_value = "1", value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 10_000), hide_short_help = true, help_heading = RUNS)]
     pub repeat: u32,
-    /// How links between nodes can be disturbed: proxies, packets (any system; needs the sandbox) or none
+    /// How network faults are injected: proxies, packets (works with any system, but needs the sandbox) or none
     /// [default: proxies; for a system file packets, where the sandbox works].
     #[arg(long, value_name = "WHAT", hide_short_help = true, help_heading = RUNS)]
     pub links: Option<String>,
-    /// Run in private namespaces, so that no process is left behind: auto (where possible), on (or refuse to run) or off.
+    /// Run in private Linux namespaces, so that no process is left behind: auto (where possible), on (refuse to run
+    /// without them) or off.
     #[arg(long, alias = "box", default_value = "auto", value_name = "WHEN", hide_short_help = true, help_heading = RUNS)]
     pub sandbox: String,
     /// Directory in which each run gets a directory of its own.
     #[arg(long, default_value = "results", value_name = "DIRECTORY", help_heading = RUNS)]
     pub out: PathBuf,
-    /// Files to keep of a run: all; failed (a valid run loses the evidence and data of its nodes); or figures (a valid run
-    /// keeps only plan, verdict and report) [default: all; failed with --repeat and in `modes`].
+    /// Which files a run keeps: all; failed (a valid run deletes its nodes' data and event logs); or figures (a valid
+    /// run keeps only its plan, verdict and report) [default: all; failed with --repeat and in `modes`].
     #[arg(long, value_name = "WHAT", hide_short_help = true, help_heading = RUNS)]
     pub keep: Option<Keep>,
     /// Print only the verdict.
@@ -194,7 +204,7 @@ pub struct RunArgs {
     #[command(flatten, next_help_heading = RUNS)]
     /// Output for a CI system.
     pub ci: CiArgs,
-    /// Also show the run on a live page, for browsers on this machine.
+    /// Also serve a live view of the run, for browsers on this machine.
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "127.0.0.1:0", require_equals = true, value_parser = address, help_heading = RUNS)]
     pub live: Option<SocketAddr>,
     /// Plant bugs in the nodes, separated by commas (`ordeal list bugs`).
@@ -208,7 +218,7 @@ pub struct RunArgs {
 /// Exit code of an interrupted run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum InterruptedIs {
-    /// That of the verdict on the recorded part
+    /// The exit code of the verdict on the part that was recorded
     #[default]
     Verdict,
     /// 2 (unknown), unless the database broke a promise
@@ -238,7 +248,7 @@ pub struct TableArgs {
     /// Operations a second.
     #[arg(long, default_value = "300", allow_negative_numbers = true, value_parser = rate)]
     pub rate: f64,
-    /// How links can be disturbed: proxies, packets or none [default: as for a run].
+    /// How network faults are injected: proxies, packets or none [default: as for a run].
     #[arg(long, value_name = "WAY")]
     pub links: Option<String>,
     /// Number of runs at the same time.
@@ -250,7 +260,7 @@ pub struct TableArgs {
     /// Directory for the runs, which are sorted by system and fault.
     #[arg(long, default_value = "results/table", value_name = "DIRECTORY")]
     pub out: PathBuf,
-    /// Begin anew, even if the same table was stopped before its end.
+    /// Start again from the beginning, instead of resuming an interrupted table.
     #[arg(long)]
     pub fresh: bool,
     /// Run in private namespaces: auto, on or off.
@@ -261,13 +271,13 @@ pub struct TableArgs {
 /// Flags of `ordeal campaign`.
 #[derive(Clone, Debug, Args)]
 pub struct CampaignArgs {
-    /// File that says what is tested, and for how long (docs/reference/campaigns.md).
+    /// Campaign file, which says what is tested and for how long (docs/reference/campaigns.md).
     #[arg(required_unless_present = "preset", conflicts_with = "preset")]
     pub file: Option<PathBuf>,
-    /// Do a campaign that comes with Ordeal, for ten minutes, two hours or half a day.
+    /// Instead of a campaign file, use a preset that runs the swarm for ten minutes, two hours or twelve hours.
     #[arg(long, value_name = "NAME")]
     pub preset: Option<Preset>,
-    /// Test these systems instead, separated by commas: names, Compose files or system files.
+    /// Test these systems instead of the campaign's own, separated by commas: names, Compose files or system files.
     #[arg(long, value_name = "SYSTEMS", value_delimiter = ',')]
     pub system: Vec<String>,
     /// The system's binary or image.
@@ -279,11 +289,11 @@ pub struct CampaignArgs {
     /// Number of runs at the same time [default: as many as CPU and memory allow].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u16>(1, 64))]
     pub jobs: Option<u16>,
-    /// Do only a part of the runs, such as 2/3 for the second of three machines (`ordeal merge` joins them).
+    /// Do only one shard of the runs, such as 2/3 on the second of three machines (`ordeal merge` joins the shards).
     #[arg(long, value_name = "I/N", allow_negative_numbers = true)]
     pub shard: Option<Shard>,
-    /// Files to keep of a run: all; failed (a valid run loses the evidence and data of its nodes); or figures (a valid run
-    /// keeps only plan, verdict and report).
+    /// Which files each run keeps: all; failed (a valid run deletes its nodes' data and event logs); or figures (a
+    /// valid run keeps only its plan, verdict and report).
     #[arg(
         long,
         value_name = "WHAT",
@@ -291,7 +301,8 @@ pub struct CampaignArgs {
         hide_possible_values = true
     )]
     pub keep: Keep,
-    /// Limit of the directory in megabytes. The campaign thins out its own runs to stay below it, unless --keep is all.
+    /// Size limit of the campaign's directory in megabytes. To stay below it, the campaign deletes files of its own
+    /// runs, unless --keep is all.
     #[arg(long, value_name = "MB", default_value_t = DISK_LIMIT_MB, allow_negative_numbers = true, value_parser = whole::<u64>(1, 100_000_000))]
     pub disk_limit: u64,
     /// Directory for the runs and the page with all results [default: results/campaigns/NAME].
@@ -300,7 +311,7 @@ pub struct CampaignArgs {
     /// Do not record which functions the runs reach.
     #[arg(long)]
     pub no_coverage: bool,
-    /// Begin anew, even if the same campaign was stopped before its end.
+    /// Start again from the beginning, instead of resuming an interrupted campaign.
     #[arg(long)]
     pub fresh: bool,
     #[command(flatten)]
@@ -336,13 +347,13 @@ pub struct CiArgs {
     /// Print annotations for GitHub Actions, and add a summary to the page of the job.
     #[arg(long, hide_short_help = true)]
     pub github: bool,
-    /// Failures that are known already and do not fail the job. A campaign NAME.toml reads NAME.known.toml.
+    /// File of known failures, which do not fail the job. A campaign NAME.toml reads NAME.known.toml by default.
     #[arg(long, value_name = "FILE", hide_short_help = true)]
     pub known: Option<PathBuf>,
     /// Copy the reports of the worst runs into this directory, with a page that lists all runs.
     #[arg(long, value_name = "DIRECTORY", hide_short_help = true)]
     pub artifacts: Option<PathBuf>,
-    /// Largest size of that directory in megabytes.
+    /// Size limit of the --artifacts directory in megabytes.
     #[arg(long, value_name = "MB", default_value = "100", allow_negative_numbers = true, value_parser = whole::<u64>(1, 1_000_000), hide_short_help = true)]
     pub artifacts_limit: u64,
     /// What an unknown result counts as: unknown (exit code 2), or ok (0) for machines that are often too busy.
@@ -354,7 +365,7 @@ pub struct CiArgs {
         hide_short_help = true
     )]
     pub unknown_is: UnknownIs,
-    /// End with exit code 2 if a sometimes, reachable or always assertion held in no run.
+    /// Exit with code 2 if an assertion of the kind sometimes, reachable or always was never satisfied in any run.
     #[arg(long, hide_short_help = true)]
     pub fail_unreached: bool,
 }
@@ -383,7 +394,7 @@ pub enum Preset {
 /// Flags of `ordeal merge`.
 #[derive(Clone, Debug, Args)]
 pub struct MergeArgs {
-    /// Directories of the parts.
+    /// Directories of the shards.
     #[arg(required = true, value_name = "DIRECTORY")]
     pub parts: Vec<PathBuf>,
     /// New directory for all runs and the page with their results.
@@ -401,13 +412,14 @@ pub struct RecallArgs {
     /// the healthy node].
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub bugs: Vec<String>,
-    /// Hunt the planted bugs through this system file of node, as any other database is hunted.
+    /// Search for the planted bugs through this system file for node, so that the swarm treats node like any other
+    /// database.
     #[arg(long, value_name = "FILE", conflicts_with = "published")]
     pub system: Option<String>,
-    /// Hunt the published bugs of real databases that the files in this directory describe, such as `bugs`.
+    /// Search for the published bugs of real databases that the files in this directory describe, such as `bugs`.
     #[arg(long, value_name = "DIRECTORY")]
     pub published: Option<PathBuf>,
-    /// Time to find a bug in one try, with starts and checks [default: 120s; 10m with --published].
+    /// Time limit of one try to find a bug, including cluster starts and checks [default: 120s; 10m with --published].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(BUDGET[0], 86_400.0))]
     pub budget: Option<Duration>,
     /// Number of tries at the same time. They share the machine, so each finds less.
@@ -422,7 +434,7 @@ pub struct RecallArgs {
     /// Directory for the table and the runs that found something.
     #[arg(long, default_value = "results/recall", value_name = "DIRECTORY")]
     pub out: PathBuf,
-    /// Begin anew, without the tries that are stored.
+    /// Start again from the beginning, and ignore the stored tries.
     #[arg(long)]
     pub fresh: bool,
 }
@@ -435,10 +447,10 @@ pub struct ShrinkArgs {
     /// Time for the search, such as 10m or 2h.
     #[arg(long, default_value = "30m", value_name = "TIME", allow_negative_numbers = true, value_parser = time(BUDGET[0], BUDGET[1]))]
     pub budget: Duration,
-    /// Another build of the database [default: the one that the run had].
+    /// Another build of the database [default: the build that the run used].
     #[arg(long, value_name = "FILE")]
     pub binary: Option<PathBuf>,
-    /// Known failures. Of several failures in the run, the gravest other one is shrunk.
+    /// File of known failures. If the run has several failures, the most severe one that is not known is shrunk.
     #[arg(long, value_name = "FILE")]
     pub known: Option<PathBuf>,
     /// Directory for the smallest schedule and a run that failed with it [default: results/shrink/RUN].

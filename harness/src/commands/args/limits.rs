@@ -13,18 +13,18 @@ pub struct LimitArgs {
     /// Time that a client waits for a reply [default: as in the system file, or 1s].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(0.01, 3600.0), hide_short_help = true)]
     operation_timeout: Option<Duration>,
-    /// Time that the cluster may take until it is ready [default: as in the system file, or 60s].
+    /// Time limit for the cluster to become ready [default: as in the system file, or 60s].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(1.0, 3600.0), hide_short_help = true)]
     starts_within: Option<Duration>,
-    /// Time that the cluster needs to replace its leader. Every second partition, kill or pause lasts this much
-    /// longer [default: as in the system file, or 0].
+    /// Time that the cluster needs to replace its leader. Half of all partitions, kills and pauses are extended by this
+    /// time [default: as in the system file, or 0].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(0.0, 3600.0), hide_short_help = true)]
     fails_over_within: Option<Duration>,
-    /// Time for which a connected majority may serve nobody [default: ten of the failovers that the run or the swarm
-    /// has measured, and at least 10s].
+    /// Longest allowed outage while a majority of the nodes is healthy and connected [default: ten times the failover
+    /// time that the run or the swarm has measured, and at least 10s].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(1.0, 86_400.0), hide_short_help = true)]
     serves_within: Option<Duration>,
-    /// Time that each of your own commands may take without faults, and each of your own checks [default: as in the
+    /// Time limit for each of your own checks, and for each test command while there are no faults [default: as in the
     /// system file, or 4m].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(0.1, 86_400.0), hide_short_help = true)]
     command_timeout: Option<Duration>,

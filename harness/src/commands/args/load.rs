@@ -20,25 +20,25 @@ const OLD_VALUE_SIZE: usize = 100;
 /// Flags about the load.
 #[derive(Clone, Debug, Default, Args)]
 pub struct LoadArgs {
-    /// Begin operations at the times that --rate sets, even if earlier ones have not ended. Latency then counts from
-    /// those times.
+    /// Start operations at the fixed rate of --rate, even if earlier operations have not finished. Latency is then
+    /// measured from the intended start, which avoids coordinated omission.
     #[arg(long, hide_short_help = true)]
     pub open_loop: bool,
     /// How unevenly clients choose keys: the exponent of Zipf's law, 0 to 5.
     #[arg(long, default_value = "0", value_name = "EXPONENT", allow_negative_numbers = true, value_parser = skew, hide_short_help = true)]
     pub skew: f64,
-    /// Share of operations that only read, in percent [default: by the workload].
+    /// Percentage of operations that only read [default: depends on the workload].
     #[arg(long, value_name = "PERCENT", allow_negative_numbers = true, value_parser = whole::<u8>(0, 100), hide_short_help = true)]
     pub reads: Option<u8>,
-    /// Isolation level of transactions: read-uncommitted, read-committed, repeatable-read or serializable
-    /// [default: as the database's own; serializable for bank].
+    /// Isolation level of transactions: read-uncommitted, read-committed, repeatable-read or serializable [default: the
+    /// database's own default; serializable for bank].
     #[arg(long, value_name = "LEVEL", hide_short_help = true)]
     pub isolation: Option<String>,
     /// Check transactions against this consistency model, from read-uncommitted to strict-serializable
     /// [default: what the database documents for its isolation level].
     #[arg(long, value_name = "MODEL", value_parser = model, hide_short_help = true)]
     pub consistency_model: Option<Model>,
-    /// Nodes that answer transactions which only read: primary or any (postgres).
+    /// Nodes that serve read-only transactions, for the system postgres: primary or any.
     #[arg(
         long,
         default_value = "primary",
@@ -46,25 +46,28 @@ pub struct LoadArgs {
         hide_short_help = true
     )]
     pub read_from: String,
-    /// Pad values and messages to this many bytes, if the clients can. Reads then check every byte.
+    /// Pad values and messages to this many bytes, if the client supports padding. Reads then check every byte.
     #[arg(long, value_name = "BYTES", allow_negative_numbers = true, value_parser = whole::<usize>(1, protocol::padding::LARGEST as _), hide_short_help = true)]
     pub value_size: Option<usize>,
-    /// Most steps of a transaction of append or wr [default: 4].
+    /// Maximum number of steps in a transaction of the workloads append and wr [default: 4].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 100), hide_short_help = true)]
     pub txn_length: Option<u32>,
-    /// Writes after which append or wr go on with a new key [default: 64 for append; wr keeps its keys].
+    /// Number of writes after which the workloads append and wr move on to a new key [default: 64 for append; wr keeps
+    /// its keys].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 10_000), hide_short_help = true)]
     pub writes_per_key: Option<u32>,
-    /// Pause for this long on average after one of four steps of a transaction, if the clients can, as those of SQL.
+    /// Pause after a quarter of the steps of a transaction, for this long on average. The client must support pauses,
+    /// as the SQL clients do.
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(0.001, 10.0), hide_short_help = true)]
     pub txn_pause: Option<Duration>,
-    /// Spread the keys of append or wr over this many tables, if the clients can, as those of SQL.
+    /// Spread the keys of the workloads append and wr over this many tables. The client must support tables, as the SQL
+    /// clients do.
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 1000), hide_short_help = true)]
     pub tables: Option<u32>,
-    /// Go on with a new table after this many keys, if the clients can.
+    /// Move on to a new table after this many keys, if the client supports tables.
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 1_000_000), hide_short_help = true)]
     pub keys_per_table: Option<u32>,
-    /// Keep each watch open until it fails, also through faults, if the clients can, as that of etcd.
+    /// Keep each watch open until it fails, even during faults. The client must support that, as the etcd client does.
     #[arg(long, hide_short_help = true)]
     pub open_watches: bool,
     /// Add a light load of writes that nothing overwrites, and read them from every node at the end.
@@ -73,14 +76,14 @@ pub struct LoadArgs {
     /// After the recovery, let the clients work for one second without a rate limit, and print their rate.
     #[arg(long, hide_short_help = true)]
     pub measure_peak: bool,
-    /// Load this many old keys first, change some of them beside the workload, and check a sample at the end
-    /// [default: none; a swarm draws it].
+    /// Preload this many keys, change some of them during the workload, and check a sample of them at the end [default:
+    /// none; a swarm picks a number].
     #[arg(long, value_name = "KEYS", allow_negative_numbers = true, value_parser = whole::<u32>(0, old_data::MOST_KEYS.into()), hide_short_help = true)]
     pub preload: Option<u32>,
-    /// Pad the values of old keys to this many bytes [default: 100, if the clients can].
+    /// Pad the values of preloaded keys to this many bytes [default: 100, if the client supports padding].
     #[arg(long, value_name = "BYTES", allow_negative_numbers = true, value_parser = whole::<usize>(0, old_data::LARGEST_VALUE as u64), hide_short_help = true)]
     pub preload_value_size: Option<usize>,
-    /// Seed of the values of old keys [default: --seed].
+    /// Seed for the values of preloaded keys [default: --seed].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u64>(0, u64::MAX), hide_short_help = true)]
     pub preload_seed: Option<u64>,
 }

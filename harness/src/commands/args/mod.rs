@@ -91,7 +91,7 @@ pub enum UserCommand {
     Check {
         /// The run's directory, such as results/latest.
         run: PathBuf,
-        /// Multiply the limits of all searches by a whole number from 1 to 1000. Each unit allows 1 GB of memory.
+        /// Multiply the checker's search limits by a whole number from 1 to 1000. Each unit allows 1 GB of memory.
         #[arg(long, value_name = "FACTOR", default_value_t = USUAL_BUDGET, value_parser = search_budget, allow_negative_numbers = true)]
         search_budget: u32,
     },
@@ -99,13 +99,13 @@ pub enum UserCommand {
     Table(TableArgs),
     /// Measure the speed of the built-in store beside that of etcd.
     Bench(BenchArgs),
-    /// Do many runs with fresh seeds, over systems, workloads and faults (docs/reference/campaigns.md).
+    /// Do many runs with new seeds, for combinations of systems, workloads and faults (docs/reference/campaigns.md).
     Campaign(CampaignArgs),
-    /// Join the parts of a campaign that several machines did.
+    /// Join the shards of a campaign that ran on several machines.
     Merge(MergeArgs),
     /// Measure how many planted or published bugs the swarm finds, and how soon (docs/reference/swarm.md).
     Recall(RecallArgs),
-    /// Shrink a failed run, and find out by experiments what its failure needs, and its cause.
+    /// Shrink a failed run, and do experiments to find the conditions and the cause of its failure.
     Shrink(ShrinkArgs),
     /// Do a run that another harness planned. It is on standard input.
     #[command(hide = true)]
@@ -118,7 +118,7 @@ pub enum UserCommand {
     CheckSystem(CheckSystemArgs),
     /// Test what works on this machine, and name what is missing.
     Doctor,
-    /// End processes that a killed harness left behind.
+    /// Kill the processes that were left behind when Ordeal itself was killed.
     Heal,
     /// Print a script that completes commands and flags in your shell.
     Completions {
