@@ -54,3 +54,9 @@ fn the_findings_and_command_lines_of_d3fa4393_work() {
 fn the_backups_old_data_and_coverage_of_9701eb7f_work() {
     check("9701eb7f");
 }
+
+#[test]
+#[ignore = "needs jq, the sandbox and FUSE"]
+fn the_crash_states_of_59182ab4_work() {
+    check("59182ab4");
+}

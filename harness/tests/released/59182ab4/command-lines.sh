@@ -1,0 +1,1 @@
+../588d74c1/command-lines.sh
