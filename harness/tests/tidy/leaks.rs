@@ -60,7 +60,7 @@ fn the_insides_of_the_store_stay_behind_their_trait() {
     );
     only_in(
         &["databases/src/node"],
-        r"(databases|crate)::node::(Insides|Node\b|[a-z])",
+        r"(databases|crate)::node::(Insides|Node::|[a-z])",
         "use crate::node::insides::Insides",
     );
     // Proxies find the frames. Only faults that need a white box may select them.

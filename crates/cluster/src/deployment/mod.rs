@@ -30,7 +30,7 @@ use records::plan::Plan;
 use records::run::observation::NodeStatus;
 
 pub use client::{Client, Error, Pinning};
-pub use profile::{Lifecycle, NodeProfile, Profile, RECOVERY_BOUND, Restart};
+pub use profile::{Lifecycle, NodeProfile, Profile, RECOVERY_BOUND, RestartPolicy};
 pub use protocols::{
     Administration, AppliedLogs, BulkLoad, Change, Hosts, Journal, Library, Members, Membership,
     Probes, Protocols, Reconfiguration, Remarks, Reports, SavedFiles, Supervision, Witness,

@@ -72,7 +72,7 @@ pub struct Lifecycle {
     /// True if exit code 0 means that it has done its job.
     pub may_complete: bool,
     /// Ends after which it starts again.
-    pub restart: Restart,
+    pub restart: RestartPolicy,
     /// Time that a container gets for a clean stop. Its runtime then kills it.
     pub grace_period: Option<Duration>,
 }
@@ -80,7 +80,7 @@ pub struct Lifecycle {
 /// Ends after which a node starts again, by the names that Docker and systemd use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Restart {
+pub enum RestartPolicy {
     /// None.
     #[default]
     No,

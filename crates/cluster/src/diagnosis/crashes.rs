@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 use sandbox::stacks::Stack;
 
 use crate::Diagnosis;
-use crate::deployment::Restart;
+use crate::deployment::RestartPolicy;
 use crate::nodes::programs::End;
 use log_search::{Answer, Reach, Span};
 use records::node::NodeId;
@@ -105,7 +105,7 @@ impl Diagnosis<'_> {
     /// Returns true if the node starts again after its latest crash.
     fn may_restart(self, node: NodeId) -> bool {
         let is_wanted = self.0.restarts
-            || self.0.deployment.node_profile(node).lifecycle.restart != Restart::No;
+            || self.0.deployment.node_profile(node).lifecycle.restart != RestartPolicy::No;
         let crashes = lock(&self.0.crashes);
 
         is_wanted && crashes.iter().filter(|crash| crash.node == node).count() <= MOST

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use sandbox::process::{Limit, ProcessTree};
 use serde::{Deserialize, Serialize};
 
-use crate::deployment::Restart;
+use crate::deployment::RestartPolicy;
 use crate::deployment::programs::Start;
 use crate::nodes::programs::Processes;
 use crate::{Member, ProcessControl, nanos};
@@ -153,8 +153,8 @@ impl ProcessControl<'_> {
             );
             // Servers that rely on a restart policy often fail until the services that they need are up.
             let tries_again = match is_clean {
-                true => lifecycle.restart == Restart::Always,
-                false => lifecycle.restart != Restart::No && !self.0.was_ready.load(Relaxed),
+                true => lifecycle.restart == RestartPolicy::Always,
+                false => lifecycle.restart != RestartPolicy::No && !self.0.was_ready.load(Relaxed),
             };
             if tries_again {
                 member.rests_since = Some(Instant::now());

@@ -54,7 +54,7 @@ struct Lines;
 impl Subscriber for Lines {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         let package = metadata.target().split("::").next().unwrap_or_default();
-        ["harness", "nemesis", "cluster"].contains(&package)
+        ["harness", "nemesis", "databases", "cluster"].contains(&package)
     }
 
     fn event(&self, event: &Event<'_>) {

@@ -22,7 +22,7 @@ use super::programs::Program;
 use super::services::{Names, Stage};
 use super::settings::{Settings, Text, Vary};
 use super::suite::{CheckTable, CommandsTable};
-use cluster::deployment::Restart;
+use cluster::deployment::RestartPolicy;
 use cluster::deployment::actions::Actions;
 use cluster::deployment::code_patterns::CodePatterns;
 use cluster::network::headers::Headers;
@@ -160,7 +160,7 @@ pub struct Node {
     /// Restart policy for a node that exits, as in Docker. The default is `no`. Once the cluster is ready, an exit with
     /// an error still counts as a crash, and the node is restarted at most five times.
     #[serde(default)]
-    pub restart: Restart,
+    pub restart: RestartPolicy,
     /// Services that must be ready before this service first starts. To wait for another stage than `ready`, write a
     /// table.
     #[serde(default)]
