@@ -4,6 +4,7 @@
 //! never data as a hole (lseek(2)).
 
 use std::fs::File;
+use std::num::NonZeroU64;
 use std::ops::Range;
 
 use rustix::fs::{Advice, SeekFrom, fadvise, seek};
@@ -39,6 +40,18 @@ pub(super) fn data_within(file: &File, bytes: Range<u64>) -> Vec<Range<u64>> {
         parts.push(start..from);
     }
     parts
+}
+
+/// Returns true if no write has reached these whole pages: they are a hole, or space that `fallocate(2)` has reserved.
+pub(super) fn is_unwritten(file: &File, pages: Range<u64>) -> bool {
+    // Reserved space counts as data while a read keeps it in the page cache.
+    let length = NonZeroU64::new(pages.end - pages.start);
+    let _ = fadvise(file, pages.start, length, Advice::DontNeed);
+
+    match seek(file, SeekFrom::Data(pages.start)) {
+        Ok(data) => data >= pages.end,
+        Err(error) => error == Errno::NXIO,
+    }
 }
 
 /// Returns the result of a large read if it lies within a hole. Nothing may change the file meanwhile.

@@ -32,7 +32,7 @@ pub(super) enum Step {
     },
     /// Two files or folders swapped their names. Each is given with its new one.
     Exchanged([(Id, Name); 2]),
-    /// A file got another length by another call than a write.
+    /// A file got another length by another call than a write, or got a hole.
     Resized(Id),
 }
 

@@ -11,8 +11,10 @@
 //! | a file that is truncated to 0, written and closed | is old, new, empty or partly zeros | is old or new | as in `journaled` |
 //! | what a node writes during its first start | is durable once the cluster is ready | as in `journaled` | needs syncs like any other write |
 //!
-//! A sync of a file commits the journal as far as the file's own metadata needs. For `fdatasync`, only its creation and
-//! its length count.
+//! A sync of a file commits the journal as far as the file's own metadata needs. For `fdatasync`, only its creation, its
+//! length and its extents count. The extents change with each `fallocate`, and with the first write into a hole or
+//! into reserved space. In the kernel's `fs/ext4`, these are the callers of `ext4_update_inode_fsync_trans` that set
+//! `i_datasync_tid`. A punched hole is an entry of the journal, as a truncation is.
 //!
 //! The model `ext4` follows the options `data=ordered`, `commit` and `auto_da_alloc` in the kernel's
 //! `Documentation/admin-guide/ext4.rst`. Even in this model, an unsynced file can lose data if it is renamed to an
@@ -20,7 +22,10 @@
 //! data and leave zeros. `journaled` covers that case.
 //!
 //! Tests run seeded sequences of calls on real file systems, and check that the models can leave each file as those do:
-//! `journaled` for ext4, `ext4` for ext4 with `dioread_lock`, and `posix` for ext4 and XFS.
+//! `journaled` for ext4, `ext4` for ext4 with `dioread_lock`, and `posix` for ext4 and XFS. In the other
+//! direction, they check that real ext4 can leave what `ext4` leaves after its greatest loss. That holds for files that
+//! end at a page boundary. After an append that begins within a file's last page, the next commit of real ext4 has the
+//! new length, and in some kernels also that page. The documentation promises neither, so the model may lose both.
 //!
 //! In all models:
 //!

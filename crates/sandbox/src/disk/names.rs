@@ -22,7 +22,7 @@ use super::unsynced::{Crash, Flush, Unsynced, WHOLE};
 use crate::util::sync::lock;
 
 /// Longest step of the clock for the times of files. A second write within one step changes no metadata.
-const TICK: Duration = Duration::from_millis(10);
+pub(super) const TICK: Duration = Duration::from_millis(10);
 
 /// Files of a disk, with the changes of their names that are not durable yet.
 #[derive(Debug)]
@@ -186,7 +186,7 @@ impl Names {
         Ok(())
     }
 
-    /// Runs a call that may change the length of a file. The call returns the new length if it did so.
+    /// Runs a call that may change the length of a file, or punch a hole. The call returns the new length if it did so.
     pub(super) fn resize(
         &mut self,
         file: Id,

@@ -69,6 +69,8 @@ struct Version {
     until: Instant,
     /// Saved states share them, so a clone is quick.
     bytes: Arc<Vec<u8>>,
+    /// True if it was a hole or reserved space, so that a write to it changes the file's extents.
+    is_unwritten: bool,
 }
 
 /// The safest place in which a file has some bytes.
@@ -93,6 +95,10 @@ pub(super) struct Unsynced {
     /// Time at which it last grew.
     pub(super) grown: Option<Instant>,
     resizes: VecDeque<Resize>,
+    /// Time of the last `fallocate(2)`. ext4 counts each as a change of the extents.
+    allocated: Option<Instant>,
+    /// Times at which calls punched holes, with the pages that they freed as a whole.
+    punches: VecDeque<(Instant, Range<u64>)>,
     /// Times of the writes that made it longer, with the new lengths.
     appends: VecDeque<(Instant, u64)>,
     /// Time of the last change, synced or not.
@@ -148,8 +154,8 @@ impl Unsynced {
         })
     }
 
-    /// Makes the pages with these bytes durable, and a length that covers them. If the length on the disk changes,
-    /// returns since when it has been unsynced at least.
+    /// Makes the pages with these bytes durable, and a length that covers them. If the length or the extents on the
+    /// disk change, returns since when they have been unsynced at least.
     pub(super) fn sync(&mut self, bytes: Range<u64>) -> Option<Instant> {
         let resized = self.resizes.back().map(|resize| resize.at);
         self.commit_resizes(self.resizes.len());
@@ -164,6 +170,7 @@ impl Unsynced {
         }
         let append = self.appends.iter().find(|(_, length)| *length >= end);
         let appended = append.filter(|_| end > self.durable).map(|(at, _)| *at);
+        let remapped = self.allocated.take().max(self.last_write_into_hole(&pages));
         self.durable = self.durable.max(end);
         self.write_pages(|page, _| pages.contains(page), None);
         if self.old.is_empty() && self.durable == self.newest {
@@ -173,7 +180,18 @@ impl Unsynced {
                 ..Unsynced::default()
             };
         }
-        resized.max(appended)
+        resized.max(appended).max(remapped)
+    }
+
+    /// Returns the time of the last unsynced write that was the first into one of these pages.
+    fn last_write_into_hole(&self, pages: &Range<u64>) -> Option<Instant> {
+        self.old
+            .iter()
+            .filter(|(page, _)| pages.contains(page))
+            .flat_map(|(_, versions)| versions)
+            .filter(|version| version.is_unwritten)
+            .map(|version| version.until)
+            .max()
     }
 
     /// Makes the length and the new blocks durable as they were at an earlier time. `data=ordered` spares overwrites.
@@ -243,7 +261,8 @@ impl Unsynced {
         self.resized(file, length, now)
     }
 
-    /// Reserves, zeroes or frees a range, as `fallocate(2)` does. Returns the new length if the file has grown.
+    /// Reserves, zeroes or frees a range, as `fallocate(2)` does. Returns the file's length if the call has changed
+    /// metadata: the file has grown, or has a new hole.
     pub(super) fn allocate(
         &mut self,
         file: &File,
@@ -267,9 +286,18 @@ impl Unsynced {
         );
         // The file may have grown in spite of an error.
         let after = file.metadata()?.len();
-        self.resized(file, after, now)?;
+        if after != before {
+            self.resized(file, after, now)?;
+        }
         done?;
-        Ok((after > before).then_some(after))
+        self.allocated = Some(now);
+
+        let freed = range.start.div_ceil(PAGE)..(range.end / PAGE).min(zeroed.div_ceil(PAGE));
+        let has_new_hole = self.is_changed && !freed.is_empty();
+        if has_new_hole {
+            self.punches.push_back((now, freed));
+        }
+        Ok((after > before || has_new_hole).then_some(after))
     }
 
     /// Remembers the content of the bytes that a call is about to change, or that it `frees`.
@@ -325,12 +353,13 @@ impl Unsynced {
     }
 
     fn resized(&mut self, file: &File, length: u64, at: Instant) -> io::Result<()> {
-        if !self.is_changed || length == self.newest {
+        // `ftruncate` to the present length still journals the length of unsynced appends.
+        if !self.is_changed || (length == self.newest && length <= self.durable) {
             return Ok(());
         }
         let before = std::mem::replace(&mut self.newest, length);
         self.resizes.push_back(Resize { at, before, length });
-        if length < before {
+        if length <= before {
             return Ok(());
         }
         self.grown = Some(at);
@@ -349,10 +378,16 @@ impl Unsynced {
             Some(old) => old,
             None => Arc::new(read(file, page * PAGE, length as usize)?),
         };
-        self.old
-            .entry(page)
-            .or_default()
-            .push(Version { until, bytes });
+
+        // Zeros that a program has written already have their block, so only the file below can tell them from a hole.
+        let is_unwritten = bytes.is_empty()
+            || (bytes.iter().all(|byte| *byte == 0)
+                && holes::is_unwritten(file, page * PAGE..(page + 1) * PAGE));
+        self.old.entry(page).or_default().push(Version {
+            until,
+            bytes,
+            is_unwritten,
+        });
         self.versions += 1;
         if kept == 0 {
             self.order.push_back((page, until));
@@ -369,8 +404,11 @@ impl Unsynced {
         }
     }
 
-    /// Makes the changes of the length durable that calls have asked for `until` this time.
+    /// Makes the changes of the length and the holes durable that calls have asked for `until` this time.
     pub(super) fn commit_lengths(&mut self, until: Instant) {
+        while let Some((at, freed)) = self.punches.pop_front_if(|(at, _)| *at <= until) {
+            self.write_pages(|page, _| freed.contains(page), Some(at));
+        }
         self.commit_resizes(self.resizes.partition_point(|resize| resize.at <= until));
     }
 

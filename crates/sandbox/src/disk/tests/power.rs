@@ -1,6 +1,7 @@
 //! The ways in which programs replace a file, and what each model leaves of them.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::FileExt as _;
 
 use super::*;
 
@@ -84,6 +85,49 @@ fn slow_a_careful_replacement_survives_everywhere() {
         fs::rename(data.join("tmp"), data.join("file")).unwrap();
         sync_folder(data);
     });
+}
+
+/// Prepares a log, renames it, and syncs a record with `fdatasync`. Returns true if the rename survives a power loss.
+fn keeps_the_name_of_a_log(model: DiskModel, prepare: fn(&File)) -> Option<bool> {
+    let (_directory, disk) = mounted_as(model)?;
+    let temporary = disk.folder.join("log.tmp");
+    let log = File::create(&temporary).unwrap();
+    prepare(&log);
+    disk.settle();
+
+    // A recovery reads the first page, which puts reserved space into the page cache below the disk.
+    let mut reader = File::open(&temporary).unwrap();
+    reader.read_exact(&mut [0; 100]).unwrap();
+
+    fs::rename(&temporary, disk.folder.join("log")).unwrap();
+    log.write_all_at(b"record", 0).unwrap();
+    log.sync_data().unwrap();
+    drop((log, reader));
+
+    disk.lose_power(Loss::All, 1).unwrap();
+    Some(disk.folder.join("log").exists())
+}
+
+#[test]
+fn fdatasync_commits_the_journal_after_the_first_write_into_a_hole_or_reserved_space() {
+    fn reserve(log: &File) {
+        rustix::fs::fallocate(log, rustix::fs::FallocateFlags::empty(), 0, 16_384).unwrap();
+    }
+    fn extend(log: &File) {
+        log.set_len(16_384).unwrap();
+    }
+    fn write_zeros(log: &File) {
+        log.write_all_at(&[0; 16_384], 0).unwrap();
+    }
+
+    for model in DiskModel::ALL {
+        let kept = [reserve, extend, write_zeros].map(|how| keeps_the_name_of_a_log(model, how));
+        if kept.contains(&None) {
+            return;
+        }
+        let has_journal = model != DiskModel::Posix;
+        assert_eq!(kept, [has_journal, has_journal, false].map(Some), "{model}");
+    }
 }
 
 #[test]
