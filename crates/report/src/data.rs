@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use checker::{Valid, Verdict};
+use checker::Verdict;
 
 use crate::Run;
 use crate::plots::{self, Panel};
@@ -97,16 +97,9 @@ impl<'a> Data<'a> {
         self.panels.get_or_init(|| plots::panels(self))
     }
 
-    /// Returns the worst result of all checks. The result is unknown if no check ran.
-    pub fn valid(&self) -> Valid {
-        let verdicts = self.run.verdicts.iter().map(|verdict| verdict.valid);
-        verdicts.max().unwrap_or(Valid::Unknown)
-    }
-
     /// Returns the verdict to show first, which is the first of the worst ones.
     pub fn worst(&self) -> Option<&'a Verdict> {
-        let valid = self.valid();
-        (self.run.verdicts.iter()).find(|verdict| verdict.valid == valid)
+        (self.run.verdicts.iter()).find(|verdict| verdict.valid == self.run.valid)
     }
 
     /// Returns the incident of the headline.

@@ -44,7 +44,7 @@ pub fn page(data: &Data<'_>) -> String {
 /// out.
 fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Markup, Vec<String>)) -> String {
     let mut left_out = Vec::new();
-    let tone = match data.valid() {
+    let tone = match data.run.valid {
         Valid::Yes => "valid",
         Valid::Unknown => "unknown",
         Valid::No => "invalid",

@@ -15,6 +15,7 @@ use console::terminal::{Colour, paint};
 use records::result::account::{Account, Incident, Kind, Role};
 use records::result::failure::RunFailure;
 use records::result::liveness::Liveness;
+use records::run::injection::LEFT_OUT;
 use stdx::sparse_files::disk_use;
 use verdict::accounts::{self, losses};
 use verdict::checks::plain;
@@ -51,13 +52,7 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         line(out, &format!("  {note}"))?;
     }
     if !run.plan.target.bugs.is_empty() {
-        let valid = run
-            .verdicts
-            .iter()
-            .map(|verdict| verdict.valid)
-            .max()
-            .unwrap_or(Valid::Unknown);
-        line(out, &format!("  {}", crate::planted(&run.plan, valid)))?;
+        line(out, &format!("  {}", crate::planted(&run.plan, run.valid)))?;
     }
     write_checks(run, out)?;
     for text in stacks::lines(&stacks::of_run(run)) {
@@ -68,10 +63,14 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         .iter()
         .filter(|injection| injection.effect.is_some())
         .count();
+    let injected = run
+        .injections
+        .iter()
+        .filter(|injection| injection.shape != LEFT_OUT)
+        .count();
     writeln!(
         out,
-        "  faults: {} injected, {acted} with a measured effect",
-        run.injections.len()
+        "  faults: {injected} injected, {acted} with a measured effect"
     )?;
     for untested in &run.not_tested {
         line(out, &format!("  not tested: {untested}"))?;

@@ -126,13 +126,12 @@ fn what_no_client_saw_is_told_with_its_moment_and_fault() {
         vote(began_ns + at_ns, 3, 2),
     ];
     std::fs::write(evidence::file(folder.path(), 1), lines.join("\n")).expect("a file");
-    let judged = whitebox::judge(folder.path(), 1, true, None).expect("evidence");
-    let output = judged.output(Some(began_ns));
-    let detections = output
-        .detections()
-        .iter()
-        .cloned()
-        .map(|detection| detection.by("white-box"));
+    let ending = records::run::run_end::RunEnd {
+        began_monotonic_ns: Some(began_ns),
+        ..Default::default()
+    };
+    let judged = whitebox::judge(folder.path(), 1, true, Some(&ending)).expect("evidence");
+    let output = judged.safety;
     let file = json!({"format": 1, "valid": "no", "exit_code": 1, "verdicts": [output.verdict()]});
     let mut file = serde_json::from_value(file).expect("a verdict");
     let records = Records {
@@ -142,8 +141,9 @@ fn what_no_client_saw_is_told_with_its_moment_and_fault() {
         injections: &[],
         observations: &[],
     };
-    failures::add_to(&mut file, detections.collect(), records, &run.history);
+    failures::add_to(&mut file, output.failures().to_vec(), records, &run.history);
 
+    run.valid = file.valid;
     run.verdicts = file.verdicts;
     run.incidents = file.incidents;
     run.judgement = Some(judged.judgement);

@@ -7,6 +7,7 @@ use checker::History;
 use crate::commands::check;
 use console::exit::{self, Error};
 use console::stdout::print_line;
+use records::result::details::Kept;
 use records::result::verdict::VerdictFile;
 use records::result::verdict::{NO_HISTORY, judged_and_deleted};
 use records::run::load;
@@ -62,6 +63,11 @@ pub(super) fn checked_run(folder: &Path) -> Result<Run, Error> {
     let (recorded, (), inside) = checks::beside_evidence(folder, |_, _| Ok(()))?;
     let judged = JudgedRun {
         recorded,
+        lost_writes: verdict
+            .verdicts
+            .iter()
+            .flat_map(|check| Kept::of(check).lost)
+            .collect(),
         file: verdict,
         inside,
     };

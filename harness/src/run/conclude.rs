@@ -28,12 +28,11 @@ pub(super) fn announce(
     let interrupted = judged.file.interrupted;
     let run = Run::new(judged, folder);
     report::draw(&run, folder)?;
-    let valid = run.verdicts.iter().map(|verdict| verdict.valid).max();
     let said: Vec<_> = (run.verdicts.iter())
         .map(|v| json!({"checker": v.checker, "valid": v.valid, "summary": checks::plain(&v.summary)}))
         .collect();
     progress.verdict(&json!({
-        "valid": valid.unwrap_or(Valid::Unknown),
+        "valid": run.valid,
         "exit_code": run.verdict,
         "interrupted": interrupted,
         "verdicts": said,
@@ -51,7 +50,7 @@ pub(super) fn announce(
 /// logs of all nodes together. The failure itself matters more than any error of this.
 pub fn report_failed_start(folder: &Path, progress: &Progress) {
     let run = Run::of_failed_start(folder).ok();
-    let run = run.filter(|run| run.verdicts.iter().any(|one| one.valid == Valid::No));
+    let run = run.filter(|run| run.valid == Valid::No);
     let is_drawn = (run.as_ref()).is_some_and(|run| report::draw(run, folder).is_ok());
     // For programs the verdict is the last line.
     if is_drawn && progress.style() != Style::JsonLines {

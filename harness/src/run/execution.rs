@@ -340,6 +340,7 @@ impl Execution<'_> {
         cluster
             .diagnosis()
             .close_logs(ending.causes.iter_mut().chain(&mut ending.forbidden_lines));
+        ending.client_errors = Some(cluster.serving().client_errors());
         ending.machine.failed_kill = cluster.processes().failed_kill();
         ending
     }

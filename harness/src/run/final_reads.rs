@@ -139,7 +139,7 @@ pub(super) fn problem(Unreadable { keys, error }: Unreadable) -> Problem {
     let obstacle = Obstacle {
         state: Unrecovered::Unreadable,
         node: None,
-        error: None,
+        error: Some(error.to_string()),
     };
 
     Problem {

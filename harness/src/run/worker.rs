@@ -127,6 +127,13 @@ pub async fn run(
                 cluster.serving().wrote(node, asked);
             }
         }
+        if let Some(error) = ending
+            .error
+            .as_deref()
+            .filter(|_| client.has_failed_itself())
+        {
+            cluster.serving().client_failed(error);
+        }
         let is_served = ending.kind == Kind::Ok || ending.error.as_deref() == Some(MISMATCH);
         let is_write = job.op.may_change() && job.op.f() != KEEP_ALIVE;
         (cluster.serving()).ended(is_write, node.filter(|_| is_served && !is_watch), asked);

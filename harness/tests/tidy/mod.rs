@@ -358,6 +358,36 @@ fn programs_of_a_run_begin_with_its_environment() {
 }
 
 #[test]
+fn a_verdict_asks_nothing_of_the_machine_that_checks() {
+    let facts = [
+        "uname",
+        "hostname(",
+        "env::var",
+        "current_dir",
+        "SystemTime",
+        "Instant",
+        "/proc/",
+    ];
+
+    for folder in [
+        "crates/verdict/src/checks",
+        "crates/verdict/src/failures",
+        "crates/records/src/result/failure",
+    ] {
+        refuse(folder, &facts, &[]);
+    }
+}
+
+#[test]
+fn only_the_reader_of_old_files_makes_a_failure_from_a_sentence() {
+    refuse(
+        "crates/verdict/src",
+        &["of_sentence", "failure::old"],
+        &["failures/legacy.rs"],
+    );
+}
+
+#[test]
 fn only_storage_attests() {
     for (path, text) in sources("node/src") {
         let storage = path.components().any(|part| part.as_os_str() == "storage");

@@ -54,6 +54,10 @@ pub trait Client: Send {
     fn answered_by(&self) -> Option<NodeId> {
         None
     }
+    /// Returns true if the last operation failed in the client, which ended, broke the protocol or lacks the verb.
+    fn has_failed_itself(&self) -> bool {
+        false
+    }
     /// Returns the node that gets the next operation.
     fn node(&self) -> NodeId;
     /// Returns the node that gets the next operation if that is a transaction which only reads.

@@ -8,6 +8,7 @@ use std::time::Instant;
 use crate::Cluster;
 use records::node::NodeId;
 use records::run::observation::Observation;
+use records::run::run_end::ClientErrors;
 use stdx::sync::lock;
 
 /// The service of a cluster, and what scenarios ask of its clients.
@@ -27,6 +28,7 @@ pub struct Serving {
     is_repair_due: AtomicBool,
     steps: AtomicU64,
     succeeded: AtomicU64,
+    client_errors: Mutex<ClientErrors>,
     /// Time from which new operations meet no fault. `None` during a fault, and outside the main phase.
     undisturbed_from: Mutex<Option<Instant>>,
 }
@@ -51,6 +53,15 @@ impl Serving {
     /// Returns the number of operations that have succeeded.
     pub fn succeeded(&self) -> u64 {
         self.succeeded.load(Relaxed)
+    }
+
+    /// Notes that an operation has failed in its client program, and not in the database.
+    pub fn client_failed(&self, error: &str) {
+        lock(&self.client_errors).add(error);
+    }
+
+    pub fn client_errors(&self) -> ClientErrors {
+        lock(&self.client_errors).clone()
     }
 
     /// Sets the time from which new operations meet no fault. `None` if they do from now on.

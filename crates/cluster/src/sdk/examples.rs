@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use records::result::failure::output::cause_in_details;
+use records::result::failure::wording::Host;
 use records::run::assertions::Counterexample;
 
 /// Most counterexamples that are kept only because their details have other words.
@@ -28,9 +29,10 @@ impl Examples {
         let is_new_variant =
             self.variants.len() < MOST_VARIANTS && self.variants.insert((node.clone(), words));
         let is_new_cause = self.causes.len() < MOST_CAUSES
-            && self
-                .causes
-                .insert((node.clone(), cause_in_details(&example.details)));
+            && self.causes.insert((
+                node.clone(),
+                cause_in_details(&example.details, Host::UNKNOWN),
+            ));
         is_new_variant || is_new_cause
     }
 }

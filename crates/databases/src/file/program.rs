@@ -35,6 +35,8 @@ pub struct Program {
     broken: Option<String>,
     /// True if the last request got no answer.
     was_silent: bool,
+    /// True if the program does not support the verb of the last request.
+    lacks_verb: bool,
 }
 
 /// Way to the program.
@@ -165,6 +167,7 @@ impl Program {
             revision: None,
             broken: None,
             was_silent: false,
+            lacks_verb: false,
         }
     }
 
@@ -218,7 +221,8 @@ impl Program {
         (self.broken, self.named) = (None, None);
 
         let hello = self.ready(self.timeout).await?;
-        if !hello.verbs.contains(&verb) {
+        self.lacks_verb = !hello.verbs.contains(&verb);
+        if self.lacks_verb {
             let text = format!("the client program does not support {verb}");
             return Err(Error::Definite(text));
         }
@@ -271,6 +275,7 @@ impl Client for Program {
         Box::pin(async move {
             self.revision = None;
             self.broken = None;
+            self.lacks_verb = false;
             self.named = None;
 
             let hello = self.ready(self.timeout).await?;
@@ -292,6 +297,10 @@ impl Client for Program {
 
     fn answered_by(&self) -> Option<NodeId> {
         self.named
+    }
+
+    fn has_failed_itself(&self) -> bool {
+        self.broken.is_some() || self.lacks_verb
     }
 
     fn node(&self) -> NodeId {

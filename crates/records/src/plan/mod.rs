@@ -65,13 +65,18 @@ pub struct Origin {
     pub command: String,
     /// Directory name of the run whose faults this run injects again. `None` if it repeats no run.
     pub repeats: Option<String>,
+    /// Name of the machine, which the keys of failures leave out. Plans of earlier releases lack it.
+    pub host: Option<String>,
 }
 
 impl Origin {
-    /// Returns the origin of a plan that this release makes.
+    /// Returns the origin of a plan that this release makes on this machine.
     pub fn new() -> Origin {
+        let machine = nix::sys::utsname::uname().ok();
+
         Origin {
             version: env!("CARGO_PKG_VERSION").into(),
+            host: machine.and_then(|machine| machine.nodename().to_str().map(String::from)),
             ..Origin::default()
         }
     }

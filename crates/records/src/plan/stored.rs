@@ -103,6 +103,8 @@ pub(super) struct StoredPlan {
     links: LinkBackend,
     #[serde(default, skip_serializing_if = "is_default")]
     labels: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    host: Option<String>,
     #[serde(default)]
     load: StoredLoad,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -270,6 +272,7 @@ impl From<Plan> for StoredPlan {
             labels,
             command,
             repeats,
+            host,
         } = plan.origin;
 
         let mut left_out = commands.map(|load| load.skipped).unwrap_or_default();
@@ -323,6 +326,7 @@ impl From<Plan> for StoredPlan {
             binary,
             links,
             labels,
+            host,
             load: StoredLoad {
                 verbs,
                 open_loop,
@@ -460,6 +464,7 @@ impl From<StoredPlan> for Plan {
                 labels: stored.labels,
                 command: stored.command,
                 repeats: stored.repeats,
+                host: stored.host,
             },
         }
     }

@@ -1,4 +1,4 @@
-//! The tables and counts in the `details` of a check's result, as types. Only `store` reads them by their keys.
+//! Reads the tables and counts in the `details` of a check's entry in `verdict.json`.
 
 use checker::isolation::drawing::{Drawn, DrawnStep};
 use checker::promises::Promises;
@@ -10,11 +10,12 @@ use workloads::allowances::Allowed;
 use crate::result::verdict::LostWrite;
 
 /// Details of the check `kept`.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Kept {
     pub acknowledged: u64,
     /// Number of writes whose fate is unknown. `None` if none was looked up.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub undecided: Option<u64>,
     pub lost: Vec<LostWrite>,
 }
@@ -53,9 +54,9 @@ fn of_part<'a>(verdict: &'a Verdict, key: Option<&str>) -> &'a Value {
     details.unwrap_or(&verdict.details)
 }
 
-/// Returns the anomalies that a check has allowed.
-pub fn allowed(verdict: &Verdict) -> Vec<Allowed> {
-    Vec::deserialize(&verdict.details["allowed"]).unwrap_or_default()
+/// Returns the anomalies that a checker of the libraries has allowed.
+pub fn allowed(details: &Value) -> Vec<Allowed> {
+    Vec::deserialize(&details["allowed"]).unwrap_or_default()
 }
 
 /// Returns true if `--strict` would give another result.
@@ -63,9 +64,14 @@ pub fn is_lenient(verdict: &Verdict) -> bool {
     verdict.details.get("strict").is_some()
 }
 
-/// Returns true if the white-box check lacked some evidence.
-pub fn has_gaps(verdict: &Verdict) -> bool {
-    verdict.details["missing"].get(0).is_some()
+/// Returns true if a check has failed only because another check shows a lost write.
+pub fn is_shown_elsewhere(verdict: &Verdict) -> bool {
+    verdict.details["shown_by"].is_string()
+}
+
+/// Returns the errors of the database that the summary of a failed recovery quotes. `None` if the entry does not list them.
+pub(crate) fn quoted_errors(verdict: &Verdict) -> Option<Vec<String>> {
+    Vec::deserialize(&verdict.details["errors"]).ok()
 }
 
 /// Returns what the checker has found about the weaker guarantees of the registers, of which `key` is one.

@@ -8,6 +8,8 @@ use checker::Verdict;
 use serde::Serialize;
 
 use crate::plan::layout::Layout;
+use crate::result::details;
+use crate::result::failure::old;
 use crate::result::verdict::FAULTS_THEN;
 use crate::run::cause::{self, Cause};
 
@@ -34,16 +36,13 @@ impl NodeNames {
         self.around(sentence, &[])
     }
 
-    /// Does the same in a sentence that cites the logs and errors of these causes.
-    fn with_causes(&self, sentence: &str, causes: &[Cause]) -> String {
+    /// Does the same in a sentence that cites the logs of these causes, and these errors of the database.
+    fn with_causes(&self, sentence: &str, causes: &[Cause], errors: Vec<String>) -> String {
         let lines = causes
             .iter()
             .filter_map(|cause| Some(cause.line.as_ref()?.to_string()));
         let steps = causes.iter().filter_map(|cause| cause.waits_for.clone());
-        self.around(
-            sentence,
-            &Vec::from_iter(lines.chain(steps).chain(last_error(sentence, causes))),
-        )
+        self.around(sentence, &Vec::from_iter(lines.chain(steps).chain(errors)))
     }
 
     /// Names only the node with which a clause begins.
@@ -54,11 +53,14 @@ impl NodeNames {
 
     /// Returns the summary of a verdict, with names if it is about failed nodes.
     pub fn in_summary(&self, verdict: &Verdict) -> String {
-        if verdict.details["causes"].is_array() {
-            self.with_causes(&verdict.summary, &cause::of(verdict))
-        } else {
-            verdict.summary.clone()
+        if !verdict.details["causes"].is_array() {
+            return verdict.summary.clone();
         }
+
+        let causes = cause::of(verdict);
+        let errors =
+            details::quoted_errors(verdict).unwrap_or_else(|| old::quoted_errors(verdict, &causes));
+        self.with_causes(&verdict.summary, &causes, errors)
     }
 
     /// Names the nodes in the explanation of a failed assertion or call. Its details and output are the user's.
@@ -99,18 +101,6 @@ impl NodeNames {
         }
         named
     }
-}
-
-/// Returns the database's error in a sentence about failed writes. No file stores it apart.
-fn last_error(sentence: &str, causes: &[Cause]) -> Option<String> {
-    let (_, rest) = sentence.split_once(" last error")?;
-    let (_, error) = rest.split_once(": ")?;
-    Some(
-        error
-            .strip_suffix(&cause::explained(String::new(), causes))
-            .unwrap_or(error)
-            .into(),
-    )
 }
 
 /// Returns the length of the quotation with which a text begins.
@@ -171,7 +161,11 @@ mod tests {
             assert_eq!(names().in_sentence(text), text);
         }
         assert_eq!(
-            names().with_causes("the last error, at n2: n1 is away", &[]),
+            names().with_causes(
+                "the last error, at n2: n1 is away",
+                &[],
+                vec!["n1 is away".into()]
+            ),
             "the last error, at db: n1 is away"
         );
 

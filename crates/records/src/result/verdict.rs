@@ -18,13 +18,13 @@
 //! | check | fields |
 //! |---|---|
 //! | `linearizable` | `operations`, `unknown_outcomes`, and the checker's `keys` and `promises` |
-//! | `kept` | the counts `acknowledged` and `undecided`; `lost[]`; `final_reads` (`found`, `replaced`, `lost`, `unread`, `stale`, `nodes`) |
+//! | `kept` | the counts `acknowledged` and `undecided`; `lost[]`; `final_reads` (`found`, `replaced`, `lost`, `unread`, `stale`, `nodes`); `shown_by`, if only that check shows a lost write |
 //! | `revisions` | the counts `operations`, `lost_writes` and `different_copies` |
 //! | `rollback` | the count `rolled_back` |
 //! | `white-box` | `events`; for each invariant, how often it was tested (`tests`) and `violated`; rare situations that occurred (`sometimes`) or not (`never`); gaps in the evidence (`missing`) |
 //! | `progress` | `violated` |
 //! | `files` | `damaged` or `unnoticed` |
-//! | `nodes`, `recovery` | `causes[]` |
+//! | `nodes`, `recovery` | `causes[]`; for `recovery` also `silent[]` and `errors[]` |
 //! | `outages`, `calm` | `liveness`, as in the module of that name; of the worst failure `from_ns`, `to_ns`, `connected`, `limit_ns` |
 //! | `service-level` | for each limit: `limit`, `measured`, `unit`, `valid` |
 //! | `enough` | `work`, `minimum` |

@@ -63,7 +63,7 @@ pub struct Restore {
 }
 
 /// Something that is wrong with a backup. The details of the check list them as `flaws`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Flaw {
     pub backup: Backup,
     pub kind: FlawKind,

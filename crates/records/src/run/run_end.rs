@@ -8,6 +8,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::result::account::{CommandSetup, NodeSetup};
+use crate::result::failure::old;
 use crate::result::obligations::{NotTested, Obligation};
 use crate::run::calls::CheckResult;
 use crate::run::cause::{Cause, Obstacle};
@@ -101,6 +102,9 @@ pub struct RunEnd {
     /// Data folders that failed the verification at the end, each with the reason.
     #[serde(default)]
     pub damaged: Vec<String>,
+    /// The same as values. Read them with [`RunEnd::damaged_directories`], because files of earlier releases lack them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damaged_directories: Vec<DamagedDirectory>,
     /// Nodes that started with a damaged file and did not notice, each with the file.
     #[serde(default)]
     pub unnoticed: Vec<String>,
@@ -140,6 +144,9 @@ pub struct RunEnd {
     /// uses it to notice missing data.
     #[serde(default)]
     pub files: BTreeMap<String, u64>,
+    /// The operations that failed in a client program. Files of earlier releases lack this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_errors: Option<ClientErrors>,
     /// Trouble for which the database is not to blame.
     #[serde(default)]
     pub machine: MachineTrouble,
@@ -164,7 +171,27 @@ pub struct Clue {
     pub time_ns: Option<u64>,
 }
 
+/// A data directory that the database's own tool has refused.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DamagedDirectory {
+    pub node: String,
+    /// The last line that the tool printed.
+    pub reason: String,
+}
+
 impl RunEnd {
+    /// Returns the data directories that failed the verification at the end.
+    pub fn damaged_directories(&self) -> Vec<DamagedDirectory> {
+        if !self.damaged_directories.is_empty() {
+            return self.damaged_directories.clone();
+        }
+        Vec::from_iter(
+            self.damaged
+                .iter()
+                .map(|entry| old::damaged_directory(entry)),
+        )
+    }
+
     /// Records the clues that the nodes have logged.
     pub fn set_clues(&mut self, clues: Vec<Clue>) {
         self.clues = clues.iter().map(|clue| clue.name.clone()).collect();
@@ -174,6 +201,21 @@ impl RunEnd {
     /// Returns false if Ordeal has left out or cut off a call. The user's checks would blame the database for its files.
     pub fn has_all_calls(&self) -> bool {
         self.commands_missing.is_empty()
+    }
+}
+
+/// The operations that failed because a client program ended, broke the protocol or lacks their verb.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientErrors {
+    pub count: u64,
+    /// The error of the first such operation.
+    pub first: Option<String>,
+}
+
+impl ClientErrors {
+    pub fn add(&mut self, error: &str) {
+        self.count += 1;
+        self.first.get_or_insert_with(|| error.into());
     }
 }
 

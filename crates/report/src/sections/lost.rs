@@ -5,7 +5,6 @@ use maud::{Markup, Render, html};
 use crate::data::Data;
 use crate::html::Table;
 use crate::units;
-use records::result::details::Kept;
 use records::result::verdict::LostWrite;
 use verdict::checks::catalogue;
 
@@ -22,7 +21,7 @@ pub fn lost(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
     else {
         return html! {};
     };
-    let mut lost = Kept::of(verdict).lost;
+    let mut lost = data.run.lost_writes.clone();
     lost.sort_by_key(|lost| lost.beyond.is_none());
     if lost.is_empty() {
         return html! {};
@@ -114,8 +113,9 @@ mod tests {
             valid: Valid::Yes,
             summary: "one was lost".into(),
             violations: Vec::new(),
-            details: json!({ "lost": vec![one; ROWS + 1] }),
+            details: json!({}),
         });
+        run.lost_writes = vec![one; ROWS + 1];
         let mut left_out = Vec::new();
         let section = lost(&Data::new(&run), &mut left_out).into_string();
         assert_eq!(section.matches("318@2").count(), ROWS);

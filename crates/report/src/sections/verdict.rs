@@ -32,7 +32,7 @@ pub fn word(valid: Valid) -> &'static str {
 /// Returns the first words of the page. A missed service level or a failed node is not called
 /// invalid.
 pub fn headline(data: &Data<'_>) -> &'static str {
-    match (data.valid(), data.run.verdict) {
+    match (data.run.valid, data.run.verdict) {
         (Valid::No, RunVerdict::NotLive) => "Service broken",
         (Valid::No, RunVerdict::NodeFailed) => "Node failed",
         (valid, _) => word(valid),
@@ -140,7 +140,7 @@ fn remarks(data: &Data<'_>) -> Markup {
     };
 
     html! {
-        @if !run.plan.target.bugs.is_empty() { p.planted { (planted(&run.plan, data.valid())) } }
+        @if !run.plan.target.bugs.is_empty() { p.planted { (planted(&run.plan, data.run.valid)) } }
         @for note in &run.notes { p class=(class) { (note) } }
         @for verdict in unpromised { p.note { "Seen: " (verdict.summary) "." } }
         @for untested in &run.not_tested { p.note { "Not tested: " (untested) "." } }

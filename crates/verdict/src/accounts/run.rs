@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use checker::whitebox::Judgement;
-use checker::{History, Verdict, Violation};
+use checker::{History, Valid, Verdict, Violation};
 
 use crate::accounts::{first_miss, focus, own_words, suspect, wrong_reply};
 use crate::checks::JudgedRun;
@@ -13,7 +13,7 @@ use console::exit::{Error, RunVerdict};
 use records::plan::Plan;
 use records::result::account::{CommandSetup, Incident, NodeSetup};
 use records::result::not_tested::NotTested;
-use records::result::verdict::{Evidence, VerdictFile};
+use records::result::verdict::{Evidence, LostWrite, VerdictFile};
 use records::run::cause::{Kind, LogLine};
 use records::run::injection::Injection;
 use records::run::load::{self, StoredRun};
@@ -44,10 +44,14 @@ pub struct Run {
     pub main_phase_ended_ns: Option<u64>,
     /// Results of all checks, worst first.
     pub verdicts: Vec<Verdict>,
+    /// Whether the run is valid, as its verdict says.
+    pub valid: Valid,
     /// Verdict of the run.
     pub verdict: RunVerdict,
     /// What went wrong, the gravest first.
     pub failures: Vec<RunFailure>,
+    /// The acknowledged writes that are missing at the end, also those that may be lost.
+    pub lost_writes: Vec<LostWrite>,
     /// Each thing that a check found, the simplest explanation first.
     pub incidents: Vec<Incident>,
     /// Lines of the logs that say why nodes did not recover.
@@ -76,6 +80,7 @@ impl Run {
         let JudgedRun {
             recorded,
             mut file,
+            lost_writes,
             inside,
         } = judged;
         failures::complete(&mut file, Records::of(folder, &recorded), &recorded.history);
@@ -95,6 +100,7 @@ impl Run {
         let judgement = inside.map(|judged| judged.judgement);
         Run {
             failures: file.failures,
+            lost_writes,
             incidents: file.incidents,
             recovery_lines: unrecovered.filter_map(|cause| cause.line.clone()).collect(),
             setups: (recorded.ending.as_ref()).map_or(Vec::new(), |ending| ending.setups.clone()),
@@ -110,6 +116,7 @@ impl Run {
             stacks: stacks::read(folder),
             main_phase_ended_ns: (recorded.ending.as_ref()).map(|end| end.main_phase_ended_ns),
             verdicts: file.verdicts,
+            valid: file.valid,
             verdict: file.verdict,
             notes,
             not_tested: NotTested::lines(&file.not_tested),
@@ -132,6 +139,7 @@ impl Run {
 
         Ok(Run {
             failures: file.failures,
+            lost_writes: Vec::new(),
             incidents: file.incidents,
             recovery_lines: Vec::new(),
             setups: Vec::new(),
@@ -146,6 +154,7 @@ impl Run {
             stacks: stacks::read(folder),
             main_phase_ended_ns: None,
             verdicts: file.verdicts,
+            valid: file.valid,
             verdict: file.verdict,
             notes: Vec::new(),
             not_tested: Vec::new(),

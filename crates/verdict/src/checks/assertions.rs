@@ -1,38 +1,47 @@
 //! Checks the assertions that commands and servers reported.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use checker::{NO_EVENT, Violation};
-use serde_json::{Value, json};
-
-use crate::checks::{Output, catalogue};
-use crate::failures::Detection;
+use crate::checks::Output;
+use crate::checks::details::Details;
+use crate::failures::Failure;
 use console::counts::counted;
+use records::result::failure::wording::Host;
 use records::result::verdict::FAULTS_THEN;
 use records::run::assertions::{Assertion, Assertions, Claim, Counterexample};
 use records::run::injection::Injection;
 
 /// Returns `None` if there was no record. `gap` describes what is missing of their file.
-pub fn check(found: &Assertions, faults: &[Injection], gap: Option<&str>) -> Option<Output> {
+pub(super) fn check(
+    found: &Assertions,
+    faults: &[Injection],
+    gap: Option<&str>,
+    host: Host<'_>,
+) -> Option<Output> {
     let assertions = &found.assertions;
     let all = counted(assertions.len(), "assertion");
     let failed = assertions
         .iter()
         .filter(|assertion| assertion.failure.is_some());
-    let mut details = json!(found);
+    let mut further_causes = BTreeMap::new();
 
-    let mut output = match (failed.count(), lost(found, gap)) {
+    let output = match (failed.count(), lost(found, gap)) {
         (0, None) if assertions.is_empty() => return None,
         (0, None) => Output::passed(format!("{all}, and none failed{}", never_held(assertions))),
         (0, Some(lost)) => Output::undecided(lost),
         (count, lost) => {
             let mut summary = format!("{count} of {all} failed: {}", assertions[0]);
             summary.extend(lost.map(|lost| format!("; {lost}")));
-            Output::failed(summary, failures(assertions, faults, &mut details))
+            Output::failed(
+                summary,
+                failures(assertions, faults, host, &mut further_causes),
+            )
         }
     };
-    output.check = catalogue::ASSERTIONS.name.into();
-    Some(output.with_details(details))
+    Some(output.with_details(Details::Assertions {
+        all: found.clone(),
+        further_causes,
+    }))
 }
 
 fn never_held(assertions: &[Assertion]) -> String {
@@ -64,8 +73,13 @@ pub(super) fn lost(found: &Assertions, gap: Option<&str>) -> Option<String> {
     (!clauses.is_empty()).then(|| clauses.join("; "))
 }
 
-/// Returns a failure for each counterexample, the first of each assertion first. Notes the further causes in `details`.
-fn failures(assertions: &[Assertion], faults: &[Injection], details: &mut Value) -> Vec<Detection> {
+/// Returns a failure for each counterexample, the first of each assertion first. Notes the examples of further causes by their position.
+fn failures(
+    assertions: &[Assertion],
+    faults: &[Injection],
+    host: Host<'_>,
+    further_causes: &mut BTreeMap<usize, Counterexample>,
+) -> Vec<Failure> {
     let mut first = Vec::new();
     let mut further = Vec::new();
     let mut position = assertions
@@ -76,17 +90,18 @@ fn failures(assertions: &[Assertion], faults: &[Injection], details: &mut Value)
     for assertion in assertions {
         let mut causes = BTreeSet::new();
         for example in assertion.counterexamples() {
-            let violation = violation(assertion, example, faults);
-            let detection = Detection::assertion(&assertion.message, example, &violation);
+            let explanation = explanation(assertion, example, faults);
+            let mut failure = Failure::assertion(assertion, example, &explanation, host);
 
-            if !causes.insert(detection.key().to_owned()) {
-                further.push(detection.repeated());
+            if !causes.insert(failure.key().to_owned()) {
+                failure.is_repeat = true;
+                further.push(failure);
             } else if causes.len() == 1 {
-                first.push(detection);
+                first.push(failure);
             } else {
-                details["further_causes"][position.to_string()] = json!(example);
+                further_causes.insert(position, example.clone());
                 position += 1;
-                further.push(detection);
+                further.push(failure);
             }
         }
     }
@@ -95,7 +110,7 @@ fn failures(assertions: &[Assertion], faults: &[Injection], details: &mut Value)
     first
 }
 
-fn violation(assertion: &Assertion, example: &Counterexample, faults: &[Injection]) -> Violation {
+fn explanation(assertion: &Assertion, example: &Counterexample, faults: &[Injection]) -> String {
     let was = if assertion.claim == Claim::Unreachable {
         "reached"
     } else {
@@ -114,13 +129,7 @@ fn violation(assertion: &Assertion, example: &Counterexample, faults: &[Injectio
     if !["", "{}"].contains(&example.details.as_str()) {
         explanation += &format!("\nDetails: {}", example.details);
     }
-    Violation {
-        key: None,
-        anomaly: assertion.anomaly(),
-        explanation: explanation + &faults_between(faults, example.time_ns, example.time_ns),
-        prefix_end: NO_EVENT,
-        operations: Vec::new(),
-    }
+    explanation + &faults_between(faults, example.time_ns, example.time_ns)
 }
 
 /// Names the faults that acted in a period, in a line of its own. It is empty if there were none.

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use checker::Valid;
-use serde_json::json;
 
 use crate::checks::copies::{self, Assessment, Debts};
+use crate::checks::details::Details;
 use crate::checks::{Input, Output, catalogue, excuses};
-use crate::failures::Detection;
+use crate::failures::Failure;
 use console::counts::counted;
+use records::result::failure::wording::Host;
 use records::result::not_tested::NotTested;
 use records::run::backups::{Backup, BackupsFile, Flaw};
 use records::run::copies::FlawKind;
@@ -74,7 +75,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         });
     }
 
-    let mut output = tally.output(file.taken)?;
+    let mut output = tally.output(file.taken, input.records.host())?;
     output.excuse(|_| excuses::damage(None, &input.run.injections));
     Some(output)
 }
@@ -82,16 +83,13 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
 /// Names the backups if restores have led to no verdict. A run without any gives its own reason.
 pub(super) fn not_tested(input: &Input<'_>) -> Option<NotTested> {
     let name = catalogue::name_beside(catalogue::BACKUP.name, &input.run.plan.contract.checks);
-    let verdict = input
-        .verdicts
-        .iter()
-        .find(|verdict| verdict.checker == name);
+    let verdict = input.outputs.iter().find(|verdict| verdict.check == name);
 
     let reason = match verdict {
         None if copies::has_file(input, records::BACKUPS) => {
             "they started, but owed no write that a read could show"
         }
-        Some(verdict) if verdict.valid == Valid::Unknown => "their check could not decide",
+        Some(verdict) if verdict.valid() == Valid::Unknown => "their check could not decide",
         _ => return None,
     };
     Some(NotTested::Backups {
@@ -128,7 +126,7 @@ impl Tally {
         self.passed.extend(assessment.passed);
     }
 
-    fn output(self, taken: usize) -> Option<Output> {
+    fn output(self, taken: usize, host: Host<'_>) -> Option<Output> {
         let output = match (self.flaws.first(), &self.doubt) {
             (Some(first), _) => {
                 // An error of the restore may name a temporary path.
@@ -140,16 +138,24 @@ impl Tally {
                         first.backup.logs()
                     ),
                 };
-                let detections = self.flaws.iter().map(Detection::backup).collect();
-                Output::failed(format!("{}{places}", first.explanation), detections)
+                let failures = self
+                    .flaws
+                    .iter()
+                    .map(|flaw| Failure::backup(flaw, host))
+                    .collect();
+                Output::failed(format!("{}{places}", first.explanation), failures)
             }
             (None, Some(doubt)) => Output::undecided(doubt),
             (None, None) if self.owed == 0 && !self.has_transactions => return None,
             (None, None) => Output::passed(self.evidence(taken)),
         };
 
-        let details =
-            json!({"taken": taken, "read": self.read, "owed": self.owed, "flaws": self.flaws});
+        let details = Details::Backup {
+            taken,
+            read: self.read,
+            owed: self.owed,
+            flaws: self.flaws,
+        };
         Some(output.with_details(details))
     }
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use checker::{Operation, Outcome, Valid};
-use serde_json::json;
 
+use crate::checks::details::Details;
 use crate::checks::{Input, Output, excuses, failed_calls};
-use crate::failures::Detection;
+use crate::failures::Failure;
 use console::counts::counted;
 use console::exit::{self, Error};
 use records::run::calls::{self, Prefix};
@@ -44,18 +44,15 @@ pub(super) fn commands(on: &Input<'_>) -> Option<Output> {
     );
     let with = |outcome| all.iter().filter(move |call| call.2 == outcome);
     let failed = with(Outcome::Fail).map(|call| call.0);
-    let detections = failed_calls::explain(history, failed, &run.injections);
+    let failures = failed_calls::explain(history, failed, on.records);
     let [ok, failed, killed] =
         [Outcome::Ok, Outcome::Fail, Outcome::Info].map(|one| with(one).count());
 
     let calls = counted(all.len(), "call");
-    let output = match (
-        detections.first().and_then(Detection::listed_violation),
-        &on.gap,
-    ) {
+    let output = match (failures.first(), &on.gap) {
         (Some(first), _) => {
-            let summary = format!("{failed} of {calls} failed: {}", first.anomaly);
-            Output::failed(summary, detections)
+            let summary = format!("{failed} of {calls} failed: {}", first.name);
+            Output::failed(summary, failures)
         }
         (None, Some(gap)) => Output::undecided(gap),
         (None, None) if killed == 0 => Output::passed(format!("{calls}, and none failed")),
@@ -63,7 +60,7 @@ pub(super) fn commands(on: &Input<'_>) -> Option<Output> {
             "{calls}, and none failed; faults or the end of the run killed {killed}"
         )),
     };
-    Some(output.with_details(json!({"ok": ok, "failed": failed, "killed": killed})))
+    Some(output.with_details(Details::Commands { ok, failed, killed }))
 }
 
 /// Names the tasks of a run. Damage that shows only at the end has no moment, so no account points to one of them.
@@ -116,20 +113,18 @@ pub(super) fn checks(on: &Input<'_>) -> Vec<Output> {
             Valid::Yes => Output::passed(summary),
             Valid::Unknown => Output::undecided(summary),
             Valid::No => {
-                let detection = Detection::own_check(name, &result.output, &summary);
-                Output::failed(summary, vec![detection])
+                let failure = Failure::own_check(name, &result.output, &summary, on.records.host());
+                Output::failed(summary, vec![failure])
             }
         };
         if result.needs_nodes {
             output.excuse(|_| excuses::damage(result.node.as_deref(), &on.run.injections));
         }
-        output.with_details(json!({"output": result.output}))
+        output.with_details(Details::OwnCheck {
+            output: result.output.clone(),
+        })
     };
 
-    let named = |name: &String| {
-        let mut output = of(name);
-        output.check.clone_from(name);
-        output
-    };
-    on.run.plan.contract.checks.iter().map(named).collect()
+    let names = on.run.plan.contract.checks.iter();
+    names.map(|name| of(name).by(name)).collect()
 }

@@ -25,7 +25,7 @@ pub struct Check {
     pub class: Option<Class>,
     /// Files of the run that the check needs. If one is incomplete, the result is unknown.
     pub rests_on: &'static [&'static str],
-    /// Returns no verdict if the check does not apply. A verdict without a name gets that of the row, so a row can also
+    /// Returns no result if the check does not apply. A result without a name gets that of the row, so a row can also
     /// stand for several checks whose names only the run knows.
     pub(super) run: fn(&Input<'_>) -> Vec<Output>,
 }
@@ -36,7 +36,7 @@ impl Check {
         self.class.map_or(RunVerdict::Unknown, Class::verdict)
     }
 
-    /// Returns the class of a failure of which it says no more than a sentence.
+    /// Returns the class by which its stored result is read.
     pub(super) fn usual_class(&self) -> Class {
         self.class.unwrap_or(Class::Anomaly)
     }
@@ -71,7 +71,7 @@ checks! {
     /// Stands for the checks of the workload, which have their own names.
     WORKLOAD = "workload", Some(Class::Anomaly), [HISTORY, ENDING], clients::workload;
     /// Checks that no command and no server broke an assertion, and that all records could be read.
-    ASSERTIONS = "assertions", Some(Class::Assertion), [ASSERTIONS], |on| assertions::check(&on.assertions, &on.run.injections, on.gap.as_deref());
+    ASSERTIONS = "assertions", Some(Class::Assertion), [ASSERTIONS], |on| assertions::check(&on.assertions, &on.run.injections, on.gap.as_deref(), on.records.host());
     /// Checks that no call of the user's commands failed or hung, and that a driver and the last commands finished.
     COMMANDS = "commands", Some(Class::Command), [HISTORY, ENDING], calls::commands;
     /// Stands for the commands of the table `checks`, which have their own names.
@@ -109,9 +109,9 @@ checks! {
     /// Checks that the nodes' statuses kept the `invariants` that the system file promises.
     STATUS = "status", Some(Class::Invariant), [OBSERVATIONS], status::check;
     /// Checks that the nodes kept the invariants of the protocol. It reports missing evidence itself.
-    WHITE_BOX = "white-box", Some(Class::Invariant), [], |on| Some((on.inside)()?.output(on.records.ending.and_then(|ending| ending.began_monotonic_ns)));
+    WHITE_BOX = "white-box", Some(Class::Invariant), [], |on| Some((on.inside)()?.safety.clone());
     /// Checks that the nodes kept the rules without which a cluster can get stuck. It appears only if they did not.
-    PROGRESS = "progress", Some(Class::Stuck), [], |on| Some(Output::of_class(Class::Stuck, (on.inside)()?.progress.clone()?));
+    PROGRESS = "progress", Some(Class::Stuck), [], |on| (on.inside)()?.progress.clone();
     /// Checks that the data directories were intact at the end.
     FILES = "files", Some(Class::Damage), [ENDING], |on| run_end::files(on.run.ending.as_ref()?);
     /// Checks that restored backups start, and have the earlier writes in whole transactions.

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use checker::availability::Availability;
 use checker::{Checker, History, Involved, Valid, Verdict};
-use serde_json::json;
 use workloads::{conditions, native_queue};
 
+use crate::checks::details::Details;
 use crate::checks::{
-    Input, MAX_BUDGET, Output, catalogue, failed_operations, kept, plain, redelivery, vanished,
+    Input, MAX_BUDGET, Output, StoredRun, catalogue, failed_operations, kept, plain, redelivery,
+    vanished,
 };
-use crate::failures::{Class, Detection};
+use crate::failures::{Class, Failure, legacy};
 use console::counts::counted;
 use records::result::excuse::Excuse;
 
@@ -36,30 +37,50 @@ pub(super) fn workload(input: &Input<'_>) -> Vec<Output> {
         redelivery::point_out_held(verdict, input.run);
         vanished::point_out(verdict, input);
     }
-    verdicts.into_iter().map(Output::from).collect()
+    verdicts.into_iter().map(of_library).collect()
+}
+
+/// Takes the result of a checker of the libraries. Each of its violations is a contradiction in the history.
+fn of_library(result: Verdict) -> Output {
+    let output = match result.valid {
+        Valid::Yes => Output::passed(&result.summary),
+        Valid::Unknown => Output::undecided(&result.summary),
+        Valid::No => Output::failed(&result.summary, failures(&result)),
+    };
+    output
+        .by(&result.checker)
+        .with_details(Details::Library(result.details))
+}
+
+fn failures(invalid: &Verdict) -> Vec<Failure> {
+    if invalid.violations.is_empty() {
+        let key = format!("the check {} fails", invalid.checker);
+        return vec![Failure::summarized(Class::Anomaly, &key, &invalid.summary)];
+    }
+    invalid
+        .violations
+        .iter()
+        .map(Failure::of_violation)
+        .collect()
 }
 
 /// Marks all violations of a result. Its details keep what `--strict` would say.
 fn excused(strict: Verdict, excuse: &Excuse) -> Output {
     if strict.valid != Valid::No {
-        return strict.into();
+        return of_library(strict);
     }
 
-    let mut detections: Vec<Detection> = strict.violations.iter().map(Detection::anomaly).collect();
-    if detections.is_empty() {
-        detections.push(Detection::unexplained(Class::Anomaly, &strict.summary));
-    }
-    for detection in &mut detections {
-        detection.excuse_with(Some(excuse.clone()));
+    let mut failures = failures(&strict);
+    for failure in &mut failures {
+        failure.excuse_with(Some(excuse.clone()));
     }
 
     let summary = format!(
         "not counted: {excuse}. The strict result: {}",
         plain(&strict.summary)
     );
-    let mut output = Output::failed(summary, detections).with_details(json!({ "strict": strict }));
-    output.check = strict.checker;
-    output
+    let output = Output::failed(summary, failures).by(&strict.checker);
+    output.with_details(Details::Excused { strict })
 }
 
 fn checkers(input: &Input<'_>) -> Vec<Box<dyn Checker>> {
@@ -99,25 +120,26 @@ fn has_torn(value: &serde_json::Value) -> bool {
             .is_some_and(|parts| parts.iter().any(has_torn))
 }
 
-pub(super) fn availability(input: &Input<'_>) -> [Verdict; 1] {
+pub(super) fn availability(input: &Input<'_>) -> [Output; 1] {
     let heals = input.run.injections.iter().filter_map(|one| one.healed_ns);
     let heals = heals.map(|[_, end]| Duration::from_nanos(end)).collect();
-    [Availability { heals }.check(&input.run.history)]
+    [of_library(Availability { heals }.check(&input.run.history))]
 }
 
-/// Counts the operations that failed in a client program, such as one that had not started. The first unknown verdict
-/// gets the sentence, or else that on availability.
-pub(super) fn add_own_errors(verdicts: &mut [Verdict], history: &History) {
-    let fits = |one: &&mut Verdict| {
-        one.valid == Valid::Unknown || one.checker == catalogue::AVAILABILITY.name
-    };
-    let errors = history
-        .operations()
-        .iter()
-        .filter_map(|one| history.columns().error(one.complete()?));
-    let mut own = errors.filter(|error| error.starts_with("the client program"));
-    if let Some((first, verdict)) = own.next().zip(verdicts.iter_mut().find(fits)) {
-        let count = counted(1 + own.count() as u64, "operation");
+/// Counts the operations that failed in a client program, such as one that has ended. The first unknown result gets the
+/// sentence, or else the result on availability.
+pub(super) fn add_own_errors(verdicts: &mut [Verdict], run: &StoredRun) {
+    let stored = run
+        .ending
+        .as_ref()
+        .and_then(|ending| ending.client_errors.clone());
+    let errors = stored.unwrap_or_else(|| legacy::client_errors(&run.history));
+    let verdict = verdicts.iter_mut().find(|verdict| {
+        verdict.valid == Valid::Unknown || verdict.checker == catalogue::AVAILABILITY.name
+    });
+
+    if let (Some(first), Some(verdict)) = (errors.first, verdict) {
+        let count = counted(errors.count, "operation");
         let before = verdict.summary.trim_end_matches('.');
         verdict.summary = format!(
             "{before}. {count} failed in the clients, not in the database; the first because {first}."

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use sandbox_types::disk::LOST_PAGE;
-use serde_json::json;
 
 use crate::checks::copies::{self, Debts};
+use crate::checks::details::Details;
 use crate::checks::{Input, Output};
-use crate::failures::Detection;
+use crate::failures::Failure;
 use console::counts::{count, counted};
 use records::faults::{self, Capability};
 use records::plan::Plan;
@@ -57,12 +57,9 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
             let words = format!("{}{clocks}", problem.words.trim_end_matches('.'));
             let explanation = explanation(state, &words, Some(problem.kind));
             let said = problem.cause.as_deref();
-            let detection =
-                Detection::crash_state(started, problem.kind, said, &explanation, directory);
-            failures.push((
-                explanation,
-                detection.of_old_data(assessment.lacks_old_data),
-            ));
+            let failure =
+                Failure::crash_state(started, problem.kind, said, &explanation, input.records);
+            failures.push((explanation, failure.of_old_data(assessment.lacks_old_data)));
         }
         doubt = doubt.or(assessment
             .doubt
@@ -70,20 +67,17 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         most_owed = most_owed.max(assessment.owed.unwrap_or(0));
     }
 
-    let details = json!({
-        "saved": file.saved,
-        "copies": file.copies.len(),
-        "opened": file.opened,
-        "kinds": file.kinds,
-        "replies": file.replies,
-    });
+    let details = Details::CrashStates {
+        saved: file.saved,
+        copies: file.copies.len(),
+        opened: file.opened,
+        kinds: file.kinds.clone(),
+        replies: file.replies,
+    };
     let output = match (failures.first().map(|(words, _)| words.clone()), doubt) {
         (Some(first), _) => Output::failed(
             first,
-            failures
-                .into_iter()
-                .map(|(_, detection)| detection)
-                .collect(),
+            failures.into_iter().map(|(_, failure)| failure).collect(),
         ),
         (None, Some(doubt)) => Output::undecided(doubt),
         (None, None) if file.copies.is_empty() => return None,

@@ -10,11 +10,12 @@
 
 use std::path::Path;
 
-use checker::{Valid, Verdict};
+use checker::{History, Valid, Verdict};
 
 use crate::checks::gaps::Gaps;
-use crate::checks::{Checked, catalogue, whitebox};
-use crate::failures::{Detection, Records};
+use crate::checks::{Output, catalogue, whitebox};
+use crate::failures::{self, Failure, Records};
+use records::result::details;
 use records::result::verdict::VerdictFile;
 use records::run::evidence::EXTENSION;
 
@@ -23,55 +24,70 @@ pub(super) fn read(folder: &Path) -> Option<VerdictFile> {
     records::read_json(&folder.join(records::VERDICT)).ok()
 }
 
-/// Puts earlier verdicts and their failures back into `checked` if they cannot be reached again. Returns
+/// Puts earlier verdicts and their failures back into `outputs` if they cannot be reached again. Returns
 /// the names of their checks.
 ///
 /// This concerns violations whose evidence is no longer complete. It also concerns a valid
 /// white-box verdict whose evidence the harness deleted after the check, as `--keep` demands.
 pub(super) fn keep(
     earlier: VerdictFile,
-    checked: &mut Checked,
+    outputs: &mut Vec<Output>,
     gaps: &Gaps,
     run: Records<'_>,
+    history: &History,
 ) -> Vec<String> {
-    let now = &mut checked.verdicts;
-    let mut kept = Vec::new();
     let mut deleted = earlier.evidence.deleted.iter();
-    let was_deleted = deleted.any(|name| name.ends_with(EXTENSION));
+    let lacks_events = deleted.any(|name| name.ends_with(EXTENSION));
+
+    let mut kept = Vec::new();
     for before in earlier.verdicts {
-        let place = now.iter().position(|one| one.checker == before.checker);
-        let again = place.map_or(Valid::Unknown, |place| now[place].valid);
-        let is_judged = again != Valid::Unknown && gaps.under(&before.checker).is_none();
-        // Fewer violations than before may only mean that some evidence is gone.
-        let found = |verdict: &Verdict| verdict.violations.len();
-        let lost = place.is_none_or(|place| found(&now[place]) < found(&before));
-        let is_whole = gaps.under(&before.checker).is_none()
-            && !place.is_some_and(|place| whitebox::lacks_evidence(&now[place]));
-        let stays = match before.valid {
-            Valid::No if again == Valid::No => lost && !is_whole,
-            Valid::No => !is_judged,
-            Valid::Yes => !is_judged && before.checker == catalogue::WHITE_BOX.name && was_deleted,
-            Valid::Unknown => false,
-        };
-        if !stays {
+        let place = outputs
+            .iter()
+            .position(|output| output.check == before.checker);
+        if !stays(
+            &before,
+            place.map(|place| &outputs[place]),
+            gaps,
+            lacks_events,
+        ) {
             continue;
         }
 
-        let name = &before.checker;
-        checked.detections.retain(|found| found.check() != name);
-        checked.excused.retain(|excused| excused.check != *name);
+        let mut failures = Vec::new();
         if before.valid == Valid::No {
-            let class = catalogue::of(name, &run.plan.contract.checks).usual_class();
-            checked
-                .detections
-                .extend(Detection::all_in_stored(&before, class, run));
+            let class = catalogue::of(&before.checker, &run.plan.contract.checks).usual_class();
+            failures = Failure::all_in_stored(&before, class, &earlier.failures, run);
+            failures::date(&mut failures, run.plan, history);
         }
 
-        kept.push(name.clone());
+        kept.push(before.checker.clone());
+        let output = Output::stored(before, failures);
         match place {
-            Some(place) => now[place] = before,
-            None => now.push(before),
+            Some(place) => outputs[place] = output,
+            None => outputs.push(output),
         }
     }
     kept
+}
+
+/// Returns true if the earlier result of a check stands in place of its result `now`.
+fn stays(before: &Verdict, now: Option<&Output>, gaps: &Gaps, lacks_events: bool) -> bool {
+    let has_files = gaps.under(&before.checker).is_none();
+    let is_judged = has_files && now.is_some_and(|now| now.valid() != Valid::Unknown);
+
+    match (before.valid, now) {
+        // Such a result follows from that of the other check.
+        (Valid::No, _) if details::is_shown_elsewhere(before) => false,
+
+        // Fewer violations than before may only mean that some evidence is gone.
+        (Valid::No, Some(now)) if now.valid() == Valid::No => {
+            let is_whole = has_files && !whitebox::lacks_evidence(now);
+            !is_whole && now.listed_failures().count() < before.violations.len()
+        }
+        (Valid::No, _) => !is_judged,
+        (Valid::Yes, _) => {
+            !is_judged && before.checker == catalogue::WHITE_BOX.name && lacks_events
+        }
+        (Valid::Unknown, _) => false,
+    }
 }

@@ -2,13 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checker::{History, Involved, Violation};
-use smol_str::SmolStr;
+use checker::{History, Involved};
 
 use crate::checks::assertions::faults_between;
-use crate::failures::Detection;
+use crate::failures::{Failure, Proof, Records};
 use records::run::calls::{self, CallValue};
-use records::run::injection::Injection;
 
 /// Most different outputs of one cause that are kept for the patterns of known failures.
 const MOST_OUTPUTS: usize = 10;
@@ -16,54 +14,45 @@ const MOST_OUTPUTS: usize = 10;
 const MOST_CAUSES: usize = 20;
 
 /// Nodes and outputs of the calls that failed for one cause.
-type Examples = BTreeSet<(Option<SmolStr>, String)>;
+type Examples = BTreeSet<(Option<String>, String)>;
 
 /// Returns the failures. `numbers` are those of the failed operations.
 pub(super) fn explain(
     history: &History,
     numbers: impl Iterator<Item = usize>,
-    faults: &[Injection],
-) -> Vec<Detection> {
-    let mut detections = Vec::new();
+    run: Records<'_>,
+) -> Vec<Failure> {
+    let mut failures = Vec::new();
     let mut seen: BTreeMap<String, BTreeMap<String, Examples>> = BTreeMap::new();
     let mut last_repeats = BTreeMap::new();
 
-    for (violation, CallValue { output, place, .. }) in
-        numbers.filter_map(|number| describe(history, number, faults))
-    {
-        let mut detection = Detection::call(&violation, &output).at(&place);
-        let causes = seen.entry(violation.anomaly.clone()).or_default();
+    for (mut failure, output) in numbers.filter_map(|number| describe(history, number, run)) {
+        let causes = seen.entry(failure.name.clone()).or_default();
         if causes.len() >= MOST_CAUSES {
             continue;
         }
 
-        let cause = (violation.anomaly.clone(), detection.key().to_owned());
-        let examples = causes.entry(detection.key().into()).or_default();
-        let node = violation.operations[0].node.clone();
-        if !examples.is_empty() {
-            detection = detection.repeated();
-        }
+        let cause = (failure.name.clone(), failure.key().to_owned());
+        let examples = causes.entry(failure.key().into()).or_default();
+        let node = failure.nodes.first().cloned();
+        failure.is_repeat = !examples.is_empty();
 
         // Another node may belong to another service.
         let is_new_node = examples.iter().all(|(known, _)| *known != node);
         if (is_new_node || examples.len() < MOST_OUTPUTS) && examples.insert((node, output)) {
-            detections.push(detection);
+            failures.push(failure);
         } else {
-            last_repeats.insert(cause, detection);
+            last_repeats.insert(cause, failure);
         }
     }
 
     // A crash may explain the first calls that failed for a cause, but not the last one.
-    detections.extend(last_repeats.into_values());
-    detections
+    failures.extend(last_repeats.into_values());
+    failures
 }
 
-/// Returns a failed call as a violation, and its value.
-fn describe(
-    history: &History,
-    number: usize,
-    faults: &[Injection],
-) -> Option<(Violation, CallValue)> {
+/// Returns a failed call as a failure, and its output.
+fn describe(history: &History, number: usize, run: Records<'_>) -> Option<(Failure, String)> {
     let columns = history.columns();
     let end = history.operations()[number].complete()?;
     let value: CallValue = serde_json::from_value(columns.to_value(end)).unwrap_or_default();
@@ -84,20 +73,16 @@ fn describe(
         )
     };
     explanation += &faults_between(
-        faults,
+        run.injections,
         operation.start_ns,
         operation.end_ns.unwrap_or(u64::MAX),
     );
 
-    let violation = Violation {
-        key: None,
-        anomaly: format!(
-            "{name} {}",
-            columns.error(end).map_or("failed", |error| error)
-        ),
-        explanation,
-        prefix_end: end as u64,
-        operations: vec![operation],
-    };
-    Some((violation, value))
+    let ending = format!(
+        "{name} {}",
+        columns.error(end).map_or("failed", |error| error)
+    );
+    let proof = Proof::new(None, end as u64, vec![operation]);
+    let failure = Failure::call(&ending, proof, &value, &explanation, run.host());
+    Some((failure, value.output))
 }

@@ -1,15 +1,13 @@
 //! Checks that each fault did what its record says, and explains those that had no effect.
 
-use checker::{Valid, Verdict};
-
-use crate::checks::verdict;
+use crate::checks::Output;
 use records::faults;
 use records::plan::Plan;
 use records::run::injection::Injection;
 
 /// Returns the verdict unknown if a fault did not act or heal as planned. If faults only had no effect or a guessed
 /// target, the verdict is valid and names them. `None` if there is nothing to say.
-pub(super) fn check(plan: &Plan, injections: &[Injection]) -> Option<Verdict> {
+pub(super) fn check(plan: &Plan, injections: &[Injection]) -> Option<Output> {
     let is_idle = |one: &Injection| one.effect.is_none() && one.healed_ns.is_some();
     let is_by_hand =
         !plan.stimulus.schedule.is_empty() && plan.origin.repeats.is_none() && !plan.is_aimed();
@@ -29,12 +27,13 @@ pub(super) fn check(plan: &Plan, injections: &[Injection]) -> Option<Verdict> {
     let guessed = group(injections, "hit a guessed target", |one| {
         one.guessed.as_deref()
     });
-    let valid = match failed {
-        Some(_) => Valid::Unknown,
-        None => Valid::Yes,
-    };
+
+    let has_failed = failed.is_some();
     let clauses: Vec<String> = [failed, idle, guessed].into_iter().flatten().collect();
-    (!clauses.is_empty()).then(|| verdict(valid, clauses.join(". ")))
+    if has_failed {
+        return Some(Output::undecided(clauses.join(". ")));
+    }
+    (!clauses.is_empty()).then(|| Output::passed(clauses.join(". ")))
 }
 
 const NOT_MEASURED: &str = "the harness measured none at its targets";

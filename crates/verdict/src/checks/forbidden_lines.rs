@@ -1,9 +1,8 @@
 //! Checks that no node logged the report of a sanitizer, or a line of `[log] never`.
 
-use serde_json::json;
-
+use crate::checks::details::Details;
 use crate::checks::{Output, excuses};
-use crate::failures::{Detection, Records};
+use crate::failures::{Failure, Records};
 use records::run::cause::{self, Cause, Sign};
 
 /// Returns no verdict if the logs have none. Most builds cannot print such a line, so that shows little.
@@ -35,25 +34,25 @@ pub(super) fn check(run: Records<'_>) -> Option<Output> {
         return None;
     }
 
-    let mut detections = Vec::new();
+    let mut failures = Vec::new();
     let mut unexcused = Vec::new();
     for line in &lines {
         let excuse = excuses::damage_behind(line, run);
         if excuse.is_none() {
             unexcused.push(line.clone());
         }
-        if let Some(mut detection) = Detection::forbidden_line(line, run.directory) {
-            detection.excuse_with(excuse);
-            detections.push(detection);
+        if let Some(mut failure) = Failure::forbidden_line(line, run) {
+            failure.excuse_with(excuse);
+            failures.push(failure);
         }
     }
 
     if unexcused.is_empty() {
         let summary = cause::explained("a node reported a problem".into(), &lines);
-        let mut output = Output::failed(summary, detections);
+        let mut output = Output::failed(summary, failures);
         output.name_excuse();
         return Some(output);
     }
     let summary = cause::explained("a node reported a bug".into(), &unexcused);
-    Some(Output::failed(summary, detections).with_details(json!({ "causes": unexcused })))
+    Some(Output::failed(summary, failures).with_details(Details::Causes { causes: unexcused }))
 }

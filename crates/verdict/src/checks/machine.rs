@@ -6,7 +6,7 @@ use std::time::Duration;
 use checker::{Valid, Verdict};
 
 use crate::checks::{Output, catalogue};
-use crate::failures::{Class, Detection};
+use crate::failures::{Class, Failure};
 use console::exit::RunVerdict;
 use records::result::excuse::Excuse;
 use records::run::load::StoredRun;
@@ -59,7 +59,7 @@ impl Trouble {
     }
 
     /// Returns the trouble that may explain a failure. None explains a wrong reply to a client.
-    pub(super) fn excuse(&self, failure: &Detection) -> Option<Excuse> {
+    pub(super) fn excuse(&self, failure: &Failure) -> Option<Excuse> {
         let class = failure.class();
         let of_programs = || self.full_disk().or(self.hung_kill());
 
@@ -74,8 +74,8 @@ impl Trouble {
         }
     }
 
-    fn is_before_full_disk(&self, failure: &Detection) -> bool {
-        let times_ns = failure.at_ns().zip(self.disk_full_ns);
+    fn is_before_full_disk(&self, failure: &Failure) -> bool {
+        let times_ns = failure.time.shown_ns.zip(self.disk_full_ns);
         times_ns.is_some_and(|(failed_ns, full_ns)| failed_ns + NOTICED_WITHIN_NS < full_ns)
     }
 
@@ -147,12 +147,14 @@ fn stalls(observations: &[Observation]) -> Option<String> {
 mod tests {
     use super::*;
     use crate::checks::catalogue::Check;
-    use crate::checks::verdict;
 
     fn verdicts() -> Vec<Verdict> {
         let one = |check: Check, valid| Verdict {
             checker: check.name.into(),
-            ..verdict(valid, "said".into())
+            valid,
+            summary: "said".into(),
+            violations: Vec::new(),
+            details: Default::default(),
         };
         vec![
             one(catalogue::named("linearizable"), Valid::No),
@@ -162,8 +164,8 @@ mod tests {
         ]
     }
 
-    fn failure(class: Class, second: u64) -> Detection {
-        Detection::unexplained(class, "wrong").seen(None, Some(second * 1_000_000_000))
+    fn failure(class: Class, second: u64) -> Failure {
+        Failure::summarized(class, "", "wrong").seen(None, Some(second * 1_000_000_000))
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! Judges a run folder: reads it, runs all checks, decides its verdict and writes `verdict.json`.
 
-pub mod assertions;
+mod assertions;
 mod backup;
 pub mod catalogue;
 pub mod copies;
 mod crash_states;
+pub mod failed_start;
 mod obligations;
 mod run_end;
 pub mod slo;
@@ -13,12 +14,14 @@ pub mod whitebox;
 mod calls;
 mod clients;
 mod convergence;
+mod details;
 mod earlier;
 mod excuses;
 mod failed_calls;
 mod failed_operations;
 mod failovers;
 mod faults;
+mod file;
 mod forbidden_lines;
 mod gaps;
 mod kept;
@@ -38,29 +41,25 @@ mod upgrade;
 mod vanished;
 
 use std::cell::OnceCell;
-use std::cmp::Reverse;
 use std::path::Path;
 use std::sync::OnceLock;
 
-use checker::{Valid, Verdict};
-use serde_json::json;
 use workloads::Workload;
 use workloads::allowances::{Allowances, Excuses, When};
 use workloads::ledger::{Audit, Ledger};
 
+use crate::checks::details::Details;
 use crate::checks::gaps::Gaps;
 use crate::checks::losses::Losses;
 use crate::checks::whitebox::WhiteboxResult;
-use crate::failures::{self, Detection, Records, RunFailure};
-use crate::metrics::summary;
-use console::exit::{self, Error, RunVerdict};
+use crate::failures::{self, Failure, Records, RunFailure};
+use console::exit::{self, Error};
 use records::plan::Plan;
 use records::result::excuse::Excused;
 use records::result::obligations::{NotTested, Obligation};
-use records::result::verdict::{Evidence, FORMAT, VerdictFile};
+use records::result::verdict::{Evidence, LostWrite, VerdictFile};
 use records::run::assertions::Assertions;
 use records::run::load;
-use records::run::old_data::OldData;
 use records::run::run_end::RunEnd;
 
 pub use crate::checks::output::Output;
@@ -79,6 +78,8 @@ pub struct JudgedRun {
     pub recorded: StoredRun,
     /// Content of `verdict.json`.
     pub file: VerdictFile,
+    /// The acknowledged writes that are missing at the end, also those that may be lost.
+    pub lost_writes: Vec<LostWrite>,
     /// Result of the white-box check; `None` if the nodes recorded no evidence and should not have.
     pub inside: Option<WhiteboxResult>,
 }
@@ -108,12 +109,12 @@ struct Input<'a> {
     inside: Inside<'a>,
     audit: OnceCell<Audit>,
     /// Results of the rows above.
-    verdicts: Vec<Verdict>,
+    outputs: Vec<Output>,
 }
 
 impl Input<'_> {
-    fn apply<V: IntoIterator<Item: Into<Output>>>(&self, check: fn(&Self) -> V) -> Vec<Output> {
-        check(self).into_iter().map(Into::into).collect()
+    fn apply<V: IntoIterator<Item = Output>>(&self, check: fn(&Self) -> V) -> Vec<Output> {
+        check(self).into_iter().collect()
     }
 
     /// Returns what the final reads show about the acknowledged writes.
@@ -140,117 +141,69 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
     })?;
     let records = Records::of(folder, &recorded);
 
-    let (mut figures, _) = summary::measured(
-        &recorded.history,
-        &recorded.injections,
-        &recorded.observations,
-        &recorded.plan.layout().led(),
-    );
-    if let Some(ending) = &recorded.ending {
-        let is_loaded = matches!(ending.old_data, Some(OldData::Loaded { .. }));
-        let preload = recorded.plan.stimulus.load.preload.filter(|_| is_loaded);
-        figures.old_keys = preload.map(|preload| preload.keys);
-        figures.crash_states = crash_states::counts(folder);
-        figures.data_bytes = ending.data_bytes;
-    }
-
-    let interrupted = (recorded.ending.as_ref()).is_some_and(|ending| ending.interrupted);
+    let mut figures = file::figures(folder, &recorded);
     let mut evidence = Evidence::default();
     if let Some(mut earlier) = earlier {
         if gaps.among(&[records::HISTORY]).is_some() {
             figures = earlier.figures.take().unwrap_or(figures);
         }
         evidence.deleted.clone_from(&earlier.evidence.deleted);
-        evidence.not_judged_again = earlier::keep(earlier, &mut checked, &gaps, records);
+        evidence.not_judged_again = earlier::keep(
+            earlier,
+            &mut checked.outputs,
+            &gaps,
+            records,
+            &recorded.history,
+        );
     }
 
-    let mut verdicts = checked.verdicts;
-    let (failures, incidents) = failures::make(
-        checked.detections,
-        &verdicts,
-        records,
-        &recorded.history,
-        &figures,
-    );
+    let mut failures = counted_failures(&checked.outputs);
+    failures::join(&mut failures, records);
+    kept::admit_loss(&mut checked.outputs, &mut failures);
 
-    let mut answers = checked.answers;
+    let mut answers = std::mem::take(&mut checked.answers);
     answers.extend(obligations::of_checks(
         &recorded,
-        &verdicts,
-        &checked.excused,
+        &checked.outputs,
+        &checked.excused(),
     ));
     let decision = obligations::decide(&recorded, &failures, answers);
 
-    // The rest only words that decision.
-    obligations::show(&decision.obligations, &mut verdicts);
-    machine::name_stalls(&mut verdicts, &recorded.observations);
-    if let Some(enough) = verdicts
-        .iter_mut()
-        .find(|verdict| verdict.checker == catalogue::MINIMUM_WORK.name)
-    {
-        enough.details = checked.work;
-    }
-    sort(&mut verdicts, &failures, &recorded.plan);
-    clients::add_own_errors(&mut verdicts, &recorded.history);
-
-    let mut not_tested = obligations::without_result(&recorded);
-    not_tested.extend(checked.not_tested);
-    not_tested.extend(
-        recorded
-            .ending
-            .iter()
-            .flat_map(|ending| ending.not_tested.clone()),
-    );
-    let old_data = recorded
-        .ending
-        .as_ref()
-        .and_then(|ending| ending.old_data.as_ref());
-    not_tested
-        .extend(matches!(old_data, Some(OldData::NotLoaded(_))).then_some(NotTested::OldData));
-    not_tested.sort();
-    not_tested.dedup();
-
     let file = VerdictFile {
-        format: FORMAT,
-        valid: decision.valid,
-        verdict: decision.verdict,
-        interrupted,
-        figures: Some(figures),
-        failures,
-        excused: checked.excused,
-        incidents,
-        start_crashes: Vec::new(),
-        verdicts,
         evidence,
-        obligations: decision.obligations,
-        not_tested,
+        ..file::make(folder, &recorded, &checked, &failures, decision, figures)
     };
     records::write_json(&folder.join(records::VERDICT), &file)
         .map_err(|error| records::cannot_write(&folder.join(records::VERDICT), &error))?;
+
+    let lost_writes = checked
+        .outputs
+        .iter()
+        .flat_map(Output::lost_writes)
+        .collect();
     Ok(JudgedRun {
         recorded,
         file,
+        lost_writes,
         inside,
     })
 }
 
-/// Puts the worst result first: that of a check which has seen the gravest failure itself, and not only a consequence.
-fn sort(verdicts: &mut [Verdict], failures: &[RunFailure], plan: &Plan) {
-    verdicts.sort_by_cached_key(|verdict| {
-        let own = failures.iter().filter(|failure| {
-            let mut reports = failure.direct_reports();
-            reports.any(|report| report.check == verdict.checker)
-        });
-        let gravest = records::series::record::gravest(own).unwrap_or(RunVerdict::Valid);
+/// Returns the result of each check but the white-box check, for a run that was read from `directory`. Writes nothing.
+///
+/// # Errors
+/// The run's files cannot be read.
+pub fn check_run(directory: &Path, run: &StoredRun, budget: u32) -> Result<Vec<Output>, Error> {
+    let gaps = Gaps::find(directory, run, None);
+    Ok(run_all(directory, run, &gaps, budget, &|| None)?.outputs)
+}
 
-        // The headline of a valid run says what the promises allowed.
-        let is_loss = verdict.valid == Valid::No && verdict.checker == catalogue::KEPT.name;
-        let leads = is_loss || verdict.checker == catalogue::PROMISES.name;
-
-        let row = catalogue::of(&verdict.checker, &plan.contract.checks).name;
-        let position = catalogue::ALL.iter().position(|check| check.name == row);
-        (Reverse(verdict.valid), gravest.rank(), !leads, position)
-    });
+/// Returns the failures that have no excuse.
+fn counted_failures(outputs: &[Output]) -> Vec<Failure> {
+    let all = outputs.iter().flat_map(Output::failures);
+    all.filter(|failure| failure.excuse.is_none())
+        .cloned()
+        .collect()
 }
 
 /// Returns the failures that a run would have if it ended like this now. Writes nothing, and leaves out the white-box check.
@@ -263,29 +216,19 @@ pub fn failures_so_far(
     ending: RunEnd,
 ) -> Result<Vec<RunFailure>, Error> {
     let recorded = StoredRun::with(plan, Some(ending), directory)?;
-    let gaps = Gaps::find(directory, &recorded, None);
-    let checked = run_all(directory, &recorded, &gaps, USUAL_BUDGET, &|| None)?;
+    let outputs = check_run(directory, &recorded, USUAL_BUDGET)?;
 
     let records = Records::of(directory, &recorded);
-    Ok(failures::from_detections(
-        checked.detections,
-        records,
-        &recorded.history,
-    ))
+    Ok(failures::events_so_far(counted_failures(&outputs), records))
 }
 
 /// Returns the crashes and the failed recovery of a run. They need no history, so the run need not be over.
 pub fn failures_of_nodes(run: Records<'_>) -> Vec<RunFailure> {
-    let mut detections = Vec::new();
-    for (check, output) in [
-        (catalogue::RECOVERY, run_end::recovery(run)),
-        (catalogue::NODES, run_end::nodes(run)),
-    ] {
-        let named = output.map(|output| output.by(check.name.into(), check.usual_class()));
-        detections.extend(named.into_iter().flat_map(Output::into_detections));
-    }
+    let of_recovery = run_end::recovery(run).map(|output| output.by(catalogue::RECOVERY.name));
+    let of_nodes = run_end::nodes(run).map(|output| output.by(catalogue::NODES.name));
+    let outputs = Vec::from_iter(of_recovery.into_iter().chain(of_nodes));
 
-    failures::from_detections(detections, run, &Default::default())
+    failures::events_so_far(counted_failures(&outputs), run)
 }
 
 /// Reads a run and does `work` with it. On another thread it judges the evidence that nodes recorded about
@@ -298,7 +241,13 @@ pub fn beside_evidence<T>(
     folder: &Path,
     work: impl FnOnce(&StoredRun, Inside<'_>) -> Result<T, Error>,
 ) -> Result<(StoredRun, T, Option<WhiteboxResult>), Error> {
-    let (plan, ending) = (load::plan(folder)?, load::ending(folder)?);
+    let mut plan = load::plan(folder)?;
+    let ending = load::ending(folder)?;
+    if plan.origin.host.is_none() {
+        let stored = earlier::read(folder).map_or(Vec::new(), |file| file.failures);
+        plan.origin.host = failures::old_host::find(&stored, ending.as_ref());
+    }
+
     crate::scratch::spill_if_long(folder);
     let (nodes, is_expected) = (plan.stimulus.nodes, whitebox::is_expected(&plan));
     let (end, result) = (ending.clone(), OnceLock::new());
@@ -314,15 +263,18 @@ pub fn beside_evidence<T>(
 
 /// What the files of a run show.
 struct Checked {
-    /// A view of each check's result.
-    verdicts: Vec<Verdict>,
-    /// The failures that count.
-    detections: Vec<Detection>,
-    excused: Vec<Excused>,
+    outputs: Vec<Output>,
     answers: Vec<Obligation>,
     not_tested: Vec<NotTested>,
     /// Details of the check `enough`.
-    work: serde_json::Value,
+    work: Details,
+}
+
+impl Checked {
+    /// Returns some examples of the failures that do not count.
+    fn excused(&self) -> Vec<Excused> {
+        self.outputs.iter().flat_map(distinct_excuses).collect()
+    }
 }
 
 /// Runs each row of the catalogue, and answers the obligations.
@@ -364,13 +316,11 @@ fn run_all(
         slo: slo.exists().then(|| slo::read(&slo)).transpose()?,
         inside: &|| inside(),
         audit: OnceCell::new(),
-        verdicts: Vec::new(),
+        outputs: Vec::new(),
     };
 
     let machine = machine::Trouble::of(run);
     let full = old_data::Full::of(run);
-    let mut detections = Vec::new();
-    let mut excused = Vec::new();
     for check in catalogue::ALL
         .iter()
         .filter(|check| plan.has_clients() || !catalogue::needs_clients(check))
@@ -378,13 +328,10 @@ fn run_all(
         input.gap = gaps.among(check.rests_on);
         for output in (check.run)(&input) {
             let name = check.name_of(&output, &plan.contract.checks);
-            let mut output = output.by(name, check.usual_class());
-            output.excuse(|detection| machine.excuse(detection).or(full.excuse(detection)));
-            input.verdicts.push(output.verdict());
-
-            let found = output.into_detections();
-            excused.extend(distinct_excuses(&found));
-            detections.extend(found.into_iter().filter(|found| found.excuse().is_none()));
+            let mut output = output.by(&name);
+            failures::date(output.failures_mut(), plan, with_calls);
+            output.excuse(|failure| machine.excuse(failure).or(full.excuse(failure)));
+            input.outputs.push(output);
         }
     }
 
@@ -395,30 +342,21 @@ fn run_all(
         answers: [obligations::answers(&input), coverage.obligations].concat(),
         not_tested: coverage.not_tested,
         work: obligations::details(&input),
-        verdicts: input.verdicts,
-        detections,
-        excused,
+        outputs: input.outputs,
     })
 }
 
 /// Returns the first excused failures of one check that differ, the doubts first.
-fn distinct_excuses(detections: &[Detection]) -> Vec<Excused> {
-    let mut excused: Vec<Excused> = detections.iter().filter_map(Detection::excused).collect();
+fn distinct_excuses(output: &Output) -> Vec<Excused> {
+    let mut excused: Vec<Excused> = output
+        .failures()
+        .iter()
+        .filter_map(Failure::excused)
+        .collect();
     excused.sort_by_key(|excused| !excused.excuse.is_doubt());
     excused.dedup();
     excused.truncate(MOST_EXCUSED);
     excused
-}
-
-/// Creates a result in the form of the crate `checker`, without violations. It gets its name from the catalogue.
-fn verdict(valid: Valid, summary: String) -> Verdict {
-    Verdict {
-        checker: String::new(),
-        valid,
-        summary,
-        violations: Vec::new(),
-        details: json!({}),
-    }
 }
 
 /// Removes a leading `Valid: `, `Invalid: ` or `Unknown: ` from a summary. The output already has

@@ -8,14 +8,14 @@ mod room;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use checker::AnomalyKind;
 use checker::isolation::Model;
-use checker::{AnomalyKind, Valid};
 use sandbox_types::disk::DiskModel;
-use serde_json::json;
 use workloads::allowances::When;
 
-use crate::checks::{Input, Output, verdict};
-use crate::failures::Detection;
+use crate::checks::details::Details;
+use crate::checks::{Input, Output};
+use crate::failures::{Failure, OldKeyAnswer, OldKeyRead};
 use console::counts::{count, counted};
 use reads::Leeway;
 use records::run::old_data::{Change, OldData, OldKey, Reads, SuspectRead, WrongAnswer};
@@ -47,8 +47,7 @@ enum Fate {
 struct WrongKeys<'a> {
     names: BTreeSet<&'a str>,
     by_kind: BTreeMap<&'static str, usize>,
-    sentences: Vec<String>,
-    detections: Vec<Detection>,
+    failures: Vec<Failure>,
     has_durable: bool,
 }
 
@@ -70,10 +69,9 @@ impl<'a> WrongKeys<'a> {
 
     /// Returns the sentence of the key that the headline and the suspect are about.
     fn earliest_sentence(&self) -> Option<&String> {
-        let described = self.detections.iter().zip(&self.sentences);
-        let earliest =
-            described.min_by_key(|(detection, _)| detection.began_ns().unwrap_or(u64::MAX));
-        earliest.map(|(_, sentence)| sentence)
+        let failures = self.failures.iter();
+        let earliest = failures.min_by_key(|failure| failure.began_ns().unwrap_or(u64::MAX));
+        earliest.map(|failure| &failure.explanation)
     }
 
     fn add_at_end(&mut self, key: &'a OldKey, kind: AnomalyKind, data: &Loaded<'_>) {
@@ -95,17 +93,18 @@ impl<'a> WrongKeys<'a> {
 
         let mut sentence = explain(key, data.has_partial_writes);
         sentence.extend(first.map(|read| format!(" {}", read_in_words(read, data.at_ns))));
-        let mut detection =
-            Detection::old_key(kind, &key.key, written_ns, &sentence).right_at(written_ns);
-        if let Some(read) = first {
-            detection = detection.first_read(&read.node, read.ended_ns);
-        }
 
-        if was_durable {
-            detection = detection.of_durable_write();
-        }
-        self.detections.push(detection);
-        self.sentences.push(sentence);
+        let answer = OldKeyAnswer {
+            anomaly: kind,
+            key: key.key.clone(),
+            written_ns,
+            found_by: OldKeyRead::AtTheEnd,
+            was_durable,
+        };
+        let node = first.map(|read| read.node.clone());
+        let failure =
+            Failure::old_key(answer, &sentence).seen(node, first.map(|read| read.ended_ns));
+        self.failures.push(failure);
     }
 
     fn add_read(&mut self, read: &'a SuspectRead, kind: AnomalyKind, data: &Loaded<'_>) {
@@ -133,19 +132,16 @@ impl<'a> WrongKeys<'a> {
             sentence += VANISHED;
         }
 
-        let mut detection = Detection::old_key(kind, &read.key, written_ns, &sentence)
-            .first_read(&read.node, read.ended_ns);
-        if !came_back {
-            detection = detection
-                .spanning(written_ns..=read.ended_ns)
-                .right_at(written_ns);
-        }
-
-        if was_durable {
-            detection = detection.of_durable_write();
-        }
-        self.detections.push(detection);
-        self.sentences.push(sentence);
+        let answer = OldKeyAnswer {
+            anomaly: kind,
+            key: read.key.clone(),
+            written_ns,
+            found_by: OldKeyRead::DuringRun { came_back },
+            was_durable,
+        };
+        let failure =
+            Failure::old_key(answer, &sentence).seen(Some(read.node.clone()), Some(read.ended_ns));
+        self.failures.push(failure);
     }
 }
 
@@ -163,12 +159,13 @@ struct Loaded<'a> {
 pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let preload = input.run.plan.stimulus.load.preload?;
     let ending = input.run.ending.as_ref()?;
-    let unknown = |summary: String| Some(verdict(Valid::Unknown, summary).into());
 
     let data = match &ending.old_data {
         _ if ending.stopped_by_violation => return None,
         Some(OldData::NotLoaded(why)) => {
-            return unknown(format!("the old data was not loaded: {why}"));
+            return Some(Output::undecided(format!(
+                "the old data was not loaded: {why}"
+            )));
         }
         Some(OldData::Loaded {
             at_ns,
@@ -182,10 +179,12 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
             has_partial_writes: input.allowances.partial_writes,
             is_durable: input.run.plan.disk_model() != DiskModel::Posix,
         },
-        None => return unknown(NOT_READ.into()),
+        None => return Some(Output::undecided(NOT_READ)),
     };
     if let Some(gap) = &input.gap {
-        return unknown(format!("the old data cannot be checked: {gap}"));
+        return Some(Output::undecided(format!(
+            "the old data cannot be checked: {gap}"
+        )));
     }
 
     let may_lose = |time_ns: RangeInclusive<u64>| {
@@ -209,20 +208,19 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     // A run compares its replicas if their reads may be stale.
     let has_fresh_reads = !ending.compares_replicas;
     let judged = data.judge(&leeway, has_fresh_reads);
-    let (valid, summary) = data.summary(&judged, &input.losses.allowed_by());
+    let output = data.output(&judged, &input.losses.allowed_by());
 
-    let mut verdict = verdict(valid, summary);
-    verdict.details = json!({
-        "sample": data.keys_at_end(),
-        "by_node": data.answers_by_node(),
-        "before_faults": data.reads.before_faults,
-        "during_run": data.reads.during_run,
-        "wrong": judged.wrong.by_kind,
-        "excused": judged.excused,
-        "unread": judged.unread,
-        "examples": judged.wrong.sentences,
-    });
-    Some(Output::of(verdict, judged.wrong.detections))
+    let examples = judged.wrong.failures.into_iter();
+    Some(output.with_details(Details::OldData {
+        sample: data.keys_at_end(),
+        by_node: data.answers_by_node(),
+        before_faults: data.reads.before_faults,
+        during_run: data.reads.during_run,
+        wrong: judged.wrong.by_kind,
+        excused: judged.excused,
+        unread: judged.unread,
+        examples: examples.map(|failure| failure.explanation).collect(),
+    }))
 }
 
 #[derive(Default)]
@@ -266,7 +264,7 @@ impl<'a> Loaded<'a> {
     }
 
     /// `rule` names what allows a loss.
-    fn summary(&self, judged: &Judged<'_>, rule: &str) -> (Valid, String) {
+    fn output(&self, judged: &Judged<'_>, rule: &str) -> Output {
         let all = counted(self.keys, "old key");
         let read = self.keys_at_end();
         let asked = if read == self.keys as usize {
@@ -277,23 +275,21 @@ impl<'a> Loaded<'a> {
 
         if let Some(first) = judged.wrong.earliest_sentence() {
             let wrong = counted(judged.wrong.names.len(), "wrong key");
-            return (
-                Valid::No,
-                format!("reads found {wrong} among the {all}. {first}"),
-            );
+            let summary = format!("reads found {wrong} among the {all}. {first}");
+            return Output::failed(summary, judged.wrong.failures.clone());
         }
         if self.sample.is_empty() {
-            return (Valid::Unknown, NOT_READ.into());
+            return Output::undecided(NOT_READ);
         }
         if judged.unread > 0 {
             let summary = format!("no node could read {} of the {all}", judged.unread);
-            return (Valid::Unknown, summary);
+            return Output::undecided(summary);
         }
         if !self.reads.silent.is_empty() {
             let nodes = self.reads.silent.join(", ");
             let summary =
                 format!("{nodes} served old keys before the faults, but no read in the end");
-            return (Valid::Unknown, summary);
+            return Output::undecided(summary);
         }
 
         let mut summary = if judged.excused > 0 {
@@ -309,7 +305,7 @@ impl<'a> Loaded<'a> {
         if judged.has_excused_reads {
             summary += " that the promises do not allow";
         }
-        (Valid::Yes, summary)
+        Output::passed(summary)
     }
 
     /// Earlier releases read only the sample.

@@ -1,25 +1,32 @@
 //! The result of a check: its failures, or why it cannot decide. Its entry in `verdict.json` is a view of that.
 
 use checker::{Valid, Verdict};
-use serde_json::{Value, json};
 
-use crate::failures::{Class, Detection};
+use crate::checks::details::{Details, KeptDetails};
+use crate::failures::Failure;
+use records::result::details::Kept;
 use records::result::excuse::Excuse;
+use records::result::verdict::LostWrite;
 
 /// Result of one check.
+#[derive(Clone)]
 pub struct Output {
     /// Name of the check. If it is empty, the row of the catalogue gives it.
     pub(super) check: String,
     /// The result in one sentence.
     pub(super) summary: String,
-    pub(super) details: Value,
+    pub(super) details: Details,
     outcome: Outcome,
 }
 
+#[derive(Clone)]
 enum Outcome {
     Passed,
     Undecided,
-    Failed(Vec<Detection>),
+    /// It has at least one failure.
+    Failed(Vec<Failure>),
+    /// An earlier check of the run had files that are gone now, so its entry stays as it is.
+    Stored(Box<Verdict>, Vec<Failure>),
 }
 
 impl Output {
@@ -27,7 +34,7 @@ impl Output {
         Output {
             check: String::new(),
             summary,
-            details: json!({}),
+            details: Details::None {},
             outcome,
         }
     }
@@ -42,63 +49,45 @@ impl Output {
         Output::new(reason.into(), Outcome::Undecided)
     }
 
-    /// Reports failures. Without `detections`, the summary stands for one failure of the check's class.
-    pub(super) fn failed(summary: impl Into<String>, detections: Vec<Detection>) -> Output {
-        Output::new(summary.into(), Outcome::Failed(detections))
+    /// Reports failures. A summary without any failure proves nothing, and leaves the check undecided.
+    pub(super) fn failed(summary: impl Into<String>, failures: Vec<Failure>) -> Output {
+        if failures.is_empty() {
+            return Output::undecided(summary);
+        }
+        Output::new(summary.into(), Outcome::Failed(failures))
     }
 
-    /// Takes a result in the form of the crate `checker`. The `detections` stand for its violations, if it is invalid.
-    pub(super) fn of(verdict: Verdict, detections: Vec<Detection>) -> Output {
-        let outcome = match verdict.valid {
-            Valid::Yes => Outcome::Passed,
-            Valid::Unknown => Outcome::Undecided,
-            Valid::No => Outcome::Failed(detections),
-        };
+    /// Takes over the entry of an earlier `verdict.json`, with the failures that were read from it.
+    pub(super) fn stored(entry: Verdict, failures: Vec<Failure>) -> Output {
+        let check = entry.checker.clone();
+        let summary = entry.summary.clone();
 
         Output {
-            check: verdict.checker,
-            summary: verdict.summary,
-            details: verdict.details,
-            outcome,
+            check,
+            ..Output::new(summary, Outcome::Stored(Box::new(entry), failures))
         }
     }
 
-    /// Takes a result whose violations are of this class, and differ by their names.
-    pub(super) fn of_class(class: Class, verdict: Verdict) -> Output {
-        let violations = verdict.violations.iter();
-        let detections = violations
-            .map(|violation| Detection::named(class, violation))
-            .collect();
-        Output::of(verdict, detections)
-    }
-
     #[must_use]
-    pub(super) fn with_details(self, details: Value) -> Output {
+    pub(super) fn with_details(self, details: Details) -> Output {
         Output { details, ..self }
     }
 
-    /// Names the check that has found its failures. `class` is that of a failure which has only the summary.
+    /// Names the check, also in each of its failures.
     #[must_use]
-    pub(super) fn by(mut self, check: String, class: Class) -> Output {
-        if let Outcome::Failed(detections) = &mut self.outcome {
-            if detections.is_empty() {
-                detections.push(Detection::unexplained(class, &self.summary));
-            }
-            *detections = detections
-                .drain(..)
-                .map(|detection| detection.by(&check))
-                .collect();
+    pub(super) fn by(mut self, check: &str) -> Output {
+        for failure in self.failures_mut() {
+            failure.check = check.into();
         }
-        Output { check, ..self }
+        self.check = check.into();
+        self
     }
 
     /// Marks each failure for which `find` has an excuse. If that leaves none, the summary says why.
-    pub(super) fn excuse(&mut self, find: impl Fn(&Detection) -> Option<Excuse>) {
+    pub(super) fn excuse(&mut self, find: impl Fn(&Failure) -> Option<Excuse>) {
         let had_failed = self.valid() == Valid::No;
-        if let Outcome::Failed(detections) = &mut self.outcome {
-            for detection in detections {
-                detection.excuse_with(find(detection));
-            }
+        for failure in self.failures_mut() {
+            failure.excuse_with(find(failure));
         }
 
         if had_failed && self.valid() != Valid::No {
@@ -108,67 +97,82 @@ impl Output {
 
     /// Adds to the summary why its failures do not count. A doubt comes first, because that decides the run.
     pub(super) fn name_excuse(&mut self) {
-        let excuses = self.detections().iter().filter_map(Detection::excuse);
+        let excuses = self.failures().iter().flat_map(|failure| &failure.excuse);
         if let Some(excuse) = excuses.min_by_key(|excuse| !excuse.is_doubt()) {
             self.summary = format!("{}; but {excuse}", self.summary.trim_end_matches('.'));
         }
     }
 
     /// Returns all that it has found, with or without an excuse.
-    pub fn detections(&self) -> &[Detection] {
+    pub fn failures(&self) -> &[Failure] {
         match &self.outcome {
-            Outcome::Failed(detections) => detections,
+            Outcome::Failed(failures) | Outcome::Stored(_, failures) => failures,
             Outcome::Passed | Outcome::Undecided => &[],
         }
     }
 
-    pub(super) fn into_detections(self) -> Vec<Detection> {
-        match self.outcome {
-            Outcome::Failed(detections) => detections,
-            Outcome::Passed | Outcome::Undecided => Vec::new(),
+    pub(super) fn failures_mut(&mut self) -> &mut [Failure] {
+        match &mut self.outcome {
+            Outcome::Failed(failures) | Outcome::Stored(_, failures) => failures,
+            Outcome::Passed | Outcome::Undecided => &mut [],
         }
     }
 
-    fn valid(&self) -> Valid {
-        let of_detection = |detection: &Detection| match detection.excuse() {
-            None => Valid::No,
-            Some(excuse) if excuse.is_doubt() => Valid::Unknown,
-            Some(_) => Valid::Yes,
-        };
+    /// Returns the failures that `verdict.json` lists under its check.
+    pub(super) fn listed_failures(&self) -> impl Iterator<Item = &Failure> {
+        let failures = self.failures().iter();
+        failures.filter(|failure| !failure.is_repeat && failure.excuse.is_none())
+    }
 
+    /// Returns the acknowledged writes that it has found missing at the end, also those that may be lost.
+    pub(super) fn lost_writes(&self) -> Vec<LostWrite> {
+        match (&self.outcome, &self.details) {
+            (Outcome::Stored(entry, _), _) => Kept::of(entry).lost,
+            (
+                _,
+                Details::Kept(KeptDetails {
+                    writes: Some(kept), ..
+                }),
+            ) => kept.lost.clone(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns whether the check has passed. Only `obligations::decide` says that about the run.
+    pub fn valid(&self) -> Valid {
         match &self.outcome {
             Outcome::Passed => Valid::Yes,
             Outcome::Undecided => Valid::Unknown,
-            Outcome::Failed(detections) => detections
-                .iter()
-                .map(of_detection)
-                .max()
-                .unwrap_or(Valid::No),
+            Outcome::Failed(failures) => failures.iter().map(leaves).max().unwrap_or(Valid::No),
+            Outcome::Stored(entry, _) => entry.valid,
         }
     }
 
     /// Returns its entry in `verdict.json`.
     pub fn verdict(&self) -> Verdict {
-        let violations = self
-            .detections()
-            .iter()
-            .filter_map(Detection::listed_violation);
+        if let Outcome::Stored(entry, _) = &self.outcome {
+            return Verdict::clone(entry);
+        }
 
         Verdict {
             checker: self.check.clone(),
             valid: self.valid(),
             summary: self.summary.clone(),
-            violations: violations.cloned().collect(),
-            details: self.details.clone(),
+            violations: self
+                .listed_failures()
+                .filter_map(Failure::violation)
+                .collect(),
+            details: serde_json::json!(self.details),
         }
     }
 }
 
-/// Takes a result whose violations are contradictions in the history.
-impl From<Verdict> for Output {
-    fn from(verdict: Verdict) -> Output {
-        let detections = verdict.violations.iter().map(Detection::anomaly).collect();
-        Output::of(verdict, detections)
+/// Returns the result of a check that has only this failure.
+fn leaves(failure: &Failure) -> Valid {
+    match &failure.excuse {
+        None => Valid::No,
+        Some(excuse) if excuse.is_doubt() => Valid::Unknown,
+        Some(_) => Valid::Yes,
     }
 }
 
@@ -190,23 +194,22 @@ mod tests {
             ([promise.clone(), doubt], Valid::Unknown, 0),
             ([promise.clone(), promise], Valid::Yes, 0),
         ] {
-            let seen_at = |time_ns| Detection::anomaly(&proof).seen(None, Some(time_ns));
-            let mut output = Output::failed("wrong", vec![seen_at(0), seen_at(1)]);
+            let failures =
+                [0, 1].map(|time_ns| Failure::of_violation(&proof).seen(None, Some(time_ns)));
+            let mut output = Output::failed("wrong", failures.into());
 
-            output.excuse(|detection| excuses[detection.at_ns()? as usize].clone());
+            output.excuse(|failure| excuses[failure.time.shown_ns? as usize].clone());
 
             let view = output.verdict();
-            assert_eq!((view.valid, view.violations.len()), (valid, violations));
+            assert_eq!(view.valid, valid);
+            assert_eq!(view.violations, vec![proof.clone(); violations]);
         }
     }
 
     #[test]
-    fn a_summary_alone_is_one_failure_of_its_check() {
-        let output = Output::failed("3 rows are gone", Vec::new()).by("rows".into(), Class::Damage);
+    fn a_summary_without_a_failure_is_neither_valid_nor_invalid() {
+        let output = Output::failed("3 rows are gone", Vec::new());
 
-        let [only] = output.detections() else {
-            panic!("not one failure");
-        };
-        assert_eq!((only.check(), only.class()), ("rows", Class::Damage));
+        assert_eq!(output.valid(), Valid::Unknown);
     }
 }

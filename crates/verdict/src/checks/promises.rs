@@ -3,12 +3,11 @@
 //! In `verdict.json`, the check `promises` counts the allowed anomalies in `details.allowed`, and lists the failovers
 //! in `details.failovers_ns`. The workload's check keeps its strict result in `details.strict`.
 
-use checker::{Valid, Verdict};
-use serde_json::json;
 use workloads::allowances::{Allowances, Allowed, When};
 
-use crate::checks::{Input, StoredRun, failovers, verdict};
-use records::result::details::{self, Kept};
+use crate::checks::details::Details;
+use crate::checks::{Input, Output, StoredRun, failovers};
+use records::result::details;
 use stdx::clock::nanos;
 
 /// Returns the anomalies that this run may have.
@@ -36,20 +35,21 @@ fn clients_ns(run: &StoredRun) -> [u64; 2] {
     [all.first(), all.last()].map(|one| one.map_or(0, |one| columns.time_ns(one.invoke())))
 }
 
-/// Returns a verdict that counts what the promises have allowed. The checks before it report what goes beyond them.
-pub(super) fn count(input: &Input<'_>) -> Option<Verdict> {
+/// Counts what the promises have allowed. The checks before it report what goes beyond them.
+pub(super) fn count(input: &Input<'_>) -> Option<Output> {
     let (run, allowances, excuses) = (input.run, input.allowances, input.excuses?);
     if let Some(gap) = &input.gap {
         let summary = format!("not all failovers are known: {gap}");
-        return Some(verdict(Valid::Unknown, summary));
+        return Some(Output::undecided(summary));
     }
-    let lost = input
-        .verdicts
-        .iter()
-        .flat_map(|verdict| Kept::of(verdict).lost);
+    let lost = input.outputs.iter().flat_map(Output::lost_writes);
     let known_losses = lost.filter(|lost| lost.beyond.is_none()).count();
     let mut allowed: Vec<Allowed> = excuses.count(known_losses);
-    allowed.extend(input.verdicts.iter().flat_map(details::allowed));
+    for output in &input.outputs {
+        if let Details::Library(details) = &output.details {
+            allowed.extend(details::allowed(details));
+        }
+    }
     allowed.retain(|one| one.count > 0);
     let clauses = allowed.chunk_by(|a, b| a.promise == b.promise).map(|same| {
         let counts: Vec<String> = (same.iter())
@@ -80,8 +80,9 @@ pub(super) fn count(input: &Input<'_>) -> Option<Verdict> {
     } else if run.plan.promised().allow_anomalies_at_times() {
         clauses.push("there was no failover".into());
     }
-    Some(Verdict {
-        details: json!({ "allowed": allowed, "failovers_ns": failovers }),
-        ..verdict(Valid::Yes, clauses.join("; "))
-    })
+    let details = Details::Promises {
+        allowed,
+        failovers_ns: failovers,
+    };
+    Some(Output::passed(clauses.join("; ")).with_details(details))
 }

@@ -6,16 +6,17 @@
 
 use std::collections::{HashMap, HashSet};
 
-use checker::{AnomalyKind, Event, History, Kind, Valid, Verdict, Violation};
-use serde_json::json;
+use checker::{AnomalyKind, Event, History, Kind};
 use smol_str::{SmolStr, ToSmolStr};
 
+use crate::checks::details::Details;
 use crate::checks::kept::Log;
 use crate::checks::losses::Losses;
-use crate::checks::{Input, verdict};
+use crate::checks::{Input, Output};
+use crate::failures::{Failure, Proof};
 use records::run::observation::Observation;
 
-pub(super) fn check(input: &Input<'_>) -> Option<Verdict> {
+pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let run = input.run;
     let gap = input.gaps.among(&[records::OBSERVATIONS]);
     rolled_back(input.losses, &run.history, (&run.observations, gap))
@@ -31,7 +32,7 @@ fn rolled_back(
     losses: Losses<'_>,
     history: &History,
     (observations, gap): (&[Observation], Option<String>),
-) -> Option<Verdict> {
+) -> Option<Output> {
     let columns = history.columns();
     let all = || 0..columns.len();
     if !all().any(|event| columns.to_entry(event).is_some()) {
@@ -55,91 +56,84 @@ fn rolled_back(
     // again may drop it again.
     let mut dropped: HashSet<SmolStr> = HashSet::new();
     let longest = Log::longest(losses.logs);
-    let (mut violations, mut open) = (Vec::new(), 0);
+    let mut failures = Vec::new();
+    let mut allowed = 0;
+    let mut open = 0;
     for observation in observations {
         let Observation::RolledBack { node, entries, .. } = observation else {
             continue;
         };
         for entry in entries.iter().map(|entry| entry.to_smolstr()) {
-            if !dropped.insert(entry.clone()) || !acknowledged.contains_key(&entry) {
+            let is_new = dropped.insert(entry.clone());
+            let Some(&event) = acknowledged.get(&entry).filter(|_| is_new) else {
                 continue;
-            }
+            };
+
+            let must_stay = losses.forbids(event).is_some();
             match longest.as_ref().and_then(|log| log.has(&entry)) {
-                Some(false) => {}
-                Some(true) => continue,
-                None => {
-                    open += 1;
-                    continue;
+                Some(false) if must_stay => {
+                    failures.push(acknowledged_and_dropped(
+                        node,
+                        &entry,
+                        &columns.event(event),
+                    ));
                 }
+                Some(false) => allowed += 1,
+                None if must_stay => open += 1,
+                Some(true) | None => {}
             }
-            let event = acknowledged.get(&entry).copied();
-            let event = event.map(|event| columns.event(event));
-            violations.extend(event.map(|event| acknowledged_and_dropped(node, &entry, &event)));
         }
     }
+
     let dropped = dropped.len();
-    let allowed = !losses.guarantee.keeps() || losses.at_failover.is_some();
-    let betrayed = violations.len();
-    if allowed {
-        // This mode allows it. Another check reports which acknowledged writes were lost for good.
-        violations.clear();
-    }
-    let unknown =
-        || format!("{open} acknowledged entries were rolled back, and may have come back");
-    let gap = gap.or_else(|| (open > 0 && !allowed).then(unknown));
-    if let Some(gap) = gap.filter(|_| violations.is_empty()) {
-        let summary = format!("not all rolled back entries are known: {gap}");
-        return Some(verdict(Valid::Unknown, summary));
-    }
-    let summary = if dropped == 0 {
-        "no entry was rolled back".into()
-    } else if allowed && betrayed > 0 {
-        format!(
-            "{dropped} entries were rolled back, {betrayed} of them acknowledged, which {} allows",
-            losses.allowed_by()
-        )
-    } else if dropped == 1 && violations.is_empty() {
-        "1 entry was rolled back, and no acknowledged one was lost".into()
-    } else if violations.is_empty() {
-        format!("{dropped} entries were rolled back, and no acknowledged one was lost")
-    } else {
-        format!(
+    let details = Details::Rollback {
+        rolled_back: dropped,
+    };
+    if !failures.is_empty() {
+        let summary = format!(
             "{} of {dropped} rolled back entries had been acknowledged to clients",
-            violations.len()
-        )
+            failures.len() + allowed
+        );
+        return Some(Output::failed(summary, failures).with_details(details));
+    }
+
+    let unknown = format!("{open} acknowledged entries were rolled back, and may have come back");
+    if let Some(gap) = gap.or((open > 0).then_some(unknown)) {
+        return Some(Output::undecided(format!(
+            "not all rolled back entries are known: {gap}"
+        )));
+    }
+
+    let summary = match dropped {
+        0 => "no entry was rolled back".into(),
+        _ if allowed > 0 => format!(
+            "{dropped} entries were rolled back, {allowed} of them acknowledged, which {} allows",
+            losses.allowed_by()
+        ),
+        1 => "1 entry was rolled back, and no acknowledged one was lost".into(),
+        _ => format!("{dropped} entries were rolled back, and no acknowledged one was lost"),
     };
-    let valid = if violations.is_empty() {
-        Valid::Yes
-    } else {
-        Valid::No
-    };
-    Some(Verdict {
-        violations,
-        details: json!({ "rolled_back": dropped }),
-        ..verdict(valid, summary)
-    })
+    Some(Output::passed(summary).with_details(details))
 }
 
-fn acknowledged_and_dropped(node: &str, entry: &str, event: &Event) -> Violation {
+fn acknowledged_and_dropped(node: &str, entry: &str, event: &Event) -> Failure {
     let key = event.key.clone();
     let name = key.clone().unwrap_or_default();
-    Violation {
-        explanation: format!(
-            "The {} of {} on {name} was acknowledged at {:.3} s as log entry {entry}, but {node} dropped that entry.",
-            event.f,
-            event.value,
-            event.time.as_secs_f64()
-        ),
-        key,
-        anomaly: AnomalyKind::RolledBackEntry.into(),
-        prefix_end: event.index,
-        operations: Vec::new(),
-    }
+    let explanation = format!(
+        "The {} of {} on {name} was acknowledged at {:.3} s as log entry {entry}, but {node} dropped that entry.",
+        event.f,
+        event.value,
+        event.time.as_secs_f64()
+    );
+
+    let proof = Proof::new(key, event.index, Vec::new());
+    Failure::anomaly(AnomalyKind::RolledBackEntry, proof, &explanation)
 }
 
 #[cfg(test)]
 mod tests {
-    use checker::Process;
+    use checker::{Process, Valid};
+    use serde_json::json;
 
     use super::*;
     use crate::fixture;
@@ -176,7 +170,7 @@ mod tests {
             &history,
             (&dropped, None),
         );
-        verdict.unwrap().valid
+        verdict.unwrap().valid()
     }
 
     #[test]

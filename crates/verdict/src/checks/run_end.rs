@@ -1,13 +1,11 @@
 //! Checks the end of a run: whether the cluster recovered, the files are intact, and
 //! no node ended by itself.
 
-use serde_json::json;
-
+use crate::checks::details::Details;
 use crate::checks::{Output, StoredRun};
-use crate::failures::{Class, Detection, Records};
+use crate::failures::{Class, Failure, Records, legacy};
 use crate::metrics::rivals;
 use console::counts::counted;
-use records::result::failure::old::damaged_directory;
 use records::result::obligations::{NotTested, Obligation, Shortfall, Subject};
 use records::run::cause::{self, Cause, Kind};
 use records::run::run_end::RunEnd;
@@ -29,9 +27,15 @@ pub(super) fn recovery(run: Records<'_>) -> Option<Output> {
 
     let summary = format!("the cluster did not recover after everything was healed: {problem}");
     let summary = cause::explained(summary, &causes);
-    let detections = Detection::failed_recovery(&causes, &summary, run);
-    let details = json!({ "causes": causes, "silent": ending.silent });
-    Some(Output::failed(summary, detections).with_details(details))
+    let failures = Failure::failed_recovery(&causes, &summary, run);
+    let obstacles = legacy::obstacles(Some(ending), &summary);
+    let errors = obstacles.into_iter().filter_map(|obstacle| obstacle.error);
+    let details = Details::Recovery {
+        causes,
+        silent: ending.silent.clone(),
+        errors: errors.collect(),
+    };
+    Some(Output::failed(summary, failures).with_details(details))
 }
 
 /// Answers whether somebody saw how the recovery ended. `load_follows` is true if a call ended after the last heal.
@@ -103,8 +107,8 @@ fn state_of_nodes(run: Records<'_>, ending: &RunEnd) -> String {
 /// `None` if none was examined.
 pub(super) fn files(ending: &RunEnd) -> Option<Output> {
     let failed = |key, summary: String| {
-        let detection = Detection::summarized(Class::Damage, key, &summary);
-        Output::failed(summary, vec![detection])
+        let failure = Failure::summarized(Class::Damage, key, &summary);
+        Output::failed(summary, vec![failure])
     };
 
     if let Some(first) = ending.unnoticed.first() {
@@ -112,31 +116,33 @@ pub(super) fn files(ending: &RunEnd) -> Option<Output> {
             "a node started with a damaged file and served clients, so it does not check its files: {first} was changed"
         );
         return Some(
-            failed("unnoticed", summary).with_details(json!({ "unnoticed": ending.unnoticed })),
+            failed("unnoticed", summary).with_details(Details::UnnoticedDamage {
+                unnoticed: ending.unnoticed.clone(),
+            }),
         );
     }
 
-    let (nodes, reasons): (Vec<&str>, Vec<&str>) = ending
-        .damaged
-        .iter()
-        .map(|entry| damaged_directory(entry))
-        .unzip();
-    let output = match nodes.first() {
+    let damaged = ending.damaged_directories();
+    let output = match damaged.first() {
         None if ending.verified == 0 => return None,
         None => Output::passed(format!(
             "the data directories of {} were intact at the end",
             counted(ending.verified, "node")
         )),
         Some(first) => {
+            let nodes = Vec::from_iter(damaged.iter().map(|directory| directory.node.as_str()));
+            let first_clause = first.reason.split(['\n', ';']).next().unwrap_or_default();
             let summary = format!(
-                "data directories were damaged when the run ended (V30): {}; {first} says: {}",
+                "data directories were damaged when the run ended (V30): {}; {} says: {first_clause}",
                 nodes.join(", "),
-                reasons[0]
+                first.node,
             );
             failed("at the end", summary)
         }
     };
-    Some(output.with_details(json!({ "damaged": ending.damaged })))
+    Some(output.with_details(Details::DamagedFiles {
+        damaged: ending.damaged.clone(),
+    }))
 }
 
 pub(super) fn nodes(run: Records<'_>) -> Option<Output> {
@@ -150,10 +156,17 @@ pub(super) fn nodes(run: Records<'_>) -> Option<Output> {
         "nodes stopped unexpectedly: {}",
         ending.node_failures.join("; ")
     );
-    let detections = causes
-        .iter()
-        .filter_map(|cause| Detection::cause(cause, run.directory));
-    Some(Output::failed(summary, detections.collect()).with_details(json!({ "causes": causes })))
+    let mut failures = Vec::from_iter(
+        causes
+            .iter()
+            .filter_map(|cause| Failure::of_node(cause, run)),
+    );
+
+    // The first release stored no causes.
+    if failures.is_empty() {
+        failures.push(legacy::failure_in_summary(Class::Crash, &summary));
+    }
+    Some(Output::failed(summary, failures).with_details(Details::Causes { causes }))
 }
 
 /// Without this check, a run that was cancelled after one second could pass as valid.

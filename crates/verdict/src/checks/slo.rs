@@ -1,15 +1,15 @@
 //! Service levels: limits on the service that clients get, such as latency and outages. They come
 //! from `--slo FILE` and are kept as `slo.json`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use checker::{Valid, Verdict};
+use checker::Valid;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
-use crate::checks::{Input, Output, verdict};
-use crate::failures::Detection;
+use crate::checks::details::{Details, Limit};
+use crate::checks::{Input, Output};
+use crate::failures::Failure;
 use crate::metrics::summary::{self, Service};
 use console::exit::{self, Error};
 
@@ -116,7 +116,7 @@ impl Slo {
         let mut valid = Valid::Yes;
         let mut broken_limits = BTreeSet::new();
         let mut words = Vec::new();
-        let mut details = serde_json::Map::new();
+        let mut details = BTreeMap::new();
         for (name, unit, limit, measured) in demands {
             let Some(limit) = limit else { continue };
             let (one, measured_words) = match measured {
@@ -135,15 +135,22 @@ impl Slo {
             ));
             details.insert(
                 name.replace(' ', "_"),
-                json!({"limit": limit, "measured": measured.filter(|value| value.is_finite()), "unit": unit, "valid": one}),
+                Limit {
+                    limit,
+                    measured: measured.filter(|value| value.is_finite()),
+                    unit,
+                    valid: one,
+                },
             );
         }
-        let verdict = Verdict {
-            details: details.into(),
-            ..verdict(valid, words.join("; "))
+
+        let summary = words.join("; ");
+        let output = match valid {
+            Valid::Yes => Output::passed(summary),
+            Valid::Unknown => Output::undecided(summary),
+            Valid::No => Output::failed(&summary, Failure::broken_limits(&broken_limits, &summary)),
         };
-        let detections = Detection::broken_limits(&broken_limits, &verdict.summary);
-        Output::of(verdict, detections)
+        output.with_details(Details::ServiceLevel(details))
     }
 }
 

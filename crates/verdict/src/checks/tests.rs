@@ -13,7 +13,7 @@ use crate::checks::{USUAL_BUDGET, judge_folder};
 use crate::fixture;
 use console::exit::RunVerdict;
 use records::result::verdict::VerdictFile;
-use records::run::run_end::{self, AppliedLog, RunEnd};
+use records::run::run_end::{self, AppliedLog, ClientErrors, RunEnd};
 
 const MS: u64 = 1_000_000;
 /// Value of the machine's clock when the run begins, in nanoseconds.
@@ -339,7 +339,7 @@ fn a_search_that_ends_names_the_flag_and_a_larger_budget_decides() {
 }
 
 #[test]
-fn the_headline_names_clients_that_never_started() {
+fn the_headline_of_an_old_run_names_clients_that_never_started() {
     let out = run(Wrong::Nothing);
     let path = out.path().join(records::HISTORY);
     let failed = r#""type":"fail","error":"the client program still starts""#;
@@ -347,4 +347,81 @@ fn the_headline_names_clients_that_never_started() {
     fs::write(path, history.replace(r#""type":"ok""#, failed)).expect("writable");
     let first = &judge(out.path()).verdicts[0];
     assert!(first.summary.contains("program still starts"), "{first:?}");
+}
+
+fn change_ending(folder: &Path, change: impl FnOnce(&mut RunEnd)) {
+    let path = folder.join(records::ENDING);
+    let mut ending: RunEnd = records::read_json(&path).expect("an ending");
+    change(&mut ending);
+    records::write_json(&path, &ending).expect("writable");
+}
+
+fn keys(file: &VerdictFile) -> Vec<&str> {
+    let failures = file.failures.iter();
+    failures
+        .map(|failure| failure.symptom.key.as_str())
+        .collect()
+}
+
+#[test]
+fn the_errors_of_clients_are_those_that_the_run_has_counted() {
+    let out = run(Wrong::Nothing);
+    change_ending(out.path(), |ending| {
+        ending.client_errors = Some(ClientErrors {
+            count: 3,
+            first: Some("it is gone".into()),
+        });
+    });
+
+    let file = judge(out.path());
+
+    let sentence =
+        "3 operations failed in the clients, not in the database; the first because it is gone.";
+    assert!(
+        file.verdicts
+            .iter()
+            .any(|check| check.summary.ends_with(sentence)),
+        "{:?}",
+        file.verdicts
+    );
+}
+
+#[test]
+fn a_key_lacks_the_host_of_the_run_even_if_only_its_verdict_shows_that() {
+    let out = run(Wrong::Node);
+    let message = "panic: no lease on alder";
+    let line = json!({"log": "none", "offset": 0, "number": 1, "text": message, "message": message, "sign": "panic"});
+    let cause = json!({"kind": "crash", "node": "n1", "time_ns": MS, "exit": "exited with 2", "line": line});
+    change_ending(out.path(), |ending| {
+        ending.causes = vec![serde_json::from_value(cause).unwrap()]
+    });
+
+    for (host, key) in [
+        (None, "panic: no lease on alder"),
+        (Some("birch"), "panic: no lease on alder"),
+        (Some("alder.lab"), "panic: no lease on N"),
+        // This is a run of an earlier release, with the verdict that its own machine has written.
+        (None, "panic: no lease on N"),
+    ] {
+        let mut plan = records::run::load::plan(out.path()).unwrap();
+        plan.origin.host = host.map(String::from);
+        records::write_json(&out.path().join(records::PLAN), &plan).unwrap();
+
+        assert_eq!(keys(&judge(out.path())), [key], "{host:?}");
+    }
+}
+
+#[test]
+fn a_failure_without_a_violation_keeps_its_key_when_its_files_are_gone() {
+    let out = run(Wrong::Nothing);
+    change_ending(out.path(), |ending| {
+        ending.applied_logs.as_mut().unwrap()[1]
+            .terms
+            .push("7@2".into());
+    });
+    assert_eq!(keys(&judge(out.path())), ["diverged logs"]);
+
+    fs::remove_file(out.path().join(records::ENDING)).unwrap();
+
+    assert_eq!(keys(&judge(out.path())), ["diverged logs"]);
 }

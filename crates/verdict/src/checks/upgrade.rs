@@ -1,15 +1,13 @@
 //! Checks that the upgrade of `--upgrade-to` has reached every node.
 
-use checker::{Valid, Verdict};
-
-use crate::checks::verdict;
+use crate::checks::Output;
 use console::counts::counted;
 use records::plan::Plan;
 use records::run::injection::Injection;
 use records::run::upgrade;
 
 /// Returns the verdict unknown if the upgrade did not finish. `None` if the run had none.
-pub(super) fn check(plan: &Plan, faults: &[Injection]) -> Option<Verdict> {
+pub(super) fn check(plan: &Plan, faults: &[Injection]) -> Option<Output> {
     plan.target.upgrade_to.as_ref()?;
     let layout = plan.layout();
     let tested = layout.services().iter().filter(|one| one.is_tested);
@@ -23,26 +21,22 @@ pub(super) fn check(plan: &Plan, faults: &[Injection]) -> Option<Verdict> {
     let done = upgrade::steps(faults)
         .filter(|step| step.effect.is_some())
         .count();
-    let (valid, summary) = match upgrade::versions(faults) {
+    let output = match upgrade::versions(faults) {
         Some(versions) if done == usize::from(plan.layout().size()) => {
             let (from, to) = (versions.from, versions.to);
-            (
-                Valid::Yes,
-                format!("every node{of} went from {from} to {to}, and answered again"),
-            )
+            Output::passed(format!(
+                "every node{of} went from {from} to {to}, and answered again"
+            ))
         }
         _ => {
             let why = upgrade::steps(faults).find_map(|step| step.failure.as_deref());
             let why = why.unwrap_or("the run ended first; give it more --time");
             let nodes = plan.layout().size();
-            (
-                Valid::Unknown,
-                format!(
-                    "the upgrade did not finish, it reached {done} of {}: {why}",
-                    counted(nodes, "node")
-                ),
-            )
+            Output::undecided(format!(
+                "the upgrade did not finish, it reached {done} of {}: {why}",
+                counted(nodes, "node")
+            ))
         }
     };
-    Some(verdict(valid, summary))
+    Some(output)
 }

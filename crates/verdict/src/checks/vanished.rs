@@ -6,10 +6,11 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use checker::{AnomalyKind, History, Involved, Operation, Outcome, Verdict, Violation};
+use checker::{AnomalyKind, History, Involved, Operation, Outcome, Verdict};
 use smol_str::SmolStr;
 
 use crate::checks::Input;
+use crate::failures::Failure;
 use stdx::clock::nanos;
 
 /// Longest time for which clients may still find a value after the overwrite has broken off. A replica may be paused or
@@ -28,7 +29,11 @@ pub(super) fn point_out(verdict: &mut Verdict, input: &Input<'_>) {
     }
 
     for (position, violation) in verdict.violations.iter_mut().enumerate() {
-        let Some(vanished) = Vanished::find(&input.run.history, violation) else {
+        let Some(vanished) = Vanished::find(
+            &input.run.history,
+            violation.key.as_ref(),
+            &violation.operations,
+        ) else {
             continue;
         };
         violation.explanation += &format!("\n{}", vanished.remark);
@@ -42,6 +47,22 @@ pub(super) fn point_out(verdict: &mut Verdict, input: &Input<'_>) {
     }
 }
 
+/// Adds the same line to failures that are lost writes already.
+pub(super) fn explain_losses(failures: &mut [Failure], input: &Input<'_>) {
+    if !input.allowances.partial_writes {
+        return;
+    }
+
+    for failure in failures {
+        let vanished = failure.proof().and_then(|proof| {
+            Vanished::find(&input.run.history, proof.key.as_ref(), &proof.operations)
+        });
+        if let Some(vanished) = vanished {
+            failure.explanation += &format!("\n{}", vanished.remark);
+        }
+    }
+}
+
 /// A key that vanished after an overwrite had broken off.
 struct Vanished {
     remark: String,
@@ -50,11 +71,11 @@ struct Vanished {
 }
 
 impl Vanished {
-    fn find(history: &History, violation: &Violation) -> Option<Vanished> {
-        let key = violation.key.as_ref()?;
+    fn find(history: &History, key: Option<&SmolStr>, proof: &[Involved]) -> Option<Vanished> {
+        let key = key?;
         let is_absent =
             |read: &&Involved| read.f == "read" && read.essential && read.value.is_null();
-        let absent = violation.operations.iter().rfind(is_absent)?.complete? as usize;
+        let absent = proof.iter().rfind(is_absent)?.complete? as usize;
 
         let before = history.operations().iter();
         let before = before.take_while(|operation| operation.invoke() < absent);
@@ -163,7 +184,8 @@ mod tests {
 
         let history = History::new(events).unwrap();
         let verdict = Linearizable::default().check(&history);
-        Vanished::find(&history, &verdict.violations[0])
+        let violation = &verdict.violations[0];
+        Vanished::find(&history, violation.key.as_ref(), &violation.operations)
     }
 
     #[test]

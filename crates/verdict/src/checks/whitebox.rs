@@ -8,13 +8,12 @@ use std::path::{Path, PathBuf};
 
 use checker::whitebox::lines::Merged;
 use checker::whitebox::{Event, Invariant, Judge, Judgement, Place, Violation as Breach};
-use checker::{NO_EVENT, Valid, Verdict, Violation};
-use serde_json::json;
 
+use crate::checks::details::Details;
 use crate::checks::{Output, catalogue};
-use crate::failures::{Class, Detection};
+use crate::failures::{Class, Failure};
+use console::counts::counted;
 use records::plan::Plan;
-use records::result::details;
 use records::run::evidence::{file, name};
 use records::run::node_events;
 use records::run::run_end::RunEnd;
@@ -44,31 +43,13 @@ pub fn is_expected(plan: &Plan) -> bool {
 pub struct WhiteboxResult {
     /// All violations and counts.
     pub judgement: Judgement,
-    /// The same result in the form that all checks share.
-    pub verdict: Verdict,
-    /// Verdict on the rules that cost only availability. `None` if the nodes kept them.
-    pub progress: Option<Verdict>,
+    /// Result for the invariants whose violation breaks a promise.
+    pub safety: Output,
+    /// Result for the rules that cost only availability. `None` if the nodes kept them.
+    pub progress: Option<Output>,
     /// Starts, roles and rollbacks of the nodes, in the order of time. `None` if some evidence is
     /// damaged, because the check stops there.
     pub turns: Option<Vec<(Place, Event)>>,
-}
-
-impl WhiteboxResult {
-    /// Returns the broken invariants, each at its node's event. `began_ns` is the start of the run on the nodes' clock.
-    pub fn output(&self, began_ns: Option<u64>) -> Output {
-        let pairs = self
-            .verdict
-            .violations
-            .iter()
-            .zip(&self.judgement.violations);
-        let detections = pairs.map(|(violation, Breach { place, .. })| {
-            let time_ns = began_ns.map(|began_ns| place.at_ns.saturating_sub(began_ns));
-            Detection::named(Class::Invariant, violation)
-                .seen(Some(place.node.to_string()), time_ns)
-        });
-
-        Output::of(self.verdict.clone(), detections.collect())
-    }
 }
 
 /// Judges the evidence in a run folder. Takes time linear in the number of events.
@@ -125,25 +106,28 @@ pub fn judge(
         }
     }
     keep_proved(&mut judgement, whole_until_ns);
-    let began_ns = ending
-        .and_then(|ending| ending.began_monotonic_ns)
-        .or(first_ns)
-        .unwrap_or(0);
+    let began_ns = ending.and_then(|ending| ending.began_monotonic_ns);
+    let source = Source {
+        files,
+        began_ns: began_ns.or(first_ns).unwrap_or(0),
+        has_run_clock: began_ns.is_some(),
+    };
+
     let late = take_liveness(&mut judgement);
-    let progress = (!late.is_valid()).then(|| Verdict {
-        checker: catalogue::PROGRESS.name.into(),
-        summary: format!(
+    let progress = (!late.is_valid()).then(|| {
+        let summary = format!(
             "nodes broke rules without which a cluster can get stuck: {}",
             counts(&late)
-        ),
-        violations: violations(&late, &files, began_ns),
-        valid: Valid::No,
-        details: json!({ "violated": late.violated }),
+        );
+        let failures = source.failures(Class::Stuck, &late);
+        Output::failed(summary, failures).with_details(Details::Progress {
+            violated: late.violated,
+        })
     });
-    let verdict = verdict(&judgement, &gaps, &files, began_ns);
+    let safety = safety(&judgement, gaps, &source).by(catalogue::WHITE_BOX.name);
     Some(WhiteboxResult {
         judgement,
-        verdict,
+        safety,
         progress,
         turns: merged.failures().is_empty().then_some(turns),
     })
@@ -175,19 +159,46 @@ fn counts(judgement: &Judgement) -> String {
     counts.join(", ")
 }
 
-/// Describes the violations of a judgement. The first ones quote the lines that prove them.
-fn violations(
-    judgement: &Judgement,
-    files: &BTreeMap<u16, PathBuf>,
+/// The files of the nodes' events, and the clock of those events.
+struct Source {
+    files: BTreeMap<u16, PathBuf>,
+    /// Start of the run on that clock, or else the first event.
     began_ns: u64,
-) -> Vec<Violation> {
-    let quotes = quotes(judgement, files);
-    let numbered = judgement.violations.iter().enumerate();
-    let described = numbered.map(|(number, breach)| {
-        let quotes = (number < QUOTED).then_some(&quotes);
-        violation(breach, quotes, began_ns)
-    });
-    described.collect()
+    /// True if that is the start of the run, so that the events' times compare with those of faults.
+    has_run_clock: bool,
+}
+
+impl Source {
+    /// Describes the violations of a judgement, each at its node's event. The first violations quote the lines that prove them.
+    fn failures(&self, class: Class, judgement: &Judgement) -> Vec<Failure> {
+        let quotes = quotes(judgement, &self.files);
+
+        let mut failures = Vec::new();
+        for (number, breach) in judgement.violations.iter().enumerate() {
+            let explanation =
+                explanation(breach, (number < QUOTED).then_some(&quotes), self.began_ns);
+            let time_ns = breach.place.at_ns.saturating_sub(self.began_ns);
+
+            let failure = Failure::invariant(class, &key(breach.invariant), &explanation);
+            failures.push(failure.seen(
+                Some(breach.place.node.to_string()),
+                self.has_run_clock.then_some(time_ns),
+            ));
+        }
+
+        // The judge describes only its first violations, and all of those may belong to the other check.
+        if failures.is_empty() {
+            for (invariant, count) in &judgement.violated {
+                let explanation = format!("The nodes broke it {}.", counted(*count, "time"));
+                failures.push(Failure::invariant(class, &key(*invariant), &explanation));
+            }
+        }
+        failures
+    }
+}
+
+fn key(invariant: Invariant) -> String {
+    format!("{invariant}: {}", invariant.statement())
 }
 
 /// Describes what is missing of a node's evidence, with the time until which it is complete.
@@ -243,59 +254,51 @@ fn keep_proved(judgement: &mut Judgement, whole_until_ns: u64) {
     }
 }
 
-fn verdict(
-    judgement: &Judgement,
-    gaps: &[String],
-    files: &BTreeMap<u16, PathBuf>,
-    began_ns: u64,
-) -> Verdict {
-    let valid = match (judgement.is_valid(), gaps) {
-        (false, _) => Valid::No,
-        (true, []) if judgement.events > 0 => Valid::Yes,
-        (true, _) => Valid::Unknown,
-    };
-    let tested: u64 = judgement.checks.values().sum();
-    let broken: u64 = judgement.violated.values().sum();
-    let never = judgement.coverage.never().count();
-    let summary = match valid {
-        Valid::No => format!(
+fn safety(judgement: &Judgement, gaps: Vec<String>, source: &Source) -> Output {
+    let never = Vec::from_iter(judgement.coverage.never());
+
+    let output = if !judgement.is_valid() {
+        let broken: u64 = judgement.violated.values().sum();
+        let summary = format!(
             "nodes broke invariants {broken} times: {}",
             counts(judgement)
-        ),
-        Valid::Unknown => format!("some evidence of the nodes is missing: {}", gaps.join("; ")),
-        Valid::Yes => format!(
-            "{} events of the nodes kept {} invariants ({tested} tests); {never} rare situations never occurred",
+        );
+        Output::failed(summary, source.failures(Class::Invariant, judgement))
+    } else if gaps.is_empty() && judgement.events > 0 {
+        let tested: u64 = judgement.checks.values().sum();
+        Output::passed(format!(
+            "{} events of the nodes kept {} invariants ({tested} tests); {} rare situations never occurred",
             judgement.events,
             judgement.checks.len(),
-        ),
+            never.len(),
+        ))
+    } else {
+        Output::undecided(format!(
+            "some evidence of the nodes is missing: {}",
+            gaps.join("; ")
+        ))
     };
-    let never: Vec<_> = judgement.coverage.never().collect();
-    Verdict {
-        checker: catalogue::WHITE_BOX.name.into(),
-        valid,
-        summary,
-        violations: violations(judgement, files, began_ns),
-        details: json!({
-            "events": judgement.events,
-            "tests": judgement.checks,
-            "violated": judgement.violated,
-            "sometimes": judgement.coverage,
-            "never": never,
-            "missing": gaps,
-        }),
-    }
+
+    output.with_details(Details::WhiteBox {
+        events: judgement.events,
+        tests: judgement.checks.clone(),
+        violated: judgement.violated.clone(),
+        sometimes: judgement.coverage.clone(),
+        never,
+        missing: gaps,
+    })
 }
 
-/// Returns whether this is a white-box verdict for which some evidence was missing.
-pub fn lacks_evidence(verdict: &Verdict) -> bool {
-    verdict.checker == catalogue::WHITE_BOX.name && details::has_gaps(verdict)
+/// Returns true for a result of the white-box check for which some evidence was missing.
+pub(super) fn lacks_evidence(output: &Output) -> bool {
+    matches!(&output.details, Details::WhiteBox { missing, .. } if !missing.is_empty())
 }
 
-fn violation(
+fn explanation(
     breach: &Breach,
     quotes: Option<&BTreeMap<(u16, u64), String>>,
     began_ns: u64,
-) -> Violation {
+) -> String {
     let mut explanation = format!("{}.", breach.what);
     for place in std::iter::once(&breach.place).chain(&breach.because) {
         let at = place.at_ns.saturating_sub(began_ns) as f64 / 1e9;
@@ -304,14 +307,7 @@ fn violation(
             explanation += &format!(": {line}");
         }
     }
-    Violation {
-        key: None,
-        anomaly: format!("{}: {}", breach.invariant, breach.invariant.statement()),
-        // No event of a client shows this violation.
-        prefix_end: NO_EVENT,
-        operations: Vec::new(),
-        explanation,
-    }
+    explanation
 }
 
 /// Reads the lines of evidence that the first violations name.
@@ -349,6 +345,8 @@ fn quotes(judgement: &Judgement, files: &BTreeMap<u16, PathBuf>) -> BTreeMap<(u1
 
 #[cfg(test)]
 mod tests {
+    use checker::Valid;
+
     use super::*;
 
     fn folder(lines: &[&str]) -> tempfile::TempDir {
@@ -367,8 +365,8 @@ mod tests {
     fn a_violation_is_quoted_with_its_line_and_the_time_of_the_run() {
         let folder = folder(&[START, VOTE, OTHER]);
         let judged = judge(folder.path(), 1, false, None).unwrap();
-        assert_eq!(judged.verdict.valid, Valid::No);
-        let violation = &judged.verdict.violations[0];
+        assert_eq!(judged.safety.valid(), Valid::No);
+        let violation = &judged.safety.verdict().violations[0];
         assert!(violation.anomaly.starts_with("V02: "), "{violation:?}");
         let quoted = format!("n1 at 0.500000 s, line 3: {OTHER}");
         assert!(violation.explanation.contains(&quoted), "{violation:?}");
@@ -380,16 +378,19 @@ mod tests {
         assert!(judge(empty.path(), 3, false, None).is_none());
         let torn = folder(&[START, VOTE, "{\"s\":3"]);
         assert_eq!(
-            judge(torn.path(), 1, false, None).unwrap().verdict.valid,
+            judge(torn.path(), 1, false, None).unwrap().safety.valid(),
             Valid::Yes
         );
         assert_eq!(
-            judge(torn.path(), 2, false, None).unwrap().verdict.valid,
+            judge(torn.path(), 2, false, None).unwrap().safety.valid(),
             Valid::Unknown
         );
         let damaged = folder(&[START, "{", VOTE]);
         assert_eq!(
-            judge(damaged.path(), 1, false, None).unwrap().verdict.valid,
+            judge(damaged.path(), 1, false, None)
+                .unwrap()
+                .safety
+                .valid(),
             Valid::Unknown
         );
     }

@@ -5,9 +5,11 @@ use std::path::Path;
 
 use sandbox_types::disk::{Lost, pattern};
 
+use crate::failures::evidence::Evidence;
 use crate::failures::scope::{Reach, Scope};
-use crate::failures::{Circumstances, Class, Detection, Records, RunFailure, versions};
+use crate::failures::{Circumstances, Class, Failure, Records, RunFailure, versions};
 use console::system_name;
+use records::result::liveness::Rule;
 use records::result::verdict::Figures;
 use records::run::host_facts::BUILD;
 use records::run::injection::Injection;
@@ -17,14 +19,14 @@ use records::run::upgrade;
 /// This fault stops a node for milliseconds at a time, which nobody would call a pause.
 const SLOW_CPU: &str = "slow-cpu";
 
-pub(super) fn of(run: Records<'_>, figures: &Figures, detections: &[Detection]) -> Circumstances {
+pub(super) fn of(run: Records<'_>, figures: &Figures, failures: &[Failure]) -> Circumstances {
     let effective = effective_faults(run, figures);
     let mut faults = &effective | &harmful_faults(run, &Scope::WHOLE_RUN);
 
     // An outage can keep a scenario from reaching its goal. The scenario has acted all the same.
-    for outage in detections
+    for outage in failures
         .iter()
-        .filter(|detection| matches!(detection.symptom.class, Class::Outage | Class::Calm))
+        .filter(|failure| is_outage_or_unrest(failure))
     {
         faults.extend(
             outage
@@ -53,6 +55,10 @@ pub(super) fn of(run: Records<'_>, figures: &Figures, detections: &[Detection]) 
             .unwrap_or_default(),
         ..of_system(&run.plan.target.system)
     }
+}
+
+fn is_outage_or_unrest(failure: &Failure) -> bool {
+    matches!(failure.own_evidence(), Some(Evidence::Breach { rule, .. }) if *rule != Rule::CatchesUp)
 }
 
 /// Returns those that follow from the value of `--system` alone.
@@ -93,8 +99,8 @@ fn narrow(circumstances: &mut Circumstances, scope: &Scope, run: Records<'_>) {
         .retain(|file| earlier.contains(file));
 }
 
-/// Keeps of its circumstances only what can have caused the `own` detections.
-pub(super) fn narrow_to_failure(failure: &mut RunFailure, own: &[&Detection], run: Records<'_>) {
+/// Keeps of its circumstances only what can have caused the `own` failures.
+pub(super) fn narrow_to_failure(failure: &mut RunFailure, own: &[&Failure], run: Records<'_>) {
     let circumstances = &mut failure.circumstances;
     if let Some(scope) = Scope::of_nodes(&failure.symptom, own, run) {
         narrow(circumstances, &scope, run);
@@ -117,8 +123,8 @@ pub(super) fn narrow_to_failure(failure: &mut RunFailure, own: &[&Detection], ru
         .collect();
     let mut seen = BTreeSet::new();
 
-    for time_ns in own.iter().flat_map(|own| &own.lost_within_ns) {
-        let scope = Scope::during(time_ns);
+    for time_ns in own.iter().flat_map(|own| own.lost_within_ns()) {
+        let scope = Scope::during(&time_ns);
         let within: Vec<&u64> = losses_ns
             .iter()
             .filter(|at_ns| scope.has_time(**at_ns))

@@ -1,64 +1,74 @@
 //! The failures of crash states. Each has the symptom that the same bug has after a real crash, so both are one finding.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use sandbox_types::disk::pattern;
 
-use crate::failures::{Class, Detection, RunFailure, Symptom, output, wording};
-use records::result::account::Blame;
+use crate::failures::evidence::Evidence;
+use crate::failures::{Class, Failure, Interval, Records, RunFailure, Symptom, output, wording};
 use records::result::failure::Occasion;
 use records::result::failure::keys::with_cause;
+use records::result::failure::wording::Host;
 use records::run::copies::FlawKind;
 use records::run::crash_states::{Crash, CrashState, StartedState};
 use records::run::observation::Harm;
 
-impl Detection {
+impl Failure {
     /// Describes a flaw of a copy. `said` has the database's own words.
     pub(crate) fn crash_state(
         started: &StartedState,
         kind: FlawKind,
         said: Option<&str>,
         explanation: &str,
-        directory: &Path,
-    ) -> Detection {
-        let state = &started.state;
-
-        // The times of a copy count from its own start.
-        let mut cause = started.result.cause.clone();
-        if let Some(cause) = &mut cause {
-            cause.time_ns = state.at_ns;
-        }
-        let of_node = cause.as_ref().and_then(|cause| match kind {
-            FlawKind::NoStart => Detection::cause(cause, directory),
-            FlawKind::Logged => Detection::forbidden_line(cause, directory),
+        run: Records<'_>,
+    ) -> Failure {
+        let of_node = started.result.cause.as_ref().and_then(|cause| match kind {
+            FlawKind::NoStart => Failure::of_node(cause, run),
+            FlawKind::Logged => Failure::forbidden_line(cause, run),
             _ => None,
         });
 
-        let mut detection = of_node.unwrap_or_else(|| {
-            let symptom = symptom(kind, said.unwrap_or_default());
-            let mut detection = Detection::summarized(symptom.class, &symptom.key, explanation);
-            detection.report.what = kind.words().into();
-            detection.report.aliases.clear();
-            detection.symptom = symptom;
-            detection.seen(state.node().map(String::from), Some(state.at_ns))
+        let failure = of_node.unwrap_or_else(|| {
+            let symptom = symptom(kind, said.unwrap_or_default(), run.host());
+            Failure::new(symptom, kind.words(), explanation)
         });
+        failure.in_copy(&started.state, explanation)
+    }
 
-        detection.incident.explanation = Some(explanation.into());
-        detection.incident.blame = Blame::CrashState;
-        detection.incident.crash_state = Some(Box::new(state.clone()));
-        detection
+    /// Turns a failure of a copy into a failure of the run that saved the state. The symptom stays.
+    #[must_use]
+    pub(crate) fn in_copy(mut self, state: &CrashState, explanation: &str) -> Failure {
+        // The times of a copy count from its own start.
+        self.time = Interval::at(Some(state.at_ns));
+        match &mut self.evidence {
+            Evidence::Node(node) => node.cause.time_ns = state.at_ns,
+            Evidence::Recovery(recovery) => {
+                if let Some(node) = &mut recovery.node {
+                    node.cause.time_ns = state.at_ns;
+                }
+            }
+            _ => {}
+        }
+
+        if self.failed_node().is_none() {
+            self.nodes = Vec::from_iter(state.node().map(String::from));
+        }
+        self.explanation = explanation.into();
+        self.crash_state = Some(Box::new(state.clone()));
+        self
     }
 
     /// Notes whether it has lost writes from before the first fault.
     #[must_use]
-    pub(crate) fn of_old_data(mut self, has_lost: bool) -> Detection {
-        self.lost_within_ns.extend(has_lost.then_some(0..=0));
+    pub(crate) fn of_old_data(mut self, has_lost: bool) -> Failure {
+        if has_lost && matches!(self.evidence, Evidence::Summary) {
+            self.evidence = Evidence::LostOldData;
+        }
         self
     }
 }
 
-fn symptom(kind: FlawKind, said: &str) -> Symptom {
+fn symptom(kind: FlawKind, said: &str, host: Host<'_>) -> Symptom {
     let keyed = |class, cause: String| {
         Symptom::new(
             class,
@@ -71,19 +81,19 @@ fn symptom(kind: FlawKind, said: &str) -> Symptom {
         FlawKind::UnwrittenValue | FlawKind::PartialTransaction => {
             keyed(Class::Anomaly, String::new())
         }
-        FlawKind::FailedCheck => keyed(Class::Command, output::cause_in_output(said)),
-        FlawKind::Logged => keyed(Class::Logged, wording::key(said)),
+        FlawKind::FailedCheck => keyed(Class::Command, output::cause_in_output(said, host)),
+        FlawKind::Logged => keyed(Class::Logged, wording::key(said, host)),
         // How a client fails to reach a node is chance.
         _ if output::is_connection_error(said) => keyed(Class::NoRecovery, String::new()),
-        _ => keyed(Class::NoRecovery, wording::key(said)),
+        _ => keyed(Class::NoRecovery, wording::key(said, host)),
     }
 }
 
 /// Adds the crash of each state to the circumstances of a failure, as if a fault had done it.
-pub(super) fn add_crashes(failure: &mut RunFailure, own: &[&Detection]) {
+pub(super) fn add_crashes(failure: &mut RunFailure, own: &[&Failure]) {
     if own
         .iter()
-        .all(|detection| detection.incident.crash_state.is_none())
+        .all(|occurrence| occurrence.crash_state.is_none())
     {
         return;
     }
@@ -95,8 +105,8 @@ pub(super) fn add_crashes(failure: &mut RunFailure, own: &[&Detection]) {
         damaged_files: circumstances.damaged_files.clone(),
     };
 
-    for detection in own {
-        let Some(state) = &detection.incident.crash_state else {
+    for occurrence in own {
+        let Some(state) = &occurrence.crash_state else {
             circumstances.occasions.insert(of_run.clone());
             continue;
         };
@@ -110,7 +120,7 @@ pub(super) fn add_crashes(failure: &mut RunFailure, own: &[&Detection]) {
         circumstances.occasions.insert(occasion);
 
         // The old data was durable, so no file that the crash has damaged explains its loss.
-        if !detection.lost_within_ns.is_empty() {
+        if !occurrence.lost_within_ns().is_empty() {
             circumstances.damaged_since_writes.insert(Vec::new());
         }
 

@@ -1,9 +1,16 @@
 //! The one rule for "the same failure".
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
 
-use crate::failures::{Alias, Class, KeyPattern, RunFailure, Symptom, wording};
+use crate::failures::evidence::Evidence;
+use crate::failures::{Alias, Class, Failure, KeyPattern, RunFailure, Symptom, wording};
+use records::result::failure::keys::with_cause;
 use records::run::cause::Site;
+
+/// Most causes of one command or assertion that are failures of their own. So many are rather data than causes.
+const MOST_CAUSES: usize = 10;
 
 /// All by which a failure is recognized in another run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,5 +78,32 @@ impl Identity {
 
         own.zip(other)
             .is_some_and(|(own, other)| own.differs_from(other))
+    }
+}
+
+/// Merges the keys of a command or an assertion that has failed in one run for too many causes.
+pub(super) fn limit_causes(failures: &mut [Failure]) {
+    let mut causes: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+
+    for failure in failures {
+        let name = match &failure.evidence {
+            Evidence::Assertion { message, .. } => message,
+            Evidence::Call(_) => &failure.name,
+            _ => continue,
+        };
+        let key = &failure.symptom.key;
+
+        let keys = causes.entry(name.clone()).or_default();
+        if keys.len() < MOST_CAUSES {
+            keys.insert(key.clone());
+        } else if !keys.contains(key) {
+            // So many keys that differ in one word have one cause, and the entry for that cause must cover them all.
+            let twin = keys
+                .iter()
+                .find(|known| KeyPattern::differ_in_one_word(known, key));
+            failure.symptom.key = twin
+                .cloned()
+                .unwrap_or_else(|| with_cause(name, "further causes"));
+        }
     }
 }

@@ -1,4 +1,5 @@
-//! Reads the failures of earlier releases, which stored sentences. No other module knows their wordings.
+//! Reads the failures of earlier releases, which stored sentences. Also makes the names by which old entries know
+//! a failure. No other module of this crate knows the wordings of those releases.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -6,18 +7,24 @@ use std::path::Path;
 use checker::{History, Valid, Verdict, Violation};
 use serde_json::json;
 
-use crate::failures::detection::node_symptom;
-use crate::failures::{Alias, Class, Detection, Records, Report, Symptom, wording};
+use crate::failures::kinds::node_symptom;
+use crate::failures::{
+    Alias, Class, Failure, Proof, Records, Report, RunFailure, Symptom, wording,
+};
 use records::plan::Plan;
 use records::result::details::Kept;
-pub use records::result::failure::old::{class_of_check, end_of, obstacle_in, output_in};
+pub(super) use records::result::failure::old::class_of_check;
+use records::result::failure::old::{end_of, obstacle_in, output_in};
+use records::result::failure::wording::Host;
 use records::result::liveness::{Breach, Liveness};
 use records::result::verdict::{LOST_WRITE, VerdictFile};
-use records::run::assertions::{Assertion, Assertions};
+use records::run::assertions::Assertions;
 use records::run::backups::Flaw;
-use records::run::cause::{self, Cause, End, Kind, LogLine, Sign, Status};
+use records::run::calls::CallValue;
+use records::run::cause::{self, Cause, End, Kind, LogLine, Obstacle, Sign, Status};
 use records::run::injection::Injection;
 use records::run::load;
+use records::run::run_end::{ClientErrors, RunEnd};
 
 /// The first release called every failure so that had neither an anomaly nor a log line.
 pub(super) const UNNAMED: &str = "failed";
@@ -58,13 +65,13 @@ pub fn complete(file: &mut VerdictFile, run: Records<'_>, history: &History) {
         .verdicts
         .iter()
         .filter(|verdict| verdict.valid == Valid::No);
-    let detections = failed
+    let failures = failed
         .flat_map(|verdict| {
-            Detection::all_in_stored(verdict, class_of_check(&verdict.checker), run)
+            Failure::all_in_stored(verdict, class_of_check(&verdict.checker), &[], run)
         })
         .collect();
     let mut stored = std::mem::take(&mut file.failures);
-    super::add_to(file, detections, run, history);
+    super::add_to(file, failures, run, history);
 
     // Stored failures keep their keys, which findings and entries have.
     for failure in &mut stored {
@@ -91,13 +98,15 @@ pub fn complete(file: &mut VerdictFile, run: Records<'_>, history: &History) {
     }
 }
 
-impl Detection {
+impl Failure {
     /// Recovers what a check found from its stored verdict, which is invalid. That is at least one thing.
+    /// `stored` has the failures of the same file.
     pub(crate) fn all_in_stored(
         verdict: &Verdict,
         class: Class,
+        stored: &[RunFailure],
         run: Records<'_>,
-    ) -> Vec<Detection> {
+    ) -> Vec<Failure> {
         let Verdict {
             checker,
             summary,
@@ -106,36 +115,31 @@ impl Detection {
         } = verdict;
         let violations = verdict.violations.iter();
 
-        let mut detections: Vec<Detection> = match class {
+        let mut failures: Vec<Failure> = match class {
             _ if run.plan.contract.checks.contains(checker) => {
-                vec![Detection::own_check(
+                vec![Failure::own_check(
                     checker,
                     details["output"].as_str().unwrap_or_default(),
                     summary,
+                    run.host(),
                 )]
             }
             Class::LostWrite | Class::Anomaly => {
-                Detection::lost_writes(&verdict.violations, &Kept::of(verdict))
+                let failures = violations.map(Failure::of_violation).collect();
+                Failure::with_missing_writes(failures, &Kept::of(verdict))
             }
             Class::Invariant | Class::Stuck => violations
-                .map(|violation| Detection::named(class, violation))
+                .map(|violation| {
+                    Failure::invariant(class, &violation.anomaly, &violation.explanation)
+                })
                 .collect(),
             Class::Command => violations
-                .map(|violation| Detection::call(violation, output_in(&violation.explanation)))
+                .map(|violation| stored_call(violation, run.host()))
                 .collect(),
-            Class::Assertion => {
-                let assertions = Assertions::of(verdict).unwrap_or_default().assertions;
-                let detect = |(assertion, violation): (&Assertion, &Violation)| {
-                    let examples = assertion.counterexamples();
-                    Vec::from_iter(examples.map(|example| {
-                        Detection::assertion(&assertion.message, example, violation)
-                    }))
-                };
-                assertions.iter().zip(violations).flat_map(detect).collect()
-            }
+            Class::Assertion => stored_assertions(verdict, run.host()),
             Class::Backup => Flaw::all_in(verdict)
                 .iter()
-                .map(Detection::backup)
+                .map(|flaw| Failure::backup(flaw, run.host()))
                 .collect(),
             Class::Damage => {
                 let key = if details["unnoticed"].is_null() {
@@ -143,22 +147,22 @@ impl Detection {
                 } else {
                     "unnoticed"
                 };
-                vec![Detection::summarized(class, key, summary)]
+                vec![Failure::summarized(class, key, summary)]
             }
             Class::Crash | Class::Logged => cause::of(verdict)
                 .iter()
-                .map(|cause| Detection::failed_start(cause, summary, run.directory))
+                .map(|cause| Failure::failed_start(cause, summary, run))
                 .collect(),
-            Class::NoRecovery => Detection::failed_recovery(&cause::of(verdict), summary, run),
+            Class::NoRecovery => Failure::failed_recovery(&cause::of(verdict), summary, run),
             Class::Outage => {
                 let [from_ns, to_ns] =
                     ["from_ns", "to_ns"].map(|end| details[end].as_u64().unwrap_or(0));
-                vec![Detection::outage(from_ns..=to_ns, summary, run)]
+                vec![Failure::outage(from_ns..=to_ns, summary, run)]
             }
             Class::Calm => {
                 let breaches = Liveness::of([verdict]).breaches;
                 let detect = |breach: &Breach| {
-                    Detection::breach(
+                    Failure::breach(
                         breach,
                         Some(&wording::of_sentence(&breach.words)),
                         &breach.words,
@@ -174,18 +178,112 @@ impl Detection {
             Class::ServiceLevel => {
                 let limits = details.as_object().into_iter().flatten();
                 let broken = limits.filter(|(_, limit)| limit["valid"] == json!(Valid::No));
-                Detection::broken_limits(&broken.map(|(name, _)| name.clone()).collect(), summary)
+                Failure::broken_limits(&broken.map(|(name, _)| name.clone()).collect(), summary)
             }
         };
 
-        if detections.is_empty() {
-            detections.push(Detection::unexplained(class, summary));
+        if failures.is_empty() {
+            failures = stored_reports(checker, stored);
         }
-        detections
+        if failures.is_empty() {
+            failures.push(failure_in_summary(class, summary));
+        }
+        failures
             .into_iter()
-            .map(|detection| detection.by(checker))
+            .map(|failure| failure.by(checker))
             .collect()
     }
+}
+
+fn stored_call(violation: &Violation, host: Host<'_>) -> Failure {
+    let value = CallValue {
+        output: output_in(&violation.explanation).into(),
+        ..CallValue::default()
+    };
+    Failure::call(
+        &violation.anomaly,
+        Proof::of(violation),
+        &value,
+        &violation.explanation,
+        host,
+    )
+}
+
+fn stored_assertions(verdict: &Verdict, host: Host<'_>) -> Vec<Failure> {
+    let assertions = Assertions::of(verdict).unwrap_or_default().assertions;
+
+    let mut failures = Vec::new();
+    for (assertion, violation) in assertions.iter().zip(&verdict.violations) {
+        for example in assertion.counterexamples() {
+            failures.push(Failure::assertion(
+                assertion,
+                example,
+                &violation.explanation,
+                host,
+            ));
+        }
+    }
+    failures
+}
+
+/// Returns what a check has reported in stored failures. They keep their keys, but their evidence is gone.
+fn stored_reports(check: &str, stored: &[RunFailure]) -> Vec<Failure> {
+    let mut failures = Vec::new();
+
+    for event in stored {
+        for report in event.reports.iter().filter(|report| report.check == check) {
+            let explanation = report.lines.first().unwrap_or(&report.what);
+            failures.push(Failure {
+                aliases: report.aliases.clone(),
+                ..Failure::new(event.symptom.clone(), &report.what, explanation)
+            });
+        }
+    }
+    failures
+}
+
+/// Describes a failure of which an old file has nothing but a sentence. That sentence gives the key too.
+pub(crate) fn failure_in_summary(class: Class, summary: &str) -> Failure {
+    Failure::summarized(class, &wording::of_sentence(summary), summary)
+}
+
+/// Returns the `what` of a failure that has no name of its own. Entries without a class match it, and no key rests on it.
+pub(super) fn name_in_entries(sentence: &str) -> String {
+    wording::of_sentence(sentence)
+}
+
+/// Returns the errors of client programs, for a run that did not count them.
+pub(crate) fn client_errors(history: &History) -> ClientErrors {
+    let ends = history
+        .operations()
+        .iter()
+        .filter_map(|operation| operation.complete());
+
+    let mut own = ClientErrors::default();
+    for error in ends.filter_map(|end| history.columns().error(end)) {
+        if error.starts_with("the client program") {
+            own.add(error);
+        }
+    }
+    own
+}
+
+/// Returns the end of a node. Earlier releases stored it only in words.
+pub(super) fn end_of_cause(cause: &Cause) -> Option<End> {
+    cause.end.clone().or_else(|| end_of(cause.exit.as_deref()?))
+}
+
+/// Returns what kept a cluster from recovering. Earlier releases stored it only in words.
+pub(crate) fn obstacles(ending: Option<&RunEnd>, summary: &str) -> Vec<Obstacle> {
+    if let Some(ending) = ending.filter(|ending| !ending.obstacles.is_empty()) {
+        return ending.obstacles.clone();
+    }
+
+    let problem = ending.and_then(|ending| ending.not_recovered.as_deref());
+    vec![Obstacle {
+        node: ending.and_then(|ending| ending.silent.first().cloned()),
+        ..obstacle_in(problem.unwrap_or(summary))
+    }]
 }
 
 /// The cause of a node's failure in the releases whose keys had no place.
@@ -198,7 +296,7 @@ pub(super) struct FormerCause<'a> {
 }
 
 impl<'a> FormerCause<'a> {
-    pub(super) fn of(cause: &'a Cause, end: Option<&End>) -> FormerCause<'a> {
+    pub(super) fn of(cause: &'a Cause, end: Option<&End>, host: Host<'_>) -> FormerCause<'a> {
         let has_exited = end.is_some_and(|end| matches!(end.status, Status::Code(_)));
         let line = cause
             .former
@@ -207,7 +305,7 @@ impl<'a> FormerCause<'a> {
             .filter(|line| has_exited || line.sign >= Sign::Error);
 
         let reason = line.map(|line| {
-            let message = wording::key(&line.message);
+            let message = wording::key(&line.message, host);
             match &line.function {
                 Some(function) => (line.sign, format!("{message}, in {function}")),
                 None => (line.sign, message),
@@ -277,7 +375,8 @@ pub(super) fn has_name(
     let is = |own_check: &str, own_what: &str| {
         // An entry of the first release may name a day. One with a digit must not match other numbers.
         let is_dated = |what: &str| {
-            !what.bytes().any(|byte| byte.is_ascii_digit()) && wording::normalized(what) == own_what
+            !what.bytes().any(|byte| byte.is_ascii_digit())
+                && wording::normalized(what, Host::UNKNOWN) == own_what
         };
         check.is_none_or(|check| check == own_check)
             && what.is_none_or(|what| {

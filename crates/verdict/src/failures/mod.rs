@@ -1,26 +1,32 @@
 //! The failures of a run, as values, and which of them the user knows already.
 //!
 //! ```text
-//! checks ─► detections ─► excuses ─► one failure for each event ─► the verdict, findings, known entries, accounts
+//! checks ─► failures ─► excuses ─► one symptom for each event ─► the verdict
+//!                                             └─► verdict.json ─► findings, known entries, accounts
 //! ```
 //!
+//! A check returns each [`Failure`]. A [`RunFailure`] is the stored form of all failures of one event.
 //! Two failures are the same if their symptoms are equal. Faults, workload and size are only circumstances.
 
 mod backup;
 mod circumstances;
 mod crash_state;
-mod detection;
+mod dating;
 mod entry;
 mod events;
+mod evidence;
+mod failure;
 mod identity;
 mod incidents;
+mod kinds;
 mod known;
-mod legacy;
+pub(crate) mod legacy;
 mod offer;
+pub(crate) mod old_host;
 pub mod operations;
 mod scope;
 mod standing;
-mod start;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod varying;
@@ -30,11 +36,11 @@ use std::path::Path;
 
 use checker::{History, Verdict};
 
-use crate::failures::detection::Source;
 use console::exit::RunVerdict;
 use records::plan::Plan;
 use records::result::account::{self, Incident};
 use records::result::failure::Report;
+use records::result::failure::wording::Host;
 use records::result::node_names::NodeNames;
 use records::result::verdict::{Figures, VerdictFile};
 use records::run::calls::Prefix;
@@ -43,8 +49,12 @@ use records::run::load::StoredRun;
 use records::run::observation::Observation;
 use records::run::run_end::RunEnd;
 
-pub use detection::Detection;
+pub(crate) use dating::date;
 pub use entry::Entry;
+pub(crate) use events::join;
+pub(crate) use evidence::{OldKeyAnswer, OldKeyRead, Proof};
+pub use failure::Failure;
+use failure::Interval;
 pub use identity::Identity;
 pub use known::Known;
 pub use legacy::complete;
@@ -86,87 +96,81 @@ impl<'a> Records<'a> {
             observations: &run.observations,
         }
     }
+
+    /// Returns the name of the machine on which the run took place.
+    pub fn host(self) -> Host<'a> {
+        Host::named(self.plan.origin.host.as_deref())
+    }
 }
 
-/// Makes the failures and the incidents of a verdict from what its checks have detected.
+/// Adds to a verdict its failures and incidents, from failures that are not yet dated or joined.
 pub fn add_to(
     file: &mut VerdictFile,
-    mut detections: Vec<Detection>,
+    mut failures: Vec<Failure>,
     run: Records<'_>,
     history: &History,
 ) {
+    date(&mut failures, run.plan, history);
+
+    // A known crash must not excuse an assertion that failed before it.
+    let mut panics = failures.clone();
+    panics.retain(|failure| failure.is_panic() && file.verdict != RunVerdict::Invalid);
+
+    join(&mut failures, run);
     if let Some(figures) = &file.figures {
-        (file.failures, file.incidents) = make(detections, &file.verdicts, run, history, figures);
+        (file.failures, file.incidents) = to_stored(&failures, &file.verdicts, run, figures);
         return;
     }
 
-    // A run in which no client worked has no failures, so that no list of known ones can let it pass.
-    (_, file.incidents) = make(
-        detections.clone(),
-        &file.verdicts,
-        run,
-        history,
-        &Figures::default(),
-    );
-
-    // A known crash must not excuse an assertion that failed before it.
-    detections.retain(|detection| {
-        detection.source == Source::Panic && file.verdict != RunVerdict::Invalid
-    });
-    file.start_crashes = from_detections(detections, run, history);
+    // A run in which no client worked has no failures, so that no list of known failures can let it pass.
+    (file.incidents, _) = incidents::list(&failures, &file.verdicts, run);
+    file.start_crashes = events_so_far(panics, run);
     for crash in &mut file.start_crashes {
         crash.circumstances.is_at_start = true;
         crash.incident = None;
     }
 }
 
-/// Returns one failure for each event, the gravest first, and the incidents to which they refer.
-pub(crate) fn make(
-    mut detections: Vec<Detection>,
+/// Returns the stored form of joined failures: an entry for each event, the gravest first, and the incidents to which those refer.
+pub(crate) fn to_stored(
+    failures: &[Failure],
     verdicts: &[Verdict],
     run: Records<'_>,
-    history: &History,
     figures: &Figures,
 ) -> (Vec<RunFailure>, Vec<Incident>) {
     let names = NodeNames::new(&run.plan.layout());
-    let circumstances = circumstances::of(run, figures, &detections);
+    let circumstances = circumstances::of(run, figures, failures);
+    let (incidents, best) = incidents::list(failures, verdicts, run);
 
-    incidents::date(&mut detections, run, history);
-    let events = events::group(&mut detections, run);
-    let (incidents, best) = incidents::list(&detections, verdicts, run);
-
-    let mut failures = Vec::new();
-    for (symptom, reports) in events {
-        let own: Vec<&Detection> = detections
+    let mut events = Vec::new();
+    for (symptom, reports) in stored::reports(failures) {
+        let own: Vec<&Failure> = failures
             .iter()
-            .filter(|detection| detection.symptom == symptom)
+            .filter(|failure| failure.symptom == symptom)
             .collect();
         let incident = best.get(&symptom).copied();
 
-        let mut failure = RunFailure {
+        let mut event = RunFailure {
             symptom,
             circumstances: circumstances.clone(),
             reports,
-            began_ns: own.iter().filter_map(|own| own.incident.began_ns()).min(),
+            began_ns: own.iter().filter_map(|own| own.began_ns()).min(),
             certain_ns: incident.and_then(|position| incidents[position].certain_ns),
             incident,
             account: None,
         };
-        circumstances::narrow_to_failure(&mut failure, &own, run);
-        crash_state::add_crashes(&mut failure, &own);
-        failures.push(with_names(failure, &names));
+        circumstances::narrow_to_failure(&mut event, &own, run);
+        crash_state::add_crashes(&mut event, &own);
+        events.push(with_names(event, &names));
     }
-    (failures, incidents)
+    (events, incidents)
 }
 
-/// Returns the failures of a run that has no figures yet, the gravest first.
-pub fn from_detections(
-    detections: Vec<Detection>,
-    run: Records<'_>,
-    history: &History,
-) -> Vec<RunFailure> {
-    let (failures, _) = make(detections, &[], run, history, &Figures::default());
-    failures
+/// Joins the failures of a run that has no figures yet. Returns them in the form that known entries and findings match.
+pub(crate) fn events_so_far(mut failures: Vec<Failure>, run: Records<'_>) -> Vec<RunFailure> {
+    join(&mut failures, run);
+    let (events, _) = to_stored(&failures, &[], run, &Figures::default());
+    events
 }
 
 fn with_names(mut failure: RunFailure, names: &NodeNames) -> RunFailure {

@@ -3,6 +3,7 @@
 use checker::{AnomalyKind, History, Involved, Violation};
 use serde_json::Value;
 
+use crate::failures::evidence::Proof;
 use crate::metrics::operations::{mentions, only_reads};
 use console::excerpt::shortened;
 use records::plan::promises::Reads;
@@ -31,20 +32,13 @@ pub(super) struct Pair {
 }
 
 impl Pair {
-    pub(super) fn of(
-        history: &History,
-        violation: &Violation,
-        kind: &Kind,
-        promise: Reads,
-    ) -> Pair {
-        let essential = || {
-            violation
-                .operations
-                .iter()
-                .filter(|operation| operation.essential)
-        };
-        let last = (violation.operations.iter()).find(|operation| violation.is_last(operation));
-        let wrong = last.or_else(|| essential().max_by_key(|operation| operation.complete));
+    pub(super) fn of(history: &History, proof: &Proof, kind: &Kind, promise: Reads) -> Pair {
+        let last_event = proof.last_event();
+        let last = proof
+            .operations
+            .iter()
+            .find(|operation| operation.complete.is_some() && operation.complete == last_event);
+        let wrong = last.or_else(|| proof.essential().max_by_key(|operation| operation.complete));
 
         let mut pair = Pair {
             wrong: wrong.cloned(),
@@ -53,18 +47,20 @@ impl Pair {
             written_ns: None,
         };
         match (kind, wrong) {
-            // Such a violation ends with the acknowledgement.
+            // Such a proof ends with the acknowledgement.
             (Kind::Gone { .. } | Kind::Undone(_), None) => {
-                pair.missed = completed_by(history, violation.prefix_end)
+                pair.missed = completed_by(history, proof.prefix_end)
             }
-            (Kind::Gone { .. }, Some(_)) => pair.missed = last_with_write(violation).cloned(),
+            (Kind::Gone { .. }, Some(_)) => {
+                pair.missed = last_with_write(proof.anomaly, &proof.operations).cloned()
+            }
             // The publish is the write, also if a delivery came later.
-            (_, Some(_)) if violation.anomaly == AnomalyKind::LostMessage.name() => {
-                let publish = essential().find(|operation| operation.f == "publish");
+            (_, Some(_)) if proof.anomaly == Some(AnomalyKind::LostMessage) => {
+                let publish = proof.essential().find(|operation| operation.f == "publish");
                 pair.missed = publish.cloned();
             }
-            (_, Some(wrong)) if is_old_value(violation, wrong) => {
-                if let Some((newest, last_read)) = newer_value(history, violation, wrong) {
+            (_, Some(wrong)) if is_old_value(proof, wrong) => {
+                if let Some((newest, last_read)) = newer_value(history, proof, wrong) {
                     pair.says_all = true;
                     pair.written_ns = is_write(&newest).then_some(newest.start_ns);
                     // Under read-after-write, only an acknowledgement binds later reads.
@@ -77,8 +73,9 @@ impl Pair {
         }
 
         if let (Kind::Undone(_), Some(wrong), None) = (kind, wrong, &pair.missed) {
-            let others =
-                essential().filter(|other| other.outcome == "ok" && other.invoke != wrong.invoke);
+            let others = proof
+                .essential()
+                .filter(|other| other.outcome == "ok" && other.invoke != wrong.invoke);
             pair.missed = others.max_by_key(|other| other.complete).cloned();
         }
         pair
@@ -86,7 +83,7 @@ impl Pair {
 }
 
 /// Returns true if a register has answered with a value that it had held earlier.
-fn is_old_value(violation: &Violation, wrong: &Involved) -> bool {
+fn is_old_value(proof: &Proof, wrong: &Involved) -> bool {
     let is_of_register =
         |operation: &Involved| ["read", "write", "cas"].contains(&operation.f.as_str());
     let kinds = [
@@ -95,8 +92,8 @@ fn is_old_value(violation: &Violation, wrong: &Involved) -> bool {
         AnomalyKind::CasShouldHaveFailed,
     ];
 
-    violation.kind().is_some_and(|kind| kinds.contains(&kind))
-        && violation.operations.iter().all(is_of_register)
+    proof.anomaly.is_some_and(|kind| kinds.contains(&kind))
+        && proof.operations.iter().all(is_of_register)
         && value_before(wrong).is_some()
 }
 
@@ -126,19 +123,19 @@ fn is_write(operation: &Involved) -> bool {
 /// rest on much earlier ones.
 fn newer_value(
     history: &History,
-    violation: &Violation,
+    proof: &Proof,
     wrong: &Involved,
 ) -> Option<(Involved, Option<Involved>)> {
     let shows_newer = |operation: &Involved| {
         operation.complete.is_some_and(|end| end < wrong.invoke)
             && value_after(operation).is_some_and(|value| Some(value) != value_before(wrong))
     };
-    let proving = (violation.operations.iter())
+    let proving = (proof.operations.iter())
         .filter(|operation| operation.essential && shows_newer(operation))
         .max_by_key(|operation| operation.complete)?;
 
     // A later read may be stale too, unless it has the value of a later write or of the proof.
-    let later = on_key(history, violation.key.as_deref(), wrong.invoke)
+    let later = on_key(history, proof.key.as_deref(), wrong.invoke)
         .map(|number| Involved::new(history, number, false))
         .take_while(|operation| Some(operation.invoke) > proving.complete)
         .filter(shows_newer);
@@ -241,20 +238,30 @@ pub fn describe(
 /// For a lost write it returns the last time at which the database had it. The cause is near that, and not near the final
 /// read that proves the loss.
 pub fn moment_ns(history: &History, violation: &Violation) -> Option<u64> {
-    if let Some(last) = last_with_write(violation) {
-        return last.end_ns;
+    match last_with_write(violation.kind(), &violation.operations) {
+        Some(last) => last.end_ns,
+        None => event_time_ns(history, violation.last_event()?),
     }
-    let at = usize::try_from(violation.last_event()?).ok()?;
-    let columns = history.columns();
-    (at < columns.len()).then(|| columns.time_ns(at))
 }
 
-/// Returns the read that last showed a lost write, or else that write. `None` for other violations.
-fn last_with_write(violation: &Violation) -> Option<&Involved> {
-    let operations = &violation.operations;
-    let before_final_read = operations.get(operations.len().saturating_sub(2));
+/// Does what [`moment_ns`] does for a failure that is not stored yet.
+pub(super) fn moment_of_proof_ns(history: &History, proof: &Proof) -> Option<u64> {
+    match last_with_write(proof.anomaly, &proof.operations) {
+        Some(last) => last.end_ns,
+        None => event_time_ns(history, proof.last_event()?),
+    }
+}
 
-    before_final_read.filter(|_| violation.kind() == Some(AnomalyKind::AcknowledgedWriteLost))
+fn event_time_ns(history: &History, event: u64) -> Option<u64> {
+    let event = usize::try_from(event).ok()?;
+    let columns = history.columns();
+    (event < columns.len()).then(|| columns.time_ns(event))
+}
+
+/// Returns the read that last showed a lost write, or else that write. `None` for other anomalies.
+fn last_with_write(anomaly: Option<AnomalyKind>, operations: &[Involved]) -> Option<&Involved> {
+    let before_final_read = operations.get(operations.len().saturating_sub(2));
+    before_final_read.filter(|_| anomaly == Some(AnomalyKind::AcknowledgedWriteLost))
 }
 
 /// Returns the verb, argument and result of an operation: `read → 3`, `write 5`,

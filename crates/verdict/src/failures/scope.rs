@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use crate::failures::detection::Source;
-use crate::failures::{Class, Detection, Records, Symptom};
+use crate::failures::{Class, Failure, Records, Symptom};
 use records::run::cause::{Kind, LogLine};
 use records::run::injection::Injection;
 use records::run::logs::Log;
@@ -64,17 +63,15 @@ impl Scope {
     /// Returns the scope of a crash or a hang. `None` for a failure of the cluster as a whole.
     pub(super) fn of_nodes(
         symptom: &Symptom,
-        detections: &[&Detection],
+        failures: &[&Failure],
         run: Records<'_>,
     ) -> Option<Scope> {
-        let own = detections
-            .iter()
-            .filter(|detection| !detection.report.follows);
+        let own = failures.iter().filter(|failure| !failure.follows);
 
         if matches!(symptom.class, Class::Crash | Class::Logged) {
             // The first crash shows what the bug needs. Later ones may only follow from it.
-            let crashes = own
-                .filter_map(|crash| Some((*crash.time_ns.as_ref()?.start(), crash.node.clone()?)));
+            let causes = own.filter_map(|crash| Some(&crash.node_failure()?.cause));
+            let crashes = causes.map(|cause| (cause.time_ns, cause.node.clone()));
             let (time_ns, node) = crashes.min()?;
 
             return Some(Scope {
@@ -85,13 +82,10 @@ impl Scope {
 
         let mut nodes = BTreeSet::new();
         let mut until_ns = 0;
-        for detection in own {
-            let node = detection
-                .node
-                .as_ref()
-                .filter(|_| detection.source == Source::Recovery)?;
+        for failure in own {
+            let node = failure.failed_node().filter(|_| failure.is_of_recovery())?;
             until_ns = until_ns.max(hung_ns(node, symptom.class, run)?);
-            nodes.insert(node.clone());
+            nodes.insert(node.to_owned());
         }
 
         (!nodes.is_empty()).then_some(Scope {

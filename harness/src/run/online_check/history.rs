@@ -65,7 +65,8 @@ impl<'a> HistoryCheck<'a> {
             record(&mut self.online, self.plan, line)?;
         }
         let verdict = self.of_workload().filter(is_invalid);
-        let verdict = verdict.or_else(|| revisions::check(self.plan, self.online.history()));
+        let verdict =
+            verdict.or_else(|| Some(revisions::check(self.plan, self.online.history())?.verdict()));
         let Verdict {
             checker,
             mut violations,

@@ -151,13 +151,20 @@ impl PhaseRecords {
             unnoticed: logs.unnoticed_damage.clone(),
 
             verified: integrity.verified,
-            damaged: integrity.damaged.clone(),
+            damaged: Vec::from_iter(
+                integrity
+                    .damaged
+                    .iter()
+                    .map(|directory| format!("{}: {}", directory.node, directory.reason)),
+            ),
+            damaged_directories: integrity.damaged.clone(),
             data_bytes: integrity.data_bytes,
 
             environment: description.environment.clone(),
             setups: description.setups.clone(),
             command_setup: description.command_setup.clone(),
 
+            client_errors: None,
             files: BTreeMap::new(),
             machine: MachineTrouble::default(),
         }

@@ -10,6 +10,7 @@ use sandbox::process::{Exit, ProcessTree, Surroundings};
 use cluster::Cluster;
 use cluster::deployment::white_box::WhiteBox;
 use records::node::NodeId;
+use records::run::run_end::DamagedDirectory;
 use stdx::sparse_files;
 
 /// Record of the data directories.
@@ -18,7 +19,7 @@ pub(in crate::run) struct Integrity {
     /// Number of those that the database's own tool has checked.
     pub(in crate::run) verified: u64,
     /// The directories that failed, each with the reason.
-    pub(in crate::run) damaged: Vec<String>,
+    pub(in crate::run) damaged: Vec<DamagedDirectory>,
     /// Disk space of the largest.
     pub(in crate::run) data_bytes: Option<u64>,
 }
@@ -30,8 +31,11 @@ pub(in crate::run) fn run(cluster: &Cluster, binary: &Path) -> Integrity {
     for node in cluster.nodes() {
         if let Some(white_box) = cluster.protocols().white_box {
             integrity.verified += 1;
-            if let Err(problem) = verify(cluster, white_box, binary, node) {
-                integrity.damaged.push(format!("{node}: {problem}"));
+            if let Err(reason) = verify(cluster, white_box, binary, node) {
+                integrity.damaged.push(DamagedDirectory {
+                    node: node.to_string(),
+                    reason,
+                });
             }
         }
 

@@ -45,7 +45,7 @@ pub(super) async fn run(
         },
     };
     if let Err(error) = started {
-        return Err(failed_start::record(cluster, error, stop.by_user(), progress).await);
+        return Err(failed_start::record(plan, cluster, error, stop.by_user(), progress).await);
     }
 
     for node in cluster.nodes() {

@@ -148,6 +148,10 @@ impl Client for Connection {
         }
     }
 
+    fn has_failed_itself(&self) -> bool {
+        matches!(self, Connection::Program(program) if program.has_failed_itself())
+    }
+
     fn node(&self) -> NodeId {
         match self {
             Connection::Http(http) => http.node(),

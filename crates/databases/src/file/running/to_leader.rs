@@ -21,6 +21,7 @@ pub(super) struct ToLeader {
     /// Term in which the node has said that it leads, with no error since.
     term: Option<u64>,
     revision: Option<u64>,
+    has_failed_itself: bool,
 }
 
 impl ToLeader {
@@ -33,6 +34,7 @@ impl ToLeader {
             timeout,
             term: None,
             revision: None,
+            has_failed_itself: false,
         }
     }
 
@@ -55,6 +57,7 @@ impl ToLeader {
     }
 
     async fn ask(&mut self, op: &Op) -> Result<Reply, Error> {
+        self.has_failed_itself = false;
         let node = leader(&self.cluster, self.home);
         let node = node.ok_or_else(|| Error::Definite("no node leads".into()))?;
         if node != self.connection.node() {
@@ -68,7 +71,9 @@ impl ToLeader {
             }
             None => self.leads().await?,
         };
-        let reply = self.connection.invoke(op).await?;
+        let reply = self.connection.invoke(op).await;
+        self.has_failed_itself = self.connection.has_failed_itself();
+        let reply = reply?;
         self.revision = self.connection.revision();
         // A standby refuses writes, but may answer these from its own copy.
         let only_read = !op.may_change() || matches!(reply, Reply::Mismatch { .. });
@@ -101,6 +106,10 @@ impl Client for ToLeader {
 
     fn answered_by(&self) -> Option<NodeId> {
         (self.connection.answered_by()).or(Some(self.connection.node()))
+    }
+
+    fn has_failed_itself(&self) -> bool {
+        self.has_failed_itself
     }
 
     fn node(&self) -> NodeId {

@@ -11,7 +11,7 @@ use super::*;
 use crate::BACKTRACES;
 use crate::{Log, Patterns, Question, Reach, Span};
 use records::run::cause::{Cause, End, Kind, Site, Status};
-use verdict::failures::Detection;
+use verdict::failures::{Failure, Records};
 
 struct Program<'a> {
     file: &'a str,
@@ -112,7 +112,14 @@ fn explain(path: &Path, status: Status) -> Cause {
 }
 
 fn key(cause: &Cause) -> String {
-    Detection::cause(cause, Path::new("")).unwrap().key().into()
+    let run = Records {
+        directory: Path::new(""),
+        plan: &records::fixture::plan(&[], 1),
+        ending: None,
+        injections: &[],
+        observations: &[],
+    };
+    Failure::of_node(cause, run).unwrap().key().into()
 }
 
 #[test]

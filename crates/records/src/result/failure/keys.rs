@@ -3,9 +3,10 @@
 use checker::AnomalyKind;
 
 use super::anomalies::{self, Loss};
+use super::wording::Host;
 use super::{Class, Symptom, output, wording};
 use crate::run::calls::Prefix;
-use crate::run::cause::Obstacle;
+use crate::run::cause::{Obstacle, Unrecovered};
 
 /// Fewest words of an error that names its cause without the name of its command.
 const TELLING_WORDS: usize = 4;
@@ -38,15 +39,16 @@ pub fn is_telling(cause: &str) -> bool {
     cause.split(' ').count() >= TELLING_WORDS && !output::is_connection_error(cause)
 }
 
-pub fn obstacle_key(obstacle: &Obstacle) -> String {
-    // How a client fails to reach a node is chance.
+pub fn obstacle_key(obstacle: &Obstacle, host: Host<'_>) -> String {
+    // How a client fails to reach a node is chance, and so is the last node at which an unreadable key was tried.
+    let is_of_any_node = obstacle.state == Unrecovered::Unreadable && obstacle.node.is_none();
     let error = obstacle
         .error
         .as_deref()
-        .filter(|error| !output::is_connection_error(error));
+        .filter(|error| !is_of_any_node && !output::is_connection_error(error));
     with_cause(
         &obstacle.state.to_string(),
-        &wording::key(error.unwrap_or_default()),
+        &wording::key(error.unwrap_or_default(), host),
     )
 }
 

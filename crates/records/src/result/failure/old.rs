@@ -3,10 +3,12 @@
 use serde::{Deserialize, Deserializer};
 
 use super::keys::{IN_PLACE, anomaly_symptom, call_key, obstacle_key, with_cause};
+use super::wording::Host;
 use super::{Alias, Circumstances, Class, Report, RunFailure, Symptom, output, wording};
 use crate::result::verdict::FAULTS_THEN;
-use crate::run::cause::{End, Obstacle, Site, Status, Unrecovered};
+use crate::run::cause::{self, Cause, End, Obstacle, Site, Status, Unrecovered};
 use crate::run::observation::Harm;
+use crate::run::run_end::DamagedDirectory;
 use console::counts::counted;
 
 /// Returns the class of most failures of a check. Stored verdicts and old entries name only the check.
@@ -93,10 +95,29 @@ fn state_in(problem: &str) -> Option<Unrecovered> {
         .find_map(|(words, state)| problem.contains(words).then_some(state))
 }
 
-/// Reads an entry of `damaged` in `ending.json`. Returns the node, and the first clause of its reason.
-pub fn damaged_directory(entry: &str) -> (&str, &str) {
+/// Returns the database's errors in the summary of a failed recovery. `causes` are those that the summary ends with.
+pub(crate) fn quoted_errors(verdict: &checker::Verdict, causes: &[Cause]) -> Vec<String> {
+    if class_of_check(&verdict.checker) != Class::NoRecovery {
+        return Vec::new();
+    }
+    Vec::from_iter(last_error(&verdict.summary, causes))
+}
+
+fn last_error(sentence: &str, causes: &[Cause]) -> Option<String> {
+    let (_, rest) = sentence.split_once(" last error")?;
+    let (_, error) = rest.split_once(": ")?;
+    let of_causes = cause::explained(String::new(), causes);
+
+    Some(error.strip_suffix(&of_causes).unwrap_or(error).into())
+}
+
+/// Reads an entry of `damaged` in `ending.json`.
+pub(crate) fn damaged_directory(entry: &str) -> DamagedDirectory {
     let (node, reason) = entry.split_once(": ").unwrap_or((entry, ""));
-    (node, reason.split(['\n', ';']).next().unwrap_or_default())
+    DamagedDirectory {
+        node: node.into(),
+        reason: reason.into(),
+    }
 }
 
 /// Reads `was asked to end and (patroni) exited with 1`.
@@ -217,23 +238,29 @@ impl Signature {
         let class = class_of_check(check);
         let is_renamed = matches!(self.report.aliases[..], [Alias::Name(_), ..]);
 
+        let host = Host::UNKNOWN;
+
         let key = match class {
             // Only the user's own checks had a name of their own, and no anomaly.
             Class::Anomaly | Class::Backup | Class::Invariant if is_renamed => {
-                let cause = output::cause_in_output(&explanation.replace("; ", "\n"));
+                let cause = output::cause_in_output(&explanation.replace("; ", "\n"), host);
                 return Symptom::new(Class::Command, with_cause(check, &cause));
             }
             Class::LostWrite | Class::Anomaly => return anomaly_symptom(what),
-            Class::Command => call_key(what, &output::cause_in_output(output_in(explanation))),
+            Class::Command => {
+                call_key(what, &output::cause_in_output(output_in(explanation), host))
+            }
             Class::Assertion => {
                 let message = what
                     .trim_start_matches("assertion \"")
                     .trim_end_matches("\" failed");
-                with_cause(message, &output::cause_in_details(explanation))
+                with_cause(message, &output::cause_in_details(explanation, host))
             }
-            Class::Crash => end_of(what).map_or_else(|| wording::key(what), |end| end.to_string()),
-            Class::NoRecovery if state_in(what).is_some() => obstacle_key(&obstacle_in(what)),
-            Class::NoRecovery => wording::key(what),
+            Class::Crash => {
+                end_of(what).map_or_else(|| wording::key(what, host), |end| end.to_string())
+            }
+            Class::NoRecovery if state_in(what).is_some() => obstacle_key(&obstacle_in(what), host),
+            Class::NoRecovery => wording::key(what, host),
             Class::Outage => return Symptom::only(class),
             Class::ServiceLevel => what.trim_end_matches(" beyond the limit").into(),
             Class::Invariant

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde_json::Value;
 
-use crate::result::failure::wording::{self, ascii};
+use crate::result::failure::wording::{self, Host, ascii};
 
 /// Most messages in one cause.
 const MOST_MESSAGES: usize = 3;
@@ -53,8 +53,8 @@ static TRACE: LazyLock<Regex> = LazyLock::new(|| {
 ///
 /// That is its last line that says anything, and the last errors. Neither is enough alone: a command may report progress
 /// after its error, and its last words need not look like an error.
-pub fn cause_in_output(output: &str) -> String {
-    cause_beside(output, &source_lines(output))
+pub fn cause_in_output(output: &str, host: Host<'_>) -> String {
+    cause_beside(output, &source_lines(output), host)
 }
 
 /// Returns the line in which a failed command says why: its last error, or else its last line that says anything.
@@ -64,7 +64,7 @@ pub fn message_in_output(output: &str) -> Option<&str> {
         .lines()
         .rev()
         .map(str::trim)
-        .filter(|line| says_something(line) && !source.contains(line));
+        .filter(|line| says_something(line, Host::UNKNOWN) && !source.contains(line));
     let last = lines.clone().next()?;
 
     // Every fault causes errors of connections, so an earlier one explains nothing.
@@ -77,8 +77,8 @@ pub fn message_in_output(output: &str) -> Option<&str> {
 }
 
 /// Returns the cause as earlier releases saw it. They took a line of source with a word such as `missing` for an error.
-pub fn former_cause_in_output(output: &str) -> String {
-    cause_beside(output, &BTreeSet::new())
+pub fn former_cause_in_output(output: &str, host: Host<'_>) -> String {
+    cause_beside(output, &BTreeSet::new(), host)
 }
 
 /// Returns the source that Python quotes below each frame. A failed `assert` is left out, because it is its own message.
@@ -101,12 +101,12 @@ fn source_lines(output: &str) -> BTreeSet<&str> {
     source
 }
 
-fn cause_beside(output: &str, source: &BTreeSet<&str>) -> String {
+fn cause_beside(output: &str, source: &BTreeSet<&str>, host: Host<'_>) -> String {
     let mut lines = output
         .lines()
         .rev()
         .map(str::trim)
-        .filter(|line| says_something(line));
+        .filter(|line| says_something(line, host));
     let Some(last) = lines.next() else {
         return String::new();
     };
@@ -120,8 +120,8 @@ fn cause_beside(output: &str, source: &BTreeSet<&str>) -> String {
         .filter(|line| !(ends_with_error && CONNECTION_ERROR.is_match(line)));
 
     // Which error comes first, and how often, is chance.
-    let mut messages: BTreeSet<String> = errors.map(wording::key).collect();
-    let last = wording::key(last);
+    let mut messages: BTreeSet<String> = errors.map(|error| wording::key(error, host)).collect();
+    let last = wording::key(last, host);
     messages.remove(&last);
 
     let mut messages: Vec<String> = messages.into_iter().take(MOST_MESSAGES - 1).collect();
@@ -132,7 +132,7 @@ fn cause_beside(output: &str, source: &BTreeSet<&str>) -> String {
     messages.join("; ")
 }
 
-fn says_something(line: &str) -> bool {
+fn says_something(line: &str, host: Host<'_>) -> bool {
     let is_filler = |word: &str| {
         word.is_empty()
             || FILLERS
@@ -141,7 +141,7 @@ fn says_something(line: &str) -> bool {
     };
 
     !TRACE.is_match(line)
-        && !wording::key(line)
+        && !wording::key(line, host)
             .split(|letter: char| !letter.is_alphabetic())
             .all(is_filler)
 }
@@ -161,7 +161,7 @@ pub fn has_lost_server(error: &str) -> bool {
 /// Returns the cause in the details of an assertion, which are JSON that may be cut off. It may be empty.
 ///
 /// Most details are data, which differ each time. Only sentences count, and the fields that are named like a cause.
-pub fn cause_in_details(details: &str) -> String {
+pub fn cause_in_details(details: &str, host: Host<'_>) -> String {
     static TEXT: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r#"(?:"([^"\\]*)" *: *)?("(?:[^"\\]|\\.)*")( *:)?"#)
             .expect("the tests use this expression")
@@ -183,7 +183,7 @@ pub fn cause_in_details(details: &str) -> String {
         let is_sentence =
             text.contains(' ') && (ERROR.is_match(&text) || CONNECTION_ERROR.is_match(&text));
         if !is_field_name && !text.is_empty() && (is_named || is_sentence) {
-            messages.insert(wording::key(&text));
+            messages.insert(wording::key(&text, host));
         }
     }
     Vec::from_iter(messages.into_iter().take(MOST_MESSAGES)).join("; ")
@@ -240,7 +240,7 @@ mod tests {
                 "panic: torn",
             ),
         ] {
-            assert_eq!(cause_in_output(output), cause, "{output}");
+            assert_eq!(cause_in_output(output, Host::UNKNOWN), cause, "{output}");
         }
     }
 
@@ -257,7 +257,7 @@ mod tests {
                 "row N has a wrong checksum",
             ),
         ] {
-            assert_eq!(cause_in_details(details), cause, "{details}");
+            assert_eq!(cause_in_details(details, Host::UNKNOWN), cause, "{details}");
         }
     }
 }

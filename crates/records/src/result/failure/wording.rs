@@ -22,6 +22,25 @@ const MONTH: &str = "Jan(?:uary)?|Feb(?:ruary)?|Mar(?:ch)?|Apr(?:il)?|May|June?|
 const WEEKDAY: &str = "(?:Mon|Tues?|Wed(?:nes)?|Thu(?:rs)?|Fri|Sat(?:ur)?|Sun)(?:day)?";
 const HOST: &str = r"\w(?:[\w.-]*\w)?";
 
+/// The name of the machine on which a run took place. A key never has it, because logs often do.
+#[derive(Clone, Copy, Debug)]
+pub struct Host<'a>(Option<&'a str>);
+
+impl<'a> Host<'a> {
+    /// For text that belongs to no run.
+    pub const UNKNOWN: Host<'a> = Host(None);
+
+    pub fn named(name: Option<&'a str>) -> Host<'a> {
+        Host(name)
+    }
+
+    /// Returns true if a word is its name, with or without the domain.
+    fn is(self, word: &str) -> bool {
+        self.0
+            .is_some_and(|name| name == word || name.split('.').next() == Some(word))
+    }
+}
+
 pub fn ascii(pattern: &str) -> Regex {
     Regex::new(&format!("(?-u){pattern}")).expect("the tests use each expression")
 }
@@ -46,7 +65,7 @@ static NAMES: LazyLock<[Regex; 9]> = LazyLock::new(|| {
 });
 
 /// Returns the words of a message that tell its cause from others, and are the same in every run.
-pub fn key(message: &str) -> String {
+pub fn key(message: &str, host: Host<'_>) -> String {
     // Which thread fails is chance, and the name of the program changes with `--binary`.
     static SPEAKER: LazyLock<Regex> = LazyLock::new(|| {
         ascii(
@@ -73,7 +92,7 @@ pub fn key(message: &str) -> String {
     let message = RANDOM.replace_all(&message, "${1}0${2}");
     let head = before_cut(&message);
 
-    let words = without_data(&without_names(&head));
+    let words = without_data(&without_names(&head, host));
     let mut key = LIST.replace_all(&words, "N").into_owned();
     if head.len() < message.len() {
         // The place of the cut moves with the length of numbers and paths, so the words near it come and go.
@@ -89,7 +108,7 @@ pub fn key(message: &str) -> String {
 /// Does the same for a line that explains the failure of a node, and also leaves out which thread has failed.
 ///
 /// `has_trace` says that a stack trace follows. Loggers that print one have the thread in brackets before the message.
-pub fn key_of_cause(message: &str, has_trace: bool) -> String {
+pub fn key_of_cause(message: &str, has_trace: bool, host: Host<'_>) -> String {
     static THREAD: LazyLock<Regex> = LazyLock::new(|| {
         ascii(
             r#"thread '[ -&(-~]*' (?:\(\d+\) )?|Exception in thread (?:"[ !#-~]*" |[ !#-9;-~]+: )"#,
@@ -115,7 +134,7 @@ pub fn key_of_cause(message: &str, has_trace: bool) -> String {
             .map_or(message.len(), |found| found.start())];
     }
 
-    let mut key = key(message);
+    let mut key = key(message, host);
     if !has_trace {
         key = with_source_files(key, &without_secrets(message));
     }
@@ -191,8 +210,8 @@ fn before_cut(message: &str) -> String {
 }
 
 /// Returns a log line as the field `what` of an entry has it.
-pub fn normalized(line: &str) -> String {
-    shortened(&without_data(&without_names(&without_secrets(line))))
+pub fn normalized(line: &str, host: Host<'_>) -> String {
+    shortened(&without_data(&without_names(&without_secrets(line), host)))
 }
 
 /// Does the same, but keeps dates and hosts. Entries from earlier releases have this form.
@@ -233,15 +252,10 @@ fn shortened(text: &str) -> String {
 }
 
 /// Replaces the names of days, months, time zones and hosts by a number.
-fn without_names(line: &str) -> String {
+fn without_names(line: &str, host: Host<'_>) -> String {
     static WORD: LazyLock<Regex> = LazyLock::new(|| ascii(HOST));
-    let machine = nix::sys::utsname::uname().ok();
-    let own = machine
-        .as_ref()
-        .and_then(|machine| machine.nodename().to_str());
-    let own = [own, own.and_then(|name| name.split('.').next())];
     let line = WORD.replace_all(line, |word: &Captures<'_>| {
-        if own.contains(&Some(&word[0])) {
+        if host.is(&word[0]) {
             "0".into()
         } else {
             word[0].to_owned()
@@ -316,6 +330,10 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    fn key(message: &str) -> String {
+        super::key(message, Host::UNKNOWN)
+    }
 
     #[test]
     fn lines_of_one_kind_are_equal_and_others_differ() {
@@ -394,7 +412,13 @@ mod tests {
 
     #[test]
     fn a_crash_without_a_trace_keeps_the_name_of_its_source_file() {
-        let key = |place| key_of_cause(&format!("Assertion failure: {place}:ib::fatal 7"), false);
+        let key = |place| {
+            key_of_cause(
+                &format!("Assertion failure: {place}:ib::fatal 7"),
+                false,
+                Host::UNKNOWN,
+            )
+        };
 
         assert_eq!(
             key("buf0dblwr.cc:3083"),
@@ -443,9 +467,14 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_this_machine_is_removed_anywhere() {
-        let machine = nix::sys::utsname::uname().unwrap();
-        let line = format!("[{}] torn", machine.nodename().display());
-        assert_eq!(normalized(&line), "[N] torn");
+    fn only_the_host_of_the_run_is_removed_anywhere() {
+        let host = Host::named(Some("alder.lab"));
+
+        assert_eq!(
+            normalized("[alder] torn on alder.lab", host),
+            "[N] torn on N"
+        );
+        assert_eq!(normalized("[birch] torn", host), "[birch] torn");
+        assert_eq!(normalized("[alder] torn", Host::UNKNOWN), "[alder] torn");
     }
 }

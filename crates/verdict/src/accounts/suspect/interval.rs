@@ -11,7 +11,6 @@ use crate::metrics::leaders::{Leaders, Reign, Role};
 use crate::metrics::operations::only_reads;
 use records::node::NodeId;
 use records::result::account::{Incident, Kind, Operation};
-use records::result::details::Kept;
 use records::run::observation::Observation;
 
 /// A node reports its status before it has read all its files and met its peers. So its first answers show no health.
@@ -68,8 +67,7 @@ impl<'a> Intervals<'a> {
         let mut leaderships = Leaders::new(&run.observations, &run.node_events, u64::MAX).reigns;
         leaderships.retain(|reign| reign.role == Role::Leader);
 
-        let lost_writes = run.verdicts.iter().flat_map(|check| Kept::of(check).lost);
-        let dropped_ns = lost_writes.filter_map(|write| {
+        let dropped_ns = run.lost_writes.iter().filter_map(|write| {
             let first_ns = write.dropped_by.iter().map(|(_, at_ns)| *at_ns).min()?;
             Some((write.event, first_ns))
         });

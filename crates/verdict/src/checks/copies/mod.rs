@@ -93,9 +93,9 @@ impl<'a> Debts<'a> {
     /// Does the same after the checks of the run's own cluster.
     pub(super) fn after_checks(input: &'a Input<'_>) -> Debts<'a> {
         let own_checks = &input.run.plan.contract.checks;
-        let has_wrong_data = input.verdicts.iter().any(|verdict| {
-            let class = catalogue::of(&verdict.checker, own_checks).class;
-            verdict.valid == Valid::No && matches!(class, Some(Class::LostWrite | Class::Anomaly))
+        let has_wrong_data = input.outputs.iter().any(|output| {
+            let class = catalogue::of(&output.check, own_checks).class;
+            output.valid() == Valid::No && matches!(class, Some(Class::LostWrite | Class::Anomaly))
         });
 
         Debts {
@@ -188,8 +188,15 @@ impl<'a> Debts<'a> {
     /// Returns what is wrong with the copy of a state, in a form that its like share. `None` if nothing is.
     pub fn flaws_of(&self, state: &CrashState, result: &CopyResult) -> Option<Flaws> {
         let assessment = self.assess(result, self.of_state(state), "");
-        let summary =
-            |problem: &Problem| (problem.kind, problem.cause.as_deref().map(wording::key));
+        let summary = |problem: &Problem| {
+            (
+                problem.kind,
+                problem
+                    .cause
+                    .as_deref()
+                    .map(|cause| wording::key(cause, wording::Host::UNKNOWN)),
+            )
+        };
         let damaged = state.lost.values().flat_map(|lost| &lost.damaged);
 
         (!assessment.problems.is_empty()).then(|| Flaws {

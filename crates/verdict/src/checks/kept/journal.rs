@@ -2,16 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use checker::{Event, History, Kind, Verdict};
+use checker::{Event, History, Kind};
 use serde_json::Value;
 
 use super::{Search, missing};
+use crate::checks::Output;
 use crate::checks::losses::Losses;
 use records::result::verdict::LostWrite;
 
 /// Looks up every acknowledged value in the journal as it was at the end. Each value is written
 /// only once, so another write cannot hide a lost one.
-pub(super) fn check(history: &History, journal: &[i64], losses: Losses<'_>) -> Verdict {
+pub(super) fn check(history: &History, journal: &[i64], losses: Losses<'_>) -> Output {
     let there: BTreeSet<i64> = journal.iter().copied().collect();
     let mut search = Search::default();
     for event in history.events().filter(|event| event.kind == Kind::Ok) {
@@ -91,7 +92,7 @@ mod tests {
                 nodes: 3,
                 strict,
             };
-            check(&history, journal, Losses::of(guarantee, &[]))
+            check(&history, journal, Losses::of(guarantee, &[])).verdict()
         };
         assert_eq!(
             judge(&[3, 2, 1], Replication::Sync, false).valid,

@@ -11,12 +11,14 @@
 
 use std::collections::HashMap;
 
-use checker::{History, Kind, Valid, Verdict};
-use serde_json::json;
+use checker::{History, Kind};
 
 use super::{Search, missing};
+use crate::checks::Output;
+use crate::checks::details::{Details, KeptDetails};
 use crate::checks::losses::Losses;
-use crate::checks::verdict;
+use crate::failures::{Class, Failure};
+use records::result::details::Kept;
 use records::result::verdict::LostWrite;
 use records::run::observation::Observation;
 use records::run::run_end::AppliedLog;
@@ -126,7 +128,7 @@ pub(super) fn check(
     observations: &[Observation],
     losses: Losses<'_>,
     recovered: bool,
-) -> Option<Verdict> {
+) -> Option<Output> {
     let columns = history.columns();
     let acknowledged = || {
         let ok = (0..columns.len()).filter(|event| columns.kind(*event) == Kind::Ok);
@@ -136,14 +138,18 @@ pub(super) fn check(
     if count == 0 {
         return None;
     }
-    let verdict = |valid, summary: String| Verdict {
-        details: json!({ "acknowledged": count, "lost": [] }),
-        ..verdict(valid, summary)
-    };
+    let only_count = Details::Kept(KeptDetails {
+        writes: Some(Kept {
+            acknowledged: count as u64,
+            ..Kept::default()
+        }),
+        ..KeptDetails::default()
+    });
+
     let known: Vec<Log<'_>> = losses.logs.iter().filter_map(Log::new).collect();
     let Some(longest) = known.iter().max_by_key(|log| log.last.0) else {
         let summary = "no node answered at the end, so its applied entries are unknown";
-        return Some(verdict(Valid::Unknown, summary.into()));
+        return Some(Output::undecided(summary).with_details(only_count));
     };
     for log in &known {
         if let Some(index) = log.differs_from(longest) {
@@ -151,7 +157,8 @@ pub(super) fn check(
                 "{} and {} have applied different entries at index {index}",
                 log.node, longest.node
             );
-            return Some(verdict(Valid::No, summary));
+            let failure = Failure::summarized(Class::Anomaly, "diverged logs", &summary);
+            return Some(Output::failed(summary, vec![failure]).with_details(only_count));
         }
     }
     let mut search = Search {
@@ -225,7 +232,8 @@ impl<'a> Evidence<'a> {
 
 #[cfg(test)]
 mod tests {
-    use checker::{Event, Process};
+    use checker::{Event, Process, Valid};
+    use serde_json::json;
 
     use super::*;
     use records::plan::replication::{AckGuarantee, Replication};
@@ -268,8 +276,7 @@ mod tests {
         let history = acknowledged(entries);
         let verdict =
             check(&history, &[], Losses::of(promise(mode, 5), logs), true).expect("entries");
-        let lost = verdict.details["lost"].clone();
-        (verdict.valid, serde_json::from_value(lost).expect("a list"))
+        (verdict.valid(), verdict.lost_writes())
     }
 
     #[test]
@@ -328,7 +335,7 @@ mod tests {
         let of = |nodes| {
             let history = acknowledged(&["7@3"]);
             let promise = promise(Replication::SemiSync, nodes);
-            check(&history, &[], Losses::of(promise, &logs), true).map(|v| v.valid)
+            check(&history, &[], Losses::of(promise, &logs), true).map(|output| output.valid())
         };
         assert_eq!((of(5), of(3)), (Some(Valid::Yes), Some(Valid::No)));
     }
@@ -356,7 +363,7 @@ mod tests {
             Losses::of(promise(Replication::Majority, 5), &logs),
             false,
         );
-        assert_eq!(cut_short.map(|v| v.valid), Some(Valid::Unknown));
+        assert_eq!(cut_short.map(|output| output.valid()), Some(Valid::Unknown));
         let forgotten = [log("n1", "9@4", &["6@4"])];
         assert_eq!(
             judge(&["2@1"], Replication::Majority, &forgotten).0,
@@ -391,7 +398,8 @@ mod tests {
             Losses::of(strict, &logs),
             true,
         )
-        .expect("entries");
+        .expect("entries")
+        .verdict();
         assert_eq!(kept.valid, Valid::No);
         let said = &kept.violations[0].explanation;
         assert!(said.contains("--strict"), "{said}");

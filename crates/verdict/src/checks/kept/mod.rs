@@ -8,6 +8,7 @@
 //! | lost writes, in a mode that promises to keep writes | invalid |
 //! | lost writes, in a mode that may lose writes | valid, and the writes are listed |
 //! | the built-in store lost a write without a leader change, or two nodes applied different entries at one index | invalid in every mode |
+//! | nothing is missing at the end, but another check shows a lost write in the history | invalid, as the same failure |
 //! | the records cannot be read, or do not reach back far enough | unknown |
 
 mod journal;
@@ -15,12 +16,12 @@ mod log;
 mod old_values;
 mod reads;
 
-use checker::{AnomalyKind, History, Valid, Verdict, Violation};
-use serde_json::json;
+use checker::{AnomalyKind, History, Valid};
 
+use crate::checks::details::{Details, FinalReads, KeptDetails};
 use crate::checks::losses::Losses;
-use crate::checks::{Input, Output, vanished, verdict};
-use crate::failures::{Class, Detection};
+use crate::checks::{Input, Output, catalogue, vanished};
+use crate::failures::{Class, Failure, Proof};
 pub(super) use log::Log;
 pub(super) use old_values::name_old_values;
 use records::result::details::Kept;
@@ -33,7 +34,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         (Some(journal), _) => Some(journal::check(&run.history, journal, losses)),
         (None, Some(why)) => {
             let summary = format!("could not read which writes were kept: {why}");
-            Some(verdict(Valid::Unknown, summary))
+            Some(Output::undecided(summary))
         }
         _ if ending.applied_logs.is_none() => None,
         _ => log::check(&run.history, &run.observations, losses, recovered),
@@ -41,32 +42,64 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     // The missing end of a history may have the read that found a late write.
     let by_reads = (input.gap.is_none() && ending.reads_every_key)
         .then(|| reads::check(&run.history, input.audit().clone(), ending, losses));
-    let mut verdict = join(by_reads.flatten(), by_log)?;
-    vanished::point_out(&mut verdict, input);
 
-    // Only logs that differ make it invalid without a lost write.
-    let detections = if verdict.violations.is_empty() {
-        vec![Detection::summarized(
-            Class::Anomaly,
-            "diverged logs",
-            &verdict.summary,
-        )]
-    } else {
-        Detection::lost_writes(&verdict.violations, &Kept::of(&verdict))
-    };
-    Some(Output::of(verdict, detections))
+    let mut output = join(by_reads.flatten(), by_log)?;
+    vanished::explain_losses(output.failures_mut(), input);
+    Some(output)
 }
 
-/// Joins the verdict by the final reads with that by the database's own log or journal. The worse one stands. Of two
-/// equal ones that is the second, because it also covers writes that were overwritten.
-fn join(by_reads: Option<Verdict>, by_log: Option<Verdict>) -> Option<Verdict> {
+/// Joins the result by the final reads with that by the database's own log or journal. The worse result stands. Of two
+/// equal results the second stands, because it also covers writes that were overwritten.
+fn join(by_reads: Option<Output>, by_log: Option<Output>) -> Option<Output> {
     match (by_reads, by_log) {
-        (Some(by_reads), Some(mut by_log)) if by_log.valid >= by_reads.valid => {
-            by_log.details["final_reads"] = by_reads.details["final_reads"].clone();
-            Some(by_log)
+        (Some(by_reads), Some(by_log)) if by_log.valid() >= by_reads.valid() => {
+            let details = KeptDetails {
+                final_reads: details_of(&by_reads).final_reads,
+                ..details_of(&by_log)
+            };
+            Some(by_log.with_details(Details::Kept(details)))
         }
         (by_reads, by_log) => by_reads.or(by_log),
     }
+}
+
+fn details_of(output: &Output) -> KeptDetails {
+    match &output.details {
+        Details::Kept(details) => details.clone(),
+        _ => KeptDetails::default(),
+    }
+}
+
+/// Fails this check if it has passed although another check shows a lost write in the history. A later write can hide a
+/// loss from the data at the end.
+///
+/// `failures` must be joined, because only then do they say which anomalies are lost writes.
+pub(super) fn admit_loss(outputs: &mut [Output], failures: &mut Vec<Failure>) {
+    let name = catalogue::KEPT.name;
+    let passed = outputs
+        .iter_mut()
+        .find(|output| output.check == name && output.valid() == Valid::Yes);
+    let loss = failures.iter().find(|failure| {
+        failure.class() == Class::LostWrite && !failure.follows && failure.contradiction().is_some()
+    });
+    let (Some(output), Some(loss)) = (passed, loss) else {
+        return;
+    };
+
+    let summary = format!(
+        "the check {} shows a lost write, which the data at the end does not reveal",
+        loss.check
+    );
+    let details = KeptDetails {
+        shown_by: Some(loss.check.clone()),
+        ..details_of(output)
+    };
+
+    let failure = Failure::loss_shown_elsewhere(&summary).by(name);
+    failures.push(failure.clone());
+    *output = Output::failed(summary, vec![failure])
+        .by(name)
+        .with_details(Details::Kept(details));
 }
 
 /// Result of looking for all acknowledged writes in one source.
@@ -80,8 +113,8 @@ struct Search {
 }
 
 impl Search {
-    /// Marks each missing write whose loss is forbidden, and returns the verdict. `what` names the writes in its summary.
-    fn decide(&mut self, losses: Losses<'_>, what: &str) -> Verdict {
+    /// Marks each missing write whose loss is forbidden.
+    fn mark_forbidden(&mut self, losses: Losses<'_>) {
         let longest = Log::longest(losses.logs);
         for lost in &mut self.missing {
             // No replication mode may lose a write while its leader stays.
@@ -92,15 +125,33 @@ impl Search {
             let stayed = stayed.then(|| "no leader of a later term has come since".into());
             lost.beyond = losses.forbids(lost.event as usize).or(stayed);
         }
-        let violations: Vec<Violation> = self.missing.iter().filter_map(violation).collect();
-        let (count, open) = (self.acknowledged, self.undecided);
-        let valid = match violations.is_empty() {
-            false => Valid::No,
-            true if open > self.tolerated => Valid::Unknown,
-            true => Valid::Yes,
-        };
+    }
+
+    fn forbidden(&self) -> usize {
+        self.missing
+            .iter()
+            .filter(|lost| lost.beyond.is_some())
+            .count()
+    }
+
+    fn valid(&self) -> Valid {
+        if self.forbidden() > 0 {
+            Valid::No
+        } else if self.undecided > self.tolerated {
+            Valid::Unknown
+        } else {
+            Valid::Yes
+        }
+    }
+
+    /// Returns the result by a log or a journal. `what` names the writes in its summary.
+    fn decide(mut self, losses: Losses<'_>, what: &str) -> Output {
+        self.mark_forbidden(losses);
+
+        let count = self.acknowledged;
+        let open = self.undecided;
         let all = format!("{count} acknowledged {what}");
-        let summary = match (valid, self.missing.len()) {
+        let summary = match (self.valid(), self.missing.len()) {
             (Valid::Unknown, _) => format!("could not determine whether {open} of {all} survived"),
             (Valid::Yes, 0) => format!("all {all} were kept"),
             (Valid::Yes, lost) => format!(
@@ -109,19 +160,39 @@ impl Search {
             ),
             (Valid::No, lost) => format!(
                 "{lost} of {all} were lost, {} of them against {}",
-                violations.len(),
+                self.forbidden(),
                 losses.forbidden_by()
             ),
         };
-        Verdict {
-            violations,
-            details: json!(Kept {
-                acknowledged: count as u64,
-                undecided: Some(open as u64),
-                lost: self.missing.clone()
-            }),
-            ..verdict(valid, summary)
-        }
+
+        let failures = self.missing.iter().filter_map(failure).collect();
+        self.output(summary, failures, None)
+    }
+
+    /// `failures` explain some or all of the forbidden losses.
+    fn output(
+        self,
+        summary: String,
+        failures: Vec<Failure>,
+        final_reads: Option<FinalReads>,
+    ) -> Output {
+        let valid = self.valid();
+        let kept = Kept {
+            acknowledged: self.acknowledged as u64,
+            undecided: Some(self.undecided as u64),
+            lost: self.missing,
+        };
+
+        let output = match valid {
+            Valid::Yes => Output::passed(summary),
+            Valid::Unknown => Output::undecided(summary),
+            Valid::No => Output::failed(summary, Failure::with_missing_writes(failures, &kept)),
+        };
+        output.with_details(Details::Kept(KeptDetails {
+            writes: Some(kept),
+            final_reads,
+            shown_by: None,
+        }))
     }
 }
 
@@ -143,13 +214,13 @@ fn missing(history: &History, at: usize) -> LostWrite {
     }
 }
 
-fn violation(lost: &LostWrite) -> Option<Violation> {
+fn failure(lost: &LostWrite) -> Option<Failure> {
     let why = lost.beyond.as_ref()?;
-    Some(Violation {
-        key: Some(lost.key.as_str().into()),
-        anomaly: AnomalyKind::AcknowledgedWriteLost.into(),
-        explanation: format!("{lost}; {why}."),
-        prefix_end: lost.event,
-        operations: Vec::new(),
-    })
+    let proof = Proof::new(Some(lost.key.as_str().into()), lost.event, Vec::new());
+
+    Some(Failure::anomaly(
+        AnomalyKind::AcknowledgedWriteLost,
+        proof,
+        &format!("{lost}; {why}."),
+    ))
 }

@@ -19,16 +19,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use serde_json::json;
-
+use crate::checks::details::{Details, LivenessDetails, WorstBreach};
 use crate::checks::{Output, StoredRun};
-use crate::failures::{Detection, Records};
+use crate::failures::{Failure, Records};
 use crate::metrics::operations::Samples;
 use crate::metrics::pauses::Pauses;
 use console::counts::counted;
 use records::faults::half_working;
 use records::result::excuse::Excuse;
-use records::result::liveness::{self, Breach, Liveness, Rule};
+use records::result::liveness::{Breach, Rule};
 use records::run::cores::{Duty, Period, Span, Terms, Timeline, Voters};
 use records::run::observation::{self, ActionRun, NodeStatus, Observation};
 use stdx::clock::nanos;
@@ -123,8 +122,8 @@ pub(super) fn outages(run: &StoredRun, records: Records<'_>) -> Option<Output> {
         allowed += &format!(", and its failovers took {:.2} s", failover.as_secs_f64());
     }
 
-    let mut output = match judge(found, &format!("; {allowed}"), records) {
-        Some(output) => output,
+    let (output, mut details) = match judge(found, &format!("; {allowed}"), records) {
+        Some(judged) => judged,
         None if served_through.is_empty() && run.plan.limits().outage.is_none() => return None,
         None => {
             let mut summary = format!("no healthy core stood still; {allowed}");
@@ -132,14 +131,13 @@ pub(super) fn outages(run: &StoredRun, records: Records<'_>) -> Option<Output> {
             if !kinds.is_empty() {
                 summary += &format!("; it served through {}", kinds.join(", "));
             }
-            Output::passed(summary)
+            (Output::passed(summary), LivenessDetails::default())
         }
     };
 
-    let details = &mut output.details;
-    details["limit_ns"] = json!(nanos(evidence.limit));
-    details[liveness::FIELD]["served_through"] = json!(served_through);
-    Some(output)
+    details.limit_ns = Some(nanos(evidence.limit));
+    details.liveness.served_through = Some(served_through);
+    Some(output.with_details(Details::Liveness(details)))
 }
 
 /// Returns the number of clients that the check needs, if the run had fewer. A node may then have none of its own.
@@ -158,7 +156,8 @@ pub(super) fn calm(run: &StoredRun, records: Records<'_>) -> Option<Output> {
     found.extend(evidence.search(laggards::stuck_nodes));
     found.extend(actions::failures(&evidence));
 
-    judge(distinct(found), "", records)
+    let (output, details) = judge(distinct(found), "", records)?;
+    Some(output.with_details(Details::Liveness(details)))
 }
 
 fn periods(run: &StoredRun) -> Vec<Period> {
@@ -189,7 +188,11 @@ fn distinct(mut found: Vec<Found>) -> Vec<Found> {
 }
 
 /// Turns breaches into failures, the gravest first. `None` if there are none.
-fn judge(found: Vec<Found>, limit: &str, records: Records<'_>) -> Option<Output> {
+fn judge(
+    found: Vec<Found>,
+    limit: &str,
+    records: Records<'_>,
+) -> Option<(Output, LivenessDetails)> {
     let more = match found.len().checked_sub(1)? {
         0 => String::new(),
         count => format!(" (and in {})", counted(count, "other period")),
@@ -197,16 +200,15 @@ fn judge(found: Vec<Found>, limit: &str, records: Records<'_>) -> Option<Output>
 
     // One breach of each key is enough for its failure, and one for its excuse.
     let mut seen = BTreeSet::new();
-    let mut detections = Vec::new();
+    let mut failures = Vec::new();
     for found in found
         .iter()
         .filter(|found| seen.insert((found.key.clone(), found.rank())))
     {
         let summary = format!("{}{limit}", found.breach.words);
-        let mut detection =
-            Detection::breach(&found.breach, found.key.as_deref(), &summary, records);
-        detection.excuse_with(found.excuse());
-        detections.push(detection);
+        let mut failure = Failure::breach(&found.breach, found.key.as_deref(), &summary, records);
+        failure.excuse_with(found.excuse());
+        failures.push(failure);
     }
 
     let breaches: Vec<Breach> = found
@@ -216,13 +218,16 @@ fn judge(found: Vec<Found>, limit: &str, records: Records<'_>) -> Option<Output>
         .collect();
     let worst = breaches[0].clone();
     let words = &worst.words;
-    let mut details = json!({ liveness::FIELD: Liveness { breaches, ..Liveness::default() } });
+    let mut details = LivenessDetails::default();
+    details.liveness.breaches = breaches;
 
     let summary = match &worst.excuse {
         None => {
-            details["from_ns"] = json!(worst.from_ns);
-            details["to_ns"] = json!(worst.to_ns);
-            details["connected"] = json!(worst.core);
+            details.worst = Some(WorstBreach {
+                from_ns: worst.from_ns,
+                to_ns: worst.to_ns,
+                connected: worst.core.clone(),
+            });
             format!("{words}{limit}{more}")
         }
         Some(excuse @ Excuse::NotPromised) => {
@@ -231,7 +236,7 @@ fn judge(found: Vec<Found>, limit: &str, records: Records<'_>) -> Option<Output>
         Some(excuse) if excuse.is_doubt() => format!("{words}{more}{limit}"),
         Some(_) => format!("{words}{more}; this is no failure"),
     };
-    Some(Output::failed(summary, detections).with_details(details))
+    Some((Output::failed(summary, failures), details))
 }
 
 impl<'a> Evidence<'a> {

@@ -91,7 +91,7 @@ fn outputs(run: &StoredRun) -> Vec<Output> {
 macro_rules! assert_excused {
     ($run:expr, $valid:ident, $excuse:pat) => {
         let output = outputs(&$run).remove(0);
-        let found = (output.verdict().valid, output.detections()[0].excuse());
+        let found = (output.verdict().valid, output.failures()[0].excuse.as_ref());
         assert!(matches!(found, (Valid::$valid, Some($excuse))), "{found:?}");
     };
 }

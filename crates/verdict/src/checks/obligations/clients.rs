@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use checker::enough::{Minimum, WorkDone};
 use checker::{History, Operation, Outcome};
-use serde_json::{Value, json};
 use workloads::Workload;
 
 use crate::checks::Input;
+use crate::checks::details::Details;
 use console::counts::counted;
 use records::result::obligations::{Obligation, Shortfall, Subject};
 use records::run::load::StoredRun;
@@ -22,9 +22,12 @@ pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
 }
 
 /// Returns the details of the check `enough`.
-pub fn details(input: &Input<'_>) -> Value {
+pub(in crate::checks) fn details(input: &Input<'_>) -> Details {
     let (done, minimum) = work(input);
-    json!({ "work": done, "minimum": minimum })
+    Details::Work {
+        work: done,
+        minimum,
+    }
 }
 
 fn work(input: &Input<'_>) -> (WorkDone, Minimum) {

@@ -206,7 +206,18 @@ fn of_main_phase(history: &History) -> impl Iterator<Item = &Operation> {
 }
 
 /// Answers whether reads and writes succeeded after the first fault, which has acted from `since_ns` on.
-pub(super) fn met_faults(history: &History, injections: &[Injection], since_ns: u64) -> Obligation {
+/// `has_recovered` says that some succeeded after the load had ended.
+pub(super) fn met_faults(
+    history: &History,
+    injections: &[Injection],
+    since_ns: u64,
+    has_recovered: bool,
+) -> Obligation {
+    let period = if has_recovered {
+        "after the first fault, until the load ended"
+    } else {
+        "after the first fault"
+    };
     let columns = history.columns();
     let unmet = |reason: String| Subject::LoadMetFaults.unmet(Shortfall::Chance, reason);
 
@@ -217,7 +228,7 @@ pub(super) fn met_faults(history: &History, injections: &[Injection], since_ns: 
     };
     let count = served().count();
     if count == 0 {
-        return unmet("no operation succeeded after the first fault".into());
+        return unmet(format!("no operation succeeded {period}"));
     }
 
     let heals_ns = heals_of_separate_faults(injections);
@@ -243,7 +254,7 @@ pub(super) fn met_faults(history: &History, injections: &[Injection], since_ns: 
             .map(|first| columns.time_ns(first.invoke()));
 
         if first_ns.is_none() && tries_before(u64::MAX) == ENOUGH_TRIES {
-            return unmet(format!("no {word} succeeded after the first fault"));
+            return unmet(format!("no {word} succeeded {period}"));
         }
         if let Some(&heal_ns) = last_heal_ns
             && first_ns > Some(heal_ns)
@@ -383,7 +394,7 @@ mod tests {
                 ),
             }));
             let faults = Vec::from_iter(faults.iter().copied().map(fault));
-            met_faults(&history, &faults, 10).unmet().is_none()
+            met_faults(&history, &faults, 10, false).unmet().is_none()
         };
 
         assert!(is_met(&[10], 10..90));

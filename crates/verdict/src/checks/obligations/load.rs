@@ -32,7 +32,16 @@ pub(super) fn met_faults(input: &Input<'_>) -> Option<Obligation> {
     };
 
     if run.plan.has_clients() {
-        return Some(kinds::met_faults(&run.history, &run.injections, since_ns));
+        let has_recovered = run
+            .ending
+            .as_ref()
+            .is_some_and(|ending| ending.wrote_again == Some(true));
+        return Some(kinds::met_faults(
+            &run.history,
+            &run.injections,
+            since_ns,
+            has_recovered,
+        ));
     }
 
     let columns = input.with_calls.columns();

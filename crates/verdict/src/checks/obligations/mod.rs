@@ -14,15 +14,14 @@ mod tests;
 
 use checker::{Valid, Verdict};
 
-use crate::checks::{Input, assertions, catalogue, plain, run_end, verdict};
-use crate::failures::RunFailure;
+use crate::checks::{Input, Output, assertions, catalogue, plain, run_end};
+use crate::failures::Failure;
 use console::exit::RunVerdict;
 use records::plan::Plan;
 use records::result::excuse::Excused;
 use records::result::obligations::{Answer, Obligation, Shortfall, Subject, Unmet};
 use records::run::calls::Prefix;
 use records::run::load::StoredRun;
-use records::series::record::gravest;
 
 pub(super) use clients::details;
 pub(super) use commands::without_result;
@@ -120,17 +119,12 @@ fn records(input: &Input<'_>) -> Obligation {
 /// Answers whether each check has decided. A doubt counts also beside a failure, because that may be a known one.
 pub(super) fn of_checks(
     run: &StoredRun,
-    verdicts: &[Verdict],
+    outputs: &[Output],
     excused: &[Excused],
 ) -> Vec<Obligation> {
-    let results = verdicts.iter().map(|verdict| {
-        of_check(
-            run,
-            &verdict.checker,
-            verdict.valid,
-            plain(&verdict.summary),
-        )
-    });
+    let results = outputs
+        .iter()
+        .map(|output| of_check(run, &output.check, output.valid(), plain(&output.summary)));
 
     let doubts = excused
         .iter()
@@ -149,18 +143,15 @@ pub(super) fn of_checks(
 }
 
 /// Makes the verdict of a run, from the failures that have no excuse and the answers to its obligations.
-pub(super) fn decide(
-    run: &StoredRun,
-    failures: &[RunFailure],
-    answers: Vec<Obligation>,
-) -> Decision {
+pub(super) fn decide(run: &StoredRun, failures: &[Failure], answers: Vec<Obligation>) -> Decision {
     let ending = run.ending.as_ref();
     let cast = ending.map_or(&[][..], |ending| &ending.commands);
     let mut obligations = resolve(required(&run.plan, cast), answers);
 
-    let is_of_recovery =
-        |failure: &RunFailure| failure.checks().contains(&catalogue::RECOVERY.name);
-    if failures.iter().any(is_of_recovery) {
+    if failures
+        .iter()
+        .any(|failure| failure.check == catalogue::RECOVERY.name)
+    {
         attribute(&mut obligations, &run.plan, Shortfall::Failure);
     } else if ending.is_some_and(|ending| ending.recovery_cut_short) {
         attribute(&mut obligations, &run.plan, Shortfall::Interrupted);
@@ -183,6 +174,29 @@ pub(super) fn decide(
         verdict,
         obligations,
     }
+}
+
+/// Makes the verdict of a run whose cluster did not start. That is the verdict of the start's `error`, unless a failed
+/// assertion or a reported bug says more.
+pub(super) fn decide_failed_start(error: RunVerdict, others: &[Failure]) -> Decision {
+    let says_more = gravest(others)
+        .filter(|other| *other == RunVerdict::Invalid || error == RunVerdict::Unknown);
+    let verdict = says_more.unwrap_or(error);
+
+    Decision {
+        valid: if verdict == RunVerdict::Unknown {
+            Valid::Unknown
+        } else {
+            Valid::No
+        },
+        verdict,
+        obligations: Vec::new(),
+    }
+}
+
+fn gravest(failures: &[Failure]) -> Option<RunVerdict> {
+    let verdicts = failures.iter().map(|failure| failure.class().verdict());
+    verdicts.min_by_key(|verdict| verdict.rank())
 }
 
 /// Gives each subject one answer: the worst, or the first of equal ones. Answers to other subjects count too.
@@ -307,8 +321,6 @@ pub(super) fn show(obligations: &[Obligation], verdicts: &mut Vec<Verdict>) {
         .filter(|unmet| *unmet == gravest || is_effect(gravest) && is_effect(unmet));
     let mut reasons = Vec::from_iter(shown.map(|unmet| unmet.reason.as_str()));
     reasons.dedup();
-    verdicts.push(Verdict {
-        checker: catalogue::MINIMUM_WORK.name.into(),
-        ..verdict(Valid::Unknown, reasons.join("; "))
-    });
+    let output = Output::undecided(reasons.join("; ")).by(catalogue::MINIMUM_WORK.name);
+    verdicts.push(output.verdict());
 }

@@ -29,11 +29,18 @@ fn run() -> StoredRun {
     }
 }
 
-fn result(name: &str, valid: Valid) -> Verdict {
-    Verdict {
-        checker: name.into(),
-        ..verdict(valid, format!("{name} says so"))
-    }
+fn result(name: &str, valid: Valid) -> Output {
+    let summary = format!("{name} says so");
+    let output = match valid {
+        Valid::Yes => Output::passed(summary),
+        Valid::Unknown => Output::undecided(summary),
+        Valid::No => Output::failed(summary, vec![failure(Class::Anomaly)]),
+    };
+    output.by(name)
+}
+
+fn failure(class: Class) -> Failure {
+    Failure::summarized(class, "", "")
 }
 
 #[test]
@@ -56,9 +63,9 @@ fn a_run_is_valid_only_if_each_obligation_has_evidence_and_no_objection() {
         }
         answers.shuffle(&mut rng);
         let has_failed = rng.random_bool(0.2);
-        let mut verdicts = vec![result("recovery", Valid::Yes)];
-        verdicts.extend(has_failed.then(|| result("kept", Valid::No)));
-        let failures = has_failed.then(|| RunFailure::example(Class::LostWrite, ""));
+        let mut verdicts = vec![result("recovery", Valid::Yes).verdict()];
+        verdicts.extend(has_failed.then(|| result("kept", Valid::No).verdict()));
+        let failures = has_failed.then(|| failure(Class::LostWrite));
 
         let decision = decide(&run, failures.as_slice(), answers);
         show(&decision.obligations, &mut verdicts);
@@ -94,8 +101,7 @@ fn only_a_failed_recovery_excuses_the_checks_that_need_a_cluster() {
     let forgivable = |failed: &str| {
         let mut verdicts = vec![result(failed, Valid::No)];
         verdicts.extend(["kept", "ledger", "assertions"].map(|name| result(name, Valid::Unknown)));
-        let mut failure = RunFailure::example(Class::NoRecovery, "");
-        failure.reports[0].check = failed.into();
+        let failure = failure(Class::NoRecovery).by(failed);
 
         let answers = of_checks(&run(), &verdicts, &[]);
         let obligations = decide(&run(), &[failure], answers).obligations;

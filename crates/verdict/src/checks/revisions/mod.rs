@@ -6,11 +6,12 @@
 mod order;
 mod values;
 
-use checker::{AnomalyKind, History, Involved, Valid, Verdict, Violation};
-use serde_json::json;
+use checker::{AnomalyKind, History, Involved};
 
+use crate::checks::Output;
+use crate::checks::details::Details;
 use crate::checks::losses::Losses;
-use crate::checks::verdict;
+use crate::failures::{Failure, Proof};
 use console::counts::counted;
 use records::plan::Plan;
 
@@ -37,12 +38,12 @@ impl Seen {
 
 /// Checks that later writes have higher revisions, and that each value keeps the revision of its write. `None` if the
 /// database names no revisions, or if it may lose acknowledged writes in this mode. O(n log n).
-pub fn check(plan: &Plan, history: &History) -> Option<Verdict> {
+pub fn check(plan: &Plan, history: &History) -> Option<Output> {
     check_allowing(Losses::of(plan.promise(), &[]), history)
 }
 
 /// Does what [`check`] does, but ignores the writes that a failover may have lost.
-pub(super) fn check_allowing(losses: Losses<'_>, history: &History) -> Option<Verdict> {
+pub(super) fn check_allowing(losses: Losses<'_>, history: &History) -> Option<Output> {
     let events = 0..history.columns().len();
     let count = events.filter(|event| Seen::at(history, *event).is_some());
     let count = count.count();
@@ -68,15 +69,7 @@ pub(super) fn check_allowing(losses: Losses<'_>, history: &History) -> Option<Ve
             counted(moved.len(), "operation")
         ));
     }
-    let (valid, summary) = match wrong.is_empty() {
-        true => (
-            Valid::Yes,
-            format!(
-                "the revisions of {count} operations contradict neither their order nor each other"
-            ),
-        ),
-        false => (Valid::No, wrong.join("; ")),
-    };
+
     let of_lost = lost.iter().take(DESCRIBED).map(|(first, second, is_over)| {
         let which = if *is_over {
             "the first one"
@@ -84,30 +77,37 @@ pub(super) fn check_allowing(losses: Losses<'_>, history: &History) -> Option<Ve
             "one of them"
         };
         let why = format!("Every write raises the revision, so the database has lost {which}.");
-        violation(history, (first, second), AnomalyKind::LostWrite, &why)
+        failure(history, (first, second), AnomalyKind::LostWrite, &why)
     });
     let of_moved = moved.iter().take(DESCRIBED).map(|(first, second)| {
         let why = "A value keeps the revision of its write. So the nodes that replied have different data, or the write happened twice.";
-        violation(history, (first, second), AnomalyKind::DifferentCopies, why)
+        failure(history, (first, second), AnomalyKind::DifferentCopies, why)
     });
-    Some(Verdict {
-        violations: of_lost.chain(of_moved).flatten().collect(),
-        details: json!({
-            "operations": count,
-            "lost_writes": lost.len(),
-            "different_copies": moved.len(),
-        }),
-        ..verdict(valid, summary)
-    })
+
+    let output = if wrong.is_empty() {
+        Output::passed(format!(
+            "the revisions of {count} operations contradict neither their order nor each other"
+        ))
+    } else {
+        Output::failed(
+            wrong.join("; "),
+            of_lost.chain(of_moved).flatten().collect(),
+        )
+    };
+    Some(output.with_details(Details::Revisions {
+        operations: count,
+        lost_writes: lost.len(),
+        different_copies: moved.len(),
+    }))
 }
 
 /// Describes two operations that contradict each other.
-fn violation(
+fn failure(
     history: &History,
     (first, second): (&Seen, &Seen),
     anomaly: AnomalyKind,
     why: &str,
-) -> Option<Violation> {
+) -> Option<Failure> {
     let involved = |seen: &Seen| {
         let ended =
             |operation: &checker::Operation| operation.complete() == Some(seen.event as usize);
@@ -124,17 +124,14 @@ fn violation(
         format!("the {what}{on} got revision {}", seen.revision)
     };
     let (one, other) = (involved(first)?, involved(second)?);
-    Some(Violation {
-        key: key(first),
-        anomaly: anomaly.into(),
-        explanation: format!(
-            "First {}. Then {}. {why}",
-            words(first, &one),
-            words(second, &other)
-        ),
-        prefix_end: second.event.into(),
-        operations: vec![one, other],
-    })
+    let explanation = format!(
+        "First {}. Then {}. {why}",
+        words(first, &one),
+        words(second, &other)
+    );
+
+    let proof = Proof::new(key(first), second.event.into(), vec![one, other]);
+    Some(Failure::anomaly(anomaly, proof, &explanation))
 }
 
 #[cfg(test)]

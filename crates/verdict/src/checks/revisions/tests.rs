@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use super::*;
 use crate::fixture;
 use checker::history::jsonl;
+use checker::{Valid, Verdict};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -27,7 +28,7 @@ fn history(operations: &[(u32, u32, &str, &str, &str, u64)]) -> History {
 }
 
 fn judged(operations: &[(u32, u32, &str, &str, &str, u64)]) -> Verdict {
-    check(&PLAN, &history(operations)).unwrap()
+    check(&PLAN, &history(operations)).unwrap().verdict()
 }
 
 /// Judges writes of different values, each with its beginning, its end and its revision.
@@ -97,7 +98,7 @@ fn a_database_without_revisions_gets_no_verdict() {
         |kind| format!("{{\"process\":1,\"f\":\"write\",\"type\":\"{kind}\",\"value\":1}}\n");
     let text = line("invoke") + &line("ok");
     let recorded = jsonl::read("history", text.as_bytes()).unwrap();
-    assert_eq!(check(&PLAN, &recorded.history), None);
+    assert!(check(&PLAN, &recorded.history).is_none());
 }
 
 #[test]

@@ -7,10 +7,8 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checker::{NO_EVENT, Violation};
-
 use crate::checks::{Input, Output};
-use crate::failures::{Class, Detection};
+use crate::failures::{Class, Failure};
 use records::result::not_tested::NotTested;
 use records::run::load::StoredRun;
 use records::run::replica::StatusRule;
@@ -52,11 +50,8 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         summary += &format!("; also broken: {}", later.join(", "));
     }
 
-    let detections = broken.iter().map(|(rule, breach)| {
-        Detection::named(Class::Invariant, &violation(*rule, breach))
-            .seen(Some(breach.sample.node.into()), Some(breach.sample.time_ns))
-    });
-    Some(Output::failed(summary, detections.collect()))
+    let failures = broken.iter().map(|(rule, breach)| failure(*rule, breach));
+    Some(Output::failed(summary, failures.collect()))
 }
 
 /// Names the promised invariants that no status could have broken.
@@ -102,7 +97,7 @@ fn test_groups(run: &StoredRun) -> Results<'_> {
     results
 }
 
-fn violation(rule: StatusRule, breach: &Breach<'_>) -> Violation {
+fn failure(rule: StatusRule, breach: &Breach<'_>) -> Failure {
     let mut explanation = format!("{}.", breach.what);
     for sample in breach.earlier.iter().chain([&breach.sample]) {
         explanation += &format!(
@@ -114,11 +109,7 @@ fn violation(rule: StatusRule, breach: &Breach<'_>) -> Violation {
         );
     }
 
-    Violation {
-        key: None,
-        anomaly: format!("{rule}: {}", rule.violation()),
-        prefix_end: NO_EVENT,
-        operations: Vec::new(),
-        explanation,
-    }
+    let name = format!("{rule}: {}", rule.violation());
+    Failure::invariant(Class::Invariant, &name, &explanation)
+        .seen(Some(breach.sample.node.into()), Some(breach.sample.time_ns))
 }

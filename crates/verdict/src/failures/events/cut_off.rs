@@ -7,7 +7,8 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use crate::failures::events::NOTICED_WITHIN_NS;
-use crate::failures::{Detection, Records, output, wording};
+use crate::failures::evidence::Evidence;
+use crate::failures::{Failure, Records, output, wording};
 use records::run::calls::Prefix;
 use records::run::observation::Observation;
 
@@ -23,16 +24,21 @@ static WRONG_DATA: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-/// Returns true if a crash kept a call from getting its answer. `cause` is what the call printed.
-pub(super) fn explains(crash: &Detection, call: &Detection, cause: &str, run: Records<'_>) -> bool {
-    let (Some(node), Some(crash_ns), Some(call_ns)) = (&crash.node, &crash.time_ns, &call.time_ns)
+/// Returns true if a crash kept a call from getting its answer.
+pub(super) fn explains(crash: &Failure, call: &Failure, run: Records<'_>) -> bool {
+    let (Some(crashed), Some(Evidence::Call(failed))) = (crash.node_failure(), call.own_evidence())
     else {
         return false;
     };
-    let crash_ns = *crash_ns.start();
+    let Some(call_ns) = &failed.time_ns() else {
+        return false;
+    };
+    let node = &crashed.cause.node;
+    let crash_ns = crashed.cause.time_ns;
+    let cause = failed.cause.as_str();
 
     // A check may read files, and a driver may have found wrong data. But a driver with no error of its own has lost its server.
-    let is_driver = Prefix::of(&call.report.what).is_some_and(Prefix::drives);
+    let is_driver = Prefix::of(&call.name).is_some_and(Prefix::drives);
     let has_lost_server = output::has_lost_server(cause) || is_driver && cause.is_empty();
     let has_wrong_data = WRONG_DATA.is_match(cause) && !output::is_connection_error(cause);
     if !has_lost_server || has_wrong_data {

@@ -1,10 +1,11 @@
 //! Decides which anomalies a lost write explains.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use crate::failures::anomalies::Loss;
-use crate::failures::detection::Source;
-use crate::failures::{Class, Detection, Records, Symptom};
+use crate::failures::evidence::Evidence;
+use crate::failures::{Class, Failure, Records, Symptom};
 use records::run::observation::Observation;
 
 /// The moments at which a run has lost writes, or may have.
@@ -18,8 +19,45 @@ struct Losses {
     majority: usize,
 }
 
+/// What can tie a wrong reply to a lost write.
+struct Anomaly {
+    loss: Loss,
+    /// Events that completed its essential operations.
+    events: Vec<u64>,
+    /// Key or object that they work on.
+    object: Option<String>,
+    /// The period in which a loss of data would explain it.
+    time_ns: Option<RangeInclusive<u64>>,
+}
+
+impl Anomaly {
+    /// Returns `None` unless a failure consists of wrong replies.
+    fn of(failure: &Failure) -> Option<Anomaly> {
+        match failure.own_evidence()? {
+            Evidence::History(contradiction) => {
+                let essential = contradiction.proof.essential();
+                Some(Anomaly {
+                    loss: contradiction.loss(),
+                    events: essential
+                        .filter_map(|operation| operation.complete)
+                        .collect(),
+                    object: contradiction.proof.key.as_deref().map(String::from),
+                    time_ns: contradiction.span_ns.clone(),
+                })
+            }
+            Evidence::OldKey(old) => Some(Anomaly {
+                loss: Loss::shown_by(Some(old.anomaly)),
+                events: Vec::new(),
+                object: Some(old.key.clone()),
+                time_ns: old.span_ns(failure.time),
+            }),
+            _ => None,
+        }
+    }
+}
+
 /// Gives the symptom of a lost write to each anomaly that one explains.
-pub(super) fn join(detections: &mut [Detection], run: Records<'_>) {
+pub(super) fn join(failures: &mut [Failure], run: Records<'_>) {
     let mut losses = Losses {
         writes: BTreeMap::new(),
         restarts_ns: restarts_of_all_ns(run),
@@ -29,13 +67,14 @@ pub(super) fn join(detections: &mut [Detection], run: Records<'_>) {
     let mut most_direct = Loss::Impossible;
     let mut only_across_restarts = true;
     let mut only_across_losses = true;
-    for detection in detections.iter() {
-        if let Source::History { loss, lost, .. } = &detection.source {
-            losses.writes.extend(lost.iter().cloned());
-            most_direct = most_direct.min(*loss);
-            only_across_restarts &= losses.has_restart_within(detection);
-            only_across_losses &= losses.may_have_come_within(detection);
-        }
+    for failure in failures.iter() {
+        let Some(anomaly) = Anomaly::of(failure) else {
+            continue;
+        };
+        losses.add_writes(failure, &anomaly);
+        most_direct = most_direct.min(anomaly.loss);
+        only_across_restarts &= losses.has_restart_within(&anomaly);
+        only_across_losses &= losses.may_have_come_within(&anomaly);
     }
 
     // Many workloads overwrite a lost write before a check can name it. But if the database contradicts only what it
@@ -45,25 +84,25 @@ pub(super) fn join(detections: &mut [Detection], run: Records<'_>) {
         return;
     }
 
-    for detection in detections {
-        let Source::History {
+    for failure in failures {
+        let Some(anomaly) = Anomaly::of(failure) else {
+            continue;
+        };
+        let Anomaly {
             loss,
             events,
             object,
             ..
-        } = &detection.source
-        else {
-            continue;
-        };
+        } = &anomaly;
 
         let has_lost_write = events.iter().any(|event| losses.writes.contains_key(event));
-        let spans_restart = losses.may_have_come_within(detection);
+        let spans_restart = losses.may_have_come_within(&anomaly);
         let is_explained = match loss {
             Loss::Missing | Loss::Undone => true,
             Loss::Possible => {
                 has_lost_write
                     || spans_restart
-                    || losses.bear_on(detection, object.as_deref(), events)
+                    || losses.bear_on(&anomaly, object.as_deref(), events)
                     || losses.left_hole_in(object.as_deref(), events)
             }
             Loss::Unlikely => has_lost_write || spans_restart,
@@ -71,20 +110,38 @@ pub(super) fn join(detections: &mut [Detection], run: Records<'_>) {
         };
 
         if is_explained {
-            detection.report.follows = *loss > most_direct;
+            failure.follows = *loss > most_direct;
 
             // Earlier releases knew only the restart of all nodes, and users have entries for what they said.
             if has_forgotten && !only_across_restarts {
-                detection.keep_symptom_as_alias();
+                failure.keep_symptom_as_alias();
             }
-            detection.symptom = Symptom::only(Class::LostWrite);
+            failure.symptom = Symptom::only(Class::LostWrite);
         }
     }
 }
 
 impl Losses {
+    /// Adds the writes that a failure shows to be lost for certain.
+    fn add_writes(&mut self, failure: &Failure, anomaly: &Anomaly) {
+        // The later operations only reveal a loss, and may reveal other bugs too.
+        if anomaly.loss.is_certain()
+            && let Some(write) = anomaly.events.iter().min()
+        {
+            self.writes.insert(*write, anomaly.object.clone());
+        }
+
+        for write in failure
+            .contradiction()
+            .iter()
+            .flat_map(|found| &found.lost_writes)
+        {
+            self.writes.insert(write.event, Some(write.key.clone()));
+        }
+    }
+
     /// Returns true if the cluster can have forgotten a write between the operations of an anomaly.
-    fn may_have_come_within(&self, anomaly: &Detection) -> bool {
+    fn may_have_come_within(&self, anomaly: &Anomaly) -> bool {
         let is_within = |at_ns| {
             anomaly
                 .time_ns
@@ -100,7 +157,7 @@ impl Losses {
         nodes.len() >= self.majority || self.has_restart_within(anomaly)
     }
 
-    fn has_restart_within(&self, anomaly: &Detection) -> bool {
+    fn has_restart_within(&self, anomaly: &Anomaly) -> bool {
         anomaly.time_ns.as_ref().is_some_and(|time| {
             self.restarts_ns
                 .iter()
@@ -109,7 +166,7 @@ impl Losses {
     }
 
     /// Returns true if its object lost a write in the part of the history that an anomaly rests on.
-    fn bear_on(&self, anomaly: &Detection, object: Option<&str>, events: &[u64]) -> bool {
+    fn bear_on(&self, anomaly: &Anomaly, object: Option<&str>, events: &[u64]) -> bool {
         let (Some(first), Some(last), Some(time_ns)) =
             (events.iter().min(), events.iter().max(), &anomaly.time_ns)
         else {

@@ -1,4 +1,4 @@
-//! Joins what the checks have detected, so that one event is one failure.
+//! Joins what the checks have found, so that one event is one failure.
 //!
 //! An entry for a failure also excuses its consequences. So each rule here needs a tie between the two, such as a shared
 //! operation. That both are in one run is not enough.
@@ -8,75 +8,44 @@ mod losses;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use checker::AnomalyKind;
 use checker::isolation::Model;
 
-use crate::failures::detection::Source;
-use crate::failures::{Alias, Class, Detection, KeyPattern, Records, Report, Symptom, anomalies};
-use records::result::failure::keys::{IN_PLACE, with_cause};
+use crate::failures::evidence::Evidence;
+use crate::failures::{Alias, Class, Failure, Records, Symptom, anomalies, dating, identity};
+use records::result::failure::keys::IN_PLACE;
 
-/// Most occurrences of a failure that keep their lines. No entry with a pattern excuses a further one.
-const MOST_REPORTS: usize = 100;
-/// Most causes of one command or assertion that are failures of their own. So many are rather data than causes.
-const MOST_CAUSES: usize = 10;
 /// Longest time from a crash until the harness sees it.
 const NOTICED_WITHIN_NS: u64 = 1_000_000_000;
 
-/// Returns the symptom of each event, with what the checks said about it. Each detection gets the symptom of its event.
-pub(super) fn group(
-    detections: &mut [Detection],
-    run: Records<'_>,
-) -> BTreeMap<Symptom, Vec<Report>> {
-    name_services(detections, run);
-    limit_causes(detections);
-    losses::join(detections, run);
-    name_cycles(detections, run);
+/// Gives each failure the symptom of its event, and marks the consequences. The consequences come last afterwards.
+pub(crate) fn join(failures: &mut [Failure], run: Records<'_>) {
+    dating::date_missing_writes(failures);
+    name_services(failures, run);
+    identity::limit_causes(failures);
+    losses::join(failures, run);
+    name_cycles(failures, run);
 
     // A cause may be a consequence itself, so it must have its final symptom before others take that over.
-    detections.sort_by_key(|detection| {
+    failures.sort_by_key(|failure| {
         (
-            detection.symptom.class == Class::Command,
-            detection.symptom.class,
-            detection.source == Source::Recovery,
+            failure.symptom.class == Class::Command,
+            failure.symptom.class,
+            failure.is_of_recovery(),
         )
     });
-    for index in 0..detections.len() {
-        let (earlier, rest) = detections.split_at_mut(index);
+    for index in 0..failures.len() {
+        let (earlier, rest) = failures.split_at_mut(index);
         if let Some(cause) = cause_of(&rest[0], earlier, run) {
             rest[0].symptom = cause.symptom.clone();
-            rest[0].report.follows = true;
+            rest[0].follows = true;
         }
     }
 
-    detections.sort_by_key(|detection| detection.report.follows);
-    let mut events: BTreeMap<Symptom, Vec<Report>> = BTreeMap::new();
-    for detection in detections {
-        add_report(
-            events.entry(detection.symptom.clone()).or_default(),
-            detection.report.clone(),
-        );
-    }
-    events
+    failures.sort_by_key(|failure| failure.follows);
 }
 
-fn add_report(reports: &mut Vec<Report>, mut report: Report) {
-    if reports.len() >= MOST_REPORTS {
-        report.lines.clear();
-    }
-
-    // One example of each consequence is enough.
-    let is_repeated = |known: &Report| {
-        *known == report
-            || (report.follows && known.check == report.check && known.what == report.what)
-    };
-    if !reports.iter().any(is_repeated) {
-        reports.push(report);
-    }
-}
-
-fn name_services(detections: &mut [Detection], run: Records<'_>) {
+fn name_services(failures: &mut [Failure], run: Records<'_>) {
     let layout = run.plan.layout();
     if !layout.has_several() {
         return;
@@ -93,19 +62,19 @@ fn name_services(detections: &mut [Detection], run: Records<'_>) {
     };
 
     for (node, service) in layout.all() {
-        let node = Some(node.to_string());
+        let node = node.to_string();
         let name = if has_replicas(&service.name) {
             unnumbered(&service.name)
         } else {
             &service.name
         };
 
-        for detection in detections
+        for failure in failures
             .iter_mut()
-            .filter(|detection| detection.node == node)
+            .filter(|failure| failure.failed_node() == Some(&node))
         {
-            detection.symptom.service = Some(name.into());
-            let aliases = detection.report.aliases.iter_mut();
+            failure.symptom.service = Some(name.into());
+            let aliases = failure.aliases.iter_mut();
             for former in aliases.filter_map(Alias::symptom_mut) {
                 former.service = Some(name.into());
             }
@@ -118,7 +87,7 @@ fn unnumbered(name: &str) -> &str {
 }
 
 /// Gives a proof that no order of writes is allowed the symptom of the cycle that it stands for.
-fn name_cycles(detections: &mut [Detection], run: Records<'_>) {
+fn name_cycles(failures: &mut [Failure], run: Records<'_>) {
     let model = run
         .plan
         .terms()
@@ -129,98 +98,88 @@ fn name_cycles(detections: &mut [Detection], run: Records<'_>) {
     };
 
     let unnamed = Symptom::new(Class::Anomaly, AnomalyKind::NoWriteOrder);
-    for detection in detections
+    for failure in failures
         .iter_mut()
-        .filter(|detection| detection.symptom == unnamed)
+        .filter(|failure| failure.symptom == unnamed)
     {
-        detection.keep_symptom_as_alias();
-        detection.symptom = Symptom::new(Class::Anomaly, cycle);
+        failure.keep_symptom_as_alias();
+        failure.symptom = Symptom::new(Class::Anomaly, cycle);
     }
 }
 
-fn limit_causes(detections: &mut [Detection]) {
-    let mut causes: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for detection in detections {
-        let name = match &detection.source {
-            Source::Assertion { message, .. } => message,
-            Source::Command { .. } => &detection.report.what,
-            _ => continue,
-        };
-
-        let keys = causes.entry(name.clone()).or_default();
-        if keys.len() < MOST_CAUSES {
-            keys.insert(detection.symptom.key.clone());
-        } else if !keys.contains(&detection.symptom.key) {
-            // So many keys that differ in one word have one cause, and the entry for it must cover them all.
-            let key = &detection.symptom.key;
-            let twin = keys
-                .iter()
-                .find(|known| KeyPattern::differ_in_one_word(known, key));
-            detection.symptom.key = twin
-                .cloned()
-                .unwrap_or_else(|| with_cause(name, "further causes"));
-        }
-    }
-}
-
-/// Returns the detection of which `effect` is a consequence, or another view.
-fn cause_of<'a>(
-    effect: &Detection,
-    others: &'a [Detection],
-    run: Records<'_>,
-) -> Option<&'a Detection> {
-    let is_crash = |other: &&Detection| other.report.exit.is_some();
-    let is_of_recovery = |other: &&Detection| other.source == Source::Recovery;
+/// Returns the failure of which `effect` is a consequence, or another view.
+fn cause_of<'a>(effect: &Failure, others: &'a [Failure], run: Records<'_>) -> Option<&'a Failure> {
     let mut others = others.iter();
 
-    match (effect.symptom.class, &effect.source) {
+    match (effect.symptom.class, &effect.evidence) {
         // The recovery names a crash again, or the same fatal error of a node that has not ended yet.
-        (Class::Crash | Class::Stuck, Source::Recovery) => others.filter(is_crash).find(|crash| {
-            let is_same_node = effect.node == crash.node && effect.time_ns == crash.time_ns;
+        (Class::Crash | Class::Stuck, _) if effect.is_of_recovery() => others.find(|crash| {
             let is_same_cause = effect.symptom.key == crash.symptom.key
                 && effect.symptom.service == crash.symptom.service;
-            !is_of_recovery(crash) && (is_same_node || is_same_cause)
+            crash.is_crash()
+                && !crash.is_of_recovery()
+                && (is_same_end(effect, crash) || is_same_cause)
         }),
 
         // A program reports a failed assertion, and then ends over it.
-        (Class::Crash, _) => {
-            others.find(|other| other.node == effect.node && quotes_assertion(effect, other))
-        }
+        (Class::Crash, _) => others.find(|other| {
+            other.failed_node() == effect.failed_node() && quotes_assertion(effect, other)
+        }),
 
         // No cluster recovers while a node stays down or is stuck. The other nodes only complain about that.
         (Class::NoRecovery, _) => others.find(|other| {
             let stays_down =
-                is_crash(other) && (is_of_recovery(other) || !run.plan.stimulus.restart_crashed);
+                other.is_crash() && (other.is_of_recovery() || !run.plan.stimulus.restart_crashed);
             stays_down || other.symptom.class == Class::Stuck
         }),
 
         // An outage that never ends is the beginning of the failed recovery.
         (Class::Outage, _) => {
-            let ended_ns = effect
-                .time_ns
-                .as_ref()?
-                .end()
-                .saturating_add(NOTICED_WITHIN_NS);
+            let ended_ns = effect.time.certain_ns?.saturating_add(NOTICED_WITHIN_NS);
             let lasts = ended_ns >= run.ending?.main_phase_ended_ns;
-            others.find(|other| lasts && is_of_recovery(other) && !is_crash(other))
+            others.find(|other| lasts && other.is_of_recovery() && !other.is_crash())
         }
 
-        (_, Source::Command { cause, call }) => others.find(|other| match &other.source {
-            Source::Assertion {
-                call: asserting, ..
-            } => {
-                call == asserting
-                    && ((call.is_some() && cause.is_empty()) || quotes_assertion(effect, other))
-            }
-            _ => is_crash(other) && cut_off::explains(other, effect, cause, run),
+        (_, Evidence::Call(call)) => others.find(|other| {
+            ends_over_assertion(effect, call.label(), &call.cause, other)
+                || other.is_crash() && cut_off::explains(other, effect, run)
         }),
+        (_, Evidence::OwnCheck { cause }) => {
+            others.find(|other| ends_over_assertion(effect, None, cause, other))
+        }
 
         _ => None,
     }
 }
 
-fn quotes_assertion(effect: &Detection, assertion: &Detection) -> bool {
-    let Source::Assertion { message, .. } = &assertion.source else {
+/// Returns true if two failures are about the same node at the same moment.
+fn is_same_end(first: &Failure, second: &Failure) -> bool {
+    let both = first.node_failure().zip(second.node_failure());
+    both.is_some_and(|(first, second)| {
+        first.cause.node == second.cause.node && first.cause.time_ns == second.cause.time_ns
+    })
+}
+
+/// Returns true if a command has failed because an assertion in it did. `cause` is what the command printed.
+fn ends_over_assertion(
+    command: &Failure,
+    call: Option<&str>,
+    cause: &str,
+    assertion: &Failure,
+) -> bool {
+    let Evidence::Assertion {
+        call: asserting, ..
+    } = &assertion.evidence
+    else {
+        return false;
+    };
+    let has_no_other_cause = call.is_some() && cause.is_empty();
+
+    call == asserting.as_deref() && (has_no_other_cause || quotes_assertion(command, assertion))
+}
+
+fn quotes_assertion(effect: &Failure, assertion: &Failure) -> bool {
+    let Evidence::Assertion { message, .. } = &assertion.evidence else {
         return false;
     };
     let key = &effect.symptom.key;

@@ -1,5 +1,6 @@
-//! Tests of which detections are one event.
+//! Tests of which failures are one event.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::LazyLock;
 
@@ -10,8 +11,11 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 
 use super::*;
+use crate::failures::{Proof, Report, stored};
 use records::plan::Plan;
 use records::plan::layout::Service;
+use records::result::failure::wording::Host;
+use records::run::calls::CallValue;
 use records::run::observation::Observation;
 
 const SECOND: u64 = 1_000_000_000;
@@ -24,8 +28,8 @@ static PLAN: LazyLock<Plan> = LazyLock::new(|| {
     plan
 });
 
-/// Groups detections of a run in which n1 was down from second 49 to 50.
-fn events(plan: &Plan, detections: &[Detection]) -> BTreeMap<Symptom, Vec<Report>> {
+/// Groups failures of a run in which n1 was down from second 49 to 50.
+fn events(plan: &Plan, failures: &[Failure]) -> BTreeMap<Symptom, Vec<Report>> {
     let observations =
         [(49, "killed"), (50, "started")].map(|(second, event)| Observation::Process {
             time_ns: second * SECOND,
@@ -41,14 +45,13 @@ fn events(plan: &Plan, detections: &[Detection]) -> BTreeMap<Symptom, Vec<Report
         observations: &observations,
     };
 
-    group(&mut detections.to_vec(), run)
+    let mut failures = failures.to_vec();
+    join(&mut failures, run);
+    stored::reports(&failures)
 }
 
-fn titles(plan: &Plan, detections: &[Detection]) -> Vec<String> {
-    events(plan, detections)
-        .keys()
-        .map(Symptom::title)
-        .collect()
+fn titles(plan: &Plan, failures: &[Failure]) -> Vec<String> {
+    events(plan, failures).keys().map(Symptom::title).collect()
 }
 
 /// Returns a violation with an operation at each of these seconds.
@@ -70,34 +73,49 @@ fn violation(name: &str, seconds: &[u64]) -> Violation {
     }
 }
 
-fn anomaly(name: &str, seconds: [u64; 2]) -> Detection {
-    Detection::anomaly(&violation(name, &seconds))
+fn anomaly(name: &str, seconds: [u64; 2]) -> Failure {
+    Failure::of_violation(&violation(name, &seconds))
 }
 
-fn logged(kind: &str, node: &str, sign: &str, message: &str) -> Detection {
+fn logged(kind: &str, node: &str, sign: &str, message: &str) -> Failure {
     let line = json!({"log": "none", "offset": 0, "number": 1, "text": message, "message": message, "sign": sign});
     let exit = (sign == "panic").then_some("exited with 2");
     let cause =
         json!({"kind": kind, "node": node, "time_ns": 40 * SECOND, "exit": exit, "line": line});
 
-    Detection::cause(&serde_json::from_value(cause).unwrap(), Path::new(""))
+    let run = Records {
+        directory: Path::new(""),
+        plan: &PLAN,
+        ending: None,
+        injections: &[],
+        observations: &[],
+    };
+    Failure::of_node(&serde_json::from_value(cause).unwrap(), run)
         .unwrap()
         .by(kind)
 }
 
-fn crash(node: &str, message: &str) -> Detection {
+fn crash(node: &str, message: &str) -> Failure {
     logged("crash", node, "panic", message)
 }
 
-fn driver(second: u64, output: &str) -> Detection {
-    Detection::call(
-        &violation("parallel_driver_a exited with 1", &[second]),
-        output,
-    )
+fn failed_call(ending: &str, seconds: [u64; 2], output: &str) -> Failure {
+    let mut proof = Proof::of(&violation(ending, &[seconds[1]]));
+    proof.operations[0].start_ns = seconds[0] * SECOND;
+    let value = CallValue {
+        output: output.into(),
+        ..CallValue::default()
+    };
+
+    Failure::call(ending, proof, &value, "", Host::UNKNOWN)
 }
 
-fn call(second: u64, output: &str) -> Detection {
-    Detection::call(&violation("read exited with 1", &[second]), output)
+fn driver(second: u64, output: &str) -> Failure {
+    failed_call("parallel_driver_a exited with 1", [second; 2], output)
+}
+
+fn call(second: u64, output: &str) -> Failure {
+    failed_call("read exited with 1", [second; 2], output)
 }
 
 #[test]
@@ -107,7 +125,7 @@ fn an_anomaly_is_a_lost_write_only_across_a_restart_of_all_nodes() {
     three_nodes.stimulus.nodes = 3;
 
     assert_eq!(titles(&PLAN, std::slice::from_ref(&across)), [LOSS]);
-    for (plan, detections) in [
+    for (plan, failures) in [
         (&three_nodes, vec![across.clone()]),
         (
             &*PLAN,
@@ -117,7 +135,7 @@ fn an_anomaly_is_a_lost_write_only_across_a_restart_of_all_nodes() {
         (&*PLAN, vec![anomaly("duplicate delivery", [48, 52])]),
     ] {
         assert!(
-            events(plan, &detections)
+            events(plan, &failures)
                 .keys()
                 .all(|symptom| symptom.class == Class::Anomaly)
         );
@@ -126,17 +144,17 @@ fn an_anomaly_is_a_lost_write_only_across_a_restart_of_all_nodes() {
 
 #[test]
 fn a_lost_write_explains_only_the_anomalies_that_are_tied_to_it() {
-    for (name, seconds, failures) in [
+    for (name, seconds, expected) in [
         ("stale read", [20, 25], 1),
         ("stale read", [19, 25], 2),
         ("missed change", [19, 25], 1),
         ("missed change", [5, 9], 2),
         ("garbage-read", [19, 60], 2),
     ] {
-        let detections = [anomaly("lost write", [20, 30]), anomaly(name, seconds)];
+        let failures = [anomaly("lost write", [20, 30]), anomaly(name, seconds)];
         assert_eq!(
-            events(&PLAN, &detections).len(),
-            failures,
+            events(&PLAN, &failures).len(),
+            expected,
             "{name} at {seconds:?}"
         );
     }
@@ -145,18 +163,18 @@ fn a_lost_write_explains_only_the_anomalies_that_are_tied_to_it() {
 #[test]
 fn a_lost_write_explains_no_anomaly_of_another_key() {
     let on = |key: &str, name, seconds: [u64; 2]| {
-        Detection::anomaly(&Violation {
+        Failure::of_violation(&Violation {
             key: Some(key.into()),
             ..violation(name, &seconds)
         })
     };
 
-    for (key, failures) in [("k1", 1), ("k2", 2)] {
-        let detections = [
+    for (key, expected) in [("k1", 1), ("k2", 2)] {
+        let failures = [
             on("k1", "lost write", [20, 30]),
             on(key, "lost update", [19, 25]),
         ];
-        assert_eq!(events(&PLAN, &detections).len(), failures);
+        assert_eq!(events(&PLAN, &failures).len(), expected);
     }
 }
 
@@ -200,8 +218,11 @@ fn a_crash_in_a_cluster_explains_only_the_calls_that_ended_with_it() {
         (41..=41, 2),
         (30..=38, 2),
     ] {
-        let mut call = call(0, "unexpected EOF");
-        call.time_ns = Some(seconds.start() * SECOND..=seconds.end() * SECOND);
+        let call = failed_call(
+            "read exited with 1",
+            [*seconds.start(), *seconds.end()],
+            "unexpected EOF",
+        );
 
         assert_eq!(
             events(&plan, &[crash("n1", "torn"), call]).len(),
@@ -249,34 +270,34 @@ fn any_order_gives_the_same_symptoms_and_loses_no_report() {
 
     for seed in 0..500 {
         let rng = &mut StdRng::seed_from_u64(seed);
-        let mut detections: Vec<Detection> = others
+        let mut failures: Vec<Failure> = others
             .iter()
             .filter(|_| rng.random_bool(0.4))
             .cloned()
             .collect();
         for _ in 0..rng.random_range(0..4) {
             let first = rng.random_range(45..52);
-            detections.push(anomaly(names.choose(rng).unwrap(), [first, first + 3]));
+            failures.push(anomaly(names.choose(rng).unwrap(), [first, first + 3]));
         }
 
-        let found = events(&PLAN, &detections);
+        let found = events(&PLAN, &failures);
         assert!(
             found.values().all(|reports| !reports[0].follows),
             "seed {seed}"
         );
-        for detection in &detections {
+        for failure in &failures {
             assert!(
                 found
                     .values()
                     .flatten()
-                    .any(|report| report.what == detection.report.what),
+                    .any(|report| report.what == failure.name),
                 "seed {seed}"
             );
         }
 
-        detections.shuffle(rng);
+        failures.shuffle(rng);
         assert!(
-            events(&PLAN, &detections).keys().eq(found.keys()),
+            events(&PLAN, &failures).keys().eq(found.keys()),
             "seed {seed}"
         );
     }

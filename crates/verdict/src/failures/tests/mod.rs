@@ -503,19 +503,20 @@ fn an_entry_with_files_excuses_no_loss_of_durable_data() {
         injections: &[],
         observations: &[serde_json::from_value(loss).unwrap()],
     };
-    let key = || Detection::old_key(checker::AnomalyKind::AcknowledgedWriteLost, "k", 5, "gone");
-    let is_excused = |fields, detections| {
-        entry(fields).excuses(&from_detections(detections, run, &History::default()))
+    let key = |was_durable| {
+        let answer = OldKeyAnswer {
+            anomaly: checker::AnomalyKind::AcknowledgedWriteLost,
+            key: "k".into(),
+            written_ns: 5,
+            found_by: OldKeyRead::AtTheEnd,
+            was_durable,
+        };
+        Failure::old_key(answer, "gone")
     };
+    let is_excused = |fields, failures| entry(fields).excuses(&events_so_far(failures, run));
 
     let with_files = "class = 'lost-write'\nfiles = ['log']";
-    assert!(is_excused(with_files, vec![key()]));
-    assert!(!is_excused(
-        with_files,
-        vec![key(), key().of_durable_write()]
-    ));
-    assert!(is_excused(
-        "class = 'lost-write'",
-        vec![key().of_durable_write()]
-    ));
+    assert!(is_excused(with_files, vec![key(false)]));
+    assert!(!is_excused(with_files, vec![key(false), key(true)]));
+    assert!(is_excused("class = 'lost-write'", vec![key(true)]));
 }

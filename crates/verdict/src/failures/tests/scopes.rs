@@ -96,11 +96,10 @@ impl Recorded {
         };
         let cause = json!({ "kind": "crash", "node": "n1", "time_ns": 30 * SECOND, "exit": "exited with 2" });
         let cause: Cause = serde_json::from_value(cause).unwrap();
-        let crash = Vec::from_iter(Detection::cause(&cause, run.directory));
+        let crash = Vec::from_iter(Failure::of_node(&cause, run));
 
-        [crash, Detection::failed_recovery(&[], "", run)].map(|detections| {
-            let failure =
-                crate::failures::from_detections(detections, run, &History::default()).remove(0);
+        [crash, Failure::failed_recovery(&[], "", run)].map(|failures| {
+            let failure = crate::failures::events_so_far(failures, run).remove(0);
             let Circumstances {
                 faults,
                 clues,

@@ -17,12 +17,15 @@
 
 use std::collections::BTreeSet;
 
-use checker::{AnomalyKind, History, Involved, Valid, Verdict, Violation};
+use checker::{AnomalyKind, History, Involved, Valid};
 use serde_json::{Value, json};
 use workloads::ledger::{self, Audit, Dated, Effect, Lost};
 
 use super::{Search, missing};
+use crate::checks::Output;
+use crate::checks::details::FinalReads;
 use crate::checks::losses::Losses;
+use crate::failures::{Failure, Proof};
 use console::excerpt::excerpt;
 use records::result::verdict::LostWrite;
 use records::run::run_end::RunEnd;
@@ -40,7 +43,7 @@ pub(super) fn check(
     mut audit: Audit,
     ending: &RunEnd,
     losses: Losses<'_>,
-) -> Option<Verdict> {
+) -> Option<Output> {
     if ending.not_recovered.is_some() {
         // The node that did not answer may have the write, and the others may only be behind it.
         let missing = audit.lost.len();
@@ -53,27 +56,30 @@ pub(super) fn check(
         tolerated: FEW.min(audit.acknowledged / 100),
         missing: audit.lost.iter().map(|one| listed(history, one)).collect(),
     };
-    let mut verdict = search.decide(losses, "writes");
-    // The reads say more than that a write is missing.
-    verdict.summary = summary(&audit, verdict.valid, verdict.violations.len(), losses);
-    if verdict.valid == Valid::Unknown {
-        verdict.summary.extend(last_error(history));
+    search.mark_forbidden(losses);
+
+    let mut summary = summary(&audit, search.valid(), search.forbidden(), losses);
+    if search.valid() == Valid::Unknown {
+        summary.extend(last_error(history));
     }
+
     let forbidden = (audit.lost.iter().zip(&search.missing))
         .filter_map(|(lost, listed)| listed.beyond.as_ref().map(|_| lost));
     let explained = ledger::date(history, &Vec::from_iter(forbidden), EXPLAINED);
-    let violations = explained.into_iter().map(|dated| violation(history, dated));
-    verdict.violations = violations.collect();
+    let failures = explained
+        .into_iter()
+        .map(|dated| failure(history, dated))
+        .collect();
 
-    verdict.details["final_reads"] = json!({
-        "found": audit.found,
-        "replaced": audit.replaced,
-        "stale": audit.stale,
-        "unread": audit.unread,
-        "lost": audit.lost.len(),
-        "nodes": audit.nodes,
-    });
-    (audit.acknowledged > 0).then_some(verdict)
+    let final_reads = FinalReads {
+        found: audit.found,
+        replaced: audit.replaced,
+        stale: audit.stale,
+        unread: audit.unread,
+        lost: audit.lost.len(),
+        nodes: audit.nodes,
+    };
+    (audit.acknowledged > 0).then(|| search.output(summary, failures, Some(final_reads)))
 }
 
 fn summary(audit: &Audit, valid: Valid, forbidden: usize, losses: Losses<'_>) -> String {
@@ -160,7 +166,7 @@ fn listed(history: &History, lost: &Lost) -> LostWrite {
     }
 }
 
-fn violation(history: &History, Dated { lost, last_shown }: Dated<'_>) -> Violation {
+fn failure(history: &History, Dated { lost, last_shown }: Dated<'_>) -> Failure {
     let involved = |event| Involved::new(history, invoked_by(history, event), true);
     let (write, read) = (involved(lost.invoked), involved(lost.read_between[1]));
     let moment = |ns: u64| format!("{:.3} s", ns as f64 / 1e9);
@@ -194,17 +200,16 @@ fn violation(history: &History, Dated { lost, last_shown }: Dated<'_>) -> Violat
         format!(" A read still showed it at {}.", moment(end_ns))
     });
 
-    Violation {
-        key: Some(key.clone()),
-        anomaly: AnomalyKind::AcknowledgedWriteLost.into(),
-        explanation: format!(
-            "{} acknowledged the {what} at {}. After the last heal it is gone: {reads}. {instead}.{until}",
-            write.node.as_deref().unwrap_or("The database"),
-            moment(write.end_ns.unwrap_or(write.start_ns)),
-        ),
-        prefix_end: read.complete.unwrap_or(read.invoke),
-        operations: [write].into_iter().chain(shown).chain([read]).collect(),
-    }
+    let explanation = format!(
+        "{} acknowledged the {what} at {}. After the last heal it is gone: {reads}. {instead}.{until}",
+        write.node.as_deref().unwrap_or("The database"),
+        moment(write.end_ns.unwrap_or(write.start_ns)),
+    );
+
+    let last_event = read.complete.unwrap_or(read.invoke);
+    let operations = [write].into_iter().chain(shown).chain([read]).collect();
+    let proof = Proof::new(Some(key.clone()), last_event, operations);
+    Failure::anomaly(AnomalyKind::AcknowledgedWriteLost, proof, &explanation)
 }
 
 fn names(nodes: &BTreeSet<smol_str::SmolStr>) -> String {

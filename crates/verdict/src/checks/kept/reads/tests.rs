@@ -4,7 +4,6 @@ use checker::{Event, Kind, Process};
 
 use super::*;
 use crate::checks::kept::join;
-use crate::checks::verdict;
 use records::plan::replication::{AckGuarantee, Replication};
 use records::run::run_end::AppliedLog;
 
@@ -48,7 +47,11 @@ fn ending() -> RunEnd {
     }
 }
 
-fn judge(history: &History, ending: &RunEnd, mode: Replication) -> Verdict {
+fn judge(history: &History, ending: &RunEnd, mode: Replication) -> checker::Verdict {
+    output(history, ending, mode).verdict()
+}
+
+fn output(history: &History, ending: &RunEnd, mode: Replication) -> Output {
     let promise = AckGuarantee {
         mode,
         nodes: 3,
@@ -166,9 +169,13 @@ fn asynchronous_replication_may_lose_writes_only_with_a_leader() {
 
 #[test]
 fn a_whole_log_does_not_hide_a_write_that_clients_cannot_read() {
-    let by_reads = |has| judge(&history(0, |_, _| has), &ending(), Replication::Majority);
-    let by_log = || Some(verdict(Valid::Yes, "the log".into()));
-    let joined = |has| join(Some(by_reads(has)), by_log()).expect("a verdict");
+    let by_reads = |has| output(&history(0, |_, _| has), &ending(), Replication::Majority);
+    let by_log = || Some(Output::passed("the log"));
+    let joined = |has| {
+        join(Some(by_reads(has)), by_log())
+            .expect("a verdict")
+            .verdict()
+    };
     assert_eq!(joined(false).valid, Valid::No);
     assert_eq!(joined(true).summary, "the log");
     assert_eq!(joined(true).details["final_reads"]["found"], 300);

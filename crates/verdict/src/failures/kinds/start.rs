@@ -1,12 +1,13 @@
 //! Tells a crash at the start from a start that failed because of the system file or a busy machine.
 
-use std::path::Path;
-
 use nix::sys::signal::Signal;
 
-use crate::failures::detection::Source;
-use crate::failures::{Class, Detection, incidents};
+use crate::failures::evidence::{Evidence, NodeFailure};
+use crate::failures::{Class, Failure, Records};
 use records::run::cause::{Cause, Sign};
+
+/// Key of a failed start for which no log gives a reason.
+const NO_START: &str = "the cluster does not start";
 
 /// Signals that a program brings on itself. Others, such as SIGKILL, may come from the machine.
 const FATAL_SIGNALS: [Signal; 6] = [
@@ -18,21 +19,34 @@ const FATAL_SIGNALS: [Signal; 6] = [
     Signal::SIGTRAP,
 ];
 
-impl Detection {
-    /// Describes why a node did not start. `summary` stands in if nothing says that.
-    pub fn failed_start(cause: &Cause, summary: &str, directory: &Path) -> Detection {
-        let Some(mut detection) = Detection::cause(cause, directory) else {
-            let unexplained = Detection::summarized(Class::Crash, summary, summary);
-            return Detection {
-                incident: incidents::of_cause(cause),
-                ..unexplained
-            };
-        };
-
-        if is_crash(cause) {
-            detection.source = Source::Panic;
+impl Failure {
+    /// Describes why a node did not start. `summary` stands in if its log does not say that.
+    pub(crate) fn failed_start(cause: &Cause, summary: &str, run: Records<'_>) -> Failure {
+        if let Some(failure) = Failure::of_node(cause, run) {
+            return failure;
         }
-        detection
+
+        let mut failure = Failure::no_start(summary);
+        failure.evidence = Evidence::Node(Box::new(NodeFailure {
+            cause: cause.clone(),
+            end: None,
+            lines: vec![summary.into()],
+            last_line: None,
+        }));
+        failure.seen(Some(cause.node.clone()), Some(cause.time_ns))
+    }
+
+    /// Describes a failed start that no node explains.
+    pub(crate) fn no_start(summary: &str) -> Failure {
+        Failure::summarized(Class::Crash, NO_START, summary)
+    }
+
+    /// Returns true if a node has panicked or got a fatal signal. Only such a failed start is certainly the database's fault.
+    pub(in crate::failures) fn is_panic(&self) -> bool {
+        self.class() != Class::Logged
+            && self
+                .node_failure()
+                .is_some_and(|node| is_crash(&node.cause))
     }
 }
 

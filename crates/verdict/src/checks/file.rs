@@ -1,0 +1,107 @@
+//! Makes the content of `verdict.json` from the results of the checks and the decision. Nothing here changes that decision.
+
+use std::cmp::Reverse;
+use std::path::Path;
+
+use checker::{Valid, Verdict};
+
+use crate::checks::obligations::{self, Decision};
+use crate::checks::{Checked, Output, catalogue, clients, crash_states, machine};
+use crate::failures::{self, Failure, Records, RunFailure};
+use crate::metrics::summary;
+use console::exit::RunVerdict;
+use records::plan::Plan;
+use records::result::obligations::NotTested;
+use records::result::verdict::{Evidence, FORMAT, Figures, VerdictFile};
+use records::run::load::StoredRun;
+use records::run::old_data::OldData;
+
+/// `failures` are the joined failures that count.
+pub(super) fn make(
+    directory: &Path,
+    run: &StoredRun,
+    checked: &Checked,
+    failures: &[Failure],
+    decision: Decision,
+    figures: Figures,
+) -> VerdictFile {
+    let mut verdicts: Vec<Verdict> = checked.outputs.iter().map(Output::verdict).collect();
+    let records = Records::of(directory, run);
+    let (events, incidents) = failures::to_stored(failures, &verdicts, records, &figures);
+
+    obligations::show(&decision.obligations, &mut verdicts);
+    machine::name_stalls(&mut verdicts, &run.observations);
+    for verdict in &mut verdicts {
+        if verdict.checker == catalogue::MINIMUM_WORK.name {
+            verdict.details = serde_json::json!(checked.work);
+        }
+    }
+    sort(&mut verdicts, &events, &run.plan);
+    clients::add_own_errors(&mut verdicts, run);
+
+    VerdictFile {
+        format: FORMAT,
+        valid: decision.valid,
+        verdict: decision.verdict,
+        interrupted: run.ending.as_ref().is_some_and(|ending| ending.interrupted),
+        figures: Some(figures),
+        failures: events,
+        excused: checked.excused(),
+        incidents,
+        start_crashes: Vec::new(),
+        verdicts,
+        evidence: Evidence::default(),
+        obligations: decision.obligations,
+        not_tested: not_tested(run, checked),
+    }
+}
+
+pub(super) fn figures(directory: &Path, run: &StoredRun) -> Figures {
+    let led = run.plan.layout().led();
+    let (mut figures, _) =
+        summary::measured(&run.history, &run.injections, &run.observations, &led);
+
+    if let Some(ending) = &run.ending {
+        let is_loaded = matches!(ending.old_data, Some(OldData::Loaded { .. }));
+        let preload = run.plan.stimulus.load.preload.filter(|_| is_loaded);
+        figures.old_keys = preload.map(|preload| preload.keys);
+        figures.crash_states = crash_states::counts(directory);
+        figures.data_bytes = ending.data_bytes;
+    }
+    figures
+}
+
+fn not_tested(run: &StoredRun, checked: &Checked) -> Vec<NotTested> {
+    let mut not_tested = obligations::without_result(run);
+    not_tested.extend(checked.not_tested.iter().cloned());
+
+    if let Some(ending) = &run.ending {
+        not_tested.extend(ending.not_tested.iter().cloned());
+        if matches!(ending.old_data, Some(OldData::NotLoaded(_))) {
+            not_tested.push(NotTested::OldData);
+        }
+    }
+
+    not_tested.sort();
+    not_tested.dedup();
+    not_tested
+}
+
+/// Puts the worst result first: that of a check which has seen the gravest failure itself, and not only a consequence.
+fn sort(verdicts: &mut [Verdict], failures: &[RunFailure], plan: &Plan) {
+    verdicts.sort_by_cached_key(|verdict| {
+        let own = failures.iter().filter(|failure| {
+            let mut reports = failure.direct_reports();
+            reports.any(|report| report.check == verdict.checker)
+        });
+        let gravest = records::series::record::gravest(own).unwrap_or(RunVerdict::Valid);
+
+        // The headline of a valid run says what the promises allowed.
+        let is_loss = verdict.valid == Valid::No && verdict.checker == catalogue::KEPT.name;
+        let leads = is_loss || verdict.checker == catalogue::PROMISES.name;
+
+        let row = catalogue::of(&verdict.checker, &plan.contract.checks).name;
+        let position = catalogue::ALL.iter().position(|check| check.name == row);
+        (Reverse(verdict.valid), gravest.rank(), !leads, position)
+    });
+}

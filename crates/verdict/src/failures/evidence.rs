@@ -1,0 +1,242 @@
+//! The facts that show a failure, with one variant for each kind of evidence.
+
+use std::ops::RangeInclusive;
+
+use checker::{AnomalyKind, Involved, NO_EVENT};
+use smol_str::SmolStr;
+
+use crate::failures::Interval;
+use crate::failures::anomalies::Loss;
+use records::result::account::Operation;
+use records::result::liveness::Rule;
+use records::result::verdict::LostWrite;
+use records::run::cause::{Cause, End, LogLine};
+
+/// An acknowledgement may reach its client this long after its node has lost power.
+const ARRIVES_WITHIN_NS: u64 = 1_000_000_000;
+const AFTER_ALL_FAULTS_NS: u64 = u64::MAX;
+
+#[derive(Clone, Debug)]
+pub(crate) enum Evidence {
+    /// Operations contradict each other.
+    History(Box<Contradiction>),
+    /// A key of `--preload` has a wrong value. The history lacks the operations on such keys.
+    OldKey(OldKeyAnswer),
+    /// A copy lacks writes from before the first fault.
+    LostOldData,
+    /// The nodes' own records break an invariant.
+    Invariant,
+    /// An assertion of the user has failed.
+    Assertion {
+        message: String,
+        /// The call in which it failed. `None` if a server has reported it.
+        call: Option<String>,
+    },
+    /// A call of a user's command has failed.
+    Call(Box<FailedCall>),
+    /// A command of the table `checks` has failed, with this cause in its output.
+    OwnCheck { cause: String },
+    /// A node has ended, has not started, or has logged a forbidden line.
+    Node(Box<NodeFailure>),
+    /// The cluster has not recovered after the last heal.
+    Recovery(Box<FailedRecovery>),
+    /// A healthy core has broken a rule.
+    Breach {
+        rule: Rule,
+        /// The breach alone, without the limit that the explanation adds.
+        words: String,
+    },
+    /// Another check has the evidence.
+    OtherCheck,
+    /// The explanation says all that is known.
+    Summary,
+}
+
+/// The operations of the history that prove a failure.
+#[derive(Clone, Debug)]
+pub(crate) struct Proof {
+    /// `None` for a failed call, and if a check of the user has named the anomaly.
+    pub(crate) anomaly: Option<AnomalyKind>,
+    /// Key or object that the operations work on.
+    pub(crate) key: Option<SmolStr>,
+    /// The event that ends the shortest wrong prefix of the history, or [`NO_EVENT`].
+    pub(crate) prefix_end: u64,
+    pub(crate) operations: Vec<Involved>,
+
+    /// The operation whose reply is wrong. [`date`](super::date) finds this and the following fields in the history.
+    pub(super) wrong: Option<Operation>,
+    /// The latest operation that shows what the wrong operation has missed.
+    pub(super) missed: Option<Operation>,
+    /// True if those two operations need no further explanation.
+    pub(super) pair_says_all: bool,
+}
+
+impl Proof {
+    pub(crate) fn new(key: Option<SmolStr>, prefix_end: u64, operations: Vec<Involved>) -> Proof {
+        Proof {
+            anomaly: None,
+            key,
+            prefix_end,
+            operations,
+            wrong: None,
+            missed: None,
+            pair_says_all: false,
+        }
+    }
+
+    /// Returns the operations that the proof cannot do without.
+    pub(super) fn essential(&self) -> impl Iterator<Item = &Involved> + Clone {
+        self.operations
+            .iter()
+            .filter(|operation| operation.essential)
+    }
+
+    /// Returns the event at which the proof was complete.
+    pub(super) fn last_event(&self) -> Option<u64> {
+        if self.prefix_end != NO_EVENT {
+            return Some(self.prefix_end);
+        }
+
+        self.essential()
+            .map(|operation| operation.complete.unwrap_or(operation.invoke))
+            .max()
+    }
+}
+
+/// Operations that contradict each other.
+#[derive(Clone, Debug)]
+pub(crate) struct Contradiction {
+    pub(crate) proof: Proof,
+    /// `Some` if its write is among those that are missing at the end of the run.
+    pub(crate) missing: Option<MissingWrites>,
+    /// All writes that are missing at the end. Only the first failure of the check has them.
+    pub(crate) lost_writes: Vec<LostWrite>,
+    /// The period in which a loss of data would explain the contradiction.
+    pub(super) span_ns: Option<RangeInclusive<u64>>,
+    /// The period in which its own write was lost, if it shows a loss.
+    pub(super) loss_ns: Option<RangeInclusive<u64>>,
+}
+
+/// Counts of the writes at the end of a run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MissingWrites {
+    pub(crate) lost: u64,
+    pub(crate) acknowledged: u64,
+}
+
+impl Contradiction {
+    pub(super) fn loss(&self) -> Loss {
+        Loss::shown_by(self.proof.anomaly)
+    }
+
+    /// Returns true if it shows a lost write by itself.
+    pub(super) fn is_loss(&self) -> bool {
+        self.loss().is_certain()
+    }
+
+    fn last_forbidden_loss_ns(&self) -> Option<u64> {
+        let writes = self.lost_writes.iter();
+        let forbidden = writes.filter(|write| write.beyond.is_some());
+        forbidden.map(|write| write.time_ns).max()
+    }
+
+    pub(super) fn lost_within_ns(&self) -> Vec<RangeInclusive<u64>> {
+        // Of all missing writes, the fewest faults can have discarded the last write.
+        let of_last_write = self
+            .last_forbidden_loss_ns()
+            .map(|time_ns| time_ns.saturating_sub(ARRIVES_WITHIN_NS)..=u64::MAX);
+
+        Vec::from_iter(of_last_write.into_iter().chain(self.loss_ns.clone()))
+    }
+}
+
+/// A wrong answer for a key of `--preload`. The failure's time is that of the first read that gave this answer.
+#[derive(Clone, Debug)]
+pub(crate) struct OldKeyAnswer {
+    pub(crate) anomaly: AnomalyKind,
+    pub(crate) key: String,
+    /// Time of the key's last write.
+    pub(crate) written_ns: u64,
+    pub(crate) found_by: OldKeyRead,
+    /// True if that write was durable before the first fault. No power loss has discarded it, whatever files it damaged.
+    pub(crate) was_durable: bool,
+}
+
+/// The kind of read that has found a wrong old key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OldKeyRead {
+    AtTheEnd,
+    DuringRun {
+        /// True if the key is right in the end.
+        came_back: bool,
+    },
+}
+
+impl OldKeyAnswer {
+    /// Returns when the key was last known to be right. A later reply of its node says nothing about this key.
+    pub(super) fn right_ns(&self) -> Option<u64> {
+        let came_back = self.found_by == OldKeyRead::DuringRun { came_back: true };
+        (!came_back).then_some(self.written_ns)
+    }
+
+    /// Returns the period in which a loss of data would explain the answer.
+    pub(super) fn span_ns(&self, time: Interval) -> Option<RangeInclusive<u64>> {
+        let stayed_wrong = self.found_by == OldKeyRead::DuringRun { came_back: false };
+        stayed_wrong.then_some(self.written_ns..=time.shown_ns?)
+    }
+
+    pub(super) fn lost_within_ns(&self, time: Interval) -> Option<RangeInclusive<u64>> {
+        if self.was_durable {
+            return Some(AFTER_ALL_FAULTS_NS..=AFTER_ALL_FAULTS_NS);
+        }
+
+        // No fault after the first wrong read has discarded the write.
+        let read_ns = time.shown_ns.unwrap_or(u64::MAX);
+        let is_loss = Loss::shown_by(Some(self.anomaly)).is_certain();
+        is_loss.then_some(self.written_ns.min(read_ns)..=read_ns)
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct FailedCall {
+    /// Its only operation is the call.
+    pub(super) proof: Proof,
+    /// The cause in its output. It may be empty.
+    pub(super) cause: String,
+    /// The functions in which it has crashed, the innermost first.
+    pub(super) place: Vec<String>,
+}
+
+impl FailedCall {
+    /// Returns the name and the number of the call: `finally_check #7`.
+    pub(super) fn label(&self) -> Option<&str> {
+        self.proof.operations.first()?.words.as_deref()
+    }
+
+    /// Returns the period in which the call ran.
+    pub(super) fn time_ns(&self) -> Option<RangeInclusive<u64>> {
+        let call = self.proof.operations.first()?;
+        Some(call.start_ns..=call.end_ns?)
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct NodeFailure {
+    pub(crate) cause: Cause,
+    /// The end of the node, also if the cause is from a release that stored it only in words.
+    pub(super) end: Option<End>,
+    /// The lines of the log that known entries match, both quoted and raw.
+    pub(super) lines: Vec<String>,
+    /// The line that the node printed last, if no line says why it ended.
+    pub(super) last_line: Option<LogLine>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct FailedRecovery {
+    /// The error or the end of a node that gives the key. `None` if only the state of the cluster does.
+    pub(super) node: Option<NodeFailure>,
+    /// A node that does not answer, if possible the failed node.
+    pub(super) silent: Option<String>,
+    /// The line that best explains why that node is silent.
+    pub(super) line: Option<LogLine>,
+}

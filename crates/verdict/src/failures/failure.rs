@@ -1,0 +1,198 @@
+//! A failure as one check sees it. Other checks may see the same event.
+
+use std::ops::RangeInclusive;
+
+use crate::failures::evidence::{Contradiction, Evidence, NodeFailure, Proof};
+use crate::failures::{Alias, Class, Symptom};
+use records::result::excuse::{Excuse, Excused};
+use records::run::cause::Kind;
+use records::run::crash_states::CrashState;
+
+/// One thing that a check has found. The constructors in `kinds` choose its key.
+#[derive(Clone, Debug)]
+pub struct Failure {
+    /// Its class and key. [`join`](super::join) adds the service, and gives a consequence the symptom of its cause.
+    pub(crate) symptom: Symptom,
+    /// Name of the check that found it.
+    pub(crate) check: String,
+    /// The check's own name for it, such as the anomaly. Known entries without a class match this name.
+    pub(crate) name: String,
+    /// Its names and symptoms in earlier releases.
+    pub(crate) aliases: Vec<Alias>,
+    /// The nodes that it concerns, first the node on which it showed.
+    pub(crate) nodes: Vec<String>,
+    pub(crate) time: Interval,
+    /// The evidence in words, for readers and for the patterns of known entries.
+    pub(crate) explanation: String,
+    pub(crate) evidence: Evidence,
+    /// The saved state on which a copy has shown it. Its evidence then refers to the copy's history.
+    pub(crate) crash_state: Option<Box<CrashState>>,
+    /// Why it does not count.
+    pub(crate) excuse: Option<Excuse>,
+    /// True if it is only a consequence of another failure, such as a read that misses a lost write.
+    pub(crate) follows: bool,
+    /// True if an earlier failure of its check has the same cause. The check's result lists only the earlier failure.
+    pub(crate) is_repeat: bool,
+}
+
+/// The time of a failure, in nanoseconds since the run began.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Interval {
+    /// When it showed: the wrong reply, the crash, or the start of an outage. `None` if no record dates it.
+    pub(crate) shown_ns: Option<u64>,
+    /// When it was certain. A later fault cannot be its cause. `None` if only the whole run shows it.
+    pub(crate) certain_ns: Option<u64>,
+}
+
+impl Interval {
+    /// Returns the interval of a failure that is certain as soon as it shows.
+    pub(crate) fn at(time_ns: Option<u64>) -> Interval {
+        Interval {
+            shown_ns: time_ns,
+            certain_ns: time_ns,
+        }
+    }
+}
+
+impl Failure {
+    /// Creates a failure whose only evidence is its explanation.
+    pub(crate) fn new(symptom: Symptom, name: &str, explanation: &str) -> Failure {
+        Failure {
+            symptom,
+            check: String::new(),
+            name: name.into(),
+            aliases: Vec::new(),
+            nodes: Vec::new(),
+            time: Interval::default(),
+            explanation: explanation.into(),
+            evidence: Evidence::Summary,
+            crash_state: None,
+            excuse: None,
+            follows: false,
+            is_repeat: false,
+        }
+    }
+
+    /// Says where and when it showed.
+    #[must_use]
+    pub(crate) fn seen(mut self, node: Option<String>, time_ns: Option<u64>) -> Failure {
+        self.nodes = Vec::from_iter(node);
+        self.time = Interval::at(time_ns);
+        self
+    }
+
+    /// Names the check that found it.
+    #[must_use]
+    pub(crate) fn by(mut self, check: &str) -> Failure {
+        self.check = check.into();
+        self
+    }
+
+    /// Returns the key of its symptom.
+    pub fn key(&self) -> &str {
+        &self.symptom.key
+    }
+
+    pub(crate) fn class(&self) -> Class {
+        self.symptom.class
+    }
+
+    /// Marks it as no failure of the database. An earlier excuse stays.
+    pub(crate) fn excuse_with(&mut self, excuse: Option<Excuse>) {
+        self.excuse = self.excuse.take().or(excuse);
+    }
+
+    /// Returns its check, symptom and excuse, if it does not count.
+    pub(crate) fn excused(&self) -> Option<Excused> {
+        Some(Excused {
+            excuse: self.excuse.clone()?,
+            check: self.check.clone(),
+            symptom: self.symptom.clone(),
+        })
+    }
+
+    /// Notes that earlier releases stopped at its present symptom, unless they gave it yet another symptom.
+    pub(super) fn keep_symptom_as_alias(&mut self) {
+        let mut aliases = self.aliases.iter();
+        if !aliases.any(|alias| matches!(alias, Alias::Unplaced(_))) {
+            self.aliases.push(Alias::Unplaced(self.symptom.clone()));
+        }
+    }
+
+    /// Returns the evidence that refers to the records of this run. A failure in a copy has none.
+    pub(super) fn own_evidence(&self) -> Option<&Evidence> {
+        self.crash_state.is_none().then_some(&self.evidence)
+    }
+
+    /// Returns the operations of this run's history that contradict each other.
+    pub(crate) fn contradiction(&self) -> Option<&Contradiction> {
+        match self.own_evidence()? {
+            Evidence::History(contradiction) => Some(contradiction),
+            _ => None,
+        }
+    }
+
+    /// Returns the operations of this run's history that prove it.
+    pub(crate) fn proof(&self) -> Option<&Proof> {
+        match self.own_evidence()? {
+            Evidence::History(contradiction) => Some(&contradiction.proof),
+            Evidence::Call(call) => Some(&call.proof),
+            _ => None,
+        }
+    }
+
+    /// Returns the end or the log line of a node that gives the key.
+    pub(super) fn node_failure(&self) -> Option<&NodeFailure> {
+        match &self.evidence {
+            Evidence::Node(node) => Some(node),
+            Evidence::Recovery(recovery) => recovery.node.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// Returns the node that has failed itself. A node that only gave a wrong reply may not be the faulty one.
+    pub(super) fn failed_node(&self) -> Option<&str> {
+        match self.evidence {
+            Evidence::Assertion { .. }
+            | Evidence::Call(_)
+            | Evidence::Node(_)
+            | Evidence::Recovery(_) => self.nodes.first().map(String::as_str),
+            _ => None,
+        }
+    }
+
+    /// Returns true if a node has ended by itself.
+    pub(super) fn is_crash(&self) -> bool {
+        self.node_failure()
+            .is_some_and(|node| node.cause.exit.is_some())
+    }
+
+    /// Returns true if the wait for the recovery has found it.
+    pub(crate) fn is_of_recovery(&self) -> bool {
+        match &self.evidence {
+            Evidence::Recovery(_) => true,
+            Evidence::Node(node) => node.cause.kind == Kind::FailedRecovery,
+            _ => false,
+        }
+    }
+
+    /// Returns the time of its first sign. For a lost write, that is the last reply that still showed the write.
+    pub(crate) fn began_ns(&self) -> Option<u64> {
+        let loss = self.contradiction().filter(|found| found.is_loss());
+        let last_seen_ns = loss.and_then(|loss| loss.proof.missed.as_ref()?.end_ns);
+
+        last_seen_ns.or(self.time.shown_ns)
+    }
+
+    /// Returns the periods in which its writes were lost.
+    pub(super) fn lost_within_ns(&self) -> Vec<RangeInclusive<u64>> {
+        match (&self.evidence, &self.crash_state) {
+            (Evidence::History(contradiction), None) => contradiction.lost_within_ns(),
+            (Evidence::OldKey(old), None) => Vec::from_iter(old.lost_within_ns(self.time)),
+            // The old data of a copy dates from before the first fault.
+            (Evidence::OldKey(old), Some(_)) if old.was_durable => vec![0..=0],
+            (Evidence::LostOldData, _) => vec![0..=0],
+            _ => Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! The failures of nodes: crashes, forbidden lines in their logs, and a failed recovery.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use super::in_place;
+use crate::failures::evidence::{Evidence, FailedRecovery, NodeFailure};
+use crate::failures::stored::LONGEST_LINE;
+use crate::failures::{Alias, Class, Failure, Interval, Records, Symptom, legacy, scope, wording};
+use records::result::failure::keys::{obstacle_key, with_cause};
+use records::result::failure::wording::Host;
+use records::run::cause::{Cause, End, LogLine, Obstacle, Sign, Status, Unrecovered};
+
+impl Failure {
+    /// Describes why a node ended or did not recover. `None` if the node still runs, and has logged no error.
+    pub fn of_node(cause: &Cause, run: Records<'_>) -> Option<Failure> {
+        let host = run.host();
+        let end = legacy::end_of_cause(cause);
+        let symptom = placed_symptom(
+            end.as_ref(),
+            cause.line.as_ref(),
+            &cause.site.functions,
+            host,
+        )?;
+
+        // Entries without a class have the words of the line that earlier releases quoted.
+        let former = legacy::FormerCause::of(cause, end.as_ref(), host);
+        let former_line = former.line.filter(|_| !former.is_survived);
+        let reason = cause
+            .line
+            .as_ref()
+            .filter(|line| is_reason(line, end.as_ref()));
+        let name = name_of(cause, reason.or(former_line), host)?;
+
+        let mut aliases = Vec::new();
+        if !former.is_survived {
+            let former_name = legacy::former_name(cause.kind, former_line)
+                .or_else(|| name_of(cause, former_line, host));
+            aliases.extend(
+                former_name
+                    .filter(|former| *former != name)
+                    .map(Alias::Name),
+            );
+        }
+        aliases.extend(former.alias_beside(&symptom));
+
+        let probed_line = cause
+            .probed
+            .as_ref()
+            .map_or(&cause.line, |probed| &probed.line);
+        let probed = placed_symptom(end.as_ref(), probed_line.as_ref(), &[], host);
+        aliases.extend(
+            probed
+                .filter(|probed| *probed != symptom)
+                .map(Alias::Placed),
+        );
+
+        let other_line =
+            former_line.filter(|former| reason.is_none_or(|reason| reason.offset != former.offset));
+        let quoted = reason.into_iter().chain(other_line);
+        let node = NodeFailure {
+            cause: cause.clone(),
+            end,
+            lines: Vec::from_iter(quoted.flat_map(|line| quoted_and_raw(line, run.directory))),
+            last_line: former_line.filter(|_| reason.is_none()).cloned(),
+        };
+
+        let failure = Failure {
+            aliases,
+            evidence: Evidence::Node(Box::new(node)),
+            ..Failure::new(symptom, &name, &cause.to_string())
+        };
+        Some(failure.seen(Some(cause.node.clone()), Some(cause.time_ns)))
+    }
+
+    /// Describes a line that fails a run although its node went on. `None` if the line is not even an error.
+    pub(crate) fn forbidden_line(cause: &Cause, run: Records<'_>) -> Option<Failure> {
+        let mut failure = Failure::of_node(cause, run)?;
+        failure.symptom.class = Class::Logged;
+
+        // The releases that had the other aliases did not report such lines.
+        failure
+            .aliases
+            .retain(|alias| matches!(alias, Alias::Placed(_)));
+        Some(failure)
+    }
+
+    /// Describes a failed recovery: by the errors in the logs, or else by the state of the cluster.
+    pub(crate) fn failed_recovery(
+        causes: &[Cause],
+        summary: &str,
+        run: Records<'_>,
+    ) -> Vec<Failure> {
+        let explained = causes
+            .iter()
+            .filter_map(|cause| Failure::of_node(cause, run));
+        let mut failures: Vec<Failure> = explained.collect();
+
+        if failures.is_empty() {
+            for obstacle in legacy::obstacles(run.ending, summary) {
+                failures.push(Failure::of_obstacle(&obstacle, causes, summary, run));
+            }
+        }
+
+        for failure in &mut failures {
+            failure.date_recovery(causes, run);
+        }
+        failures
+    }
+
+    fn of_obstacle(
+        obstacle: &Obstacle,
+        causes: &[Cause],
+        summary: &str,
+        run: Records<'_>,
+    ) -> Failure {
+        let problem = run
+            .ending
+            .and_then(|ending| ending.not_recovered.as_deref());
+        let name = legacy::name_in_entries(problem.unwrap_or(legacy::UNNAMED));
+        let symptom = Symptom::new(Class::NoRecovery, obstacle_key(obstacle, run.host()));
+
+        let mut failure = Failure::unnamed(symptom, &name, summary);
+        failure.nodes.extend(obstacle.node.clone());
+
+        let former = causes
+            .iter()
+            .find_map(|cause| legacy::FormerCause::of(cause, None, run.host()).symptom);
+        failure.aliases.extend(former.map(Alias::Survived));
+        if obstacle.state == Unrecovered::Refuses {
+            let silent = Symptom::new(Class::NoRecovery, Unrecovered::Silent.to_string());
+            failure.aliases.push(Alias::Placed(silent));
+        }
+        failure
+    }
+
+    /// Lets a failed recovery begin at the last answer of a silent node. If all nodes answer, it begins at the last heal.
+    fn date_recovery(&mut self, causes: &[Cause], run: Records<'_>) {
+        let failed = self.nodes.first();
+        let all_silent = run.ending.map_or(&[][..], |ending| &ending.silent);
+        let silent = failed
+            .filter(|node| all_silent.contains(node))
+            .or(all_silent.first());
+
+        let healed_ns = run.ending.map(|ending| ending.main_phase_ended_ns);
+        let given_up_ns = causes.iter().map(|cause| cause.time_ns).max();
+        self.time = Interval {
+            shown_ns: silent.map_or(healed_ns, |node| last_answer_ns(node, healed_ns, run)),
+            certain_ns: given_up_ns.max(healed_ns),
+        };
+
+        let telling = causes
+            .iter()
+            .filter(|cause| cause.line.is_some() && silent.is_none_or(|node| cause.node == *node))
+            .min_by_key(|cause| Some(&cause.node) != failed);
+        self.evidence = Evidence::Recovery(Box::new(FailedRecovery {
+            node: self.node_failure().cloned(),
+            silent: silent.cloned(),
+            line: telling.and_then(|cause| cause.line.clone()),
+        }));
+    }
+}
+
+fn last_answer_ns(node: &str, until_ns: Option<u64>, run: Records<'_>) -> Option<u64> {
+    let times_ns = scope::answers(node, run).map(|(time_ns, _)| time_ns);
+    times_ns.filter(|time_ns| Some(*time_ns) <= until_ns).max()
+}
+
+/// Returns the name of a node's failure: the line without its data, or else the exit status.
+fn name_of(cause: &Cause, line: Option<&LogLine>, host: Host<'_>) -> Option<String> {
+    let of_line = line.map(|line| wording::normalized(&line.message, host));
+    of_line.or(cause.exit.clone())
+}
+
+/// Returns the symptom of a node with its place: these `functions`, or else those in the trace of its line.
+fn placed_symptom(
+    end: Option<&End>,
+    line: Option<&LogLine>,
+    functions: &[String],
+    host: Host<'_>,
+) -> Option<Symptom> {
+    let traced = line.map_or(&[][..], |line| &line.place);
+    let reason = line.filter(|line| is_reason(line, end)).map(|line| {
+        let key = wording::key_of_cause(&line.message, !traced.is_empty(), host);
+        (line.sign, key)
+    });
+    let mut symptom = node_symptom(end, reason)?;
+
+    let place = if functions.is_empty() {
+        traced
+    } else {
+        functions
+    };
+    if !place.is_empty() {
+        symptom.key += &in_place(place);
+    }
+    Some(symptom)
+}
+
+/// Returns true if a line says why a node has ended, or why it does not work.
+fn is_reason(line: &LogLine, end: Option<&End>) -> bool {
+    // A program that exits says why in its last line. Any other was in the middle of something, which is chance.
+    let has_exited = end
+        .is_some_and(|end| matches!(end.status, Status::Code(_)) && end.status.signal().is_none());
+
+    line.sign >= Sign::Error || has_exited && line.sign >= Sign::LastLine
+}
+
+/// Returns the symptom of a node that has ended or does not work. `reason` has the sign and the key of its line.
+pub(in crate::failures) fn node_symptom(
+    end: Option<&End>,
+    reason: Option<(Sign, String)>,
+) -> Option<Symptom> {
+    Some(match (end, reason) {
+        (Some(end), None) => Symptom::new(Class::Crash, end.to_string()),
+        (Some(end), Some((Sign::LastLine, key))) => {
+            Symptom::new(Class::Crash, with_cause(&end.to_string(), &key))
+        }
+        (Some(_), Some((_, key))) => Symptom::new(Class::Crash, key),
+        (None, Some((sign, key))) if sign >= Sign::Fatal => Symptom::new(Class::Stuck, key),
+        (None, Some((_, key))) => Symptom::new(Class::NoRecovery, key),
+        (None, None) => return None,
+    })
+}
+
+/// Returns the quote of a line, and the line as the log has it, unless that is the same or the log is gone.
+fn quoted_and_raw(line: &LogLine, directory: &Path) -> Vec<String> {
+    let mut bytes = [0; LONGEST_LINE];
+    let length =
+        File::open(directory.join(&line.log)).and_then(|log| log.read_at(&mut bytes, line.offset));
+    let text = String::from_utf8_lossy(&bytes[..length.unwrap_or(0)]);
+    let raw = text.lines().next().filter(|raw| *raw != line.text);
+
+    [line.text.as_str()]
+        .into_iter()
+        .chain(raw)
+        .map(String::from)
+        .collect()
+}
