@@ -126,7 +126,7 @@ fn copy_findings(
         if let Some(rest) = left.checked_sub(content.len() as u64) {
             let copy = folder.join(name);
             fs::create_dir_all(copy.parent().unwrap_or(folder))?;
-            fs::write(copy, content)?;
+            records::write_whole(&copy, &content)?;
             *left = rest;
         }
     }

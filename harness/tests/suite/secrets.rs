@@ -88,3 +88,18 @@ fn live_each_node_has_a_short_temporary_directory_until_the_run_ends() {
     assert!((1..50).contains(&directory.len()), "{directory}");
     assert!(!Path::new(directory.trim()).exists());
 }
+
+#[test]
+#[ignore = "a live run"]
+fn live_the_debug_log_masks_a_secret() {
+    let suite = Suite::new("", &[("parallel_driver_write", "")]);
+    suite.script("server", "echo \"fatal: $PASSWORD was refused\"; exit 3");
+
+    let said = suite.run(
+        &format!("{CALM} --env PASSWORD=maple-river --verbose"),
+        69,
+        &[],
+    );
+    assert!(said.contains("exited exited with 3: fatal: ***"), "{said}");
+    assert!(!said.contains("maple"), "{said}");
+}

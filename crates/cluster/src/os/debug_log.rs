@@ -8,12 +8,11 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::time::SystemTime;
 
-use checker::terminal;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
 
-use console::program;
+use console::{program, secrets};
 use stdx::sync::lock;
 
 /// Length of the longest line, in characters. An answer can have a list of any length.
@@ -61,10 +60,13 @@ impl Subscriber for Lines {
         // The databases stamp their own logs with the wall clock.
         let mut line = Line(humantime::format_rfc3339_micros(SystemTime::now()).to_string());
         event.record(&mut line);
+
+        // Events quote what commands printed. Mask before the cut, which could leave a part of a secret.
+        line.0 = secrets::current().masked(&line.0).into_owned();
         if let Some((end, _)) = line.0.char_indices().nth(LONGEST) {
             line.0.replace_range(end.., "…");
         }
-        let line = format!("{}\n", terminal::one_line(&line.0));
+        let line = format!("{}\n", safe_text::one_line(&line.0));
         // The run goes on without its debug log.
         let _ = std::io::stderr().write_all(line.as_bytes());
         if let Some(file) = &mut *lock(&COPY) {

@@ -115,7 +115,8 @@ fn write(figures: &Figures, folder: &Path) -> Result<(), Error> {
     let table = table::markdown(figures);
     let [json, text, plot] = ["bench.json", "bench.md", "bench.svg"].map(|name| folder.join(name));
     records::write_json(&json, figures).map_err(|error| records::cannot_write(&json, &error))?;
-    fs::write(&text, &table).map_err(|error| records::cannot_write(&text, &error))?;
+    records::write_whole(&text, table.as_bytes())
+        .map_err(|error| records::cannot_write(&text, &error))?;
     plot::draw(figures, &plot).map_err(|error| {
         let text = format!("cannot draw {}: {error}", plot.display());
         Error::new(exit::CANNOT_WRITE, text)

@@ -43,9 +43,10 @@ struct Row {
 /// A run is missing or damaged.
 pub fn compare(folders: &[PathBuf], fail_if_slower: bool) -> Result<RunVerdict, Error> {
     let runs: Result<Vec<Compared>, Error> = folders.iter().map(|folder| read(folder)).collect();
-    // Ignore an error: the reader of the output may have closed it.
     let runs = runs?;
-    let _ = std::io::Write::write_all(&mut std::io::stdout(), table(&runs).as_bytes());
+    for line in table(&runs).lines() {
+        print_line!("{line}");
+    }
     if !fail_if_slower {
         return Ok(RunVerdict::Valid);
     }

@@ -116,7 +116,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
         // The bug report beside it names this file.
         let copy = out.join(stacks::TEXT);
         if run.join(stacks::TEXT).exists() {
-            std::fs::copy(run.join(stacks::TEXT), &copy)
+            records::copy_masked(&run.join(stacks::TEXT), &copy)
                 .map_err(|error| cannot_write(&copy, &error))?;
         }
     }

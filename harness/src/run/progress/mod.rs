@@ -30,7 +30,7 @@ use tokio::sync::broadcast;
 
 use crate::run::progress::dashboard::Dashboard;
 use cluster::os::debug_log;
-use console::{stdout, terminal};
+use console::{secrets, stdout, terminal};
 use stdx::sync::lock;
 
 pub(crate) use crate::run::progress::dashboard::bar;
@@ -166,8 +166,9 @@ impl Progress {
                 let clear = away(&mut shown);
                 let lines = shown.dashboard.lines(moment, width);
                 shown.lines = lines.len();
+                let text = lines.join("\n");
                 let mut out = std::io::stderr().lock();
-                let _ = writeln!(out, "{clear}{}", lines.join("\n"));
+                let _ = writeln!(out, "{clear}{}", secrets::current().masked_output(&text));
                 let _ = out.flush();
             }
         }
@@ -190,7 +191,9 @@ impl Progress {
         (past.clone(), self.listeners.subscribe())
     }
 
-    fn send(&self, message: Value) {
+    fn send(&self, mut message: Value) {
+        secrets::current().mask_in(&mut message);
+
         let mut past = lock(&self.past);
         past.push(message.clone());
         if past.len() > REMEMBERED {
