@@ -1,11 +1,10 @@
-//! The reasons not to blame a database for what a check has found, and what each leaves of the run.
+//! The reasons not to blame a database for what a check has found.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use crate::result::failure::Symptom;
-use console::exit::RunVerdict;
 
 /// Why a failure does not count, with the evidence. Times are in nanoseconds, and moments count from the start of the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,42 +53,6 @@ pub enum Excuse {
     FailedKill { error: String },
     /// The harness reached this limit of open files.
     OutOfDescriptors { limit: u64 },
-}
-
-impl Excuse {
-    /// Returns the verdict of a run whose only failure has this excuse. No other table says that.
-    ///
-    /// Only a promise, or a fault that provably did it, leaves a run valid. All else is doubt.
-    pub fn verdict(&self) -> RunVerdict {
-        match self {
-            Excuse::NotPromised
-            | Excuse::TimeToRecover { .. }
-            | Excuse::LeaderChanged { .. }
-            | Excuse::StoppedByAction { .. }
-            | Excuse::ReportedDamage { .. } => RunVerdict::Valid,
-            Excuse::Starved { .. }
-            | Excuse::DuringAction { .. }
-            | Excuse::SlowTransfer
-            | Excuse::SlowProgress { .. }
-            | Excuse::SlowWrites { .. }
-            | Excuse::SlowErrors { .. }
-            | Excuse::Contention
-            | Excuse::CatchingUp { .. }
-            | Excuse::LateNodes { .. }
-            | Excuse::TooFewClients { .. }
-            | Excuse::UnknownLeaders { .. }
-            | Excuse::PossibleDamage { .. }
-            | Excuse::FullOfOldData { .. }
-            | Excuse::FullResultsDisk { .. }
-            | Excuse::FailedKill { .. }
-            | Excuse::OutOfDescriptors { .. } => RunVerdict::Unknown,
-        }
-    }
-
-    /// Returns true if it leaves open whether the database is to blame.
-    pub fn is_doubt(&self) -> bool {
-        self.verdict() == RunVerdict::Unknown
-    }
 }
 
 /// Prints a clause that can follow "but".

@@ -52,6 +52,7 @@ use crate::checks::details::Details;
 use crate::checks::gaps::Gaps;
 use crate::checks::losses::Losses;
 use crate::checks::whitebox::WhiteboxResult;
+use crate::failures::excuse;
 use crate::failures::{self, Failure, Records, RunFailure};
 use console::exit::{self, Error};
 use records::plan::Plan;
@@ -353,7 +354,7 @@ fn distinct_excuses(output: &Output) -> Vec<Excused> {
         .iter()
         .filter_map(Failure::excused)
         .collect();
-    excused.sort_by_key(|excused| !excused.excuse.is_doubt());
+    excused.sort_by_key(|excused| !excuse::is_doubt(&excused.excuse));
     excused.dedup();
     excused.truncate(MOST_EXCUSED);
     excused

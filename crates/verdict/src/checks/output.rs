@@ -4,6 +4,7 @@ use checker::{Valid, Verdict};
 
 use crate::checks::details::{Details, KeptDetails};
 use crate::failures::Failure;
+use crate::failures::excuse;
 use records::result::details::Kept;
 use records::result::excuse::Excuse;
 use records::result::verdict::LostWrite;
@@ -98,7 +99,7 @@ impl Output {
     /// Adds to the summary why its failures do not count. A doubt comes first, because that decides the run.
     pub(super) fn name_excuse(&mut self) {
         let excuses = self.failures().iter().flat_map(|failure| &failure.excuse);
-        if let Some(excuse) = excuses.min_by_key(|excuse| !excuse.is_doubt()) {
+        if let Some(excuse) = excuses.min_by_key(|excuse| !excuse::is_doubt(excuse)) {
             self.summary = format!("{}; but {excuse}", self.summary.trim_end_matches('.'));
         }
     }
@@ -171,7 +172,7 @@ impl Output {
 fn leaves(failure: &Failure) -> Valid {
     match &failure.excuse {
         None => Valid::No,
-        Some(excuse) if excuse.is_doubt() => Valid::Unknown,
+        Some(excuse) if excuse::is_doubt(excuse) => Valid::Unknown,
         Some(_) => Valid::Yes,
     }
 }

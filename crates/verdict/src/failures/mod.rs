@@ -15,6 +15,7 @@ mod dating;
 mod entry;
 mod events;
 mod evidence;
+pub(crate) mod excuse;
 mod failure;
 mod identity;
 mod incidents;

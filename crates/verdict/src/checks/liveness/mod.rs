@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use crate::checks::details::{Details, LivenessDetails, WorstBreach};
 use crate::checks::{Output, StoredRun};
+use crate::failures::excuse;
 use crate::failures::{Failure, Records};
 use crate::metrics::operations::Samples;
 use crate::metrics::pauses::Pauses;
@@ -82,7 +83,8 @@ impl Found {
 
     /// Returns a lower number if it gives the run a worse verdict.
     fn rank(&self) -> usize {
-        self.excuse().map_or(0, |excuse| excuse.verdict().rank())
+        self.excuse()
+            .map_or(0, |excuse| excuse::verdict(&excuse).rank())
     }
 
     /// Returns the breach as the run's files have it.
@@ -233,7 +235,7 @@ fn judge(
         Some(excuse @ Excuse::NotPromised) => {
             format!("{words}{more}; this is no failure, because {excuse}")
         }
-        Some(excuse) if excuse.is_doubt() => format!("{words}{more}{limit}"),
+        Some(excuse) if excuse::is_doubt(excuse) => format!("{words}{more}{limit}"),
         Some(_) => format!("{words}{more}; this is no failure"),
     };
     Some((Output::failed(summary, failures), details))

@@ -16,6 +16,7 @@ use checker::{Valid, Verdict};
 
 use crate::checks::{Input, Output, assertions, catalogue, plain, run_end};
 use crate::failures::Failure;
+use crate::failures::excuse;
 use console::exit::RunVerdict;
 use records::plan::Plan;
 use records::result::excuse::Excused;
@@ -128,7 +129,7 @@ pub(super) fn of_checks(
 
     let doubts = excused
         .iter()
-        .filter(|excused| excused.excuse.is_doubt())
+        .filter(|excused| excuse::is_doubt(&excused.excuse))
         .map(
             |Excused {
                  check,
