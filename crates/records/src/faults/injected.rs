@@ -54,6 +54,20 @@ pub struct DamagedFile<'a> {
     pub time_ns: Range<u64>,
 }
 
+impl DamagedFile<'_> {
+    /// Returns true if a word of a line is the name of a file of its kind.
+    pub fn is_named_in(&self, line: &str) -> bool {
+        let name = self.kind.rsplit('/').next().unwrap_or_default();
+        let mut words =
+            line.split(|letter: char| !letter.is_alphanumeric() && !"._-".contains(letter));
+
+        // A name that is only a number would match each word.
+        name.contains(char::is_alphabetic)
+            && glob::Pattern::new(name)
+                .is_ok_and(|name| words.any(|word| name.matches(word.trim_matches('.'))))
+    }
+}
+
 /// Returns the files of a node that faults have damaged, in the order of these faults.
 pub fn damaged_files<'a>(
     node: &str,

@@ -21,6 +21,7 @@ mod scene;
 pub mod stacks;
 mod suspect;
 mod transactions;
+mod winner;
 mod wrong_reply;
 
 use std::collections::BTreeSet;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use checker::{History, Involved};
 
-use crate::accounts::Run;
 use crate::accounts::transactions::Conflict;
+use crate::accounts::{Run, winner};
 use crate::failures::operations::{describe, on_key};
 use records::result::account::{Incident, Operation, Role};
 
@@ -56,6 +56,16 @@ pub fn around(run: &Run, incident: &Incident) -> Vec<Operation> {
             );
             chosen.insert(other.invoke, other);
         }
+    }
+
+    // Without this write, nobody sees where the wrong value came from. It is part of a loss, because it has won.
+    if let Some(write) = winner::of(run, incident) {
+        let role = if incident.lost_write().is_some() {
+            Role::Involved
+        } else {
+            Role::Context
+        };
+        chosen.insert(write.invoke, describe(&run.history, &names, &write, role));
     }
 
     // If a client has met a loss earlier, the final read would only stretch the table.

@@ -44,7 +44,7 @@ pub(super) fn damage_behind(cause: &Cause, run: Records<'_>) -> Option<Excuse> {
 
     // Of a command's lines only the first of each kind is on record, so it may have printed this one at other times too.
     let is_dated = line.log != logs::OF_ACTIONS;
-    let is_about_damage = DAMAGE.is_match(&line.text) || names_file(&line.text, file.kind);
+    let is_about_damage = DAMAGE.is_match(&line.text) || file.is_named_in(&line.text);
 
     let fault = file.fault.into();
     Some(if is_dated && is_about_damage {
@@ -55,17 +55,6 @@ pub(super) fn damage_behind(cause: &Cause, run: Records<'_>) -> Option<Excuse> {
     } else {
         Excuse::PossibleDamage { fault }
     })
-}
-
-/// Returns true if a word of a line is the name of a file of this kind.
-fn names_file(line: &str, kind: &str) -> bool {
-    let name = kind.rsplit('/').next().unwrap_or_default();
-    let mut words = line.split(|letter: char| !letter.is_alphanumeric() && !"._-".contains(letter));
-
-    // A name that is only a number would match each word.
-    name.contains(char::is_alphabetic)
-        && glob::Pattern::new(name)
-            .is_ok_and(|name| words.any(|word| name.matches(word.trim_matches('.'))))
 }
 
 #[cfg(test)]

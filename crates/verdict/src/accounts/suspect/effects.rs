@@ -7,7 +7,7 @@ use sandbox_types::disk::Lost;
 use crate::accounts::suspect::interval::Interval;
 use crate::accounts::{Run, losses};
 use crate::metrics::fault_windows::Window;
-use records::faults::{self, Capability, Facts, Family};
+use records::faults::{self, Capability, DamagedFile, Facts, Family};
 use records::run::observation::{Harm, Observation};
 
 /// A fault with a measured effect.
@@ -25,6 +25,14 @@ struct Records<'a> {
     /// The sender and the receiver of each link that it cut.
     cuts: BTreeSet<[&'a str; 2]>,
     losses: Vec<Loss<'a>>,
+    /// The files that it corrupted, each with its node.
+    corrupted: Vec<(&'a str, DamagedFile<'a>)>,
+}
+
+/// The node on which a fault has damaged a file, and the time.
+pub(super) struct Damage<'a> {
+    pub(super) node: &'a str,
+    pub(super) at_ns: u64,
 }
 
 /// A power loss that took something.
@@ -47,7 +55,8 @@ pub(super) fn measured<'a>(run: &'a Run, windows: &[Window<'a>]) -> Vec<Effect<'
     for window in windows {
         let injection = window.injection;
         let facts = faults::of(&injection.fault);
-        let records = records.remove(&injection.id).unwrap_or_default();
+        let mut records = records.remove(&injection.id).unwrap_or_default();
+        records.corrupted = corrupted_files(run, window, &records.harms);
 
         // The heal measures the effect. A scenario that misses its goal has none, but its steps have acted.
         let counts_harms = facts.is_scenario || injection.healed_ns.is_none();
@@ -117,6 +126,22 @@ fn records_by_fault(run: &Run) -> BTreeMap<u64, Records<'_>> {
         }
     }
     all
+}
+
+/// Returns the files that a fault has corrupted. Such a fault first kills the node.
+fn corrupted_files<'a>(
+    run: &Run,
+    window: &Window<'a>,
+    harms: &[(&'a str, Harm)],
+) -> Vec<(&'a str, DamagedFile<'a>)> {
+    let injections = std::slice::from_ref(window.injection);
+
+    let mut corrupted = Vec::new();
+    for (node, _) in harms.iter().filter(|(_, harm)| *harm == Harm::Kill) {
+        let files = faults::damaged_files(node, injections, &run.observations);
+        corrupted.extend(files.into_iter().map(|file| (*node, file)));
+    }
+    corrupted
 }
 
 /// Returns the nodes on which a fault acted. None stand for the whole cluster.
@@ -189,12 +214,35 @@ impl Effect<'_> {
         let names = self.window.injection.names();
         let mut errors = names.flat_map(|name| faults::of(name).errors);
 
-        let own_losses = self.records.losses.iter();
-        let mut files = own_losses
-            .filter(|loss| interval.has_node(loss.node) && interval.contains(loss.at_ns))
-            .flat_map(|loss| &loss.lost.files)
-            .flat_map(losses::file_names);
+        errors.any(|error| lowercase.contains(error))
+            || self
+                .damage_named_in(line)
+                .iter()
+                .any(|damage| interval.has_node(damage.node) && interval.contains(damage.at_ns))
+    }
 
-        errors.any(|error| lowercase.contains(error)) || files.any(|file| line.contains(file))
+    /// Returns where and when it has damaged a file that a line of a log names.
+    pub(super) fn damage_named_in(&self, line: &str) -> Vec<Damage<'_>> {
+        let mut found = Vec::new();
+
+        for loss in &self.records.losses {
+            let mut names = loss.lost.files.iter().flat_map(losses::file_names);
+            if names.any(|name| line.contains(name)) {
+                found.push(Damage {
+                    node: loss.node,
+                    at_ns: loss.at_ns,
+                });
+            }
+        }
+
+        for (node, file) in &self.records.corrupted {
+            if file.is_named_in(line) {
+                found.push(Damage {
+                    node,
+                    at_ns: file.time_ns.start,
+                });
+            }
+        }
+        found
     }
 }

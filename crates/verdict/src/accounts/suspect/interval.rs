@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checker::{Involved, Outcome};
 
-use crate::accounts::Run;
 use crate::accounts::suspect::effects::Effect;
+use crate::accounts::{Run, winner};
 use crate::failures::operations::on_key;
 use crate::metrics::leaders::{Leaders, Reign, Role};
 use crate::metrics::operations::only_reads;
 use records::node::NodeId;
+use records::plan::promises::When;
 use records::result::account::{Incident, Kind, Operation};
 use records::run::observation::Observation;
 
@@ -107,7 +108,11 @@ impl<'a> Intervals<'a> {
             (Kind::NoRecovery, Some(node)) => self.of_silent_node(incident, node, effects),
             // The node that lags need not be the broken one, and only the start showed that all nodes work together.
             (Kind::NoRecovery, None) => Some(Interval::of_cluster(0, incident.certain_ns?)),
-            _ if has_operations => self.of_operations(incident),
+            _ if has_operations => {
+                let mut interval = self.of_operations(incident)?;
+                self.add_winner(&mut interval, incident, effects);
+                Some(interval)
+            }
             (_, node) => {
                 let at_ns = incident.at_ns?;
                 let certain_ns = incident.certain_ns.unwrap_or(u64::MAX);
@@ -189,6 +194,37 @@ impl<'a> Intervals<'a> {
             to_ns,
             nodes: of_proof.chain(of_pair).collect(),
         }))
+    }
+
+    /// Adds the node of the write that has won over a lost write. A fault may have kept the two writers apart.
+    fn add_winner(&self, interval: &mut Interval, incident: &Incident, effects: &[Effect<'_>]) {
+        let Some(winner) = incident
+            .lost_write()
+            .and_then(|_| winner::of(self.run, incident))
+        else {
+            return;
+        };
+        let Some(node) = winner
+            .node
+            .as_deref()
+            .filter(|node| !interval.has_node(node))
+        else {
+            return;
+        };
+        interval.nodes.insert(node.to_owned());
+
+        // If reads may be stale, no reply shows that the winner had reached the other nodes before the loser began. So
+        // the failure begins with the winner, if a fault acted on the writers at that moment.
+        let at_winner = Interval {
+            from_ns: winner.start_ns,
+            to_ns: winner.end_ns.unwrap_or(winner.start_ns),
+            nodes: interval.nodes.clone(),
+        };
+        if self.run.plan.promised().stale_reads == When::Always
+            && effects.iter().any(|effect| effect.reaches(&at_winner))
+        {
+            interval.from_ns = interval.from_ns.min(winner.start_ns);
+        }
     }
 
     /// Returns the last time at which the data was right on the node of the `wrong` reply.

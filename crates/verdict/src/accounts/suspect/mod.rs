@@ -1,7 +1,8 @@
 //! Names the suspect of an incident: the one fault that has a link to it.
 //!
 //! A fault has a link if it had a measured effect, on the failure's nodes or data, between the last good and the first bad
-//! observation. Nearness in time is no link. If no fault or several have one, the account lists faults and names none.
+//! observation. Damage can lie unnoticed in a file, so a fault that damaged the file which a node names has a link at any
+//! distance. Nearness in time is no link. If no fault or several have one, the account lists faults and names none.
 
 mod effects;
 mod interval;
@@ -53,7 +54,10 @@ impl<'a> Search<'a> {
         if incident.blame == Blame::CrashState {
             return;
         }
-        let interval = self.intervals.of(incident, &self.effects);
+        let mut interval = self.intervals.of(incident, &self.effects);
+        if let Some(interval) = &mut interval {
+            self.extend_to_damage(interval, incident);
+        }
 
         incident.interval_ns = interval
             .as_ref()
@@ -62,6 +66,32 @@ impl<'a> Search<'a> {
             Some(interval) => self.blame(incident, &interval),
             None => Blame::Unknown,
         };
+    }
+
+    /// Lets an interval begin with the last damage to a file that the failed node names. That the node worked afterwards
+    /// shows only that it had not read the file yet.
+    fn extend_to_damage(&self, interval: &mut Interval, incident: &Incident) {
+        let Some((line, node)) = incident.line.as_ref().zip(incident.node_id.as_deref()) else {
+            return;
+        };
+
+        // A fault whose own error is in the line explains the line better, as a full disk does with "cannot write wal.log".
+        let is_explained = self
+            .effects
+            .iter()
+            .any(|effect| effect.reaches(interval) && effect.explains(&line.text, interval));
+        if is_explained {
+            return;
+        }
+
+        let last_damage_ns = self
+            .effects
+            .iter()
+            .flat_map(|effect| effect.damage_named_in(&line.text))
+            .filter(|damage| damage.node == node && damage.at_ns < interval.from_ns)
+            .map(|damage| damage.at_ns)
+            .max();
+        interval.from_ns = last_damage_ns.unwrap_or(interval.from_ns);
     }
 
     fn blame(&self, incident: &Incident, interval: &Interval) -> Blame {

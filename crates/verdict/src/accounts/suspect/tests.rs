@@ -6,11 +6,13 @@ use checker::linearizable::Linearizable;
 use checker::{AnomalyKind, Checker as _, Event, History, Kind as EventKind, Process};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use sandbox_types::disk::{Change, Lost, LostChange};
 use serde_json::{Value, json};
 
 use crate::accounts::{self, Run};
 use crate::fixture;
-use records::result::account::{Blame, Incident, Kind};
+use records::plan::promises::When;
+use records::result::account::{Blame, Incident, Kind, Role};
 use records::run::injection::Injection;
 use records::run::observation::{Harm, Observation};
 
@@ -470,4 +472,93 @@ fn a_failed_upgrade_that_restarted_the_node_has_a_link_to_its_crash() {
 
     let crash = of_n1(Kind::Crash, 160, 160);
     assert_eq!(of_incident(run, crash), Answer::Named(100));
+}
+
+/// Returns a run in which n1 acknowledges 2 after n2 has acknowledged 1, and then reads 1.
+fn split_brain(fault: Fault) -> Run {
+    let steps = [write(100, "n2", 1), write(300, "n1", 2), read(900, "n1", 1)];
+    let mut run = run_of(&steps, &[fault]);
+
+    // As in the final reads, the proof has only the lost write and the read.
+    let violation = &mut run.verdicts[0].violations[0];
+    violation.anomaly = AnomalyKind::LostWrite.into();
+    violation.operations = [1, 2]
+        .map(|number| checker::Involved::new(&run.history, number, true))
+        .into();
+    run
+}
+
+#[test]
+fn the_write_that_won_belongs_to_the_failure() {
+    let run = fixture::judged(split_brain(fault("partition", "n2", 50, 800)));
+    assert_eq!(answer(&run.incidents[0]), Answer::Named(50));
+
+    let account = accounts::of(&run, &run.incidents[0]);
+    assert_eq!(account.operations[0].words, "write 1");
+    assert_eq!(account.operations[0].role, Role::Involved);
+
+    let elsewhere = split_brain(fault("partition", "n3", 50, 800));
+    assert_eq!(of_history(elsewhere), Answer::Unlinked(vec![50]));
+}
+
+#[test]
+fn a_fault_during_the_winning_write_counts_only_if_replicas_may_lag() {
+    for (stale_reads, expected) in [
+        (When::Always, Answer::Named(50)),
+        (When::Never, Answer::Unlinked(Vec::new())),
+    ] {
+        let mut run = split_brain(fault("partition", "n2", 50, 200));
+        run.plan.contract.promises.stale_reads = stale_reads;
+        assert_eq!(of_history(run), expected);
+    }
+}
+
+#[test]
+fn the_fault_that_damaged_the_named_file_is_the_suspect_however_long_ago() {
+    let faults = [
+        fault("power-loss", "n1", 1_000, 1_100),
+        fault("clock-skew", "n1", 8_000, 9_500),
+        fault("disk-full", "n1", 8_500, 8_600),
+    ];
+
+    for (damaged_node, text, expected) in [
+        ("n1", "000007.sst is too short", Answer::Named(1_000)),
+        (
+            "n2",
+            "000007.sst is too short",
+            Answer::Several(vec![8_000, 8_500]),
+        ),
+        (
+            "n1",
+            "000008.sst is too short",
+            Answer::Several(vec![8_000, 8_500]),
+        ),
+        (
+            "n1",
+            "000007.sst: no space left on device",
+            Answer::Named(8_500),
+        ),
+    ] {
+        let mut run = run_of(&[write(8_200, "n1", 1)], &faults);
+        run.observations.push(Observation::PowerLoss {
+            fault: 0,
+            time_ns: 1_000 * MS,
+            node: damaged_node.into(),
+            lost: Lost {
+                files: vec![LostChange {
+                    path: "db/000007.sst".into(),
+                    lost: Change::Creation,
+                    models: Default::default(),
+                }],
+                ..Lost::default()
+            },
+        });
+
+        let line = json!({"log": "nodes/n1.log", "offset": 0, "number": 1, "text": text, "message": text, "sign": "error"});
+        let crash = Incident {
+            line: serde_json::from_value(line).unwrap(),
+            ..of_n1(Kind::Crash, 9_000, 9_000)
+        };
+        assert_eq!(of_incident(run, crash), expected, "{text}");
+    }
 }
