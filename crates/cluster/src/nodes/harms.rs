@@ -37,6 +37,13 @@ impl Cluster {
         }
     }
 
+    /// Returns what the injected fault `owner` has done to each node so far.
+    pub fn harms_of(&self, owner: u64) -> Vec<(NodeId, Harm)> {
+        let harms = lock(&self.harms);
+        let own = harms.iter().filter(|(fault, ..)| *fault == owner);
+        own.map(|(_, node, harm)| (*node, *harm)).collect()
+    }
+
     /// Notes that the injected fault `owner` has done this harm to a node.
     pub fn record_harm(&self, owner: u64, node: NodeId, harm: Harm) {
         if lock(&self.harms).insert((owner, node, harm)) {

@@ -120,6 +120,13 @@ impl Injector for Partition {
             nodes.insert(0, node);
         }
         let leader = view.leader.unwrap_or(nodes[0]);
+
+        // A report must not speak of a leader that the database does not have.
+        let drawn = match drawn {
+            Split::IsolateLeader | Split::Primaries if view.knows_no_leader() => Split::IsolateOne,
+            Split::LeaderWithOne if view.knows_no_leader() => Split::Halves,
+            _ => drawn,
+        };
         let shape = settings.word("shape").unwrap_or(drawn);
         // Other services stay with the larger side, or reach both. Only then can a router ask a deposed leader.
         let may_vary = nodes.len() > 1

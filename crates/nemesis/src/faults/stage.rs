@@ -11,7 +11,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use crate::faults::prelude::*;
 use cluster::health::cores::Standstill;
 use cluster::health::recovery;
-use records::run::observation::NodeStatus;
+use records::run::observation::{Harm, NodeStatus};
 
 /// Pause between two looks for an event.
 pub(super) const LOOK: Duration = Duration::from_millis(5);
@@ -26,6 +26,29 @@ const RIVAL_SIDES: f64 = 0.7;
 
 /// Time of a failover, unless the setting or the system file names one.
 const USUAL_FAILOVER: Duration = Duration::from_secs(1);
+
+/// Says what a scenario has done to nodes, in a clause for each kind of harm: `paused n1 and n2`.
+pub(super) fn describe_harms(harms: &[(NodeId, Harm)]) -> Vec<String> {
+    // The counters of the links say more about a cut, and each power loss adds its own words to an effect.
+    const VERBS: [(Harm, &str); 6] = [
+        (Harm::Kill, "killed"),
+        (Harm::Term, "terminated"),
+        (Harm::Pause, "paused"),
+        (Harm::DiskStall, "stalled the disk of"),
+        (Harm::DiskFull, "filled the disk of"),
+        (Harm::DiskError, "failed the disk of"),
+    ];
+
+    let mut clauses = Vec::new();
+    for (kind, verb) in VERBS {
+        let of_kind = harms.iter().filter(|(_, harm)| *harm == kind);
+        let nodes = Vec::from_iter(of_kind.map(|(node, _)| *node));
+        if !nodes.is_empty() {
+            clauses.push(format!("{verb} {}", list(&nodes)));
+        }
+    }
+    clauses
+}
 
 /// The setting `failover`.
 pub(super) const FAILOVER: Setting = Setting::new("failover", Kind::Time, "")

@@ -28,6 +28,11 @@ impl View {
 }
 
 impl View {
+    /// Returns true if no node claims to lead, so that a fault on the leader hits any node.
+    pub(super) fn knows_no_leader(&self) -> bool {
+        self.leader.is_none() && self.primaries.is_empty()
+    }
+
     /// Names the victim of a scenario about the leader. Where no node leads, the scenario takes any.
     pub(super) fn leader_in_words(&self) -> &'static str {
         if self.leader.is_some() {
@@ -105,6 +110,14 @@ pub(super) fn victims(
             view.everyone.clone()
         }
         Shape::All => view.nodes.clone(),
+    };
+
+    // A report must not speak of a leader that the database does not have.
+    let is_random = matches!(shape, Shape::Leader | Shape::Primaries) && view.knows_no_leader();
+    let shape = if is_random && !is_asked {
+        Shape::One
+    } else {
+        shape
     };
     (shape.word(), sorted(chosen))
 }

@@ -18,6 +18,7 @@ use super::stage::{self, Props, Stage};
 use cluster::deployment::actions::ADD_MEMBER;
 use disks::Failing;
 pub(super) use followers::run_an_action;
+use records::run::observation::Harm;
 
 /// The fault `link-scenario`.
 pub const LINK_SCENARIO: Fault = Fault {
@@ -283,10 +284,26 @@ impl Injector for LinkScenario {
         sprung?;
 
         let did = self.props.clear(cluster, fault, before)?;
-        let effect = format!("{} dropped, {} bytes held", amount(&did.dropped), did.held);
+        let effect = describe_effect(&cluster.harms_of(fault.id), &did);
 
         Ok((fault.counted() > 0).then(|| effect_on(cluster, effect)))
     }
+}
+
+/// Says what the steps of a scenario have done to the nodes and to their links.
+fn describe_effect(harms: &[(NodeId, Harm)], links: &Counters) -> String {
+    let mut clauses = stage::describe_harms(harms);
+    if links.dropped.bytes > 0 {
+        clauses.push(format!("{} dropped", amount(&links.dropped)));
+    }
+    if links.held > 0 {
+        clauses.push(format!("{} bytes held", links.held));
+    }
+
+    if clauses.is_empty() {
+        return "played to its end, and no traffic was dropped or held".into();
+    }
+    clauses.join(", ")
 }
 
 impl LinkScenario {
@@ -337,4 +354,22 @@ fn disks_fail_only_as_far_as_the_promises_allow() {
     let check = |text| admits(&parsed(text), &View::default());
     assert!(check("link-scenario:damaged-copy").is_err());
     assert!(check("link-scenario").is_ok());
+}
+
+#[test]
+fn the_effect_of_a_scenario_has_its_pauses_and_kills() {
+    let harms = [
+        (NodeId(1), Harm::Pause),
+        (NodeId(2), Harm::Kill),
+        (NodeId(2), Harm::Partition),
+        (NodeId(3), Harm::Kill),
+    ];
+    let mut links = Counters::default();
+    assert_eq!(describe_effect(&harms[..1], &links), "paused n1");
+
+    links.held = 70;
+    assert_eq!(
+        describe_effect(&harms, &links),
+        "killed n2 and n3, paused n1, 70 bytes held"
+    );
 }

@@ -13,7 +13,7 @@ mod wiring;
 
 use super::membership::restored;
 use super::prelude::*;
-use super::stage::{Props, Stage};
+use super::stage::{self, Props, Stage};
 use cluster::deployment::BoxFuture;
 use roles::{Played, Stopped};
 
@@ -167,7 +167,10 @@ impl Injector for Scenario {
             "rival-changes" => restored(cluster).await.1,
             _ => String::new(),
         };
-        let effect = || format!("played to its end, {} dropped{missing}", amount(&dropped));
-        Ok((fault.counted() > 0 && dropped.bytes > 0).then(effect))
+
+        let mut clauses = stage::describe_harms(&cluster.harms_of(fault.id));
+        clauses.push(format!("{} dropped{missing}", amount(&dropped)));
+        let effect = format!("played to its end, {}", clauses.join(", "));
+        Ok((fault.counted() > 0 && dropped.bytes > 0).then_some(effect))
     }
 }

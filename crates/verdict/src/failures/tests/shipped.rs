@@ -176,7 +176,6 @@ const ZOOKEEPER: [&str; 2] = ["3.9.3", "3.10.0"];
 
 const WATCH: Shows = Shows::Symptom(Class::Anomaly, "watch", "change out of order");
 const LEASE: Shows = Shows::Symptom(Class::Anomaly, "lease", "lease that ended early");
-const STALLED: &str = "leader failed to send out heartbeat on time; took too long";
 const TORN_TRX_SYS: Shows = Shows::Line(
     "exited with 2",
     "[InnoDB] [FATAL] Unable to read page [page id: space=0, page number=5] into the buffer pool",
@@ -193,8 +192,8 @@ const TRUNCATED: &str = "WARN Learner - Truncating log to get in sync with the l
 const BUGS: &[Bug] = &[
     bug("etcd", ["3.4.24", "3.4.25"], "partition", WATCH),
     bug("etcd", ["3.5.7", "3.5.8"], "partition", WATCH),
-    bug("etcd", ["3.4.30", "3.4.31"], "pause", LEASE).after(STALLED),
-    bug("etcd", ["3.5.12", "3.5.13"], "pause", LEASE).after(STALLED),
+    bug("etcd", ["3.4.30", "3.4.31"], "pause", LEASE),
+    bug("etcd", ["3.5.12", "3.5.13"], "pause", LEASE),
 
     bug("galera:safe", GALERA, "kill", Shows::Line(
         "", "2 [ERROR] WSREP: Writeset deserialization failed: Unsupported WS version: 0", ["version: 0", "version: 7"])),
