@@ -75,7 +75,7 @@ pub fn sentences(finding: &Finding) -> Vec<String> {
     .concat()
 }
 
-/// Returns those sentences with the calls, as lines for the terminal.
+/// Returns all that [`short_text`] leaves out, with the calls, as lines for the terminal.
 pub fn lines(finding: &Finding) -> Vec<String> {
     let said = Statements::of(finding, TERMINAL);
     let width = said
@@ -90,7 +90,6 @@ pub fn lines(finding: &Finding) -> Vec<String> {
         line.trim_end().replace('`', "")
     });
     [
-        said.answer,
         said.shown,
         said.observed,
         calls.collect(),

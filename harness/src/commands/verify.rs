@@ -15,7 +15,9 @@ use crate::series;
 use console::exit::{self, Error, RunVerdict};
 use console::stdout::{self, print_line};
 use records::cannot_write;
-use verdict::findings::{Answer, Finding, Memory, Night, State, Summary, Tolerance};
+use verdict::findings::{
+    Answer, Finding, Memory, Night, SavedStateAnswer, State, Summary, Tolerance,
+};
 
 /// Repeats a finding as often as its rate demands. Returns its own exit code if it shows, 0 if it is gone, and else 2.
 ///
@@ -92,24 +94,32 @@ pub fn on_saved_state(
     options: &RunOptions,
     ci: &Ci<'_>,
 ) -> Result<RunVerdict, Error> {
-    let (of_copy, directory) = run::run(options)?;
-    let has_failed = !matches!(of_copy, RunVerdict::Valid | RunVerdict::Unknown);
-    let verdict = if has_failed {
-        of_copy
-    } else {
-        RunVerdict::Unknown
+    let (reported, directory) = run::run(options)?;
+    let failures = series::record::read(&directory, &options.plan, reported).failures;
+    let answer = finding.answer_of_saved_state(&failures);
+
+    let title = finding.title();
+    let (verdict, text) = match &answer {
+        SavedStateAnswer::StillThere => (
+            finding.symptom().class.verdict(),
+            format!("STILL THERE: {title}. A copy has failed on its saved crash state."),
+        ),
+        SavedStateAnswer::OtherFailure(other) => (
+            RunVerdict::Unknown,
+            format!(
+                "UNKNOWN: {title}. The copy on its saved crash state has failed in another way: {other}."
+            ),
+        ),
+        SavedStateAnswer::NoFailure => (
+            RunVerdict::Unknown,
+            format!(
+                "UNKNOWN: {title}. No copy has failed on its saved crash state this time; --repeat 5 runs the whole test."
+            ),
+        ),
     };
     ci.publish_stored(options, [(&*directory, verdict)])?;
 
-    let title = finding.title();
-    let text = if has_failed {
-        format!("STILL THERE: {title}. A copy has failed on its saved crash state.")
-    } else {
-        format!(
-            "UNKNOWN: {title}. No copy has failed on its saved crash state this time; --repeat 5 runs the whole test."
-        )
-    };
-    let report = has_failed.then(|| directory.join(records::REPORT));
+    let report = (answer != SavedStateAnswer::NoFailure).then(|| directory.join(records::REPORT));
     announce(finding, options, &text, verdict, report);
     Ok(verdict)
 }
@@ -174,7 +184,7 @@ fn why_unknown(finding: &Finding) -> String {
     match &finding.doubt {
         Some(doubt) if finding.tonight.inconclusive > finding.tonight.passed => format!("Reason: {doubt}."),
         _ if finding.is_unchanged => {
-            "Reason: the programs, the system file, the commands and the flags are those with which it last failed.".into()
+            "Reason: the programs, the system file, the commands and the flags are those with which it last failed. If you have changed something else, add --assume-changed.".into()
         }
         _ if finding.passes_needed().is_none() => "Reason: it never reproduced, so valid replays show nothing.".into(),
         _ => "Reason: too few valid replays.".into(),

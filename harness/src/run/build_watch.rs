@@ -11,10 +11,12 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use crate::run::images;
+use serde::{Deserialize, Serialize};
+
 use crate::run::options::RunOptions;
+use crate::run::{images, python_packages};
 use cluster::deployment::Deployment;
-use cluster::os::program_files;
+use cluster::os::program_files::{self, PythonProgram};
 use console::exit::Error;
 use records::cannot_write;
 use records::node::NodeId;
@@ -37,10 +39,19 @@ const LARGEST_SCRIPT_BYTES: u64 = 64 << 10;
 /// Most entries of a directory and those below it that a search for helpers visits.
 const MOST_VISITED: usize = 2000;
 
+/// The content of `build.json`.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct BuildFile {
+    #[serde(flatten)]
+    build: Build,
+    /// The digest of each file behind `build.seen`, by its path. A journal would grow too much with these paths.
+    files: BTreeMap<String, u32>,
+}
+
 /// The watch of one run.
 pub(super) struct BuildWatch {
-    build: Build,
-    seen: Arc<Mutex<BTreeMap<String, u32>>>,
+    found: Arc<Mutex<BuildFile>>,
     /// Dropping it ends the thread.
     _running: mpsc::Sender<()>,
 }
@@ -83,14 +94,20 @@ impl BuildWatch {
         let build = Build {
             choices: Build::digest_of_choices(plan) ^ (of_values & 0xffff),
             named: digest_of_all(&named),
-            seen: BTreeMap::new(),
+            ..Build::default()
         };
 
-        let seen = Arc::default();
+        let found = Arc::new(Mutex::new(BuildFile {
+            build,
+            files: BTreeMap::new(),
+        }));
         let (running, has_ended) = mpsc::channel();
         let looker = Looker {
-            seen: Arc::clone(&seen),
+            found: Arc::clone(&found),
             done: named.into_iter().chain(std::env::current_exe()).collect(),
+            scripts: scripts_of_system(&plan.target),
+            added: BTreeSet::new(),
+            python_programs: BTreeSet::new(),
             run: directory.canonicalize().unwrap_or(directory.into()),
             results,
             began: SystemTime::now(),
@@ -99,19 +116,25 @@ impl BuildWatch {
         let _ = std::thread::Builder::new().spawn(move || looker.look_until(&has_ended));
 
         BuildWatch {
-            build,
-            seen,
+            found,
             _running: running,
         }
     }
 
     /// Writes the digests into the run's directory. It does not wait for the thread, which a stuck process may hold up.
-    pub(super) fn finish(mut self, directory: &Path) -> Result<(), Error> {
-        self.build.seen = lock(&self.seen).clone();
-
+    pub(super) fn finish(self, directory: &Path) -> Result<(), Error> {
         let path = directory.join(build::FILE);
-        records::write_json(&path, &self.build).map_err(|error| cannot_write(&path, &error))
+        records::write_json(&path, &*lock(&self.found)).map_err(|error| cannot_write(&path, &error))
     }
+}
+
+/// Returns a library, script or package of the run in `directory` that has changed or vanished since that run.
+pub fn changed_file(directory: &Path) -> Option<String> {
+    let stored: BuildFile = records::read_json(&directory.join(build::FILE)).ok()?;
+
+    let mut files = stored.files.into_iter();
+    let (path, _) = files.find(|(path, earlier)| digest(path.as_ref()) != Some(*earlier))?;
+    Some(path)
 }
 
 /// Returns a digest of the program under test, its system file, and the files that these name.
@@ -129,6 +152,19 @@ pub(super) fn digest_of_program(target: &Target) -> u32 {
     }
     named.extend(mentioned_by(&named));
     digest_of_all(&named)
+}
+
+/// Returns the scripts in interpreted languages that the system file of a target names.
+fn scripts_of_system(target: &Target) -> BTreeSet<PathBuf> {
+    let file = databases::file::path_in(&target.system);
+    let mut scripts = file.map(code_named_in).unwrap_or_default();
+
+    scripts.retain(|script| {
+        IMPORTING
+            .iter()
+            .any(|ending| script.extension() == Some(ending.as_ref()))
+    });
+    scripts
 }
 
 /// Returns the user's commands with the helpers beside them, and the programs of the user's checks.
@@ -229,9 +265,15 @@ fn importable_by(script: &Path) -> Vec<PathBuf> {
 }
 
 struct Looker {
-    seen: Arc<Mutex<BTreeMap<String, u32>>>,
+    found: Arc<Mutex<BuildFile>>,
     /// Paths that need no further look.
     done: BTreeSet<PathBuf>,
+    /// The scripts that the system file names. A process that has left its directory no longer shows where its script is.
+    scripts: BTreeSet<PathBuf>,
+    /// Real paths of the files that count already. A file that counted twice would cancel its own digest.
+    added: BTreeSet<PathBuf>,
+    /// Programs whose packages need no further look.
+    python_programs: BTreeSet<PythonProgram>,
     run: PathBuf,
     /// Directory of all runs.
     results: PathBuf,
@@ -240,6 +282,10 @@ struct Looker {
 
 impl Looker {
     fn look_until(mut self, has_ended: &mpsc::Receiver<()>) {
+        for script in self.scripts.clone() {
+            self.add(&script);
+        }
+
         let mut pause = FIRST_LOOK;
         while has_ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
             pause *= 2;
@@ -250,13 +296,51 @@ impl Looker {
                     self.add(&path);
                 }
             }
+
+            for program in program_files::python_programs() {
+                if self.python_programs.insert(program.clone()) {
+                    self.add_packages(&program);
+                }
+            }
         }
     }
 
-    fn add(&self, path: &Path) -> Option<()> {
+    fn add_packages(&self, program: &PythonProgram) {
+        let mut scripts = Vec::new();
+        for script in program
+            .scripts
+            .iter()
+            .filter(|script| !script.starts_with(&self.run))
+        {
+            let mut named = self.scripts.iter();
+            let moved =
+                named.find(|named| !script.exists() && named.file_name() == script.file_name());
+            scripts.extend(importable_by(moved.unwrap_or(script)));
+        }
+        let mut search_path = program.search_path.clone();
+        search_path.retain(|place| !place.starts_with(&self.run));
+
+        // Two programs may import packages of one name from different places, so each program has its own entries.
+        let importer = program.name();
+        for (name, sources) in
+            python_packages::imported_by(&scripts, &program.modules, &search_path)
+        {
+            let digest = self.note_files(&sources);
+            lock(&self.found)
+                .build
+                .seen
+                .insert(format!("{importer} imports {name}"), digest);
+        }
+    }
+
+    fn add(&mut self, path: &Path) -> Option<()> {
         // A file that the run has written is no part of the build.
         let metadata = fs::metadata(path).ok()?;
         if !metadata.is_file() || metadata.modified().ok()? > self.began {
+            return None;
+        }
+
+        if !self.added.insert(path.canonicalize().ok()?) {
             return None;
         }
 
@@ -267,15 +351,29 @@ impl Looker {
             files.extend(beside.filter(|file| file.extension() == Some(ending)));
         }
 
-        let digest = digest_of_all(&files);
+        let digest = self.note_files(&files);
 
         // A new release of a library often has its version in its name.
         let name = path
             .file_name()?
             .to_string_lossy()
             .replace(|letter: char| letter.is_ascii_digit(), "");
-        *lock(&self.seen).entry(name).or_default() ^= digest;
+        *lock(&self.found).build.seen.entry(name).or_default() ^= digest;
         Some(())
+    }
+
+    /// Notes the digest of each of these files, and returns the same sum as [`digest_of_all`].
+    fn note_files<'a>(&self, paths: impl IntoIterator<Item = &'a PathBuf>) -> u32 {
+        let mut sum: u32 = 0;
+        for path in paths {
+            if let Some(digest) = digest(path) {
+                sum = sum.wrapping_add(digest);
+                lock(&self.found)
+                    .files
+                    .insert(path.display().to_string(), digest);
+            }
+        }
+        sum
     }
 }
 
@@ -378,4 +476,25 @@ fn only_the_scripts_that_a_system_file_may_run_are_part_of_its_program() {
 
     write("log.py", "SYNCS = True");
     assert_ne!(digest_of_program(&target), first);
+}
+
+#[test]
+fn a_library_that_was_rebuilt_or_removed_has_changed() {
+    let run = tempfile::tempdir().unwrap();
+    let library = run.path().join("libstore.so");
+    let name = library.display().to_string();
+    fs::write(&library, "no fsync").unwrap();
+
+    let stored = BuildFile {
+        files: [(name.clone(), digest(&library).unwrap())].into(),
+        ..BuildFile::default()
+    };
+    records::write_json(&run.path().join(build::FILE), &stored).unwrap();
+    assert_eq!(changed_file(run.path()), None);
+
+    fs::write(&library, "fsync").unwrap();
+    assert_eq!(changed_file(run.path()), Some(name.clone()));
+
+    fs::remove_file(&library).unwrap();
+    assert_eq!(changed_file(run.path()), Some(name));
 }

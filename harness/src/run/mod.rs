@@ -24,6 +24,7 @@ mod pacing;
 mod panics;
 mod phases;
 pub mod progress;
+mod python_packages;
 mod readers;
 pub mod repeat_command;
 pub mod sought;

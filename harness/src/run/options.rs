@@ -62,6 +62,8 @@ pub struct RunOptions {
     pub known: Known,
     /// What it looks for, if it follows up on a finding.
     pub sought: Option<Sought>,
+    /// True if the user says that the program differs from the one with which earlier findings failed.
+    pub assumes_change: bool,
     /// Directory in which the runs of a series note the functions that they reach. `None` if coverage is off.
     pub coverage: Option<PathBuf>,
     /// The state on which a replay starts a copy, in place of a test.

@@ -136,6 +136,7 @@ pub fn execute() -> Result<RunVerdict, Error> {
         notes: Vec::new(),
         warnings: Vec::new(),
         swarm: None,
+        assumes_change: false,
         earlier: handed.earlier,
         known: Known::from_text(handed.known),
         sought: handed.sought,

@@ -68,6 +68,7 @@ impl Series for Equal {
             shown: OutputOptions::default(),
             sandbox: Default::default(),
             repeat: 1,
+            assumes_change: false,
             variables: Variables::read(&variables).unwrap(),
             keep: Keep::All,
             command: Default::default(),

@@ -9,14 +9,15 @@ use crate::series::record;
 use records::result::not_tested::{NotTested, Omission};
 use records::run::assertions::{Assertion, Claim};
 use records::run::{load, observation};
-use records::series::exercise::Exercise;
+use records::series::exercise::{EarlyEnd, Exercise};
 use records::series::record::Record;
+use verdict::failures::Known;
 
 /// Most time of a failed recovery that counts as overtime. A control need not wait out the whole limit.
 const LONGEST_WAIT: Duration = Duration::from_secs(15);
 
 /// Returns the exercise of the run in `directory`.
-pub(super) fn of(record: &Record, directory: &Path) -> Exercise {
+pub(super) fn of(record: &Record, directory: &Path, known: &Known) -> Exercise {
     let verdicts = record::verdict(directory)
         .into_iter()
         .flat_map(|file| file.verdicts);
@@ -47,7 +48,22 @@ pub(super) fn of(record: &Record, directory: &Path) -> Exercise {
             .collect(),
         crowd: record.took_s / record.share_s.max(0.001),
         overtime: overtime(directory).unwrap_or_default(),
+        ended_early: early_end(record, directory, known),
     }
+}
+
+fn early_end(record: &Record, directory: &Path, known: &Known) -> Option<EarlyEnd> {
+    if load::ending(directory).ok()??.stopped_by_violation {
+        return Some(EarlyEnd::Run);
+    }
+
+    // The search through the crash states goes on only past a known failure.
+    let mut failures = record.failures.iter();
+    failures
+        .any(|failure| {
+            failure.circumstances.crash_state.is_some() && known.entry(failure).is_none()
+        })
+        .then_some(EarlyEnd::CrashStates)
 }
 
 /// An `unreachable` holds by not being reached, so only its absence can count.

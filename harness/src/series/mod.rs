@@ -328,8 +328,11 @@ impl<S: Source> Series for Loop<'_, S> {
             build: Build::of_run(&outcome.folder),
             ..record::of_job(&job, &outcome, starved_s)
         };
+        if let Some(build) = &mut record.build {
+            build.is_assumed_changed = job.options.assumes_change;
+        }
         if job.purpose.is_about_finding() {
-            record.exercise = Some(exercise::of(&record, &outcome.folder));
+            record.exercise = Some(exercise::of(&record, &outcome.folder, &job.options.known));
         }
 
         self.poll_coverage();

@@ -14,6 +14,94 @@ const MOST_PROCESSES: usize = 1000;
 ///
 /// Processes in containers are left out, because their paths belong to an image.
 pub fn below_this_process() -> BTreeSet<PathBuf> {
+    let mut files = BTreeSet::new();
+    for process in descendants() {
+        files.extend(mapped_code(&process));
+        files.extend(arguments(&process));
+        files.extend(open_jars(&process));
+    }
+    files
+}
+
+/// What a Python interpreter runs, and where it finds installed packages.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PythonProgram {
+    /// The scripts among its arguments.
+    pub scripts: Vec<PathBuf>,
+    /// The module after `-m`, if it has one.
+    pub modules: Vec<String>,
+    /// Directories of packages, in the order of the search. Some may not exist.
+    pub search_path: Vec<PathBuf>,
+}
+
+impl PythonProgram {
+    /// Returns a name that is the same on each machine.
+    pub fn name(&self) -> String {
+        let scripts = self
+            .scripts
+            .iter()
+            .filter_map(|script| script.file_name()?.to_str());
+        let mut names = self.modules.iter().map(String::as_str).chain(scripts);
+        names.next().unwrap_or_default().into()
+    }
+}
+
+/// Returns the Python programs among the same processes.
+pub fn python_programs() -> Vec<PythonProgram> {
+    let processes = descendants();
+    processes
+        .iter()
+        .filter_map(|process| python_program(process))
+        .collect()
+}
+
+fn python_program(process: &Path) -> Option<PythonProgram> {
+    let interpreter = fs::read_link(process.join("exe")).ok()?;
+    let python = interpreter
+        .file_name()?
+        .to_str()
+        .filter(|name| name.starts_with("python"))?;
+    let directory = fs::read_link(process.join("cwd")).ok()?;
+    let words = strings_in(&process.join("cmdline"));
+
+    let mut search_path = Vec::new();
+    for variable in strings_in(&process.join("environ")) {
+        if let Some(places) = variable.strip_prefix("PYTHONPATH=") {
+            search_path.extend(places.split(':').map(|place| directory.join(place)));
+        }
+    }
+
+    // The interpreter of a virtual environment is only a link, so the command line alone names that environment.
+    for program in [directory.join(words.first()?), interpreter.clone()] {
+        let prefix = program.ancestors().nth(2).unwrap_or(&program);
+        search_path.extend([
+            prefix.join(format!("lib/{python}/site-packages")),
+            prefix.join(format!("local/lib/{python}/dist-packages")),
+            prefix.join("lib/python3/dist-packages"),
+        ]);
+    }
+
+    let mut scripts = arguments(process);
+    scripts.retain(|argument| argument.extension() == Some("py".as_ref()));
+    let modules = words.windows(2).filter(|pair| pair[0] == "-m");
+    Some(PythonProgram {
+        scripts,
+        modules: modules.map(|pair| pair[1].clone()).take(1).collect(),
+        search_path,
+    })
+}
+
+/// Reads a file of strings that each end with a zero byte.
+fn strings_in(file: &Path) -> Vec<String> {
+    let bytes = fs::read(file).unwrap_or_default();
+    String::from_utf8_lossy(&bytes)
+        .split('\0')
+        .map(String::from)
+        .collect()
+}
+
+/// Returns the directories in `/proc` of the descendants that share this process's root.
+fn descendants() -> Vec<PathBuf> {
     let own = Path::new("/proc/self");
     let root = |process: &Path| {
         fs::metadata(process.join("root"))
@@ -21,7 +109,7 @@ pub fn below_this_process() -> BTreeSet<PathBuf> {
             .map(|root| (root.dev(), root.ino()))
     };
 
-    let mut files = BTreeSet::new();
+    let mut found = Vec::new();
     let mut waiting = children(own);
     for _ in 0..MOST_PROCESSES {
         let Some(process) = waiting.pop() else {
@@ -30,12 +118,10 @@ pub fn below_this_process() -> BTreeSet<PathBuf> {
         waiting.extend(children(&process));
 
         if root(&process) == root(own) {
-            files.extend(mapped_code(&process));
-            files.extend(arguments(&process));
-            files.extend(open_jars(&process));
+            found.push(process);
         }
     }
-    files
+    found
 }
 
 fn entries(directory: PathBuf) -> impl Iterator<Item = PathBuf> {

@@ -24,6 +24,9 @@ pub struct Build {
     pub named: u32,
     /// Digests of the programs, libraries and scripts that the run's processes had, by file name without its digits.
     pub seen: BTreeMap<String, u32>,
+    /// True if the user has said that it differs from all earlier builds, whatever the digests say.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_assumed_changed: bool,
 }
 
 impl Build {

@@ -31,6 +31,19 @@ pub struct Exercise {
     pub crowd: f64,
     /// Time for which the cluster lived on after the main phase. Of several runs it is the longest.
     pub overtime: Duration,
+    /// The part of one run that a failure has cut short. `None` if the run did all that it had planned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ended_early: Option<EarlyEnd>,
+}
+
+/// The part of a run that a failure has cut short, so that other failures could no longer show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum EarlyEnd {
+    /// The load and the faults have stopped.
+    Run,
+    /// No further crash state was tested.
+    CrashStates,
 }
 
 /// The reason why a run without a failure does not show that the failure is absent.

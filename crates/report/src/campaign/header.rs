@@ -7,7 +7,10 @@ use crate::story;
 use console::counts::counted;
 use console::excerpt::excerpt;
 use console::exit::RunVerdict;
-use verdict::findings::{State, Tolerance};
+use verdict::findings::{State, Summary, Tolerance};
+
+/// The result of a night for which [`why_too_early`] has a reason.
+pub const TOO_EARLY: &str = "too early to tell";
 
 /// Most characters of a run's sentence in the heading.
 const LONGEST_REASON: usize = 240;
@@ -64,19 +67,12 @@ impl<'a> Header<'a> {
             return header("unknown", "unknown", format!("nothing new, but {unproven}"));
         }
 
-        let open = summary.findings.iter().filter(|finding| {
-            finding.state() == State::Open && finding.entry(summary.known).is_none()
-        });
+        if let Some(reason) = why_too_early(summary, page.idle) {
+            return header("unknown", TOO_EARLY, reason);
+        }
+
         let runs = counted(summary.runs.len(), "run");
-        let missing = IdleFaults::missing_basics(page.idle);
-        match open.count() {
-            0 if missing.is_some() => {
-                let reason = format!(
-                    "no new failure in {runs}, but {}",
-                    missing.unwrap_or_default()
-                );
-                header("unknown", "too early to tell", reason)
-            }
+        match open_findings(summary) {
             0 if summary.findings.iter().any(|finding| finding.is_seen()) => header(
                 "valid",
                 "nothing new",
@@ -102,6 +98,31 @@ impl<'a> Header<'a> {
             None => format!("Campaign {}", self.page.name),
         }
     }
+}
+
+/// Says why a night without a new failure has tested too little to mean much. `None` if it has another result.
+pub fn why_too_early(summary: &Summary<'_>, idle: &[IdleFaults]) -> Option<String> {
+    let has_other_result = summary
+        .findings
+        .iter()
+        .any(|finding| summary.fails(finding))
+        || summary.verdict(Tolerance::Half) != RunVerdict::Valid
+        || open_findings(summary) > 0;
+    if has_other_result {
+        return None;
+    }
+
+    let missing = IdleFaults::missing_basics(idle)?;
+    let runs = counted(summary.runs.len(), "run");
+    Some(format!("no new failure in {runs}, but {missing}"))
+}
+
+/// Counts the open findings that are not known.
+fn open_findings(summary: &Summary<'_>) -> usize {
+    let findings = summary.findings.iter();
+    findings
+        .filter(|finding| finding.state() == State::Open && finding.entry(summary.known).is_none())
+        .count()
 }
 
 impl Render for Header<'_> {

@@ -23,6 +23,7 @@ use verdict::findings::Summary;
 
 pub use code::{coverage_json, coverage_lines};
 pub use coverage::IdleFaults;
+pub use header::{TOO_EARLY, why_too_early};
 pub use liveness::unpromised;
 pub use runs::tally;
 pub use work::work;

@@ -246,3 +246,23 @@ fn draws_pages_of_campaigns() {
         std::fs::write(file, draw(&night, &[])).unwrap();
     }
 }
+
+#[test]
+fn a_night_is_too_short_to_tell_only_if_it_has_no_other_result() {
+    let known = Known::default();
+    let idle = [IdleFaults {
+        why: "because never injected",
+        names: vec!["pause".into(), "wipe".into()],
+    }];
+
+    let quiet = Night::default().with([valid(), valid()]);
+    let quiet = Summary::of(&quiet, &known);
+    assert_eq!(
+        why_too_early(&quiet, &idle).as_deref(),
+        Some("no new failure in 2 runs, but no effect yet of pause")
+    );
+    assert_eq!(why_too_early(&quiet, &[]), None);
+
+    let failing = Night::default().with([failed(Class::LostWrite, "")]);
+    assert_eq!(why_too_early(&Summary::of(&failing, &known), &idle), None);
+}

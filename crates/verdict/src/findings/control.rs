@@ -154,6 +154,20 @@ impl Claim {
         self.shows_need() && self.rate.tries >= self.baseline.passes_for_need()
     }
 
+    /// Returns true if this result also answers another control, so that its runs would be wasted.
+    pub(super) fn settles(&self, other: Control) -> bool {
+        let has_failed = self.rate.failed > 0;
+
+        match (self.control, other) {
+            // If no unsynced write must be lost, no disk model can prevent the failure.
+            (Control::KilledProcess | Control::NoCrash, Control::Ext4) => has_failed,
+            // A pause keeps all that a killed process keeps, and more.
+            (Control::KilledProcess, Control::NoCrash) => self.shows_need(),
+            (Control::NoFaults, _) => has_failed && other.is_about_faults(),
+            _ => false,
+        }
+    }
+
     /// Adds the need that the control has shown, if a known entry can express it.
     pub fn narrow(&self, needs: &mut Needs) {
         match self.control {

@@ -3,18 +3,48 @@
 //! If the finding did not show on an idle machine, a replay needs as many runs beside it as a failing run had.
 
 use crate::checks::catalogue;
-use crate::failures::Witness;
+use crate::failures::{RunFailure, Witness};
 use crate::findings::control::Control;
 use crate::findings::experiment::{Answer, Question};
 use crate::findings::finding::Finding;
 use records::plan::Contract;
-use records::series::exercise::{Doubt, Exercise};
+use records::series::exercise::{Doubt, EarlyEnd, Exercise};
 use records::series::record::{Purpose, Record};
 
 /// A machine is busy from this mean number of runs on, however idle a failing run was.
 const LEAST_CROWD: f64 = 1.5;
 
+/// What a copy on the saved crash state of a finding says about that finding.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SavedStateAnswer {
+    /// The copy has failed in the same way.
+    StillThere,
+    /// The copy had only other failures. This is the title of the first.
+    OtherFailure(String),
+    /// The copy has not failed.
+    NoFailure,
+}
+
 impl Finding {
+    /// Judges the replay of its saved crash state, which had these failures.
+    pub fn answer_of_saved_state(&self, failures: &[RunFailure]) -> SavedStateAnswer {
+        // The replay takes over the history of the first run, whose failures say nothing about today's program.
+        let of_copy = Vec::from_iter(
+            failures
+                .iter()
+                .filter(|failure| failure.circumstances.crash_state.is_some()),
+        );
+        let Some(first) = of_copy.first() else {
+            return SavedStateAnswer::NoFailure;
+        };
+
+        if of_copy.iter().any(|failure| self.shows(failure)) {
+            SavedStateAnswer::StillThere
+        } else {
+            SavedStateAnswer::OtherFailure(first.symptom.title())
+        }
+    }
+
     /// Returns what a run says about this finding.
     pub fn answer<'a>(&self, record: &'a Record) -> Answer<'a> {
         let mut failures = record.failures.iter();
@@ -42,7 +72,7 @@ impl Finding {
 
     fn doubt(&self, record: &Record) -> Option<Doubt> {
         let mut failures = record.failures.iter();
-        if let Some(other) = failures.find(|failure| !self.has_companion(failure)) {
+        if let Some(other) = failures.find(|other| self.may_be_hidden_by(other, record)) {
             return Some(Doubt::OtherFailure(other.symptom.title()));
         }
         if !record.has_evidence() {
@@ -56,6 +86,28 @@ impl Finding {
             .exercise
             .as_ref()?
             .lack_of(&self.required(&record.purpose))
+    }
+
+    /// Returns true if another failure of a run may have kept this finding from showing.
+    ///
+    /// A failure that has shared a run with the finding is harmless, unless it has ended the test this time.
+    fn may_be_hidden_by(&self, other: &RunFailure, record: &Record) -> bool {
+        if !self.has_companion(other) {
+            return true;
+        }
+
+        match record
+            .exercise
+            .as_ref()
+            .and_then(|exercise| exercise.ended_early)
+        {
+            None => false,
+            Some(EarlyEnd::Run) => true,
+            Some(EarlyEnd::CrashStates) => {
+                other.circumstances.crash_state.is_some()
+                    && self.example().circumstances.crash_state.is_some()
+            }
+        }
     }
 
     /// Returns what a run with this purpose must do.

@@ -266,6 +266,12 @@ impl Examination {
         claims.any(|claim| claim.control == control && claim.shows_need())
     }
 
+    /// Returns true if the failure has come under this control too.
+    pub(super) fn fails_under(&self, control: Control) -> bool {
+        let mut claims = self.claims().iter();
+        claims.any(|claim| claim.control == control && claim.rate.failed > 0)
+    }
+
     /// Returns the results of the controls.
     pub fn claims(&self) -> &[Claim] {
         self.claims.as_deref().unwrap_or_default()
@@ -529,6 +535,9 @@ impl Examination {
                 if claim.rate.failed == 0 && !claim.is_conclusive() && self.needs(control) {
                     return;
                 }
+                self.open.retain(
+                    |open| !matches!(open.question, Question::Control(other) if claim.settles(other)),
+                );
                 if self.inquiry.is_none()
                     && let Some(inquiry) = self
                         .smallest()

@@ -314,6 +314,11 @@ impl Finding {
     /// Notes which build a run of its system has tested.
     pub(super) fn note_build(&mut self, record: &Record) {
         if let Some(tested) = &record.build {
+            // The digests stay the same after such a change, so later nights must not compare with the old build either.
+            if tested.is_assumed_changed && !self.is_seen() {
+                self.build = None;
+            }
+
             self.is_unchanged = self
                 .build
                 .as_ref()

@@ -36,6 +36,7 @@ pub use agenda::{Agenda, FollowUp};
 pub use avoidance::Avoidance;
 pub use control::Claim;
 pub use entries::BroadEntry;
+pub use evidence::SavedStateAnswer;
 pub use experiment::Answer;
 pub use finding::{Counts, Finding, State};
 pub use flaw::Flaw;

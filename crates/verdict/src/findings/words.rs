@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::failures::Needs;
 use crate::failures::with_exception_names;
-use crate::findings::control::Claim;
+use crate::findings::control::{Claim, Control};
 use crate::findings::experiment::{Experiment, Question};
 use crate::findings::finding::{Finding, Sighting, State};
 use crate::findings::summary::Summary;
@@ -150,7 +150,7 @@ impl Finding {
                 format!("Gone after {passes}; chance explains that in under 5 %.")
             }
             (None, Some(_)) if self.is_unchanged => format!(
-                "Not seen in {passes}, but it cannot be gone: the programs, the system file, the commands and the flags are those with which it last failed."
+                "Not seen in {passes}, but it cannot be gone: the programs, the system file, the commands and the flags are those with which it last failed. If you have changed something else, add --assume-changed."
             ),
             (None, Some(missing)) => {
                 format!("Not seen in {passes}; it is gone after {missing} more.")
@@ -201,6 +201,23 @@ impl Finding {
             }
         }
         Some(sentence)
+    }
+
+    /// Names the mildest conditions under which it is known to fail. `None` if no experiment has shown milder ones.
+    pub fn mildest_conditions(&self) -> Option<&'static str> {
+        let stimulus = &self.examination.smallest()?.plan.stimulus;
+        let has_faults =
+            !stimulus.schedule.is_empty() || !stimulus.specs.is_empty() || stimulus.crash_states;
+
+        if !has_faults || self.examination.fails_under(Control::NoFaults) {
+            Some("No fault is needed: the load alone is enough.")
+        } else if self.examination.fails_under(Control::NoCrash) {
+            Some("No node needs to crash: a pause is enough.")
+        } else if self.examination.fails_under(Control::KilledProcess) {
+            Some("A killed process is enough, so no missing fsync is to blame.")
+        } else {
+            None
+        }
     }
 
     /// Says that experiments are still to come. `None` if its examination has ended, or has not begun.

@@ -28,6 +28,7 @@ use stdx::word::Word as _;
 const WITH_REPLAY: &[&str] = &[
     "known",
     "replay",
+    "assume-changed",
     "binary",
     "out",
     "quiet",

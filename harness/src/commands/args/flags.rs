@@ -124,6 +124,9 @@ pub struct RunArgs {
     /// change the plan are refused. The directory of a finding is repeated until it fails or is shown to be gone.
     #[arg(long, value_name = "RUN", help_heading = FAULTS)]
     pub replay: Option<PathBuf>,
+    /// With --replay: the program has changed, even if Ordeal sees no changed file, so a finding can be gone.
+    #[arg(long, requires = "replay", hide_short_help = true, help_heading = FAULTS)]
+    pub assume_changed: bool,
     /// Maximum number of nodes that faults may take down at once [default: a single fault may take down all its
     /// targets; overlapping faults leave a majority up].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u16>(1, 9), hide_short_help = true, help_heading = FAULTS)]
@@ -314,6 +317,9 @@ pub struct CampaignArgs {
     /// Start again from the beginning, instead of resuming an interrupted campaign.
     #[arg(long)]
     pub fresh: bool,
+    /// The program has changed since the last night, even if Ordeal sees no changed file, so open findings can be gone.
+    #[arg(long)]
+    pub assume_changed: bool,
     #[command(flatten)]
     /// Labels of all runs.
     pub labels: LabelArgs,

@@ -294,6 +294,7 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
         earlier: None,
         known: Default::default(),
         sought: None,
+        assumes_change: args.assume_changed,
         coverage: None,
         failed_state,
     };

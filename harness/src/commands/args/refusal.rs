@@ -39,6 +39,9 @@ pub fn sentence(error: &clap::Error, command: &str) -> String {
             format!("{flag}: {}", closest::no_such("choice", &value, &known))
         }
         (ErrorKind::UnknownArgument, _) if flag.starts_with('-') => {
+            if let Some(way) = way_in_campaign(flag).filter(|_| command == "campaign") {
+                return format!("a campaign has no flag {flag}: {way}");
+            }
             let meant = meant(ContextKind::SuggestedArg);
             format!("there is no flag {flag}: {meant}`ordeal {command} --help` lists all flags")
         }
@@ -74,6 +77,20 @@ pub fn sentence(error: &clap::Error, command: &str) -> String {
             "{}; `ordeal {command} --help` lists all flags",
             in_their_words(error)
         ),
+    }
+}
+
+/// Says how a campaign gets what this flag gives a single run. `None` for other flags.
+fn way_in_campaign(flag: &str) -> Option<&'static str> {
+    match flag {
+        "--setting" => Some(
+            "write setting = \"NAME=VALUE\" under [run] in a campaign file, or put the setting into a variant of your system file and use --system FILE:VARIANT",
+        ),
+        "--workload" => Some(
+            "write workloads = [\"NAME\"] in a campaign file, with faults = [\"swarm\"] to test as a preset does",
+        ),
+        "--nemesis" => Some("write faults = [\"NAME\"] in a campaign file"),
+        _ => None,
     }
 }
 

@@ -9,7 +9,7 @@ use sandbox::isolation::Wanted;
 
 use super::{Given, Planned, RunArgs, calls, environment, load, plan};
 use crate::commands::morning::directory;
-use crate::run::FailedState;
+use crate::run::{FailedState, build_watch};
 use crate::series::{self, Misfit};
 use cluster::os::environment::Variables;
 use console::exit::{self, Error};
@@ -78,7 +78,8 @@ pub(super) fn plan(
 }
 
 /// Returns the saved state on which to start. A fix cannot mend files that the old program has left, so another program
-/// gets the whole test, unless the user has named the state itself.
+/// gets the whole test, unless the user has named the state itself. No digest sees every fix, so a finding also gets the
+/// whole test if that test is known to reproduce it.
 fn failed_state(
     directory: &Path,
     args: &mut RunArgs,
@@ -89,7 +90,10 @@ fn failed_state(
         return Ok(None);
     };
     let is_named = state.is(directory);
-    if !is_named && (given.has("repeat") || given.changes_finding()) {
+    let reproduces =
+        directory::read(directory)?.is_some_and(|finding| finding.passes_needed().is_some());
+    let wants_whole_test = args.assume_changed || given.has("repeat") || given.changes_finding();
+    if !is_named && (reproduces || wants_whole_test) {
         return Ok(None);
     }
 
@@ -102,6 +106,12 @@ fn failed_state(
 
     if !is_named && !state.is_of(&target) {
         notes.push("the program, its system file or a script beside it has changed, so the test runs again, and not only its saved crash state".into());
+        return Ok(None);
+    }
+    if !is_named && let Some(file) = build_watch::changed_file(directory) {
+        notes.push(format!(
+            "{file} has changed, so the test runs again, and not only its saved crash state"
+        ));
         return Ok(None);
     }
     args.binary = target.binary;

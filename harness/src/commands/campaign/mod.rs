@@ -89,6 +89,7 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
         .count();
     for Combination { draws, .. } in &mut combinations.all {
         draws.options.known = ci.known.clone();
+        draws.options.assumes_change = args.assume_changed;
         morning.expect(&draws.options);
 
         // Running episodes have half of the limit, and need a part of that for their other files.
@@ -209,6 +210,12 @@ fn conclude(
         .filter_map(|combination| combination.draws.options.swarm.as_ref());
     campaign.morning.idle = idle_faults(&summary, swarms);
     print_idle(&campaign.morning.idle, true);
+    if let Some(reason) = report::why_too_early(&summary, &campaign.morning.idle) {
+        print_line!(
+            "{}: {reason}; give the campaign more --budget",
+            report::TOO_EARLY
+        );
+    }
 
     if stopped.is_some() {
         stdout::complain("run the same command again to resume");
@@ -343,6 +350,11 @@ fn describe(
         .iter()
         .filter_map(|name| databases::file::path_in(name));
     let files = own.map(|path| crc32c::crc32c(&fs::read(path).unwrap_or_default()));
+    let plans = combinations
+        .all
+        .iter()
+        .map(|combination| &*combination.draws.options.plan);
+
     Description {
         name: name.into(),
         systems: file.systems.clone(),
@@ -351,12 +363,8 @@ fn describe(
         flags: file.flags.clone(),
         rounds: file.rounds,
         files: files.collect(),
-        tested: Some(tested::digest(
-            combinations
-                .all
-                .iter()
-                .map(|combination| &*combination.draws.options.plan),
-        )),
+        // A stopped night of the old program must not go on after a change that no digest shows.
+        tested: Some(tested::digest(plans) ^ u32::from(args.assume_changed)),
         shard: args.shard,
         left_out: combinations.left_out.clone(),
     }

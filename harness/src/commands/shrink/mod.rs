@@ -270,6 +270,14 @@ fn announce(night: &Night, known: &Known) {
 }
 
 fn print(finding: &Finding, plan: &Plan, out: &Path) {
+    // The cause tells the user where to look, so it comes before the details of the run.
+    let cause = report::cause::short_text(finding);
+    if !cause.is_empty() {
+        print_line!("result: {cause}");
+    } else if let Some(conditions) = finding.mildest_conditions() {
+        print_line!("result: {conditions}");
+    }
+
     print_line!("smallest: {}", words::size(plan));
     if plan.stimulus.schedule.is_empty() && plan.stimulus.crash_states {
         print_line!("  it needs the crash of a saved state, and no other fault");

@@ -6,7 +6,7 @@ use super::identity::culprits;
 use super::*;
 use crate::findings::flaw::Flaw;
 use crate::fixture::register::{account_of, vanished_key};
-use records::plan::FaultSpec;
+use records::plan::{FaultSpec, Stimulus};
 use records::result::account::{Blame, Fault, FaultList, PowerLoss};
 use records::series::record::ExperimentOrder;
 
@@ -269,4 +269,70 @@ fn an_unfinished_examination_names_the_likely_file() {
 
     assert!(!is_named_after(0) && !is_named_after(ALL));
     assert!((1..60).any(is_named_after));
+}
+
+/// Examines a loss that comes whenever `fails` says so. Returns the finding, and the plans of its experiments.
+fn examine_loss(fails: fn(&Stimulus) -> bool) -> (Finding, Vec<Stimulus>) {
+    let mut night = Night::default().with([Database::broken(1.0, 1).sighting()]);
+    let mut tried = Vec::new();
+
+    loop {
+        let agenda = Agenda {
+            night: &night,
+            running: &[],
+        };
+        let Some(next) = agenda.experiment(&night.findings[0]) else {
+            return (night.findings.remove(0), tried);
+        };
+
+        let result = if fails(&next.stimulus) {
+            scripted::loss(&next.stimulus)
+        } else {
+            valid()
+        };
+        night.add(Record {
+            purpose: next.purpose,
+            ..result
+        });
+        tried.push(next.stimulus);
+    }
+}
+
+fn has_crash(stimulus: &Stimulus) -> bool {
+    let mut faults = stimulus.schedule.iter();
+    faults.any(|fault| fault.spec.facts().ends_nodes)
+}
+
+#[test]
+fn no_disk_model_is_tried_once_a_killed_process_is_enough() {
+    let (finding, tried) = examine_loss(has_crash);
+
+    assert!(
+        tried
+            .iter()
+            .all(|stimulus| stimulus.milder.disk_model.is_none())
+    );
+    assert_eq!(
+        finding.mildest_conditions(),
+        Some("A killed process is enough, so no missing fsync is to blame.")
+    );
+}
+
+#[test]
+fn no_pause_is_tried_once_a_power_loss_is_needed() {
+    let (finding, tried) =
+        examine_loss(|stimulus| has_crash(stimulus) && !stimulus.milder.keeps_unsynced);
+
+    let mut controls = finding
+        .examination
+        .claims()
+        .iter()
+        .map(|claim| claim.control);
+    assert!(controls.all(|control| control != Control::NoCrash));
+    assert!(
+        tried
+            .iter()
+            .any(|stimulus| stimulus.milder.disk_model.is_some())
+    );
+    assert_eq!(finding.mildest_conditions(), None);
 }

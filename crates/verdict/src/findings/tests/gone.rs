@@ -6,11 +6,11 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::{ALL, states};
-use crate::failures::Class;
+use crate::failures::{Class, RunFailure};
 use crate::findings::scripted::{Database, failed, valid};
-use crate::findings::{Answer, Night, Rate, State};
+use crate::findings::{Answer, Night, Rate, SavedStateAnswer, State};
 use records::run::build::Build;
-use records::series::exercise::{Doubt, Exercise};
+use records::series::exercise::{Doubt, EarlyEnd, Exercise};
 use records::series::record::{Purpose, Record};
 
 /// Returns true if one of 90 nights calls an unfixed bug gone. Only its repeats meet it, and each night has a new build.
@@ -192,4 +192,97 @@ fn a_finding_that_needs_a_busy_machine_is_not_gone_on_an_idle_one() {
         Answer::Inconclusive(Doubt::IdleMachine)
     ));
     assert!(matches!(finding.answer(&beside(4.0)), Answer::Passed));
+}
+
+#[test]
+fn the_user_can_say_that_a_build_with_the_same_digests_has_changed() {
+    let mut database = Database::broken(1.0, 5);
+    let first = database.first_night();
+    database.chance = 0.0;
+
+    let mut night = Night::after(first.memory(), &[]);
+    while night.findings[0].repeats_wanted() > 0 {
+        night.add(Record {
+            purpose: Purpose::Repeat(night.findings[0].id.clone()),
+            build: Some(Build {
+                is_assumed_changed: true,
+                ..Build::default()
+            }),
+            ..valid()
+        });
+    }
+    assert_eq!(states(&night), [State::Gone]);
+
+    // The next night needs no flag.
+    assert_eq!(
+        states(&database.same_build_again(&night, 10)),
+        [State::Gone]
+    );
+}
+
+fn in_crash_state(class: Class, key: &str) -> RunFailure {
+    let mut failure = RunFailure::example(class, key);
+    failure.circumstances.crash_state = Some(Box::new(super::identity::crash_state()));
+    failure
+}
+
+/// Returns a night whose first finding is a lost write in a crash state. A crash in another state came with it.
+fn night_with_two_failed_states() -> Night {
+    Night::default().with([Record {
+        failures: vec![
+            in_crash_state(Class::LostWrite, ""),
+            in_crash_state(Class::Crash, "no log"),
+        ],
+        ..failed(Class::LostWrite, "")
+    }])
+}
+
+#[test]
+fn a_replay_that_another_failure_has_ended_proves_nothing() {
+    let night = night_with_two_failed_states();
+
+    for (ended_early, passes) in [
+        (None, true),
+        (Some(EarlyEnd::CrashStates), false),
+        (Some(EarlyEnd::Run), false),
+    ] {
+        let replay = Record {
+            failures: vec![in_crash_state(Class::Crash, "no log")],
+            exercise: Some(Exercise {
+                checks: ["lost-write".into()].into(),
+                ended_early,
+                ..Exercise::default()
+            }),
+            ..failed(Class::Crash, "no log")
+        };
+
+        match night.findings[0].answer(&replay) {
+            Answer::Passed => assert!(passes),
+            Answer::Inconclusive(Doubt::OtherFailure(_)) => assert!(!passes),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[test]
+fn a_saved_state_shows_a_finding_only_by_the_same_failure() {
+    let night = night_with_two_failed_states();
+    let finding = &night.findings[0];
+    let loss = [in_crash_state(Class::LostWrite, "")];
+    assert_eq!(
+        finding.answer_of_saved_state(&loss),
+        SavedStateAnswer::StillThere
+    );
+
+    let missing_package = [in_crash_state(Class::Crash, "No module named codec")];
+    assert!(matches!(
+        finding.answer_of_saved_state(&missing_package),
+        SavedStateAnswer::OtherFailure(_)
+    ));
+
+    let of_old_history = [RunFailure::example(Class::LostWrite, "")];
+    assert_eq!(
+        finding.answer_of_saved_state(&of_old_history),
+        SavedStateAnswer::NoFailure
+    );
 }

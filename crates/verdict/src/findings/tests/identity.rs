@@ -436,7 +436,20 @@ fn the_entry_of_a_failed_crash_state_needs_only_its_crash() {
     let run = &mut record.failures[0].circumstances;
     run.faults.clone_from(&in_copy.faults);
     run.occasions.insert(in_copy);
-    run.crash_state = Some(Box::new(CrashState {
+    run.crash_state = Some(Box::new(crash_state()));
+
+    let entry = offered(&Night::default().with([record.clone()]), 0);
+    assert!(entry.contains("needs = [\"power-loss\"]"), "{entry}");
+
+    // The run itself has lost a write too, without any crash.
+    let occasions = &mut record.failures[0].circumstances.occasions;
+    occasions.insert(occasion(&["pause"]));
+    let entry = offered(&Night::default().with([record]), 0);
+    assert!(entry.contains("\"pause\""), "{entry}");
+}
+
+pub(super) fn crash_state() -> CrashState {
+    CrashState {
         number: 1,
         at_ns: 1,
         crash: Crash::PowerLoss,
@@ -447,14 +460,5 @@ fn the_entry_of_a_failed_crash_state_needs_only_its_crash() {
         },
         lost: Default::default(),
         late_nodes: Vec::new(),
-    }));
-
-    let entry = offered(&Night::default().with([record.clone()]), 0);
-    assert!(entry.contains("needs = [\"power-loss\"]"), "{entry}");
-
-    // The run itself has lost a write too, without any crash.
-    let occasions = &mut record.failures[0].circumstances.occasions;
-    occasions.insert(occasion(&["pause"]));
-    let entry = offered(&Night::default().with([record]), 0);
-    assert!(entry.contains("\"pause\""), "{entry}");
+    }
 }
