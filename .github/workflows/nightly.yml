@@ -163,7 +163,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [rustdoc, full-size, checkers, disks, exercisers, faults, verdicts, stored, planted-bugs, coverage, scenarios, liveness, recall, drivers, registry, shipped, libraries, crash-bugs, browser, tour, archive, aarch64, other-tests]
+        part: [rustdoc, full-size, checkers, disks, exercisers, faults, verdicts, stored, planted-bugs, coverage, scenarios, liveness, recall, drivers, registry, shipped, libraries, couchdb, crash-bugs, browser, tour, archive, aarch64, other-tests]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:

@@ -53,8 +53,18 @@ pub fn obstacle(workload: &dyn Workload, load: &Load) -> Option<&'static str> {
 
 /// Adds lasting writes to the operations of a workload. They first use the values up to [`Load::values_above`].
 pub fn beside(workload: Box<dyn Generator>, load: &Load) -> Box<dyn Generator> {
+    with_gap(workload, load, GAP)
+}
+
+/// Does the same with up to half of all operations. If any write of a key may win a conflict, only these writes test durability.
+pub fn densely_beside(workload: Box<dyn Generator>, load: &Load) -> Box<dyn Generator> {
+    with_gap(workload, load, 1)
+}
+
+fn with_gap(workload: Box<dyn Generator>, load: &Load, least_gap: u32) -> Box<dyn Generator> {
     Box::new(Writes {
         workload,
+        least_gap,
         rng: StdRng::seed_from_u64(load.seed),
         gap: 0,
         due: Duration::ZERO,
@@ -69,6 +79,7 @@ struct Writes {
     rng: StdRng,
     /// Operations of the workload since the last one of this load.
     gap: u32,
+    least_gap: u32,
     due: Duration,
     begun: i64,
     short_values: i64,
@@ -77,7 +88,7 @@ struct Writes {
 
 impl Generator for Writes {
     fn next(&mut self, context: &Context) -> Next {
-        if self.gap < GAP || context.time < self.due {
+        if self.gap < self.least_gap || context.time < self.due {
             self.gap += 1;
             return self.workload.next(context);
         }
@@ -121,6 +132,16 @@ pub fn checkers(
     allowances: &Allowances,
 ) -> Vec<Box<dyn Checker>> {
     let own = workload.checkers_allowing(terms, allowances);
+    beside_checkers(own, workload, terms, allowances)
+}
+
+/// Does the same for checkers of the workload that the caller has chosen.
+pub fn beside_checkers(
+    own: Vec<Box<dyn Checker>>,
+    workload: &dyn Workload,
+    terms: &Terms,
+    allowances: &Allowances,
+) -> Vec<Box<dyn Checker>> {
     if workload.name() == Register.name() {
         return own;
     }

@@ -21,6 +21,7 @@
 //! | `mix` | transactions overlap and both read the old state; an append happens twice |
 
 pub mod allowances;
+pub mod any_winner;
 pub mod append;
 pub mod bank;
 pub mod conditions;
@@ -54,7 +55,7 @@ pub mod wr;
 
 use checker::Checker;
 
-use allowances::Allowances;
+use allowances::{Allowances, When};
 pub use generator::{Context, Generator, Next, Once, Request};
 pub use op::{Act, Change, Compare, Found, Got, LeaseAct, NO_LEASE, Op, Reply, Step, Transaction};
 pub use op::{ConditionalReply, ConditionalTxn, ReadWriteReply, ReadWriteTxn};
@@ -68,9 +69,18 @@ pub trait Workload: Sync {
     fn about(&self) -> &'static str;
     /// Returns the verbs that a database must support. [`Op::verb`] names that of each operation.
     fn verbs(&self) -> &'static [&'static str];
-    /// Returns the verbs that it needs of a certain client. They differ from [`Workload::verbs`] if others do as well.
-    fn verbs_for(&self, _speaks: &dyn Fn(&str) -> bool) -> &'static [&'static str] {
-        self.verbs()
+    /// Returns the verbs that do in place of [`Workload::verbs`]. `None` if there is no such alternative.
+    fn alternative_verbs(&self) -> Option<&'static [&'static str]> {
+        None
+    }
+    /// Returns the verbs that it needs of a certain client: the usual ones, unless the client prefers the alternative.
+    fn verbs_for(&self, speaks: &dyn Fn(&str) -> bool) -> &'static [&'static str] {
+        let speaks_usual = self.verbs().iter().all(|verb| speaks(verb));
+
+        match self.alternative_verbs() {
+            Some(verbs) if !speaks_usual && verbs.iter().any(|verb| speaks(verb)) => verbs,
+            _ => self.verbs(),
+        }
     }
     /// Returns the first verb that it needs and a client lacks.
     fn lacked_verb(&self, speaks: &dyn Fn(&str) -> bool) -> Option<&'static str> {
@@ -119,6 +129,13 @@ pub trait Workload: Sync {
     /// Returns the checkers for a database that documents some anomalies. They report only what goes beyond these.
     fn checkers_allowing(&self, terms: &Terms, allowances: &Allowances) -> Vec<Box<dyn Checker>> {
         allowances::checkers(self, terms, allowances)
+    }
+    /// Says what a history has shown that is valid only thanks to these allowances. The checkers then see a changed
+    /// history, so their own words may be false. `None` if those words stay true.
+    fn summary_allowing(&self, allowances: &Allowances) -> Option<&'static str> {
+        (allowances.stale_reads == When::Always && uses_only_registers(self)).then_some(
+            "not linearizable, but the promises allow stale reads; each read found a value that its key had held by then.",
+        )
     }
 }
 
@@ -184,6 +201,18 @@ pub const WORKLOADS: &[&dyn Workload] = &[
 /// Returns true if a workload uses keys and values, and not the database's own queue or lock.
 pub fn uses_keys(workload: &dyn Workload) -> bool {
     !matches!(workload.verbs(), ["publish" | "acquire", ..])
+}
+
+/// Returns true if a workload is correct whenever each of its keys is a correct register.
+fn uses_only_registers(workload: &(impl Workload + ?Sized)) -> bool {
+    const OF_REGISTERS: [&str; 4] = ["read", "write", "cas", "delete"];
+
+    workload.name() != mix::NAME
+        && workload.invalid_is_right().is_none()
+        && workload
+            .verbs()
+            .iter()
+            .all(|verb| OF_REGISTERS.contains(verb))
 }
 
 /// Returns the workload with this name. `None` if there is none.

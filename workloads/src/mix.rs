@@ -139,12 +139,29 @@ impl Workload for Mix {
     }
 
     fn checkers_allowing(&self, terms: &Terms, allowances: &Allowances) -> Vec<Box<dyn Checker>> {
-        let terms = Terms {
+        vec![checker(terms, allowances, |part, terms, allowances| {
+            part.checkers_allowing(terms, allowances)
+        })]
+    }
+}
+
+/// Chooses the checkers of one part.
+type CheckersOf = fn(&dyn Workload, &Terms, &Allowances) -> Vec<Box<dyn Checker>>;
+
+/// Returns the checker of a mix, which judges each part with the checkers that `checkers_of` chooses.
+pub(crate) fn checker(
+    terms: &Terms,
+    allowances: &Allowances,
+    checkers_of: CheckersOf,
+) -> Box<dyn Checker> {
+    Box::new(Each {
+        terms: Terms {
             is_shared: true,
             ..*terms
-        };
-        vec![Box::new(Each(terms, allowances.clone()))]
-    }
+        },
+        allowances: allowances.clone(),
+        checkers_of,
+    })
 }
 
 struct Part {
@@ -264,7 +281,11 @@ impl Generator for InTurn {
 }
 
 /// Checker that judges each part by itself.
-struct Each(Terms, Allowances);
+struct Each {
+    terms: Terms,
+    allowances: Allowances,
+    checkers_of: CheckersOf,
+}
 
 /// Returns a key of an operation. `None` if it has none.
 fn key(history: &History, operation: &Operation) -> Option<SmolStr> {
@@ -319,7 +340,7 @@ impl Checker for Each {
                     .filter(|operation| operation.outcome == Outcome::Ok)
                     .count()
             });
-            for checker in part.checkers_allowing(&self.0, &self.1) {
+            for checker in (self.checkers_of)(part, &self.terms, &self.allowances) {
                 let verdict = match &history {
                     Ok(history) => checker.check_with_budget(history, factor),
                     Err(reason) => undecided(NAME, reason),

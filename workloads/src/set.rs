@@ -5,7 +5,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use smol_str::{SmolStr, format_smolstr};
 
-use crate::allowances::{self, Allowances, Reads};
+use crate::allowances::{self, Allowances, Reads, When};
 use crate::draw::{self, Keys};
 use crate::elements::Elements;
 use crate::generator::{Context, Generator, Next, Once, Request};
@@ -46,12 +46,8 @@ impl Workload for Set {
         &["txn"]
     }
 
-    fn verbs_for(&self, speaks: &dyn Fn(&str) -> bool) -> &'static [&'static str] {
-        if !speaks("txn") && SET_VERBS.iter().any(|verb| speaks(verb)) {
-            &SET_VERBS
-        } else {
-            self.verbs()
-        }
+    fn alternative_verbs(&self) -> Option<&'static [&'static str]> {
+        Some(&SET_VERBS)
     }
 
     fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
@@ -101,6 +97,14 @@ impl Workload for Set {
             reads: allowances.reads,
         };
         allowances::lenient(vec![Box::new(elements)], self, allowances)
+    }
+
+    fn summary_allowing(&self, allowances: &Allowances) -> Option<&'static str> {
+        Some(if allowances.stale_reads == When::Always {
+            "no read had an element twice, or an element that nobody had added. Reads may be stale, so only the check kept looks for lost elements."
+        } else {
+            "apart from what the promises allow, no read lacked an acknowledged element, had an element twice, or had an element that nobody had added."
+        })
     }
 }
 

@@ -1,6 +1,7 @@
 //! The crate's one test program. Cargo would link a program for each file, and run them in turn.
 
 mod allowances;
+mod any_winner;
 mod conditions;
 mod faulty_databases;
 mod isolation_levels;

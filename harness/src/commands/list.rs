@@ -150,7 +150,9 @@ fn table(what: &str) -> Result<(), Error> {
         "workloads" => {
             let all = workloads::WORKLOADS.iter();
             let text = |work: &&dyn workloads::Workload| {
-                format!("{} (verbs: {})", work.about(), work.verbs().join(", "))
+                let choices = [work.verbs()].into_iter().chain(work.alternative_verbs());
+                let choices = Vec::from_iter(choices.map(|verbs| verbs.join(", ")));
+                format!("{} (verbs: {})", work.about(), choices.join("; or "))
             };
             texts = all.clone().map(text).collect::<Vec<_>>();
             let names = all.map(|work| work.name().into());

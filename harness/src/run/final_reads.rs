@@ -13,9 +13,9 @@
 //! - A read times out after 5 s, and is then retried at other nodes. Clients give up after 10 s without a new answer.
 //!   If only some keys fail, they get the time limit of the check `recovery`, which then fails.
 //! - A missing write may only be late, so clients wait for it, up to the time limit of the check `recovery`. The wait
-//!   restarts whenever a write appears or disappears. The wait is at most 10 s if the database promises fresh reads, or
-//!   if no replica can bring the write back.
-//!   If nodes report applied indices, clients do not wait, because all nodes have already caught up.
+//!   restarts whenever a write appears or disappears. Unless reads may always be stale, the wait is at most 10 s if the
+//!   database promises fresh reads, or if no replica can bring the write back. And if such nodes report applied indices,
+//!   clients do not wait, because all nodes have already caught up.
 //! - Clients usually see only the leader's data. So each node then leads in turn, and clients read again. This needs
 //!   the built-in store, or the action `transfer-leader` in the system file.
 //! - The harness keeps about 40 bytes in memory for each write, and 350 for each key.
@@ -77,6 +77,11 @@ pub(super) fn wait_for_late_writes(
     has_recovered: bool,
     stop: &Stop,
 ) -> Duration {
+    // Such reads may lag behind the node's own log, as when an index is refreshed only now and then.
+    if plan.promised().stale_reads == When::Always {
+        return cluster.profile().recovers_within;
+    }
+
     let reports = cluster.reports();
     // The wait for recovery has let all nodes catch up, so no write can be late.
     if reports == Reports::Log {
@@ -95,8 +100,11 @@ pub(super) fn wait_for_late_writes(
 
     let longest = if reads_are_fresh && seeks_loss && !reads_replicas(plan) {
         WAIT_IN_EXPERIMENT
+    } else if plan.terms().may_be_old {
+        Duration::MAX
     } else if reads_are_fresh || (none_is_ahead && !reads_replicas(plan)) {
-        SHORT_WAIT
+        // Reads may be stale until the margin of the last failover has passed.
+        SHORT_WAIT.max(plan.promised().margin())
     } else {
         Duration::MAX
     };

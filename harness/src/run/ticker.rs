@@ -9,6 +9,7 @@ use crate::run::interpreter::Totals;
 use crate::run::online_check::OnlineFindings;
 use crate::run::progress::{Counts, NodeNow, Progress, ProgressSnapshot, Style};
 use cluster::Cluster;
+use cluster::deployment::Reports;
 use nemesis::Nemesis;
 use records::result::node_names::NodeNames;
 
@@ -66,6 +67,7 @@ pub async fn show(
                 .map_or("no leader is known".into(), |(node, term)| {
                     format!("{} leads in term {term}", names.of(&node.to_string()))
                 }),
+            has_roles: cluster.reports() != Reports::Nothing,
             nodes: nodes_now(&cluster, &names),
             faults: nemesis
                 .active()

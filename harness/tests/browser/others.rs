@@ -120,6 +120,7 @@ fn a_run_is_shown_as_it_goes() {
         p50_ms: Some(1.5),
         p99_ms: None,
         leader: "n2 leads in term 7".into(),
+        has_roles: true,
         nodes: vec![NodeNow {
             node: "n1".into(),
             role: "down".into(),

@@ -71,6 +71,8 @@ const LINES: &[&str] = &[
     "campaign",
     "campaign no-such.toml",
     "campaign --preset nigtly",
+    "campaign --preset nightly --setting sync=never",
+    "campaign --preset nightly --workload set",
     "campaign --preset nightly --shard 4/3",
     "campaign --preset nightly --budget 20",
     "campaign --preset nightly --system etdc",

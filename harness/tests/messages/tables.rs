@@ -78,7 +78,10 @@ fn workloads() {
         [
             names([workload.name()]),
             workload.about().into(),
-            names(workload.verbs()),
+            match workload.alternative_verbs() {
+                Some(others) => format!("{}; or {}", names(workload.verbs()), names(others)),
+                None => names(workload.verbs()),
+            },
             names(workload.checkers().iter().map(|checker| checker.name())),
         ]
     });

@@ -1,10 +1,13 @@
 //! The store with the switch `leaderless`: a write goes to the journal of each node, and a read takes the newest one of any node.
 //!
 //! With the switch `lazy-peers`, only the node that the client talks to syncs. It is right for one client at a time.
+//!
+//! With `oldest-wins`, a read takes the oldest write. With `lags`, it misses the writes of the last 300 ms, and with
+//! `lags-long` those of the last 12 s. With `no-sync`, no node syncs.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use crate::{ask_at, is_on, variable};
 
@@ -39,7 +42,7 @@ fn append(record: &str, syncs: bool) -> io::Result<()> {
     let mut file = File::options().create(true).append(true).open(path)?;
     file.write_all(record.as_bytes())?;
 
-    if syncs {
+    if syncs && !is_on("no-sync") {
         file.sync_all()?;
         File::open(variable("DATA"))?.sync_all()?;
     }
@@ -67,6 +70,26 @@ fn read(key: &str) -> String {
     let whole = records.lines().filter(|line| !line.contains('\0'));
     let prefix = format!("{key} ");
     let of_key = whole.filter_map(|line| line.strip_prefix(&prefix)?.strip_suffix(END));
-    let newest = of_key.filter_map(|record| record.split_once(' ')).max();
-    newest.map_or("null", |(_, value)| value).into()
+    let writes = of_key.filter_map(|record| record.split_once(' '));
+    let visible = writes.filter(|(time, _)| is_visible(time));
+
+    let winner = if is_on("oldest-wins") {
+        visible.min()
+    } else {
+        visible.max()
+    };
+    winner.map_or("null", |(_, value)| value).into()
+}
+
+fn is_visible(written_ns: &str) -> bool {
+    let lag = if is_on("lags-long") {
+        Duration::from_secs(12)
+    } else if is_on("lags") {
+        Duration::from_millis(300)
+    } else {
+        return true;
+    };
+
+    let written = UNIX_EPOCH + Duration::from_nanos(written_ns.parse().unwrap_or(0));
+    written.elapsed().is_ok_and(|age| age >= lag)
 }

@@ -4,6 +4,7 @@ mod causes;
 pub mod coverage;
 mod crash_states;
 mod descriptors;
+mod eventual;
 mod findings;
 mod old_data;
 mod operator;

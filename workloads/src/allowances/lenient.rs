@@ -47,6 +47,7 @@ pub(crate) fn lenient(
         Box::new(Lenient {
             strict,
             is_of_registers,
+            summary_if_valid: workload.summary_allowing(allowances),
             allowances: allowances.clone(),
         })
     };
@@ -57,7 +58,27 @@ pub(crate) fn lenient(
 struct Lenient {
     strict: Box<dyn Checker>,
     is_of_registers: bool,
+    /// See [`Workload::summary_allowing`].
+    summary_if_valid: Option<&'static str>,
     allowances: Allowances,
+}
+
+impl Lenient {
+    /// Words the verdict on the changed history so that it is true of the original history.
+    fn summary(&self, of_rest: &Verdict) -> String {
+        let is_valid = of_rest.valid == Valid::Yes;
+        if let Some(summary) = self.summary_if_valid.filter(|_| is_valid) {
+            return format!("Valid: {summary}");
+        }
+
+        let found = of_rest.summary.split_once(": ");
+        let (word, found) = found.unwrap_or(("Unknown", &of_rest.summary));
+        let mut summary = format!("{word}: apart from what the promises allow, {found}");
+        if is_valid && self.allowances.stale_reads == When::Always {
+            summary += " Reads may be stale, so their age was not checked.";
+        }
+        summary
+    }
 }
 
 impl Checker for Lenient {
@@ -96,9 +117,7 @@ impl Checker for Lenient {
             verdict = undecided(self.name(), &reason);
         }
 
-        let found = verdict.summary.split_once(": ");
-        let (word, found) = found.unwrap_or(("Unknown", &verdict.summary));
-        verdict.summary = format!("{word}: apart from what the promises allow, {found}");
+        verdict.summary = self.summary(&verdict);
         verdict.checker.clone_from(&strict.checker);
         if verdict.details.is_object() || verdict.details.is_null() {
             verdict.details["strict"] = json!(strict);

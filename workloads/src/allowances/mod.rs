@@ -69,6 +69,24 @@ impl Reads {
     }
 }
 
+/// What happens to writes of one key that different nodes have accepted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Conflicts {
+    /// A write replaces all writes that were acknowledged before it began.
+    #[default]
+    Never,
+    /// Any write of the key may win, as long as all replicas choose the same write in the end.
+    AnyWinner,
+}
+
+impl Conflicts {
+    /// Returns true if a write may lose to an earlier write of its key.
+    pub fn are_allowed(self) -> bool {
+        self == Conflicts::AnyWinner
+    }
+}
+
 /// Anomalies that one run may have. The default allows none.
 ///
 /// Released programs name all its fields, so it must get no new one.

@@ -10,6 +10,7 @@ use std::collections::{HashMap, HashSet};
 use serde_json::Value;
 
 use super::access::Effect;
+use crate::allowances::Conflicts;
 
 /// Stands for the end of a write that may take effect at any time.
 pub(super) const NEVER: u32 = u32::MAX;
@@ -19,6 +20,8 @@ pub(super) const NEVER: u32 = u32::MAX;
 pub(super) enum Fate {
     /// The key lacks it, and nothing explains that.
     Missing,
+    /// The key has an earlier write in its place, and the database may choose any winner.
+    LostConflict,
     /// Another write may have come after it, or its lease may have ended.
     Replaced,
     /// The key has it.
@@ -48,6 +51,8 @@ pub(super) struct Seen {
     having: u32,
     pub(super) was_found: bool,
     pub(super) was_missing: bool,
+    /// True if the last read shows that the write has lost a conflict.
+    pub(super) has_lost_conflict: bool,
     /// Number of times that the write went missing or turned up.
     pub(super) changes: u8,
 }
@@ -57,9 +62,12 @@ impl Seen {
         let was_gone = self.is_gone();
         (self.lacking, self.having) = match fate {
             Fate::Missing => (self.lacking | node, self.having & !node),
-            Fate::Replaced | Fate::Found => (self.lacking & !node, self.having | node),
+            Fate::LostConflict | Fate::Replaced | Fate::Found => {
+                (self.lacking & !node, self.having | node)
+            }
         };
         self.was_found |= fate == Fate::Found;
+        self.has_lost_conflict = fate == Fate::LostConflict;
         // Copies that differ are news, too, although the write is not gone.
         let is_news = was_gone != self.is_gone() || fate == Fate::Missing && !self.was_missing;
         self.changes = self.changes.saturating_add(is_news.into());
@@ -78,12 +86,23 @@ impl Seen {
 }
 
 /// Returns the fate of each write, if a final read finds `found`. O(writes + elements).
-pub(super) fn shown_by(found: &Value, writes: &[Write]) -> Vec<Fate> {
-    let is_list = |write: &Write| matches!(write.effect, Effect::Append(_));
-    match writes.first().is_some_and(is_list) {
-        true => in_list(found, writes),
-        false => in_register(found, writes),
+pub(super) fn shown_by(found: &Value, writes: &[Write], conflicts: Conflicts) -> Vec<Fate> {
+    // The elements of a list do not compete, so no conflict explains a missing element.
+    if matches!(
+        writes.first().map(|write| write.effect),
+        Some(Effect::Append(_))
+    ) {
+        return in_list(found, writes);
     }
+
+    // A write can only lose to another write. A key that is absent although nobody deleted it has no winner.
+    let mut fates = in_register(found, writes);
+    if conflicts.are_allowed() && fates.contains(&Fate::Found) {
+        for fate in fates.iter_mut().filter(|fate| **fate == Fate::Missing) {
+            *fate = Fate::LostConflict;
+        }
+    }
+    fates
 }
 
 fn in_list(found: &Value, writes: &[Write]) -> Vec<Fate> {
@@ -202,7 +221,10 @@ mod tests {
             let writes = random(&mut rng, only_sets);
             let values = writes.iter().map(|write| write.effect.value());
             for last in values.chain([None]) {
-                let mut fates = writes.iter().zip(shown_by(&json!(last), &writes));
+                let mut fates =
+                    writes
+                        .iter()
+                        .zip(shown_by(&json!(last), &writes, Conflicts::Never));
                 let misses =
                     fates.any(|(write, fate)| write.is_acknowledged && fate == Fate::Missing);
                 let is_right = can_end(None, &writes, last);
@@ -210,6 +232,25 @@ mod tests {
                 assert!(
                     misses || is_right || !only_sets,
                     "missed: {last:?}, {writes:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn under_any_winner_a_write_is_missing_only_if_no_write_explains_the_value() {
+        let mut rng = StdRng::seed_from_u64(2);
+        for _ in 0..5_000 {
+            let writes = random(&mut rng, false);
+            let values = Vec::from_iter(writes.iter().map(|write| write.effect.value()));
+
+            for last in values.iter().copied().chain([None]) {
+                let fates = shown_by(&json!(last), &writes, Conflicts::AnyWinner);
+                let has_winner = values.contains(&last);
+                assert_eq!(
+                    fates.contains(&Fate::Missing),
+                    !has_winner,
+                    "{last:?}, {writes:?}"
                 );
             }
         }

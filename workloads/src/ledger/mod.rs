@@ -15,7 +15,7 @@ use checker::{Event, History, Kind, Process};
 use serde_json::Value;
 use smol_str::SmolStr;
 
-use crate::allowances::Allowances;
+use crate::allowances::{Allowances, Conflicts};
 use crate::native_queue::Tally;
 use crate::op::Op;
 use access::Route;
@@ -51,6 +51,7 @@ pub struct Ledger {
     answering: Vec<SmolStr>,
     /// As in [`Allowances`].
     partial_writes: bool,
+    conflicts: Conflicts,
 }
 
 struct Key {
@@ -136,6 +137,8 @@ pub struct Audit {
     pub found: usize,
     /// Number of writes that may have been overwritten or deleted, or whose lease may have ended.
     pub replaced: usize,
+    /// Number of replaced writes whose key holds an earlier write. Only [`Conflicts::AnyWinner`] allows that.
+    pub lost_conflicts: usize,
     /// Number of found or replaced writes that another final read lacked.
     pub stale: usize,
     /// Number of writes whose key no final read got an answer for.
@@ -162,6 +165,12 @@ impl Ledger {
             partial_writes: allowances.partial_writes,
             ..Ledger::default()
         }
+    }
+
+    /// Says whether a write may lose to an earlier write of its key. Call this before the first event.
+    #[must_use]
+    pub fn with_conflicts(self, conflicts: Conflicts) -> Ledger {
+        Ledger { conflicts, ..self }
     }
 
     /// Takes all events of a history.
@@ -306,7 +315,7 @@ impl Ledger {
         if agreeing & node != 0 {
             return;
         }
-        let fates = fate::shown_by(found, &key.writes);
+        let fates = fate::shown_by(found, &key.writes, self.conflicts);
         for (write, fate) in key.writes.iter_mut().zip(fates) {
             let changes = write.seen.changes;
             write.seen.add(fate, node);
@@ -380,6 +389,10 @@ impl Ledger {
                 match key.reads {
                     None => audit.unread += 1,
                     Some(reads) if seen.is_gone() => audit.lost.push(self.lost(key, write, reads)),
+                    Some(_) if seen.has_lost_conflict => {
+                        audit.replaced += 1;
+                        audit.lost_conflicts += 1;
+                    }
                     Some(_) if seen.was_found => audit.found += 1,
                     Some(_) => audit.replaced += 1,
                 }

@@ -117,7 +117,7 @@ fn client_settings(field: &str, settings: &toml::Table, known: &[String]) -> Res
 }
 
 fn promises(config: &Config) -> Result<(), Mistake> {
-    let promises = &config.promises;
+    let promises = config.promises.with_implied();
     if promises.partial_writes
         && promises.reads.is_linearizable()
         && promises.stale_reads != When::Always

@@ -231,6 +231,13 @@ impl Plan {
         }
     }
 
+    /// Adds lasting writes if the promises let any write win. A lost overwrite looks like a lost conflict then, so only
+    /// writes without a rival show whether the database is durable.
+    pub fn add_writes_without_rivals(&mut self) {
+        self.stimulus.load.lasting_writes |=
+            self.promised().conflicts.are_allowed() && self.why_no_lasting_writes().is_none();
+    }
+
     /// Returns true if a crash of all nodes may take no acknowledged write. A single node has no failover.
     pub fn keeps_writes_through_crash(&self) -> bool {
         let may_lose = match self.promised().lost_writes {
@@ -243,12 +250,21 @@ impl Plan {
 
     /// Returns the checkers of the clients' history.
     pub fn checkers(&self, allowances: &Allowances) -> Vec<Box<dyn Checker>> {
-        match workloads::find(&self.stimulus.workload) {
-            Some(workload) if self.stimulus.load.lasting_writes => {
-                lasting::checkers(workload, &self.terms(), allowances)
-            }
-            Some(workload) => workload.checkers_allowing(&self.terms(), allowances),
-            None => Vec::new(),
+        let Some(workload) = workloads::find(&self.stimulus.workload) else {
+            return Vec::new();
+        };
+
+        let terms = self.terms();
+        let own = if self.promised().conflicts.are_allowed() {
+            workloads::any_winner::checkers(workload, &terms, allowances)
+        } else {
+            workload.checkers_allowing(&terms, allowances)
+        };
+
+        if self.stimulus.load.lasting_writes {
+            lasting::beside_checkers(own, workload, &terms, allowances)
+        } else {
+            own
         }
     }
 
@@ -270,7 +286,7 @@ impl Plan {
         if self.contract.strict {
             self.contract.promises.demands()
         } else {
-            self.contract.promises.clone()
+            self.contract.promises.with_implied()
         }
     }
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use workloads::allowances::Allowances;
-pub use workloads::allowances::{Reads, When};
+pub use workloads::allowances::{Conflicts, Reads, When};
+use workloads::ledger::Ledger;
 
 use crate::faults::damage::DamagePatterns;
 use crate::faults::half_working::{HalfWorking, Kinds};
@@ -35,6 +36,10 @@ pub struct Promises {
     pub lost_writes: When,
     /// When a read may return an earlier state.
     pub stale_reads: When,
+    /// With `any-winner`, an acknowledged write may lose to any other write of its key, but all replicas must agree in the
+    /// end. This implies stale reads at all times. The default is `never`.
+    #[serde(skip_serializing_if = "has_no_conflicts")]
+    pub conflicts: Conflicts,
     /// Guarantee for the reads of a key. With `read-after-write`, reads must see every acknowledged write, but may
     /// disagree about a write that is not acknowledged yet. The default is `linearizable`.
     #[serde(skip_serializing_if = "Reads::is_linearizable")]
@@ -142,6 +147,23 @@ impl Promises {
         }
     }
 
+    /// Adds the promises that follow from the stated ones.
+    #[must_use]
+    pub fn with_implied(&self) -> Promises {
+        let mut promises = self.clone();
+
+        // Each read of a winner is stale from the point of view of the write that has lost.
+        if self.conflicts.are_allowed() {
+            promises.stale_reads = When::Always;
+        }
+        promises
+    }
+
+    /// Returns an empty ledger of writes for a database with these promises.
+    pub fn ledger(&self) -> Ledger {
+        Ledger::allowing(&self.allowances()).with_conflicts(self.conflicts)
+    }
+
     /// Returns true if they allow an anomaly that clients can see.
     pub fn allow_anomalies(&self) -> bool {
         self.allow_anomalies_at_times() || !self.reads.is_linearizable()
@@ -149,6 +171,15 @@ impl Promises {
 
     /// Returns true if a promise that names a time, such as `at-failover`, allows one.
     pub fn allow_anomalies_at_times(&self) -> bool {
+        self.times().iter().any(|when| *when != When::Never)
+    }
+
+    /// Returns true if some anomaly is allowed only during a failover.
+    pub fn depend_on_failovers(&self) -> bool {
+        self.times().contains(&When::AtFailover)
+    }
+
+    fn times(&self) -> [When; 6] {
         [
             self.lost_writes,
             self.stale_reads,
@@ -156,7 +187,7 @@ impl Promises {
             self.duplicates,
             self.double_acks,
             self.reordering,
-        ] != [When::Never; 6]
+        ]
     }
 
     /// Returns the anomalies that they allow, for a run without failovers.
@@ -182,6 +213,10 @@ impl Promises {
     pub fn margin(&self) -> Duration {
         self.failover_margin.map_or(USUAL_MARGIN, |time| time.0)
     }
+}
+
+fn has_no_conflicts(conflicts: &Conflicts) -> bool {
+    !conflicts.are_allowed()
 }
 
 fn is_never(when: &When) -> bool {

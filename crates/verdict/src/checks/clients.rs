@@ -92,9 +92,15 @@ fn checkers(input: &Input<'_>) -> Vec<Box<dyn Checker>> {
         )];
     }
 
+    // If any write may win, no order of the writes says whether a condition was true.
+    let checkers = plan.checkers(input.allowances);
+    if plan.promised().conflicts.are_allowed() {
+        return checkers;
+    }
+
     let spurious = plan.promised().spurious_mismatches;
-    let checkers = plan.checkers(input.allowances).into_iter();
     checkers
+        .into_iter()
         .map(|checker| conditions::with_mismatches(checker, spurious, input.allowances))
         .collect()
 }

@@ -33,7 +33,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         )),
         (apart, _) => {
             let summary = format!(
-                "the replicas did not converge: they still disagreed on {apart} of {keys} after {:.0} s without faults and writes",
+                "the replicas did not converge: they still disagreed on {apart} of {keys} after {:.0} s without faults and writes, which is the limit of cluster.recovers_within",
                 ending.recovers_within_ns as f64 / 1e9
             );
             let explained = certain.take(EXPLAINED);

@@ -46,7 +46,7 @@ use std::sync::OnceLock;
 
 use workloads::Workload;
 use workloads::allowances::{Allowances, Excuses, When};
-use workloads::ledger::{Audit, Ledger};
+use workloads::ledger::Audit;
 
 use crate::checks::details::Details;
 use crate::checks::gaps::Gaps;
@@ -121,9 +121,8 @@ impl Input<'_> {
     /// Returns what the final reads show about the acknowledged writes.
     fn audit(&self) -> &Audit {
         (self.audit).get_or_init(|| {
-            Ledger::allowing(self.allowances)
-                .with(&self.run.history)
-                .audit()
+            let ledger = self.run.plan.promised().ledger();
+            ledger.with(&self.run.history).audit()
         })
     }
 }

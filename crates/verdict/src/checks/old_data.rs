@@ -187,7 +187,13 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         )));
     }
 
+    let has_conflicts = input.run.plan.promised().conflicts.are_allowed();
     let may_lose = |time_ns: RangeInclusive<u64>| {
+        // A change may lose to the value that was loaded. The loaded value has no earlier rival.
+        if has_conflicts && *time_ns.start() > data.at_ns {
+            return true;
+        }
+
         let mut failovers = input.allowances.failovers.iter();
         let is_in_failover = failovers
             .any(|failover| failover.start <= *time_ns.end() && *time_ns.start() < failover.end);
@@ -208,7 +214,12 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     // A run compares its replicas if their reads may be stale.
     let has_fresh_reads = !ending.compares_replicas;
     let judged = data.judge(&leeway, has_fresh_reads);
-    let output = data.output(&judged, &input.losses.allowed_by());
+    let rule = if has_conflicts {
+        "conflicts = \"any-winner\"".into()
+    } else {
+        input.losses.allowed_by()
+    };
+    let output = data.output(&judged, &rule);
 
     let examples = judged.wrong.failures.into_iter();
     Some(output.with_details(Details::OldData {

@@ -39,7 +39,7 @@ fn clients_ns(run: &StoredRun) -> [u64; 2] {
 pub(super) fn count(input: &Input<'_>) -> Option<Output> {
     let (run, allowances, excuses) = (input.run, input.allowances, input.excuses?);
     if let Some(gap) = &input.gap {
-        let summary = format!("not all failovers are known: {gap}");
+        let summary = format!("what the promises have allowed is not known: {gap}");
         return Some(Output::undecided(summary));
     }
     let lost = input.outputs.iter().flat_map(Output::lost_writes);
@@ -49,6 +49,13 @@ pub(super) fn count(input: &Input<'_>) -> Option<Output> {
         if let Details::Library(details) = &output.details {
             allowed.extend(details::allowed(details));
         }
+    }
+    if run.plan.promised().conflicts.are_allowed() {
+        allowed.push(Allowed {
+            what: "writes that lost to an earlier write of their key".into(),
+            count: input.audit().lost_conflicts,
+            promise: "conflicts = \"any-winner\"".into(),
+        });
     }
     allowed.retain(|one| one.count > 0);
     let clauses = allowed.chunk_by(|a, b| a.promise == b.promise).map(|same| {
@@ -68,7 +75,11 @@ pub(super) fn count(input: &Input<'_>) -> Option<Output> {
         clauses.push("no anomaly was counted as allowed".into());
     }
     let [first_ns, last_ns] = clients_ns(run);
+
+    // Without such a promise, a failover excuses nothing worth a mention, and the database may not even have a leader.
+    let mentions_failovers = run.plan.promised().depend_on_failovers();
     let failovers: Vec<[u64; 2]> = (allowances.failovers.iter())
+        .filter(|_| mentions_failovers)
         .map(|one| [one.start, one.end].map(|ns| ns.clamp(first_ns, last_ns)))
         .collect();
     let covered_ns: u64 = failovers.iter().map(|[from, to]| to - from).sum();
@@ -77,7 +88,7 @@ pub(super) fn count(input: &Input<'_>) -> Option<Output> {
             "failovers with their margins took {:.0} % of the time",
             100.0 * covered_ns as f64 / (last_ns - first_ns).max(1) as f64
         ));
-    } else if run.plan.promised().allow_anomalies_at_times() {
+    } else if mentions_failovers {
         clauses.push("there was no failover".into());
     }
     let details = Details::Promises {

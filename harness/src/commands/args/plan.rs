@@ -66,6 +66,8 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
         plan.stimulus.load.lasting_writes |= plan.why_no_lasting_writes().is_none();
     }
 
+    plan.add_writes_without_rivals();
+
     if args.crash_states {
         if let Some(problem) =
             crash_states::problem_with(system, sandbox).or_else(|| crash_states::obstacle(&plan))
@@ -368,9 +370,22 @@ fn check_workload(name: &str, system: &dyn Database) -> Result<(), Error> {
         let known: Vec<&str> = workloads::WORKLOADS.iter().map(|w| w.name()).collect();
         return Err(usage(no_such("workload", name, &known)));
     };
-    let Some(needed) = workload.lacked_verb(&|verb| system.capabilities().speaks(verb)) else {
+    let can = system.capabilities();
+    if workload.lacked_verb(&|verb| can.speaks(verb)).is_none() {
         return Ok(());
-    };
+    }
+
+    let mut choices = Vec::new();
+    for verbs in [workload.verbs()]
+        .into_iter()
+        .chain(workload.alternative_verbs())
+    {
+        let lacked = Vec::from_iter(verbs.iter().copied().filter(|verb| !can.speaks(verb)));
+        let noun = if lacked.len() == 1 { "verb" } else { "verbs" };
+        choices.push(format!("the {noun} {}", lacked.join(" and ")));
+    }
+    let needed = choices.join(", or ");
+
     let usable = system.capabilities().workloads();
     let usable: Vec<&str> = usable.map(|workload| workload.name()).collect();
     let advice = match usable.is_empty() {
@@ -378,7 +393,7 @@ fn check_workload(name: &str, system: &dyn Database) -> Result<(), Error> {
         false => format!("choose one of these with --workload: {}", usable.join(", ")),
     };
     Err(usage(format!(
-        "the workload {name} needs the verb {needed}, which the client of {} does not speak: {advice}",
+        "the workload {name} needs {needed}, which the client of {} does not speak: {advice}",
         system.name()
     )))
 }

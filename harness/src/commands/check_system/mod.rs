@@ -5,6 +5,7 @@ mod liveness;
 mod mistakes;
 mod old_data;
 mod padding;
+mod promises;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -25,8 +26,10 @@ use databases::file::{Guess, compose};
 use mistakes::OldReads;
 use nemesis::faults::Parse as _;
 use nemesis::faults::{self, FaultSpec, View};
+use promises::MissingPromise;
 use records::faults::Capability;
 use records::plan::layout::{FaultClass, Layout};
+use records::plan::promises::When;
 use records::result::account::{self, OfFailure};
 use records::result::liveness::Liveness;
 use records::result::node_names::NodeNames;
@@ -206,7 +209,20 @@ pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
         refused: 0,
         known: BTreeSet::new(),
     };
-    let calm = steps.with_fault("none", "the cluster starts, and its history is valid")?;
+
+    let shows = "the cluster starts, and its history is valid";
+    let first = steps.step_with_failures(steps.workload, "none", &[], shows)?;
+    let calm = first.stored;
+    if let Some(missing) = MissingPromise::without_faults(&first.accounts, &calm.plan.promised()) {
+        print_line!("      {}", missing.advice());
+        if missing == MissingPromise::StaleReads {
+            print_line!(
+                "--  the other steps are not tried, because the same stale reads would fail them"
+            );
+            return Ok(first.verdict);
+        }
+    }
+
     if steps.workload == REGISTER {
         steps.verdicts.extend(verbs(&calm));
     }
@@ -228,8 +244,13 @@ pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
             print_line!("--  {name} has no target here, so it is not tried");
             continue;
         }
-        let stored = steps.with_fault(nemesis, shows)?;
-        let mut injections = stored.injections.iter();
+        let done = steps.step_with_failures(steps.workload, nemesis, &[], shows)?;
+        let missing = MissingPromise::under_partitions(&done.accounts, &calm.plan.promised());
+        if let Some(missing) = missing.filter(|_| cuts) {
+            print_line!("      {}", missing.advice());
+        }
+
+        let mut injections = done.stored.injections.iter();
         if cuts && injections.all(|injection| injection.effect.is_none()) {
             let advice = if remarks.path.is_some() {
                 "check the host names that they use"
@@ -292,6 +313,19 @@ impl Trials<'_> {
         flags: &[String],
         shows: &str,
     ) -> Result<StoredRun, Error> {
+        Ok(self
+            .step_with_failures(workload, nemesis, flags, shows)?
+            .stored)
+    }
+
+    /// Does the same, and also returns what went wrong.
+    fn step_with_failures(
+        &mut self,
+        workload: &str,
+        nemesis: &str,
+        flags: &[String],
+        shows: &str,
+    ) -> Result<Done, Error> {
         let run = |pace| {
             let done = self.run(workload, nemesis, pace, flags);
             done.inspect_err(|_| print_line!("XX  {shows}"))
@@ -313,7 +347,7 @@ impl Trials<'_> {
         self.refused += found.refused;
         self.verdicts.push(done.verdict);
         report(shows, &done, &found.mistakes, &mut self.known);
-        Ok(done.stored)
+        Ok(done)
     }
 
     /// Runs a workload for each verb that the steps have not used yet.
@@ -509,7 +543,8 @@ fn has_leader(stored: &StoredRun) -> bool {
 fn leader(stored: &StoredRun) {
     if has_leader(stored) {
         print_line!("ok  the leader is found");
-    } else {
+    } else if stored.plan.stimulus.nodes > 1 && stored.plan.promised().stale_reads != When::Always {
+        // The user may have forgotten `[leader]`. But a single node has no leader, nor do most eventually consistent stores.
         print_line!("--  no leader is known: faults on the leader choose a random node");
     }
 }

@@ -232,7 +232,11 @@ fn generator(
 
     let mut inner = workload.generator_of(&load);
     if plan.stimulus.load.lasting_writes {
-        inner = lasting::beside(inner, &load);
+        inner = if plan.promised().conflicts.are_allowed() {
+            lasting::densely_beside(inner, &load)
+        } else {
+            lasting::beside(inner, &load)
+        };
     }
     let generator = Box::new(UnlessQuiet {
         inner,

@@ -20,7 +20,6 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use workloads::Workload;
-use workloads::ledger::Ledger;
 
 use crate::run::calls::Calls;
 use crate::run::calls::checks::Checks;
@@ -115,7 +114,7 @@ impl Phases<'_> {
             .crash_states
             .then(|| tokio::task::block_in_place(|| cluster.save_crash_states(plan)));
 
-        let ledger = Ledger::allowing(&plan.promised().allowances());
+        let ledger = plan.promised().ledger();
         let clients = Clients::start(testbed, ledger, for_clients).await?;
         let calls = Calls::begin(plan, cluster, (progress, stop), clients.call_events()).await;
 

@@ -9,6 +9,7 @@ use crate::run::{failed_start, start};
 use cluster::deployment::Reports;
 use console::counts::counted;
 use console::exit::Error;
+use records::plan::Plan;
 
 /// Starts all nodes and waits for the first leader.
 ///
@@ -80,17 +81,26 @@ fn announce(testbed: Testbed<'_>) {
         "are"
     };
     let leadership = match cluster.members().leader() {
-        Some(leader) => format!("{leader} leads"),
-        None if cluster.reports() == Reports::Nothing => {
-            "no leader is known, so faults on the leader choose a random node".into()
+        Some(leader) => format!(", {leader} leads"),
+        None if cluster.reports() != Reports::Nothing => ", no leader yet".into(),
+        None if aims_at_leader(plan) => {
+            ", no leader is known, so faults on the leader choose a random node".into()
         }
-        None => "no leader yet".into(),
+        None => String::new(),
     };
 
     testbed.progress.say(&format!(
-        "{} of {} {verb} up, {leadership}; run directory {}",
+        "{} of {} {verb} up{leadership}; run directory {}",
         counted(plan.stimulus.nodes, "node"),
         plan.target.system,
         testbed.directory.display()
     ));
+}
+
+/// Returns true if the user has aimed a fault at the leader. Other users of a database without a leader need no warning.
+fn aims_at_leader(plan: &Plan) -> bool {
+    let scheduled = plan.stimulus.schedule.iter().map(|fault| &fault.spec);
+    let mut specs = plan.stimulus.specs.iter().chain(scheduled);
+
+    plan.stimulus.nodes > 1 && specs.any(|spec| spec.to_string().contains("leader"))
 }

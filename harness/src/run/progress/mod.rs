@@ -6,7 +6,7 @@
 //! | `type` | when | fields |
 //! |---|---|---|
 //! | `said` | for each message | `text` |
-//! | `moment` | every second | `passed_s`, `left_s`, `counts` (`ok`, `unequal`, `fail`, `info`), `rate`, `p50_ms`, `p99_ms`, `leader`, `nodes` (`node`, `role`, `term`), `faults`, `injuries`, `injuries_with_effect`, `violations`, `anomalies` |
+//! | `moment` | every second | `passed_s`, `left_s`, `counts` (`ok`, `unequal`, `fail`, `info`), `rate`, `p50_ms`, `p99_ms`, `leader`, `has_roles`, `nodes` (`node`, `role`, `term`), `faults`, `injuries`, `injuries_with_effect`, `violations`, `anomalies` |
 //! | `verdict` | after each run | `valid`, `exit_code`, `interrupted`, `verdicts` (`checker`, `valid`, `summary`), `folder`, `report`; fewer fields if clients never started |
 //! | `repeated` | after `--repeat` | `text`, `exit_code`, `interrupted` |
 //! | `swarm` | after a swarm | `text`, `exit_code`, `interrupted`, `report` (of the first run that ended with `exit_code`), `without_effect` and `never_injected` (names of faults and scenarios) |

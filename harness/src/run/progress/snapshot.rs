@@ -48,6 +48,8 @@ pub struct ProgressSnapshot {
     pub p99_ms: Option<f64>,
     /// Current leader in words, such as `n2 leads in term 7`.
     pub leader: String,
+    /// False if the nodes report no roles, as in a database without a leader.
+    pub has_roles: bool,
     /// All nodes.
     pub nodes: Vec<NodeNow>,
     /// Faults that are active now.
@@ -91,7 +93,7 @@ impl ProgressSnapshot {
             wrong => format!(" | WRONG: {}", wrong.join("; ")),
         };
         // A single node has nobody to lead.
-        let leader = if self.nodes.len() == 1 {
+        let leader = if self.nodes.len() == 1 || !self.has_roles {
             String::new()
         } else {
             format!(" | {}", self.leader)
@@ -128,6 +130,7 @@ pub mod tests {
             p50_ms: Some(1.2),
             p99_ms: Some(14.0),
             leader: "n2 leads in term 17".into(),
+            has_roles: true,
             nodes: vec![
                 node(1, "down", None),
                 node(2, "leader", Some(17)),

@@ -24,8 +24,10 @@ use crate::checks::{Input, Output, catalogue, vanished};
 use crate::failures::{Class, Failure, Proof};
 pub(super) use log::Log;
 pub(super) use old_values::name_old_values;
+use records::plan::promises::When;
 use records::result::details::Kept;
 use records::result::verdict::LostWrite;
+use records::run::run_end::RunEnd;
 
 pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let (run, ending, losses) = (input.run, input.run.ending.as_ref()?, input.losses);
@@ -45,7 +47,33 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
 
     let mut output = join(by_reads.flatten(), by_log)?;
     vanished::explain_losses(output.failures_mut(), input);
+    if output.valid() == Valid::No {
+        output
+            .summary
+            .extend(advice_on_lagging_replicas(input, ending));
+    }
     Some(output)
+}
+
+/// Names the fields that a user may lack, if the missing writes may only be late, or may have lost a conflict.
+fn advice_on_lagging_replicas(input: &Input<'_>, ending: &RunEnd) -> Option<String> {
+    let lost = &input.audit().lost;
+    if input.allowances.stale_reads != When::Always || lost.is_empty() {
+        return None;
+    }
+
+    let mut advice = format!(
+        "; the final reads waited for {:.0} s, the limit of cluster.recovers_within",
+        ending.recovers_within_ns as f64 / 1e9
+    );
+    let has_winner = lost.iter().any(|write| write.instead.is_some());
+    if has_winner
+        && input.run.plan.stimulus.nodes > 1
+        && !input.run.plan.promised().conflicts.are_allowed()
+    {
+        advice += ". If any write of a key may win a conflict, add conflicts = \"any-winner\" to [promises]";
+    }
+    Some(advice)
 }
 
 /// Joins the result by the final reads with that by the database's own log or journal. The worse result stands. Of two
