@@ -334,9 +334,10 @@ impl Unsynced {
         };
         let mut changed = BTreeSet::from_iter(parts.into_iter().flat_map(pages_of));
 
-        // A hole whose sync has failed still has its old content on the disk.
+        // A hole that is unsynced, or whose sync has failed, may still have its old content on the disk.
         if frees {
-            changed.extend(self.failed.keys().filter(|page| pages.contains(page)));
+            let unsynced = self.old.keys().chain(self.failed.keys());
+            changed.extend(unsynced.filter(|page| pages.contains(page)));
         }
 
         changed
@@ -406,7 +407,8 @@ impl Unsynced {
 
     /// Makes the changes of the length and the holes durable that calls have asked for `until` this time.
     pub(super) fn commit_lengths(&mut self, until: Instant) {
-        while let Some((at, freed)) = self.punches.pop_front_if(|(at, _)| *at <= until) {
+        let count = self.punches.partition_point(|(at, _)| *at <= until);
+        for (at, freed) in self.punches.drain(..count).collect::<Vec<_>>() {
             self.write_pages(|page, _| freed.contains(page), Some(at));
         }
         self.commit_resizes(self.resizes.partition_point(|resize| resize.at <= until));
@@ -738,6 +740,27 @@ mod tests {
 
         let left = changed.lose(DiskModel::Journaled, Loss::All, 1);
         assert_eq!((left[0], left[4096]), (0, 1));
+    }
+
+    #[test]
+    fn a_punched_hole_can_survive_a_later_truncation_that_is_lost() {
+        let flags = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
+        let mut first_bytes = BTreeSet::new();
+
+        for seed in 0..100 {
+            let mut changed = Changed::new(&[1; 8192]);
+            let Changed {
+                file,
+                unsynced,
+                now,
+            } = &mut changed;
+            unsynced.allocate(file, flags, 0..PAGE, *now).unwrap();
+            unsynced.resize(file, 0, *now).unwrap();
+
+            let left = changed.lose(DiskModel::Posix, Loss::Some, seed);
+            first_bytes.insert(left.first().copied());
+        }
+        assert_eq!(first_bytes, [None, Some(0), Some(1)].into());
     }
 
     #[test]
