@@ -12,7 +12,7 @@ use rand::seq::SliceRandom as _;
 use serde_json::{Value, json};
 use smol_str::SmolStr;
 
-use crate::allowances::Allowances;
+use crate::allowances::{Allowances, When};
 use crate::generator::{Context, Generator, Next, Open, Request};
 use crate::lane::Lane;
 use crate::op::{Act, ConditionalTxn, Op};
@@ -365,7 +365,18 @@ impl Checker for Each {
                     true => String::new(),
                     false => format!(" Too little was done for {}.", silent.join(", ")),
                 };
-                format!("Valid: all parts are valid ({}).{few}", names.join(", "))
+                let are_excused = [self.allowances.stale_reads, self.allowances.lost_writes]
+                    != [When::Never; 2]
+                    || !self.allowances.reads.is_linearizable();
+                let apart = if are_excused {
+                    "apart from what the promises allow, "
+                } else {
+                    ""
+                };
+                format!(
+                    "Valid: {apart}all parts are valid ({}).{few}",
+                    names.join(", ")
+                )
             }
             _ => {
                 let worst = worst.map(|(name, verdict)| format!("{name}: {}", verdict.summary));

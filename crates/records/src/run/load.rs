@@ -34,6 +34,13 @@ pub struct StoredRun {
 }
 
 impl StoredRun {
+    /// Returns true if some node has claimed to lead.
+    pub fn has_leader(&self) -> bool {
+        self.observations.iter().any(|observation| {
+            matches!(observation, Observation::Status { status: Some(status), .. } if status.role.leads())
+        })
+    }
+
     /// Reads a run's folder. Only the plan and the history are required.
     ///
     /// # Errors

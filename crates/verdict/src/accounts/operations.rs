@@ -68,6 +68,13 @@ pub fn around(run: &Run, incident: &Incident) -> Vec<Operation> {
         chosen.insert(write.invoke, describe(&run.history, &names, &write, role));
     }
 
+    for write in winner::of_each_replica(run, incident).unwrap_or_default() {
+        chosen.insert(
+            write.invoke,
+            describe(&run.history, &names, &write, Role::Involved),
+        );
+    }
+
     // If a client has met a loss earlier, the final read would only stretch the table.
     let involved = run
         .violation_of(incident)

@@ -1,6 +1,6 @@
 //! Finds the write whose value a wrong reply has returned. If another write was lost, this write has won over it.
 
-use checker::{Event, History, Involved, Outcome};
+use checker::{AnomalyKind, Event, History, Involved, Outcome};
 use workloads::ledger;
 
 use crate::accounts::{Run, operations};
@@ -9,13 +9,39 @@ use records::result::account::Incident;
 
 /// Returns that write. `None` if the reply found no value, a list, or a value that nobody wrote.
 pub(super) fn of(run: &Run, incident: &Incident) -> Option<Involved> {
-    let history = &run.history;
-    let key = incident.key.as_deref()?;
-    let wrong = &history.operations()[operations::number(run, incident.wrong.as_ref()?.invoke)?];
-    let reply = history.completion(wrong)?;
-    let value = value_found(&history.invocation(wrong), &reply, key)?;
+    write_seen_by(
+        run,
+        incident.key.as_deref()?,
+        incident.wrong.as_ref()?.invoke,
+    )
+}
 
-    let mut earlier = on_key(history, Some(key), wrong.complete()? as u64);
+/// Returns the write that has won on each of two replicas which disagree. `None` for other incidents.
+///
+/// A replica that has no value, or a list, contributes no write.
+pub(super) fn of_each_replica(run: &Run, incident: &Incident) -> Option<Vec<Involved>> {
+    let violation = run.violation_of(incident)?;
+    let key = incident.key.as_deref()?;
+    if violation.kind() != Some(AnomalyKind::DivergedReplicas) {
+        return None;
+    }
+
+    let reads = violation.operations.iter();
+    Some(
+        reads
+            .filter_map(|read| write_seen_by(run, key, read.invoke))
+            .collect(),
+    )
+}
+
+/// Returns the write whose value the operation that began with this event has found in a key.
+fn write_seen_by(run: &Run, key: &str, invoke: u64) -> Option<Involved> {
+    let history = &run.history;
+    let reader = &history.operations()[operations::number(run, invoke)?];
+    let reply = history.completion(reader)?;
+    let value = value_found(&history.invocation(reader), &reply, key)?;
+
+    let mut earlier = on_key(history, Some(key), reader.complete()? as u64);
     let write = earlier.find(|number| has_written(history, *number, key, value))?;
     Some(Involved::new(history, write, true))
 }

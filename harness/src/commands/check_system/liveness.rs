@@ -47,14 +47,19 @@ impl Trials<'_> {
                 }
                 _ => None,
             });
+        let lost = if clean.stored.has_leader() {
+            "its leader"
+        } else {
+            "one node"
+        };
         let Some(failover) = failover.filter(|_| clean.stored.plan.serves_with_majority()) else {
             print_line!(
-                "--  a majority does not go on without its leader, so no half-working fault is tried"
+                "--  a majority does not go on without {lost}, so no half-working fault is tried"
             );
             return Ok(());
         };
         print_line!(
-            "ok  a majority goes on without its leader, after {:.2} s",
+            "ok  a majority goes on without {lost}, after {:.2} s",
             failover.as_secs_f64()
         );
 

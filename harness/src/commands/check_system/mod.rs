@@ -96,7 +96,7 @@ impl Done {
             OldReads::Promises
         } else if has_loss || self.stored.plan.layout().serving() == 1 {
             OldReads::Database
-        } else if has_leader(&self.stored) {
+        } else if self.stored.has_leader() {
             OldReads::Follower
         } else {
             OldReads::Replica
@@ -535,13 +535,8 @@ fn own_checks(stored: &StoredRun) {
     }
 }
 
-fn has_leader(stored: &StoredRun) -> bool {
-    let leads = |observation: &Observation| matches!(observation, Observation::Status { status: Some(status), .. } if status.role.leads());
-    stored.observations.iter().any(leads)
-}
-
 fn leader(stored: &StoredRun) {
-    if has_leader(stored) {
+    if stored.has_leader() {
         print_line!("ok  the leader is found");
     } else if stored.plan.stimulus.nodes > 1 && stored.plan.promised().stale_reads != When::Always {
         // The user may have forgotten `[leader]`. But a single node has no leader, nor do most eventually consistent stores.

@@ -111,6 +111,7 @@ impl<'a> Intervals<'a> {
             _ if has_operations => {
                 let mut interval = self.of_operations(incident)?;
                 self.add_winner(&mut interval, incident, effects);
+                self.add_winners_of_replicas(&mut interval, incident);
                 Some(interval)
             }
             (_, node) => {
@@ -224,6 +225,24 @@ impl<'a> Intervals<'a> {
             && effects.iter().any(|effect| effect.reaches(&at_winner))
         {
             interval.from_ns = interval.from_ns.min(winner.start_ns);
+        }
+    }
+
+    /// Lets a disagreement of replicas begin with the writes on which they disagree. The final reads only reveal it.
+    fn add_winners_of_replicas(&self, interval: &mut Interval, incident: &Incident) {
+        let Some(winners) = winner::of_each_replica(self.run, incident) else {
+            return;
+        };
+
+        interval.from_ns = winners
+            .iter()
+            .map(|write| write.start_ns)
+            .min()
+            .unwrap_or(0);
+        for write in winners {
+            interval
+                .nodes
+                .extend(write.node.as_deref().map(String::from));
         }
     }
 

@@ -121,7 +121,12 @@ pub(super) fn outages(run: &StoredRun, records: Records<'_>) -> Option<Output> {
 
     let mut allowed = format!("the limit is {:.1} s", evidence.limit.as_secs_f64());
     if let Some(failover) = evidence.failover {
-        allowed += &format!(", and its failovers took {:.2} s", failover.as_secs_f64());
+        let seconds = failover.as_secs_f64();
+        allowed += &if run.has_leader() {
+            format!(", and its failovers took {seconds:.2} s")
+        } else {
+            format!(", and it went on without a node after {seconds:.2} s")
+        };
     }
 
     let (output, mut details) = match judge(found, &format!("; {allowed}"), records) {
