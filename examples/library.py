@@ -4,7 +4,7 @@ import sqlite3
 import sys
 
 sys.stdin.readline()
-print(json.dumps({"protocol": 1, "verbs": ["add", "list"]}), flush=True)
+print(json.dumps({"protocol": 1, "verbs": ["add", "list"], "maintenance": ["vacuum"]}), flush=True)
 
 db = sqlite3.connect(sys.argv[1], isolation_level=None)
 db.execute(f"PRAGMA synchronous = {sys.argv[2]}")
@@ -16,6 +16,8 @@ for line in sys.stdin:
     try:
         if request["f"] == "add":
             db.execute("INSERT INTO items VALUES (:key, :value)", request)
+        elif request["f"] == "maintain":
+            db.execute("VACUUM")
         else:
             rows = db.execute("SELECT value FROM items WHERE key = :key", request)
             answer["value"] = [row[0] for row in rows]

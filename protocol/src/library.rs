@@ -21,6 +21,9 @@ pub trait Library: Sized + Sync {
     /// Features that it announces, such as `pads_values`.
     const FEATURES: &'static [&'static str] = &[];
 
+    /// Names of the maintenance tasks that [`Self::maintain`] does, such as `checkpoint`.
+    const MAINTENANCE: &'static [&'static str] = &[];
+
     /// Number of threads that call [`Self::act`].
     const THREADS: usize = 4;
 
@@ -35,6 +38,14 @@ pub trait Library: Sized + Sync {
     /// # Errors
     /// Any error but [`Failure::NotDone`] leaves the outcome unknown, and goes to the node's log.
     fn act(&self, request: &Request, value_size: usize) -> Result<Answer, Box<dyn Error>>;
+
+    /// Does a task of [`Self::MAINTENANCE`] to its end, while other threads go on with requests.
+    ///
+    /// # Errors
+    /// The task failed.
+    fn maintain(&self, _task: &str) -> Result<(), Box<dyn Error>> {
+        Err(Failure::unsupported().into())
+    }
 }
 
 /// Opens the library, and answers requests until standard input ends. A panic in a request ends the program.
@@ -50,6 +61,9 @@ pub fn serve_in_node<L: Library>() -> ExitCode {
     let mut hello = json!({ "protocol": PROTOCOL, "verbs": L::VERBS });
     for feature in L::FEATURES {
         hello[*feature] = json!(true);
+    }
+    if !L::MAINTENANCE.is_empty() {
+        hello["maintenance"] = json!(L::MAINTENANCE);
     }
     println!("{hello}");
 
@@ -87,13 +101,16 @@ fn work<L: Library>(library: &L) {
 
 fn answer<L: Library>(library: &L, asked: &Value) -> Value {
     let value_size = serde_json::from_value(asked["value_size"].clone()).unwrap_or(0);
-    let result = parse(asked, L::VERBS).and_then(|request| {
-        library
-            .act(&request, value_size)
-            .map_err(|error| match error.downcast::<Failure>() {
-                Ok(failure) => *failure,
-                Err(other) => Failure::Unknown(other.to_string()),
-            })
+    let verbs = [L::VERBS, &["maintain"]].concat();
+    let result = parse(asked, &verbs).and_then(|request| {
+        let done = match &request {
+            Request::Maintain { task } => library.maintain(task).map(|()| Answer::Done),
+            _ => library.act(&request, value_size),
+        };
+        done.map_err(|error| match error.downcast::<Failure>() {
+            Ok(failure) => *failure,
+            Err(other) => Failure::Unknown(other.to_string()),
+        })
     });
     if let Err(Failure::Unknown(error)) = &result {
         eprintln!("ERROR: {error}");
@@ -124,6 +141,16 @@ mod tests {
                 _ => Err(Failure::NotDone("conflict".into()).into()),
             }
         }
+
+        fn maintain(&self, task: &str) -> Result<(), Box<dyn Error>> {
+            Err(format!("{task} is running").into())
+        }
+    }
+
+    #[test]
+    fn maintenance_needs_no_verb() {
+        let asked = json!({"id": 7, "f": "maintain", "task": "pack"});
+        assert_eq!(answer(&Store, &asked)["error"], "pack is running");
     }
 
     #[test]

@@ -30,6 +30,7 @@ pub enum Request {
     Release { key: String, holder: i64 },
     Add { key: String, value: i64 },
     List { key: String },
+    Maintain { task: String },
     Setup,
     Status,
     Members,

@@ -195,6 +195,9 @@ pub fn named(name: &str) -> Result<Arc<dyn Database>, Error> {
     if let Some(database) = find(name) {
         return Ok(database.clone());
     }
+    if let Some(command) = records::plan::CrashCommand::of_system(name) {
+        return file::of_crash_command(&command);
+    }
     if let Some(path) = file::path_in(name) {
         return file::load(name, path);
     }

@@ -26,6 +26,8 @@ pub struct Hello {
     pub verbs: Vec<String>,
     /// What else it can do.
     pub features: Features,
+    /// Names of the maintenance tasks of a library.
+    pub maintenance: Vec<String>,
 }
 
 /// Reads a program's first line.
@@ -54,7 +56,13 @@ pub fn hello(hello: &Value) -> Result<Hello, String> {
         )
     })?;
 
+    let tasks = &hello["maintenance"];
+    let maintenance: Option<Vec<String>> = serde_json::from_value(tasks.clone()).map_err(|_| {
+        format!("the client program announces the maintenance {tasks}: expected a list of names, such as [\"checkpoint\"]")
+    })?;
+
     Ok(Hello {
+        maintenance: maintenance.unwrap_or_default(),
         verbs: verbs.iter().map(known).collect::<Result<_, _>>()?,
         features: Features {
             pads_values: hello["pads_values"] == true,

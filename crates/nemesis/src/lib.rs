@@ -200,12 +200,18 @@ impl Nemesis {
                 .time
                 .mul_f64(if last.is_empty() { 0.0 } else { ending::SHARE });
 
-        let (of_operator, drawn): (Vec<_>, Vec<_>) = drawn
+        let (mut of_operator, drawn): (Vec<_>, Vec<_>) = drawn
             .into_iter()
             .partition(|spec| self.is_aimed && self.is_task(spec.name()));
+        let task_interval = if of_operator.is_empty() {
+            tasks::maintenance_interval(plan)
+        } else {
+            plan.stimulus.interval
+        };
+        of_operator.extend(self.maintenance(plan));
         tasks.push(tokio::spawn(self.clone().run_tasks(
             of_operator,
-            plan.stimulus.interval,
+            task_interval,
             StdRng::seed_from_u64(seed(count + 1)),
             until - for_last,
             stop.clone(),

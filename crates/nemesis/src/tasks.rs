@@ -14,6 +14,7 @@ use super::lane::Deck;
 use super::moments::Came;
 use super::{Nemesis, SPREAD, sleep};
 use records::node::NodeId;
+use records::plan::{FaultSpec, Plan};
 
 /// Time between two looks at the cluster.
 const LOOK: Duration = Duration::from_millis(10);
@@ -23,8 +24,38 @@ const SERVES_WITHIN: Duration = Duration::from_secs(3);
 const HASTE: u32 = 4;
 /// Longest time for which a fault lets the operator work in peace.
 const SUCCEEDS_WITHIN: Duration = Duration::from_secs(8);
+/// With this interval, maintenance comes about once a second.
+const LONGEST_MAINTENANCE_INTERVAL: Duration = Duration::from_secs(4);
+
+/// Returns the time scale of a lane that has only a library's maintenance. Even a short run then has about eight tasks.
+pub(super) fn maintenance_interval(plan: &Plan) -> Duration {
+    (plan.stimulus.time / 2).min(LONGEST_MAINTENANCE_INTERVAL)
+}
 
 impl Nemesis {
+    /// Returns the maintenance tasks of a library that a run with crash states gets beside its faults. Many bugs need a
+    /// crash during such a task. If the plan names a task, the plan decides when that task runs.
+    pub(super) fn maintenance(&self, plan: &Plan) -> Vec<Settings> {
+        let stimulus = &plan.stimulus;
+        let operator = self.cluster.protocols().operator;
+        let Some(operator) = operator.filter(|_| stimulus.crash_states) else {
+            return Vec::new();
+        };
+
+        let mut tasks = Vec::new();
+        for (name, action) in operator.actions() {
+            let is_planned = stimulus.nemesis.contains(name)
+                || stimulus
+                    .schedule
+                    .iter()
+                    .any(|entry| entry.spec.fault == *name);
+            if action.maintenance.is_some() && !is_planned {
+                tasks.extend(self.settings(&FaultSpec::plain(name)));
+            }
+        }
+        tasks
+    }
+
     pub(super) fn is_task(&self, name: &str) -> bool {
         let action = self.cluster.actions().find(name);
         action.is_ok_and(|(_, action)| action.is_task())

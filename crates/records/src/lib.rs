@@ -220,6 +220,11 @@ fn folder_name(plan: &Plan, utc: &str) -> String {
 /// Returns the name of a system for the name of a folder. That of a system file is its file name,
 /// without the ending and without characters that shells treat in a special way.
 pub fn short_name(system: &str) -> String {
+    let command = plan::CrashCommand::of_system(system);
+    let system = command
+        .as_ref()
+        .map_or(system, plan::CrashCommand::program_name);
+
     // A variant follows the ending.
     let system = system.replace(".toml:", "-");
     let stem = Path::new(&system).file_stem().unwrap_or_default();

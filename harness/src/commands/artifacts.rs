@@ -5,9 +5,11 @@ use std::{fs, io};
 
 use crate::commands::morning::directory::ESSENTIAL;
 use console::exit::{Error, RunVerdict};
+use records::run::crash_states;
 use records::series::campaign;
 use records::{cannot_write, write_whole};
 use report::CiRun;
+use stdx::files;
 use verdict::findings::Finding;
 
 /// Files of a run that are copied: the report, its verdict, and what `--replay` needs.
@@ -130,7 +132,58 @@ fn copy_findings(
             *left = rest;
         }
     }
+
+    for finding in findings {
+        let directory = finding.directory();
+        copy_states(&out.join(&directory), &folder.join(&directory), left)?;
+    }
     Ok(())
+}
+
+/// Copies the failed crash states of a finding while bytes are `left`. Its `report.md` names those that are left out.
+fn copy_states(from: &Path, to: &Path, left: &mut u64) -> io::Result<()> {
+    let states = fs::read_dir(from.join(crash_states::DIRECTORY));
+    let mut left_out = Vec::new();
+
+    for state in states.into_iter().flatten().flatten() {
+        let name = Path::new(crash_states::DIRECTORY).join(state.file_name());
+        // Only a state in which no file has a secret gets a script.
+        let is_shareable = state.path().join(crash_states::script("n1")).is_file();
+
+        match left.checked_sub(total_length(&state.path())) {
+            Some(rest) if is_shareable => {
+                files::remove(&to.join(&name))?;
+                files::copy_all(&state.path(), &to.join(&name))?;
+                *left = rest;
+            }
+            _ => left_out.push(format!("`{}`", name.display())),
+        }
+    }
+
+    let report = to.join(campaign::BUG_REPORT);
+    if left_out.is_empty() || !report.is_file() {
+        return Ok(());
+    }
+    left_out.sort();
+    let note = format!(
+        "\nThis copy of the finding leaves {} out, because the files exceed `--artifacts-limit` or may hold a secret. \
+         Replay this finding to create such files again.\n",
+        left_out.join(" and ")
+    );
+    fs::write(&report, fs::read_to_string(&report)? + &note)
+}
+
+/// Returns the length of all files in a tree. An upload fills their holes.
+fn total_length(path: &Path) -> u64 {
+    let Ok(metadata) = path.symlink_metadata() else {
+        return 0;
+    };
+    if !metadata.is_dir() {
+        return metadata.len();
+    }
+
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    entries.map(|entry| total_length(&entry.path())).sum()
 }
 
 /// Returns the size of the files of a run, in bytes.

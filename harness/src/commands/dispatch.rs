@@ -51,9 +51,13 @@ pub fn main(system_files: build::Carried) -> ExitCode {
     build::carry(system_files);
     descriptors::raise_limit();
     let words: Vec<_> = std::env::args_os().collect();
-    let outputs = Outputs::named_in(&words);
+    let outputs = Outputs::named_in(args::crash::own_words(&words));
     let command = args::read(words.into_iter()).inspect(|_| outputs.begin());
-    let done = command.and_then(|(command, given)| match command {
+    let done = command.and_then(|(command, mut given)| match command {
+        UserCommand::Crash(args) => {
+            let flags = args.into_run(&mut given)?;
+            run(flags, &given, false)
+        }
         UserCommand::Run(flags) => run(*flags, &given, false),
         UserCommand::Modes(flags) => run(*flags, &given, true),
         UserCommand::Demo { out } => demo::show(&out),

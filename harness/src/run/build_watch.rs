@@ -150,6 +150,10 @@ pub(super) fn digest_of_program(target: &Target) -> u32 {
         }
         named.insert(file);
     }
+    for file in databases::file::files_of_crash_command(&target.system) {
+        named.extend(importable_by(&file));
+        named.insert(file);
+    }
     named.extend(mentioned_by(&named));
     digest_of_all(&named)
 }
@@ -181,7 +185,7 @@ fn files_of_tests(
         .templates()
         .iter()
         .flat_map(|template| &template.commands);
-    let on_host = commands.filter(|command| !command.is_of_image());
+    let on_host = commands.filter(|command| command.is_file_of_user());
     let directories = BTreeSet::from_iter(on_host.filter_map(|command| command.path.parent()));
     let mut files = BTreeSet::from_iter(
         directories
@@ -189,6 +193,9 @@ fn files_of_tests(
             .flat_map(|directory| files_below(directory, results))
             .filter(|file| is_code(file)),
     );
+    files.extend(databases::file::files_of_crash_command(
+        &options.plan.target.system,
+    ));
 
     for (check, _) in options
         .plan

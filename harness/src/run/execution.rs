@@ -248,6 +248,7 @@ impl Execution<'_> {
             .binary
             .as_deref()
             .is_some_and(|binary| !images::is_one(binary))
+            && !plan.runs_one_program()
         {
             let installed = self.database.executable().path;
 

@@ -8,7 +8,7 @@ use sandbox::links::LinkBackend;
 
 use console::program::{self, quoted, quoted_path};
 use nemesis::support;
-use records::plan::{Contract, FaultSpec, MaxDown, Plan, Stimulus, Target};
+use records::plan::{Contract, CrashCommand, FaultSpec, MaxDown, Plan, Stimulus, Target};
 use verdict::keep::Keep;
 
 /// Parts of the command that do not follow from the run's plan.
@@ -39,6 +39,20 @@ impl RepeatCommand {
     /// Returns the command that repeats a run of this plan. It begins with the
     /// program as the user started it.
     pub fn of_run(&self, plan: &Plan) -> String {
+        if self.replay.is_none()
+            && let Some(command) = CrashCommand::of_system(&plan.target.system)
+        {
+            return format!(
+                "{} crash --time {} --seed {}{}{} {}",
+                program::name(),
+                plan.stimulus.time.as_secs_f64(),
+                plan.stimulus.seed,
+                of_contract(plan),
+                self.others(plan),
+                command.flags()
+            );
+        }
+
         format!(
             "{}{}{}",
             program::name(),

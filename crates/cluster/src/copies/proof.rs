@@ -165,13 +165,8 @@ impl Starts<'_> {
         self.snapshot.lay_out(&data, &self.all, kept)?;
 
         let script = directory.join(inspection::SCRIPT);
-        self.cluster.write_script_of(
-            self.crash.node,
-            self.crash.program(),
-            None,
-            &data,
-            &script,
-        )?;
+        self.cluster
+            .write_script_of(self.crash.node, self.crash.program(), &data, &script)?;
         Ok(self.script_fails(&script)?)
     }
 

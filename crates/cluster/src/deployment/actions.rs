@@ -87,6 +87,9 @@ pub struct Action {
     /// How long the condition in `when` must hold before the repair runs. The default is 3 s.
     #[serde(default = "seconds::<3>", deserialize_with = "time")]
     pub after: Duration,
+    /// Task of a library that the action asks for, in place of a command. The library announces it in its handshake.
+    #[serde(skip)]
+    pub maintenance: Option<String>,
 }
 
 impl Action {
@@ -109,6 +112,7 @@ impl Action {
             headers: self.headers.clone(),
             port: self.port.clone(),
             pattern: None,
+            maintenance: self.maintenance.clone(),
         }
     }
 
@@ -194,6 +198,9 @@ pub struct Call {
     /// match.
     #[serde(default, deserialize_with = "pattern")]
     pub pattern: Option<Regex>,
+    /// See [`Action::maintenance`].
+    #[serde(skip)]
+    pub maintenance: Option<String>,
 }
 
 impl Call {

@@ -32,8 +32,9 @@ use records::run::observation::NodeStatus;
 pub use client::{Client, Error, Pinning};
 pub use profile::{Lifecycle, NodeProfile, Profile, RECOVERY_BOUND, RestartPolicy};
 pub use protocols::{
-    Administration, AppliedLogs, BulkLoad, Change, Hosts, Journal, Library, Members, Membership,
-    Probes, Protocols, Reconfiguration, Remarks, Reports, SavedFiles, Supervision, Witness,
+    Administration, AppliedLogs, BulkLoad, Change, Exchange, Hosts, Journal, Library, Members,
+    Membership, Probes, Protocols, Reconfiguration, Remarks, Reports, SavedFiles, Supervision,
+    Witness,
 };
 
 /// Boxed future, as a method of a trait object can return it.

@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 
 use sandbox::links::Links;
 use sandbox::process::Pipes;
+use workloads::Op;
 
 use super::BoxFuture;
 use crate::Cluster;
@@ -183,6 +185,29 @@ pub trait SavedFiles: Sync {
 
     /// Leaves out the setup of the cluster, because its nodes begin with such files.
     fn skip_setup(&self);
+
+    /// Returns lines of `/etc/hosts` with which the nodes reach each other directly.
+    fn host_names(&self) -> String {
+        String::new()
+    }
+
+    /// Returns the means by which a script sends these operations to a node. Empty if a script has none.
+    fn requests(&self, _node: NodeId, _operations: &[Op]) -> Vec<Exchange> {
+        Vec::new()
+    }
+
+    /// Returns the same for a test that succeeds once the node serves.
+    fn readiness(&self, _node: NodeId) -> Vec<Exchange> {
+        Vec::new()
+    }
+}
+
+/// A client that works without the harness, and its requests.
+pub struct Exchange {
+    /// `None` if the node's own program takes the requests.
+    pub command: Option<Command>,
+    /// Lines for the standard input. Those of a client program begin with the handshake.
+    pub input: Vec<String>,
 }
 
 /// A task runs beside the nodes, such as their setup or a failover manager.

@@ -28,12 +28,19 @@ pub struct TestCommand {
     pub services: Vec<String>,
     /// Program that the first line of a script names. A name without a slash is searched in `PATH`.
     pub interpreter: Option<String>,
+    /// Text for the shell at `path`, if the command comes from the command line and has no file.
+    pub shell_text: Option<String>,
 }
 
 impl TestCommand {
     /// Returns true if a container has brought it along.
     pub fn is_of_image(&self) -> bool {
         !self.services.is_empty() && self.path.starts_with(IN_IMAGES)
+    }
+
+    /// Returns true if its path is that of the user's own file on this machine.
+    pub fn is_file_of_user(&self) -> bool {
+        !self.is_of_image() && self.shell_text.is_none()
     }
 
     /// Returns the nodes on which it can run. `None` stands for the host of the clients.
@@ -115,6 +122,16 @@ pub trait Suite: Send + Sync {
     fn has_image(&self, node: NodeId) -> bool;
     /// Returns a command with the user, environment and working directory of calls on this host.
     fn call(&self, program: &Path, node: Option<NodeId>) -> Command;
+    /// Does the same for a command of a template.
+    fn call_of(&self, command: &TestCommand, node: Option<NodeId>) -> Command {
+        let mut call = self.call(&command.path, node);
+        if let Some(text) = &command.shell_text {
+            call.args(["-c", text]);
+        }
+        call
+    }
+    /// Returns the directory of the system file.
+    fn directory(&self) -> &Path;
     /// Returns what the system file says that it tests.
     fn about(&self) -> &str;
     /// Returns the variables that the system file gives to calls on this host, each as `NAME=VALUE`.

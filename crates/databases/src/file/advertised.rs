@@ -53,6 +53,14 @@ pub fn lines(addresses: &RunAddresses, node: NodeId) -> String {
     addresses.nodes().map(line).collect()
 }
 
+/// Returns the lines that lead to the nodes themselves, for a cluster that runs without the harness and its links.
+pub(super) fn direct_lines(addresses: &RunAddresses) -> String {
+    let lines = addresses
+        .nodes()
+        .map(|node| format!("{} {node}.ordeal\n", addresses.client(node).ip()));
+    lines.collect()
+}
+
 /// Writes the `/etc/hosts` of a node. `names` has the lines that all nodes share.
 ///
 /// # Errors

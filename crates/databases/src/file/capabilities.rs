@@ -124,5 +124,6 @@ fn announced(file: &File) -> Hello {
     file.hello().cloned().unwrap_or_else(|_| Hello {
         verbs: workloads::VERBS.map(String::from).into(),
         features: Features::ALL,
+        maintenance: Vec::new(),
     })
 }

@@ -219,7 +219,9 @@ impl Commands {
     }
 
     pub(super) fn search(&self, node: NodeId) -> Search {
-        let tested = self.image(node).is_none().then(|| self.binary(node));
+        // The files beside the program of `ordeal crash` are no tools of a server, and must not hide those of the machine.
+        let has_tools = self.image(node).is_none() && self.config.crash.is_none();
+        let tested = has_tools.then(|| self.binary(node));
         Search::new(self.config.install.as_ref(), tested.as_deref())
     }
 
@@ -566,7 +568,13 @@ impl Commands {
         for command in &self.described(node).setup {
             self.execute(command, node, Entry::Start)
                 .map_err(|problem| {
-                    let text = format!("the setup command of {node} {problem}");
+                    // The user of `ordeal crash` has written neither a node nor the shell's command line.
+                    let text = match problem.strip_prefix(&format!("'{}'", command.join(" "))) {
+                        Some(how) if self.config.crash.is_some() => {
+                            format!("the command of --setup{how}")
+                        }
+                        _ => format!("the setup command of {node} {problem}"),
+                    };
                     Error::new(exit::MISSING, text)
                 })?;
         }

@@ -303,7 +303,7 @@ fn split(value: &Value, lines: &Lines, pieces: &mut Vec<(String, String)>) {
 }
 
 /// Writes a text or a number in TOML. JSON's are valid there, except for the character DEL.
-fn toml(value: &Value) -> String {
+pub(super) fn toml(value: &Value) -> String {
     value.to_string().replace('\x7f', "\\u007f")
 }
 

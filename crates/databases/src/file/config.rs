@@ -65,6 +65,9 @@ pub struct Config {
     /// Remarks on the Compose file. The reader turns that file into tables before it reads the rest.
     #[serde(skip)]
     pub compose: super::compose::Remarks,
+    /// The commands of `ordeal crash`, if the tables were translated from them.
+    #[serde(skip)]
+    pub crash: Option<super::crash::Translation>,
     /// How a node starts.
     ///
     /// The reader moves it to `services`.

@@ -135,6 +135,7 @@ impl Host<'_> {
                     path: path.into(),
                     services,
                     interpreter,
+                    shell_text: None,
                 }));
             }
         };

@@ -1,11 +1,12 @@
 //! Client that sends the HTTP requests of a system file.
 
 use std::collections::BTreeSet;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::padding::{MARK, pad};
-use reqwest::header::CONTENT_LENGTH;
+use reqwest::header::{CONTENT_LENGTH, HeaderMap};
 use reqwest::{Method, StatusCode};
 use serde_json::Value;
 use tracing::debug;
@@ -58,6 +59,87 @@ impl Body {
             Err(_) => Body::Blank,
         }
     }
+}
+
+/// The parts of a request that have placeholders, with the values of one operation.
+struct Filled {
+    path: String,
+    body: Option<String>,
+    headers: HeaderMap,
+}
+
+impl Filled {
+    fn of(
+        config: &Config,
+        request: &Request,
+        op: &Op,
+        value_size: usize,
+    ) -> Result<Filled, String> {
+        let of_operation = |name: &str| {
+            OF_REQUESTS
+                .contains(&name)
+                .then(|| value(op, name, value_size))
+        };
+        let headers = request.headers.filled(|text| {
+            Ok(template::fill(text, |name| {
+                of_operation(name).or_else(|| {
+                    Some(
+                        config
+                            .settings
+                            .get(name.strip_prefix("setting.")?)?
+                            .0
+                            .clone(),
+                    )
+                })
+            }))
+        })?;
+
+        Ok(Filled {
+            path: template::fill(&request.path, of_operation),
+            body: request
+                .body
+                .as_ref()
+                .map(|body| template::fill(body, of_operation)),
+            headers,
+        })
+    }
+}
+
+/// Returns the call of `curl` that does a read, and prints the reply with its status. `None` for any other operation.
+pub(super) fn curl(config: &Config, address: std::net::SocketAddr, op: &Op) -> Option<Command> {
+    let request = config
+        .client
+        .read
+        .as_ref()
+        .filter(|_| matches!(op, Op::Read { .. }))?;
+    let Filled {
+        path,
+        body,
+        headers,
+    } = Filled::of(config, request, op, 0).ok()?;
+
+    let mut curl = Command::new("curl");
+    curl.args([
+        "-sSgL",
+        "--noproxy",
+        "*",
+        "--max-time",
+        "5",
+        "-X",
+        &request.method,
+    ]);
+    curl.args(["-w", " (status %{http_code} of %{url_effective})\\n"]);
+    if let Some(body) = body {
+        curl.args(["-H", "content-type: application/json", "--data-raw", &body]);
+    }
+    for (name, value) in &headers {
+        curl.args([
+            "-H",
+            &format!("{name}: {}", String::from_utf8_lossy(value.as_bytes())),
+        ]);
+    }
+    curl.arg(format!("http://{address}{path}"));
+    Some(curl)
 }
 
 /// Connection of one worker.
@@ -187,36 +269,22 @@ impl Http {
 
     async fn send(&self, op: &Op, request: &Request) -> Result<Received, Error> {
         let method = Method::from_bytes(request.method.as_bytes()).expect("it was checked");
-        let known = |name: &str| {
-            OF_REQUESTS
-                .contains(&name)
-                .then(|| value(op, name, self.value_size))
-        };
-        let path = template::fill(&request.path, known);
+        let Filled {
+            path,
+            body,
+            headers,
+        } = Filled::of(&self.described, request, op, self.value_size).map_err(Error::Definite)?;
         let url = format!("http://{}{path}", self.address());
-        let body = (request.body.as_ref()).map(|body| template::fill(body, known));
         debug!(
             "HTTP request: {method} {url} {}",
             body.as_deref().unwrap_or_default()
         );
+
         let mut asked = self.http.request(method.clone(), &url);
         if let Some(body) = body {
             asked = asked.header("content-type", "application/json").body(body);
         }
-
-        let of_settings = |name: &str| {
-            let setting = self
-                .described
-                .settings
-                .get(name.strip_prefix("setting.")?)?;
-            Some(setting.0.clone())
-        };
-        let fill = |text: &str| {
-            Ok(template::fill(text, |name| {
-                known(name).or_else(|| of_settings(name))
-            }))
-        };
-        let asked = asked.headers(request.headers.filled(fill).map_err(Error::Definite)?);
+        let asked = asked.headers(headers);
 
         let answer = asked.send().await.map_err(|error| lost(&error))?;
         let status = answer.status().as_u16();

@@ -10,6 +10,7 @@ mod commands;
 pub mod compose;
 mod config;
 mod containers;
+mod crash;
 mod discovery;
 mod driver;
 mod flags;
@@ -45,7 +46,7 @@ mod template;
 pub mod variants;
 mod volumes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -69,7 +70,7 @@ use crate::{Capabilities, Database, Executable, VersionCommand};
 use cluster::network::addresses::RunAddresses;
 use cluster::os::build;
 use console::exit::{self, Error};
-use records::plan::Plan;
+use records::plan::{CrashCommand, Plan};
 use sandbox::util::temporary;
 use stdx::sync::lock;
 
@@ -121,6 +122,10 @@ pub fn is_file(system: &str) -> bool {
 
 /// Returns the path of the file that a value of `--system` names. `None` if it names a database.
 pub fn path_in(system: &str) -> Option<&Path> {
+    if CrashCommand::of_system(system).is_some() {
+        return None;
+    }
+
     let (name, _) = variants::split(system);
     (name.contains('/') || name.ends_with(".toml") || compose::is_compose(name.as_ref()))
         .then(|| Path::new(name))
@@ -142,7 +147,8 @@ fn copies<'a>(
     config: &'a Config,
     run: &Path,
 ) -> impl Iterator<Item = (&'a Path, PathBuf)> {
-    let own = (!compose::is_compose(path)).then(|| (path, run.join(records::SYSTEM)));
+    let own = (!compose::is_compose(path) && config.crash.is_none())
+        .then(|| (path, run.join(records::SYSTEM)));
     let named = config.compose.path.as_deref();
     own.into_iter()
         .chain(named.map(|path| (path, run.join(records::COMPOSE))))
@@ -177,6 +183,29 @@ pub fn load(name: &str, path: &Path) -> Result<Arc<dyn Database>, Error> {
     let described = Described::new(name, path, reader::read(path, variants::split(name).1)?);
     loaded.insert(name.to_owned(), described.clone());
     Ok(described)
+}
+
+/// Returns the system that runs the commands of `ordeal crash`.
+///
+/// # Errors
+/// Exit code 66 if the program does not exist.
+pub(crate) fn of_crash_command(command: &CrashCommand) -> Result<Arc<dyn Database>, Error> {
+    let config = crash::translate(command)?;
+    Ok(Described::new(
+        &command.to_string(),
+        Path::new("ordeal crash"),
+        config,
+    ))
+}
+
+/// Returns the user's programs and scripts that a system names, if it is one of `ordeal crash`.
+pub fn files_of_crash_command(system: &str) -> BTreeSet<PathBuf> {
+    let config =
+        CrashCommand::of_system(system).and_then(|command| crash::translate(&command).ok());
+    let translation = config.and_then(|config| config.crash);
+    translation
+        .map(|translation| translation.files)
+        .unwrap_or_default()
 }
 
 impl Described {
@@ -259,7 +288,10 @@ impl File {
         if config.client.in_node {
             let node = ScratchNode::create(self, config)?;
             let field = config.services[0].field("command");
-            return self.greet(node.program(), node.settings(), &field);
+            let hello = self.greet(node.program(), node.settings(), &field)?;
+            in_node::maintenance::check(&hello.maintenance)
+                .map_err(|problem| config.places.refuse(&field, &problem))?;
+            return Ok(hello);
         }
 
         let Some(program) = self.client()? else {
@@ -273,6 +305,7 @@ impl File {
                     pads_values: config.client.max_value_size.is_some(),
                     ..Default::default()
                 },
+                maintenance: Vec::new(),
             });
         };
         let settings = serde_json::from_value(settings::of_client(config)).unwrap_or_default();
@@ -401,6 +434,7 @@ impl Database for Described {
         if file.backup_tools(binary).is_err() {
             capabilities.actions.remove(BACKUP);
         }
+        file.add_maintenance(&mut capabilities.actions);
         capabilities.templates = file.discover(binary)?;
         capabilities.limits.start = file.start_limit(binary)?;
         let roles = file.roles(binary, &capabilities.templates)?;
@@ -577,6 +611,7 @@ impl Deployer for Described {
         };
         self.file
             .fill_backup_tools(&mut config, plan.target.binary.as_deref());
+        self.file.add_maintenance(&mut config.actions);
         let chosen = plan.settings().into_iter();
         config
             .settings
@@ -620,13 +655,13 @@ impl Deployer for Described {
             commands.prepare(node)?;
         }
         let again = |error: &Error| Error::new(error.code, error.message.clone());
-        let verbs = self.file.hello().map_err(again)?.verbs.clone();
+        let hello = self.file.hello().map_err(again)?.clone();
         let client = self.file.client()?;
         Ok(Box::new(Cluster::new(
             commands,
             suite,
             client,
-            verbs,
+            hello,
             plan.limits(),
             plan.stimulus.load.clone(),
         )?))

@@ -1,6 +1,7 @@
 //! Calls of operator actions: their placeholders, and how commands and requests are made.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use sandbox::process::{Surroundings, last_lines};
 use tracing::debug;
 
 use super::commands::Commands;
+use super::in_node::{Endpoint, maintenance};
 use super::template;
 use crate::http::http_from;
 use cluster::deployment::BoxFuture;
@@ -176,12 +178,31 @@ impl Commands {
     }
 }
 
-/// Performs the actions of a system file with its commands.
-pub struct FileOperator(pub Arc<Commands>);
+/// Performs the actions of a system file with its commands, and the maintenance tasks of a library with requests.
+pub(super) struct FileOperator {
+    pub(super) commands: Arc<Commands>,
+    pub(super) endpoints: BTreeMap<NodeId, Arc<Endpoint>>,
+}
+
+impl FileOperator {
+    /// Returns the text of a request for a task, and a future that makes the request.
+    fn begin_task(
+        &self,
+        task: &str,
+        node: NodeId,
+        within: Duration,
+    ) -> (String, BoxFuture<'static, Ended>) {
+        let endpoint = self.endpoints[&node].clone();
+        let done = maintenance::perform(endpoint, node, task.into(), within);
+
+        let ended = async move { (Printed::default(), done.await.err()) };
+        (task.into(), Box::pin(ended))
+    }
+}
 
 impl Operator for FileOperator {
     fn actions(&self) -> &Actions {
-        &self.0.config.actions
+        &self.commands.config.actions
     }
 
     fn call(
@@ -191,11 +212,14 @@ impl Operator for FileOperator {
         scope: &Scope,
         within: Duration,
     ) -> BoxFuture<'static, Result<String, String>> {
-        let begun = self
-            .0
-            .begin(&format!("the action {name}"), call, scope, within);
+        let begun = match &call.maintenance {
+            Some(task) => Ok(self.begin_task(task, scope.node, within)),
+            None => self
+                .commands
+                .begin(&format!("the action {name}"), call, scope, within),
+        };
         let pattern = call.pattern.clone();
-        let tools = self.0.addresses.tools().clone();
+        let tools = self.commands.addresses.tools().clone();
         let node = scope.node;
 
         Box::pin(async move {
@@ -233,13 +257,13 @@ impl Operator for FileOperator {
     }
 
     fn start_with(&self, flags: &[String], scope: &Scope) -> Result<(), String> {
-        let flags = self.0.fill_all(flags, scope)?;
-        self.0.add_flags(scope.node, flags);
+        let flags = self.commands.fill_all(flags, scope)?;
+        self.commands.add_flags(scope.node, flags);
         Ok(())
     }
 
     fn set_up(&self, node: NodeId) -> Result<(), String> {
-        self.0.prepare(node).map_err(|error| error.message)
+        self.commands.prepare(node).map_err(|error| error.message)
     }
 }
 

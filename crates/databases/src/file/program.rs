@@ -221,7 +221,10 @@ impl Program {
         (self.broken, self.named) = (None, None);
 
         let hello = self.ready(self.timeout).await?;
-        self.lacks_verb = !hello.verbs.contains(&verb);
+        self.lacks_verb = match request {
+            Request::Maintain { task } => !hello.maintenance.contains(task),
+            _ => !hello.verbs.contains(&verb),
+        };
         if self.lacks_verb {
             let text = format!("the client program does not support {verb}");
             return Err(Error::Definite(text));

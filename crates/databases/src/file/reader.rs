@@ -33,6 +33,30 @@ pub fn read(path: &Path, variant: Option<&str>) -> Result<Config, Error> {
     Ok(config)
 }
 
+/// Reads fields that were translated from something that is no file. `origin` names it in messages.
+///
+/// # Errors
+/// Exit code 65 if a value is wrong.
+pub(super) fn read_translated(
+    origin: &str,
+    fields: &[(&str, serde_json::Value)],
+) -> Result<Config, Error> {
+    let mut text = format!("format = {FORMAT}");
+    let translated = vec![(text.len(), origin.to_owned())];
+    for (field, value) in fields {
+        text += &format!("\n{field} = {}", compose::toml(value));
+    }
+
+    let source = Arc::new(Source {
+        file: origin.into(),
+        text,
+        translated,
+    });
+    let (config, _) = parse(&source)
+        .map_err(|(_, problem)| Error::new(exit::DAMAGED, format!("{origin}: {problem}")))?;
+    Ok(config)
+}
+
 fn as_written(path: &Path, variant: Option<&str>) -> Result<Config, Error> {
     let file = path.display();
     let (text, named) = match compose::is_compose(path) {

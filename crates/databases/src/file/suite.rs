@@ -143,6 +143,9 @@ impl File {
     /// Finds the templates of the directory and of all containers. `binary` may replace the image under test.
     pub(super) fn discover(&self, binary: Option<&Path>) -> Result<Vec<Template>, Error> {
         let (config, mut templates) = (&self.config, Vec::new());
+        if let Some(crash) = &config.crash {
+            return Ok(vec![crash.template(&config.services[0].name)]);
+        }
         if let Some(directory) = &config.commands.directory {
             let refuse = |problem: &str| config.places.refuse("commands.directory", problem);
             let directory = self.folder().join(directory);
@@ -370,6 +373,10 @@ impl Suite for OwnSuite {
         let environment = self.commands.config.commands.environment.iter();
         command.envs(environment.map(|(name, value)| (name, self.fill(value, host))));
         command
+    }
+
+    fn directory(&self) -> &Path {
+        &self.here
     }
 
     fn about(&self) -> &str {

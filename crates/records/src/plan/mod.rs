@@ -4,6 +4,7 @@
 
 pub mod client_load;
 mod contract;
+mod crash_command;
 pub mod culprits;
 pub mod fault_spec;
 pub mod layout;
@@ -31,6 +32,7 @@ use stored::StoredPlan;
 
 pub use crate::plan::fault_spec::FaultSpec;
 pub use contract::{Contract, CrashModel};
+pub use crash_command::CrashCommand;
 pub use limits::TimeLimits;
 pub use stimulus::{
     Cadence, FaultPlan, MOST_KEYS, MaxDown, MilderCrashes, ScheduledFault, Spared, Stimulus,
@@ -83,6 +85,12 @@ impl Origin {
 }
 
 impl Plan {
+    /// Returns true if the load is one call of a program, as in `ordeal crash`. The load then ends when the program does, and the
+    /// program is killed when the time is up.
+    pub fn runs_one_program(&self) -> bool {
+        CrashCommand::of_system(&self.target.system).is_some()
+    }
+
     /// Returns the same target and contract with another stimulus.
     #[must_use]
     pub fn with(&self, stimulus: Stimulus) -> Plan {

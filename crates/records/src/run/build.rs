@@ -47,8 +47,10 @@ impl Build {
 
         let target = &mut choices.target;
         // The files count by their content, so of the name only the variant matters.
-        let (_, variant) = system_name::split(&target.system);
-        target.system = variant.unwrap_or_default().into();
+        if crate::plan::CrashCommand::of_system(&target.system).is_none() {
+            let (_, variant) = system_name::split(&target.system);
+            target.system = variant.unwrap_or_default().into();
+        }
         target.binary = None;
         target.upgrade_to = None;
         target.links = Default::default();

@@ -63,6 +63,13 @@ fn is_outage_or_unrest(failure: &Failure) -> bool {
 
 /// Returns those that follow from the value of `--system` alone.
 pub(super) fn of_system(system: &str) -> Circumstances {
+    if records::plan::CrashCommand::of_system(system).is_some() {
+        return Circumstances {
+            system: records::short_name(system),
+            ..Circumstances::default()
+        };
+    }
+
     let path = Path::new(system);
     let name = path.file_stem().unwrap_or_default();
     let (_, variant) = system_name::split(system);

@@ -91,6 +91,18 @@ impl Given {
         self
     }
 
+    /// Returns the other flags.
+    pub(super) fn without(&self, flag: &str) -> Given {
+        let mut others = self.0.clone();
+        others.remove(flag);
+        Given(others)
+    }
+
+    /// Counts a flag as given, because a subcommand implies it.
+    pub(super) fn add(&mut self, flag: &str) {
+        self.0.insert(flag.into());
+    }
+
     /// Returns whether the user gave this flag.
     pub fn has(&self, flag: &str) -> bool {
         self.0.contains(flag)

@@ -2,6 +2,7 @@
 
 mod bench;
 mod calls;
+pub mod crash;
 mod flags;
 
 mod effect;
@@ -75,6 +76,11 @@ fn with_overview() -> clap::Command {
 pub enum UserCommand {
     /// Run a test. This is the default without a command.
     Run(Box<RunArgs>),
+    /// Run a program once, and check the files that a crash at any point would have left (docs/guides/crash.md).
+    #[command(
+        override_usage = "ordeal crash [FLAGS] [--setup COMMAND] --check COMMAND -- PROGRAM [ARGUMENT]..."
+    )]
+    Crash(Box<crash::CrashArgs>),
     /// See in a minute how a database loses writes, and how Ordeal finds that.
     Demo {
         /// Directory for the runs.

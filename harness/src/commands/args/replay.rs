@@ -42,7 +42,12 @@ pub(super) fn plan(
         Some(finding) => of_finding(finding, directory, args, given)?,
         None => of_run(directory)?,
     };
-    given.check_replay(&earlier, finding.is_some())?;
+    if finding.is_none() && (failed_state.is_some() || lacks_file(&earlier.target.system)) {
+        find_moved_system(&mut earlier.target, directory, args, given)?;
+        given.without("system").check_replay(&earlier, false)?;
+    } else {
+        given.check_replay(&earlier, finding.is_some())?;
+    }
     environment::check_replay(variables, &earlier)?;
 
     notes.extend(other_binary(&earlier.target, &mut args.binary));
@@ -118,6 +123,30 @@ fn failed_state(
     Ok(Some(state))
 }
 
+fn lacks_file(system: &str) -> bool {
+    databases::file::path_in(system).is_some_and(|file| !file.exists())
+}
+
+/// Lets `--system` name the system file, which has another path on another machine.
+fn find_moved_system(
+    target: &mut Target,
+    directory: &Path,
+    args: &RunArgs,
+    given: &Given,
+) -> Result<(), Error> {
+    if given.has("system") {
+        target.system = with_variant_of(&target.system, &args.system);
+    } else if lacks_file(&target.system) {
+        let text = format!(
+            "{} was made with {}, which is not here: name it with --system",
+            directory.display(),
+            target.system
+        );
+        return Err(Error::new(exit::MISSING, text));
+    }
+    Ok(())
+}
+
 fn refusal(directory: &Path, misfit: Misfit) -> Error {
     let directory = directory.display();
     let text = match misfit {
@@ -176,7 +205,7 @@ fn of_finding(
     } else {
         finding.system.clone()
     };
-    if databases::file::path_in(&plan.target.system).is_some_and(|file| !file.exists()) {
+    if lacks_file(&plan.target.system) {
         let text = format!(
             "{} was found with {}, which is not here: name it with --system",
             finding.id, plan.target.system

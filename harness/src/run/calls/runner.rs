@@ -109,7 +109,7 @@ impl<'a> Runner<'a> {
             stand_ins: template
                 .commands
                 .iter()
-                .filter(|other| other.path == command.path)
+                .filter(|other| other.path == command.path && other.name == command.name)
                 .flat_map(|other| other.hosts(cluster.addresses().layout()))
                 .collect(),
             command,
@@ -123,11 +123,10 @@ impl<'a> Runner<'a> {
             .into_iter()
             .map(role)
             .collect();
-        progress.say(&format!(
-            "the template {} runs {}",
-            template.name,
-            counted(roles.len(), "command")
-        ));
+        if !plan.runs_one_program() {
+            let commands = counted(roles.len(), "command");
+            progress.say(&format!("the template {} runs {commands}", template.name));
+        }
         if let Some(why) = &cluster.sdk()?.without_library {
             progress.say(&format!("the SDKs' random numbers do not follow the seed, because their library cannot be mounted: {why}"));
         }
@@ -177,6 +176,9 @@ impl<'a> Runner<'a> {
         }
 
         self.drive();
+        if self.plan.runs_one_program() && !self.is_stopped() {
+            self.end_program();
+        }
         self.wait(Awaited::Open);
         finished.send_replace(Finished::OpenCalls);
 
@@ -310,7 +312,12 @@ impl<'a> Runner<'a> {
             HIGHEST_RATE
         };
         let mut due = Instant::now();
+        let runs_one_program = self.plan.runs_one_program();
         while *self.stage.borrow() == Stage::Driving && !self.is_stopped() {
+            if runs_one_program && self.last_number > 0 && self.running.is_empty() {
+                return;
+            }
+
             let open = self.running.values().map(|running| running.role);
             let (drivers, others): (Vec<_>, Vec<_>) =
                 open.partition(|role| self.prefix(*role).drives());
@@ -335,6 +342,17 @@ impl<'a> Runner<'a> {
                 self.start(role);
             }
             self.look();
+        }
+    }
+
+    /// Kills the program of `ordeal crash`, if it still runs when the time is up.
+    fn end_program(&mut self) {
+        for slot in Vec::from_iter(self.running.keys().copied()) {
+            self.progress
+                .say("the time is up (--time), so the program is killed");
+            // A process that hangs in the kernel ends with the run.
+            let _ = self.running[&slot].call.guest.tree.kill();
+            self.end(slot, Ending::TimeUp);
         }
     }
 
@@ -406,7 +424,7 @@ impl<'a> Runner<'a> {
             format!("{} #{number}", command.name),
             mixed(seed.wrapping_add(*calls), ""),
         );
-        let program = self.suite.call(&command.path, node);
+        let program = self.suite.call_of(command, node);
         match self.spawn(&command.name, program, node, (&label, seed)) {
             Ok(Some(call)) => {
                 call.guest.set_expendable(self.is_expendable(role));

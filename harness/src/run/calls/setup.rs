@@ -41,7 +41,12 @@ pub(in crate::run) fn record(
 
     let run = addresses.folder();
     let of_node = embedder.map(|node| named_by(&suite.command_of_node(node)));
-    let all = of_node.into_iter().flatten().chain(sources(&commands));
+    let of_command_line = databases::file::files_of_crash_command(&plan.target.system);
+    let all = of_node
+        .into_iter()
+        .flatten()
+        .chain(sources(&commands))
+        .chain(of_command_line);
     let copies = all.filter_map(|source| copy_script(&source, &run.join(SCRIPTS)));
 
     let host = commands
@@ -82,7 +87,7 @@ fn named_by(command: &Command) -> Vec<PathBuf> {
 
 /// Returns the commands, and then the helpers beside them.
 fn sources(commands: &[&TestCommand]) -> Vec<PathBuf> {
-    let on_host = commands.iter().filter(|command| !command.is_of_image());
+    let on_host = commands.iter().filter(|command| command.is_file_of_user());
     with_helpers(on_host.map(|command| command.path.clone()).collect())
 }
 

@@ -190,7 +190,7 @@ impl<'a> SharedCopy<'a> {
     }
 }
 
-/// Replaces a text in all small text files below a directory. Other files have lengths and checksums.
+/// Replaces a text in all small text files below a directory, and a path in its symbolic links. Other files have lengths and checksums.
 pub(in crate::run) fn replace_in_texts(directory: &Path, old: &str, new: &str) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
@@ -198,6 +198,12 @@ pub(in crate::run) fn replace_in_texts(directory: &Path, old: &str, new: &str) -
 
         if found.is_dir() {
             replace_in_texts(&path, old, new)?;
+        } else if found.is_symlink() {
+            // An absolute link would lead to the files of the earlier run.
+            if let Ok(inside) = fs::read_link(&path)?.strip_prefix(old) {
+                fs::remove_file(&path)?;
+                std::os::unix::fs::symlink(Path::new(new).join(inside), &path)?;
+            }
         } else if found.is_file()
             && found.len() <= LONGEST_TEXT
             && let Ok(text) = String::from_utf8(fs::read(&path)?)
@@ -211,15 +217,17 @@ pub(in crate::run) fn replace_in_texts(directory: &Path, old: &str, new: &str) -
 }
 
 #[test]
-fn only_text_files_get_the_new_path() {
+fn only_text_files_and_links_get_the_new_path() {
     let directory = tempfile::tempdir().unwrap();
     let file = |name| directory.path().join(name);
     fs::create_dir(file("db")).unwrap();
     fs::write(file("db/config"), "log = /first/log").unwrap();
     fs::write(file("pages"), "\0\x06/first").unwrap();
+    std::os::unix::fs::symlink("/first/db", file("wal")).unwrap();
 
     replace_in_texts(directory.path(), "/first", "/second").unwrap();
 
+    assert_eq!(fs::read_link(file("wal")).unwrap(), Path::new("/second/db"));
     assert_eq!(fs::read(file("db/config")).unwrap(), b"log = /second/log");
     assert_eq!(fs::read(file("pages")).unwrap(), b"\0\x06/first");
 }

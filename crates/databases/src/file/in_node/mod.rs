@@ -1,6 +1,7 @@
 //! `client.in_node`: the node's own program speaks the client protocol, as one that embeds a library does.
 
 mod caller;
+pub(super) mod maintenance;
 mod scratch;
 mod session;
 #[cfg(test)]

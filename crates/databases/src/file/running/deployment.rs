@@ -12,15 +12,17 @@ use futures_util::future::{join_all, try_join_all};
 use sandbox::links::{LinkBackend, Links};
 use sandbox::process::Pipes;
 use tracing::debug;
+use workloads::Op;
 
 use super::to_leader::ToLeader;
 use super::{Cluster, Connection};
+use crate::file::advertised;
 use crate::file::commands::Commands;
 use crate::file::config::Blame;
 use crate::messages;
 use cluster::deployment::storage::Storage;
 use cluster::deployment::{
-    BoxFuture, BulkLoad, Client, Deployment, Hosts, Journal, Library, Lifecycle, Members,
+    BoxFuture, BulkLoad, Client, Deployment, Exchange, Hosts, Journal, Library, Lifecycle, Members,
     Membership, NodeProfile, Pinning, Probes, Profile, Protocols, Reconfiguration, Remarks,
     Reports, SavedFiles, Supervision, Witness,
 };
@@ -326,6 +328,18 @@ impl SavedFiles for Cluster {
 
     fn skip_setup(&self) {
         self.skips_setup.store(true, Relaxed);
+    }
+
+    fn host_names(&self) -> String {
+        advertised::direct_lines(&self.commands.addresses) + &self.commands.hosts()
+    }
+
+    fn requests(&self, node: NodeId, operations: &[Op]) -> Vec<Exchange> {
+        self.exchanges(node, operations)
+    }
+
+    fn readiness(&self, node: NodeId) -> Vec<Exchange> {
+        self.exchanges_for_readiness(node)
     }
 }
 

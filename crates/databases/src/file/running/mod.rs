@@ -2,6 +2,7 @@
 
 mod after_start;
 mod deployment;
+mod exchanges;
 mod hooks;
 mod journal;
 mod order;
@@ -38,6 +39,7 @@ use crate::file::running::step::Step;
 use crate::file::suite::OwnSuite;
 use crate::file::{ClientProgram, template};
 use crate::http::http_from;
+use crate::messages::Hello;
 use cluster::deployment::backups::Archive;
 use cluster::deployment::{BoxFuture, Client, Error, Library as _, Probes as _, Reports};
 use console::exit;
@@ -62,8 +64,8 @@ pub struct Cluster {
     suite: Arc<OwnSuite>,
     /// Program of the clients. `None` if they have none of their own.
     client: Option<Arc<ClientProgram>>,
-    /// Verbs that the clients speak.
-    verbs: Arc<[String]>,
+    /// What the clients announce.
+    hello: Arc<Hello>,
     limits: TimeLimits,
     load: Arc<ClientLoad>,
     /// Roles by the name of their group.
@@ -161,7 +163,7 @@ impl Client for Connection {
 }
 
 impl Cluster {
-    /// Creates the cluster and starts nothing. `verbs` are those of the client program.
+    /// Creates the cluster and starts nothing. `hello` is that of the client program.
     ///
     /// # Errors
     /// The file needs a node or a leader that the run lacks: exit code 65. No HTTP client can be
@@ -170,16 +172,25 @@ impl Cluster {
         commands: Arc<Commands>,
         suite: OwnSuite,
         client: Option<ClientProgram>,
-        verbs: Vec<String>,
+        hello: Hello,
         limits: TimeLimits,
         load: ClientLoad,
     ) -> Result<Cluster, exit::Error> {
+        let nodes = commands.addresses.nodes();
+        let probes: BTreeMap<NodeId, Arc<Probe>> =
+            nodes.map(|node| (node, Arc::default())).collect();
+        let endpoints = probes
+            .iter()
+            .map(|(node, probe)| (*node, probe.endpoint.clone()));
+        let operator = FileOperator {
+            commands: commands.clone(),
+            endpoints: endpoints.collect(),
+        };
+
         let cluster = Cluster {
             http: http_from(None, limits.operation() / PROBE_SHARE)?,
-            probes: (commands.addresses.nodes())
-                .map(|node| (node, Arc::default()))
-                .collect(),
-            verbs: verbs.into(),
+            probes,
+            hello: Arc::new(hello),
             archive: Arc::new(Archive::new(
                 commands
                     .addresses
@@ -190,7 +201,7 @@ impl Cluster {
             failed_restore: Arc::default(),
             limits,
             load: Arc::new(load),
-            operator: Arc::new(FileOperator(commands.clone())),
+            operator: Arc::new(operator),
             commands,
             suite: Arc::new(suite),
             client: client.map(Arc::new),
@@ -251,7 +262,7 @@ impl Cluster {
     }
 
     fn speaks(&self, verb: &str) -> bool {
-        self.verbs.iter().any(|known| known == verb)
+        self.hello.verbs.iter().any(|known| known == verb)
     }
 
     fn is_served_by_leader(&self) -> bool {

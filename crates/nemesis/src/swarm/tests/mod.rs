@@ -538,6 +538,7 @@ fn episodes_vary_the_drivers_and_have_one_last_command() {
         path: name.into(),
         services: Vec::new(),
         interpreter: None,
+        shell_text: None,
     };
     let names = [
         "parallel_driver_a",

@@ -1,0 +1,95 @@
+//! Finds the saved files that name the directory or the address which their node had in the run.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+use super::words::Words;
+use console::secrets::{self, Secrets};
+use records::run::inspection::NoProof;
+
+/// Largest file that may be a configuration.
+const LARGEST_SETTINGS_BYTES: u64 = 1 << 20;
+/// Size of the pieces in which a file is searched for secrets.
+const PIECE_BYTES: u64 = 1 << 20;
+/// Bytes of each piece that are searched again with the next piece, because a secret may span both.
+const OVERLAP_BYTES: usize = 64 << 10;
+
+/// The files that a script must change in its copy, by their paths below the data directory.
+#[derive(Debug, Default)]
+pub(super) struct OldNames {
+    /// Text files.
+    pub(super) settings: Vec<PathBuf>,
+    /// Absolute symbolic links into the data directory, each with its target. They would lead to the files of the run.
+    pub(super) links: Vec<(PathBuf, PathBuf)>,
+}
+
+impl OldNames {
+    /// # Errors
+    /// A file cannot be read. Or a file has a secret, because a mask would be damage.
+    pub(super) fn find(saved: &Path, words: &Words) -> Result<OldNames, NoProof> {
+        let secrets = secrets::current();
+        let mut found = OldNames::default();
+        let mut directories = vec![PathBuf::new()];
+
+        while let Some(directory) = directories.pop() {
+            for entry in fs::read_dir(saved.join(&directory))? {
+                let entry = entry?;
+                let metadata = entry.metadata()?;
+                let path = directory.join(entry.file_name());
+
+                if metadata.is_dir() {
+                    directories.push(path);
+                } else if metadata.is_symlink() {
+                    let target = fs::read_link(entry.path())?;
+                    if target.starts_with(&words.data) {
+                        found.links.push((path, target));
+                    }
+                } else if metadata.is_file() {
+                    if has_secret(&entry.path(), &secrets)? {
+                        return Err(NoProof::HasSecret);
+                    }
+                    if metadata.len() <= LARGEST_SETTINGS_BYTES
+                        && has_old_name(&entry.path(), words)?
+                    {
+                        found.settings.push(path);
+                    }
+                }
+            }
+        }
+
+        found.settings.sort();
+        found.links.sort();
+        Ok(found)
+    }
+}
+
+fn has_old_name(file: &Path, words: &Words) -> io::Result<bool> {
+    let Ok(text) = String::from_utf8(fs::read(file)?) else {
+        return Ok(false);
+    };
+
+    let has_address = words.addresses.iter().any(|(old, _)| text.contains(old));
+    Ok(!text.contains('\0') && (has_address || text.contains(&words.data)))
+}
+
+fn has_secret(file: &Path, secrets: &Secrets) -> io::Result<bool> {
+    if secrets.values().next().is_none() {
+        return Ok(false);
+    }
+
+    let mut file = File::open(file)?;
+    let zeros = vec![0; PIECE_BYTES as usize + OVERLAP_BYTES];
+    let mut piece = Vec::new();
+    while file.by_ref().take(PIECE_BYTES).read_to_end(&mut piece)? > 0 {
+        // A large map is mostly a hole, and a comparison costs much less than a search.
+        if !zeros.starts_with(&piece) {
+            let text = String::from_utf8_lossy(&piece);
+            if secrets.masked(&text) != text {
+                return Ok(true);
+            }
+        }
+        piece.drain(..piece.len().saturating_sub(OVERLAP_BYTES));
+    }
+    Ok(false)
+}

@@ -1,0 +1,139 @@
+//! `ordeal crash`: turns its arguments into those of an ordinary run.
+
+use std::ffi::OsString;
+
+use clap::{Arg, Args};
+
+use super::{Given, RunArgs, usage};
+use console::exit::Error;
+use records::plan::CrashCommand;
+
+/// The flags of a run that `ordeal crash` has too.
+const OF_RUN: &[&str] = &[
+    "artifacts",
+    "artifacts-limit",
+    "command-timeout",
+    "crash-model",
+    "disk-model",
+    "env",
+    "github",
+    "interrupted-is",
+    "json-lines",
+    "junit",
+    "keep",
+    "known",
+    "label",
+    "out",
+    "pass-env",
+    "quiet",
+    "repeat",
+    "replay",
+    "sandbox",
+    "seed",
+    "time",
+    "unknown-is",
+    "verbose",
+];
+/// Its own flags.
+const OWN: [&str; 2] = ["setup", "check"];
+/// Longest text of all commands together. A shell gets each command as one argument, whose length Linux limits.
+const LONGEST_BYTES: usize = 32 << 10;
+
+/// Arguments of `ordeal crash`.
+#[derive(Debug, Args)]
+#[command(mut_args = for_help)]
+pub struct CrashArgs {
+    /// Shell command that creates the first files. No crash loses them.
+    #[arg(long, value_name = "COMMAND", conflicts_with = "replay")]
+    setup: Option<String>,
+    /// Shell command that judges the files after a crash: exit code 0 passes, and any other fails. The file $ORDEAL_OUTPUT holds
+    /// what the program had printed by then.
+    #[arg(
+        long,
+        value_name = "COMMAND",
+        required_unless_present = "replay",
+        conflicts_with = "replay"
+    )]
+    check: Option<String>,
+    /// The program under test and its arguments. It runs once, in a new directory.
+    #[arg(
+        value_name = "PROGRAM",
+        last = true,
+        required_unless_present = "replay",
+        conflicts_with = "replay"
+    )]
+    program: Vec<String>,
+    #[command(flatten)]
+    run: RunArgs,
+}
+
+/// Hides the flags that concern clusters and clients, and rewords the help of the others where it speaks of those.
+fn for_help(argument: Arg) -> Arg {
+    match argument.get_long() {
+        None => argument,
+        Some("time") => argument
+            .help("Time after which the program is killed, if it has not ended: seconds, or a time such as 90s or 5m")
+            .help_heading(None),
+        Some("command-timeout") => argument
+            .help("Time limit of the check [default: 30s]")
+            .hide_short_help(false)
+            .help_heading(None),
+        Some("seed") => argument
+            .help("Seed of the sample of crash states [default: random]")
+            .help_heading(None),
+        Some("crash-model" | "disk-model") => argument.hide_short_help(false).help_heading(None),
+        Some(flag) if OF_RUN.contains(&flag) || OWN.contains(&flag) => argument,
+        Some(_) => argument.hide(true),
+    }
+}
+
+impl CrashArgs {
+    /// Returns the flags of the run that tests the program.
+    ///
+    /// # Errors
+    /// Exit code 64 if a flag has no meaning here, or a command is empty or too long.
+    pub fn into_run(self, given: &mut Given) -> Result<RunArgs, Error> {
+        let mut run = self.run;
+        let mut flags = given.names().into_iter();
+        if let Some(flag) = flags.find(|flag| !OF_RUN.contains(&&**flag) && !OWN.contains(&&**flag))
+        {
+            return Err(usage(format!(
+                "--{flag} does not work with `ordeal crash`: drop it, or put it after the program if it is the program's"
+            )));
+        }
+
+        let mut words = self.program.into_iter();
+        let (Some(check), Some(program)) = (self.check, words.next()) else {
+            return Ok(run);
+        };
+        if check.trim().is_empty() {
+            return Err(usage(
+                "--check is empty, so every crash state would pass: give a command that fails on wrong files",
+            ));
+        }
+
+        let command = CrashCommand {
+            setup: self.setup,
+            check,
+            program,
+            arguments: words.collect(),
+        };
+        run.system = command.to_string();
+        if run.system.len() > LONGEST_BYTES {
+            return Err(usage(
+                "the commands are longer than 32 KiB: move them into scripts",
+            ));
+        }
+
+        run.nemesis = "none".into();
+        run.crash_states = true;
+        given.add("nemesis");
+        Ok(run)
+    }
+}
+
+/// Returns the words of a command line that are Ordeal's own, without the program of `ordeal crash` and its arguments.
+pub fn own_words(words: &[OsString]) -> &[OsString] {
+    let end = words.iter().position(|word| word == "--");
+    &words[..end.unwrap_or(words.len())]
+}
