@@ -182,7 +182,7 @@ impl Failure {
             }
         };
 
-        if failures.is_empty() {
+        if failures.is_empty() || lacks_stored_key(&failures, checker, stored) {
             failures = stored_reports(checker, stored);
         }
         if failures.is_empty() {
@@ -224,6 +224,21 @@ fn stored_assertions(verdict: &Verdict, host: Host<'_>) -> Vec<Failure> {
         }
     }
     failures
+}
+
+/// Returns true if a check once gave a key that its entry alone does not give, such as a key with the place of a crash.
+fn lacks_stored_key(failures: &[Failure], check: &str, stored: &[RunFailure]) -> bool {
+    // The violations of anomalies are complete, and their keys change only when they are joined.
+    let mut events = stored
+        .iter()
+        .filter(|event| !matches!(event.symptom.class, Class::LostWrite | Class::Anomaly));
+
+    events.any(|event| {
+        event.direct_reports().any(|report| report.check == check)
+            && failures
+                .iter()
+                .all(|failure| failure.key() != event.symptom.key)
+    })
 }
 
 /// Returns what a check has reported in stored failures. They keep their keys, but their evidence is gone.
