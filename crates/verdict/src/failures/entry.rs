@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Deserializer, de};
 
 use crate::failures::anomalies::is_lost_write;
+use crate::failures::identity;
 use crate::failures::versions::Range;
 use crate::failures::{
     Alias, Circumstances, Class, Needs, Report, RunFailure, Symptom, legacy, wording,
@@ -101,7 +102,7 @@ impl Entry {
                 .is_some_and(|exit| format!("{exit} ").contains(&format!("{words} ")))
         };
 
-        let in_driver = failure.symptom_in_driver();
+        let in_driver = identity::symptom_in_driver(failure);
         let earlier = failure.aliases().filter_map(|alias| match alias {
             Alias::Unplaced(symptom) | Alias::Placed(symptom) => Some(symptom),
             Alias::Name(_) | Alias::Survived(_) => None,
@@ -193,7 +194,7 @@ impl Entry {
         self.class.is_none_or(|class| class == symptom.class)
             && (self.service.is_none() || self.service == symptom.service)
             && self.key().is_none_or(|key| {
-                wording::is_same_key(key, &symptom.key)
+                identity::is_same_key(key, &symptom.key)
                     || wording::with_secrets_as_data(key) == symptom.key
             })
             && self

@@ -1,12 +1,15 @@
 //! The one rule for "the same failure".
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
+use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use crate::failures::evidence::Evidence;
-use crate::failures::{Alias, Class, Failure, KeyPattern, RunFailure, Symptom, wording};
-use records::result::failure::keys::with_cause;
+use crate::failures::{Alias, Class, Failure, KeyPattern, RunFailure, Symptom, subject};
+use records::result::failure::keys::{IN_PLACE, is_telling, with_cause};
+use records::result::failure::wording::ascii;
 use records::run::cause::Site;
 
 /// Most causes of one command or assertion that are failures of their own. So many are rather data than causes.
@@ -16,7 +19,7 @@ const MOST_CAUSES: usize = 10;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Identity {
     pub symptom: Symptom,
-    /// See [`RunFailure::symptom_in_driver`].
+    /// See [`symptom_in_driver`].
     pub(crate) in_driver: Option<Symptom>,
     /// True if an earlier release gave it that symptom.
     pub(crate) is_former: bool,
@@ -24,7 +27,7 @@ pub struct Identity {
     pub varying: Option<KeyPattern>,
     /// Where its node has failed. `None` if an earlier release has found it.
     pub(crate) site: Option<Site>,
-    /// The command or file whose other errors count too. See [`RunFailure::subject`].
+    /// The command or file whose other errors count too. See [`subject::of`].
     #[serde(default)]
     pub any_failure_of: Option<String>,
 }
@@ -33,7 +36,7 @@ impl Identity {
     /// Returns true if this is the same failure.
     pub fn matches(&self, failure: &RunFailure) -> bool {
         if self.any_failure_of.is_some()
-            && self.any_failure_of.as_deref() == failure.subject()
+            && self.any_failure_of.as_deref() == subject::of(failure)
             && self.symptom.class == failure.symptom.class
             && self.symptom.service == failure.symptom.service
         {
@@ -52,7 +55,7 @@ impl Identity {
             return true;
         }
         if self.in_driver.as_ref() == Some(other)
-            || failure.symptom_in_driver().as_ref() == Some(own)
+            || symptom_in_driver(failure).as_ref() == Some(own)
         {
             return true;
         }
@@ -66,8 +69,7 @@ impl Identity {
             let fits = |pattern: &KeyPattern| pattern.matches(&other.key);
             own.class == other.class
                 && own.service == other.service
-                && (wording::is_same_key(&own.key, &other.key)
-                    || self.varying.as_ref().is_some_and(fits))
+                && (is_same_key(&own.key, &other.key) || self.varying.as_ref().is_some_and(fits))
         })
     }
 
@@ -79,6 +81,43 @@ impl Identity {
         own.zip(other)
             .is_some_and(|(own, other)| own.differs_from(other))
     }
+}
+
+/// Returns the symptom that a driver with the same error would have. `None` unless the failure's key names another command.
+///
+/// A last check often shares its code with the drivers, and so meets the same bug in the same words.
+pub(crate) fn symptom_in_driver(failure: &RunFailure) -> Option<Symptom> {
+    let symptom = &failure.symptom;
+    let report = failure
+        .reports
+        .first()
+        .filter(|_| symptom.class == Class::Command)?;
+
+    let mut names = [&report.what, &report.check].into_iter();
+    let cause = names.find_map(|name| symptom.key.strip_prefix(name)?.strip_prefix(": "))?;
+
+    is_telling(cause).then(|| Symptom {
+        key: cause.into(),
+        ..symptom.clone()
+    })
+}
+
+/// Returns true if two keys are equal but for what a parser says about its input. That depends on the byte at which a file
+/// was cut. The place must be known, because it tells one file from another.
+pub(super) fn is_same_key(left: &str, right: &str) -> bool {
+    // Python's parsers, serde_json and V8. A key has `N` for a name with as many capitals as `JSONDecodeError`.
+    static COMPLAINT: LazyLock<Regex> = LazyLock::new(|| {
+        ascii(
+            r"(json\.\w+\.N: )[ -~]*?: line N column N \(char N\)|(toml\w+\.N: )[ -~]*?\(at [\w ,]+\)|(ParseError: )[ -~]*?: line N, column N|(EOF while parsing )an? \w+|(SyntaxError: )[ -~]*? JSON (?:input|at position N(?: \(line N column N\))?)",
+        )
+    });
+    let general = |key: &str| {
+        COMPLAINT
+            .replace_all(key, "${1}${2}${3}${4}${5}")
+            .into_owned()
+    };
+
+    left == right || left.contains(IN_PLACE) && general(left) == general(right)
 }
 
 /// Merges the keys of a command or an assertion that has failed in one run for too many causes.
@@ -105,5 +144,35 @@ pub(super) fn limit_causes(failures: &mut [Failure]) {
                 .cloned()
                 .unwrap_or_else(|| with_cause(name, "further causes"));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use records::result::failure::wording::{self, Host};
+
+    #[test]
+    fn a_parser_may_complain_in_any_words_at_one_place() {
+        let key = |words, place| {
+            wording::key(
+                &format!("json.decoder.JSONDecodeError: {words}: line 1 column 8 (char 7){place}"),
+                Host::UNKNOWN,
+            )
+        };
+        let is_same = |left, right| {
+            is_same_key(
+                &key("Expecting value", left),
+                &key("Unterminated string", right),
+            )
+        };
+
+        assert!(is_same(", in load", ", in load"));
+        assert!(!is_same(", in load", ", in receive"));
+        assert!(!is_same("", ""));
+        assert!(!is_same_key(
+            "OSError: torn, in load",
+            "OSError: full, in load"
+        ));
     }
 }

@@ -28,6 +28,7 @@ pub mod operations;
 mod scope;
 mod standing;
 mod stored;
+pub(crate) mod subject;
 #[cfg(test)]
 mod tests;
 mod varying;
@@ -57,6 +58,7 @@ pub(crate) use evidence::{OldKeyAnswer, OldKeyRead, Proof};
 pub use failure::Failure;
 use failure::Interval;
 pub use identity::Identity;
+pub(crate) use identity::symptom_in_driver;
 pub use known::Known;
 pub use legacy::complete;
 pub use offer::Offer;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::failures::{Entry, Offer, RunFailure};
+use crate::failures::{Entry, Offer, RunFailure, symptom_in_driver};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 use crate::findings::summary::Summary;
@@ -110,7 +110,7 @@ impl<'a> Summary<'a> {
         let runs = || finding.failures().map(|other| &other.circumstances);
 
         let mut failure = failure.clone();
-        if failure.symptom_in_driver().as_ref() == Some(finding.symptom()) {
+        if symptom_in_driver(&failure).as_ref() == Some(finding.symptom()) {
             failure.symptom = finding.symptom().clone();
         }
 

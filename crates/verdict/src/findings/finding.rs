@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::failures::{Entry, KeyPattern, Known, Needs, RunFailure, Symptom};
+use crate::failures::{Entry, KeyPattern, Known, Needs, RunFailure, Symptom, symptom_in_driver};
 use crate::findings::audit::Audits;
 use crate::findings::examination::Examination;
 use crate::findings::experiment::{Answer, MOST_INCONCLUSIVE};
@@ -383,7 +383,7 @@ impl Finding {
         self.last = Sighting::of(&occurrence.failure, record);
 
         // The symptom of a driver covers those of the other commands, so it stays.
-        if occurrence.failure.symptom_in_driver().as_ref() != Some(self.symptom()) {
+        if symptom_in_driver(&occurrence.failure).as_ref() != Some(self.symptom()) {
             self.failure = occurrence.failure.clone().abridged();
         }
 

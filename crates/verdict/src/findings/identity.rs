@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::checks::catalogue;
-use crate::failures::{Class, Identity, KeyPattern, Known, Needs, RunFailure};
+use crate::failures::{
+    Class, Identity, KeyPattern, Known, Needs, RunFailure, subject, symptom_in_driver,
+};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 
@@ -49,7 +51,7 @@ impl Finding {
     pub(super) fn identity(&self) -> Identity {
         Identity {
             symptom: self.symptom().clone(),
-            in_driver: self.failure.symptom_in_driver(),
+            in_driver: symptom_in_driver(&self.failure),
             is_former: self.has_former_symptom,
             varying: self.varying.clone(),
             site: self.failure.sites().next().cloned(),
@@ -69,7 +71,7 @@ impl Finding {
         let may_be_known = known.may_cover(usual_check, None)
             || (self.failure.checks().iter()).any(|check| known.may_cover(check, None));
 
-        let subject = self.failure.subject().filter(|_| !may_be_known);
+        let subject = subject::of(&self.failure).filter(|_| !may_be_known);
         self.any_failure_of = subject.map(String::from);
     }
 

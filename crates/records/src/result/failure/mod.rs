@@ -6,7 +6,6 @@ pub mod keys;
 pub mod old;
 pub mod output;
 mod reports;
-mod subject;
 mod symptom;
 pub mod wording;
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Alias, Circumstances, Class, Report, RunFailure, Symptom, keys};
+use super::{Alias, Circumstances, Class, Report, RunFailure, Symptom};
 use crate::run::assertions::Assertion;
 use crate::run::calls::Prefix;
 use crate::run::cause::Site;
@@ -39,23 +39,6 @@ impl RunFailure {
         aliases.find_map(|alias| match alias {
             Alias::Unplaced(symptom) | Alias::Survived(symptom) => Some(symptom),
             Alias::Name(_) | Alias::Placed(_) => None,
-        })
-    }
-
-    /// Returns the symptom that a driver with the same error would have. `None` unless its key names another command.
-    ///
-    /// A last check often shares its code with the drivers, and so meets the same bug in the same words.
-    pub fn symptom_in_driver(&self) -> Option<Symptom> {
-        let report = self
-            .reports
-            .first()
-            .filter(|_| self.symptom.class == Class::Command)?;
-        let after = |name: &String| self.symptom.key.strip_prefix(name)?.strip_prefix(": ");
-        let cause = after(&report.what).or_else(|| after(&report.check))?;
-
-        keys::is_telling(cause).then(|| Symptom {
-            key: cause.into(),
-            ..self.symptom.clone()
         })
     }
 

@@ -5,7 +5,6 @@ use std::sync::LazyLock;
 
 use regex::{Captures, NoExpand, Regex};
 
-use super::keys::IN_PLACE;
 use console::secrets;
 use console::spelling::joins_digits;
 
@@ -155,24 +154,6 @@ fn with_source_files(key: String, message: &str) -> String {
         let named = format!("{}:{NUMBER}", &place[1]);
         key.replacen(&without_data(&place[0]), &named, 1)
     })
-}
-
-/// Returns true if two keys are equal but for what a parser says about its input. That depends on the byte at which a file
-/// was cut. The place must be known, because it tells one file from another.
-pub fn is_same_key(left: &str, right: &str) -> bool {
-    // Python's parsers, serde_json and V8. A key has `N` for a name with as many capitals as `JSONDecodeError`.
-    static COMPLAINT: LazyLock<Regex> = LazyLock::new(|| {
-        ascii(
-            r"(json\.\w+\.N: )[ -~]*?: line N column N \(char N\)|(toml\w+\.N: )[ -~]*?\(at [\w ,]+\)|(ParseError: )[ -~]*?: line N, column N|(EOF while parsing )an? \w+|(SyntaxError: )[ -~]*? JSON (?:input|at position N(?: \(line N column N\))?)",
-        )
-    });
-    let general = |key: &str| {
-        COMPLAINT
-            .replace_all(key, "${1}${2}${3}${4}${5}")
-            .into_owned()
-    };
-
-    left == right || left.contains(IN_PLACE) && general(left) == general(right)
 }
 
 /// Puts the names of exceptions from a message back into its key. The digit of `sqlite3.Error` is no data.
@@ -426,29 +407,6 @@ mod tests {
         );
         assert_eq!(key("buf0dblwr.cc:3083"), key("/src/buf0dblwr.cc:12"));
         assert_ne!(key("buf0dblwr.cc:3083"), key("log0recv.cc:3083"));
-    }
-
-    #[test]
-    fn a_parser_may_complain_in_any_words_at_one_place() {
-        let key = |words, place| {
-            key(&format!(
-                "json.decoder.JSONDecodeError: {words}: line 1 column 8 (char 7){place}"
-            ))
-        };
-        let is_same = |left, right| {
-            is_same_key(
-                &key("Expecting value", left),
-                &key("Unterminated string", right),
-            )
-        };
-
-        assert!(is_same(", in load", ", in load"));
-        assert!(!is_same(", in load", ", in receive"));
-        assert!(!is_same("", ""));
-        assert!(!is_same_key(
-            "OSError: torn, in load",
-            "OSError: full, in load"
-        ));
     }
 
     #[test]
