@@ -223,6 +223,7 @@ mod tests {
             error: None,
             guessed: None,
             has_provoked: false,
+            runs_old_program: None,
             acts_as: Default::default(),
             is_local: false,
             failure: None,

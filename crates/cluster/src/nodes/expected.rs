@@ -9,7 +9,6 @@ use sandbox::seccomp;
 
 use crate::ProcessControl;
 use records::node::NodeId;
-use records::run::upgrade::NOT_RUN;
 
 /// Time in which the program may still appear. A node can answer before all its programs have started.
 const APPEARS_WITHIN: Duration = Duration::from_secs(3);
@@ -39,7 +38,7 @@ impl ProcessControl<'_> {
                     format!(" (a script that ends with exec cannot be seen here: {why})")
                 });
                 return Err(format!(
-                    "{node} {NOT_RUN} of {flag}{blind}: let its command start {{binary}} each time, not a fixed path or an old copy"
+                    "{node} does not run the program of {flag}{blind}: let its command start {{binary}} each time, not a fixed path or an old copy"
                 ));
             }
             // A fault has ended it again.

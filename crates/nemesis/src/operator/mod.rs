@@ -116,7 +116,7 @@ impl Work {
     async fn record(
         &self,
         step: Step<'_>,
-        work: impl Future<Output = Result<String, String>>,
+        work: impl Future<Output = Result<String, StepError>>,
     ) -> bool {
         let nemesis = &self.nemesis;
         let begin = nemesis.cluster.now_ns();
@@ -138,6 +138,7 @@ impl Work {
             acts_as: Default::default(),
             is_local: false,
             failure: None,
+            runs_old_program: None,
         };
         nemesis.write("inject", &record);
         lock(&nemesis.active).push(record.clone());
@@ -147,13 +148,35 @@ impl Work {
         };
         let done = tokio::select! {
             done = work => done,
-            () = over => Err("the run ended first".into()),
+            () = over => Err(StepError::Other("the run ended first".into())),
         };
         let end = nemesis.cluster.now_ns();
         (record.planned_ns, record.injected_ns) = ([begin, end], Some([begin; 2]));
         record.healed_ns = Some([end; 2]);
-        (record.effect, record.failure) = (done.clone().ok(), done.err());
+
+        if step.name == records::run::upgrade::NAME {
+            record.runs_old_program = Some(matches!(done, Err(StepError::OldProgram(_))));
+        }
+        match done {
+            Ok(effect) => record.effect = Some(effect),
+            Err(StepError::OldProgram(words) | StepError::Other(words)) => {
+                record.failure = Some(words)
+            }
+        }
         nemesis.close(record)
+    }
+}
+
+/// Why a step has failed, in words for the user.
+enum StepError {
+    /// The node answers after its upgrade, but not with the new program.
+    OldProgram(String),
+    Other(String),
+}
+
+impl From<String> for StepError {
+    fn from(words: String) -> StepError {
+        StepError::Other(words)
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::operator::{LOOK, Step, Work, has_answered};
+use crate::operator::{LOOK, Step, StepError, Work, has_answered};
 use cluster::Cluster;
 use cluster::deployment::Reports;
 use cluster::deployment::actions::{Action, On, Trouble};
@@ -182,7 +182,9 @@ impl Work {
             };
             while !has_helped() {
                 if done.elapsed() > action.timeout {
-                    return Err("it succeeded, but did not help within its time limit".into());
+                    return Err(StepError::Other(
+                        "it succeeded, but did not help within its time limit".into(),
+                    ));
                 }
                 tokio::time::sleep(LOOK).await;
             }

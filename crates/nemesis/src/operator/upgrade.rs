@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use tokio::sync::watch;
 
-use crate::operator::{LOOK, Step, Work, has_answered};
+use crate::operator::{LOOK, Step, StepError, Work, has_answered};
 use crate::sleep;
 use records::node::NodeId;
 use records::run::upgrade::{NAME, Versions};
@@ -78,7 +78,7 @@ impl Work {
     }
 
     /// Restarts a node with the new program, and waits until it answers.
-    async fn replace(&self, id: u64, node: NodeId, upgrade: &Upgrade) -> Result<String, String> {
+    async fn replace(&self, id: u64, node: NodeId, upgrade: &Upgrade) -> Result<String, StepError> {
         let (cluster, began) = (&self.nemesis.cluster, Instant::now());
 
         let killed = match cluster.processes().term(id, node, ENDS_WITHIN).await {
@@ -100,16 +100,17 @@ impl Work {
         replaced.map_err(|error| format!("cannot write the files of {node}: {error}"))?;
         while !has_answered(cluster, node, ended) {
             if cluster.diagnosis().is_crashed(node) {
-                return Err(format!("{node} ended by itself"));
+                return Err(format!("{node} ended by itself").into());
             }
             if !self.goes_on().await && !has_answered(cluster, node, ended) {
-                return Err(format!("{node} never answered with the new program"));
+                return Err(format!("{node} never answered with the new program").into());
             }
         }
         let is_over = || *self.is_over.borrow();
         processes
             .runs_expected(node, "--upgrade-to", is_over)
-            .await?;
+            .await
+            .map_err(StepError::OldProgram)?;
         let seconds = began.elapsed().as_secs_f64();
         Ok(format!(
             "{node} answered again after {seconds:.1} s{killed}"

@@ -2,14 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::result::failure::old;
 use crate::run::injection::Injection;
 use crate::run::observation::Observation;
 
 /// Name under which the steps of an upgrade stand among the faults.
 pub const NAME: &str = "upgrade";
-
-/// Words in the failure of a step after which the node ran another program.
-pub const NOT_RUN: &str = "does not run the program";
 
 /// Names of the two programs of an upgrade. They are the parameters of each step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,9 +32,8 @@ pub fn versions(faults: &[Injection]) -> Option<Versions> {
 pub fn replaced_ns(name: &str, faults: &[Injection], observations: &[Observation]) -> Option<u64> {
     let step = steps(faults).find(|step| step.targets == [name])?;
     if step
-        .failure
-        .as_ref()
-        .is_some_and(|why| why.contains(NOT_RUN))
+        .runs_old_program
+        .unwrap_or_else(|| old::ran_old_program(step))
     {
         return None;
     }

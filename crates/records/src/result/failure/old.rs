@@ -7,6 +7,7 @@ use super::wording::Host;
 use super::{Alias, Circumstances, Class, Report, RunFailure, Symptom, output, wording};
 use crate::result::verdict::FAULTS_THEN;
 use crate::run::cause::{self, Cause, End, Obstacle, Site, Status, Unrecovered};
+use crate::run::injection::Injection;
 use crate::run::observation::Harm;
 use crate::run::run_end::DamagedDirectory;
 use console::counts::counted;
@@ -109,6 +110,12 @@ fn last_error(sentence: &str, causes: &[Cause]) -> Option<String> {
     let of_causes = cause::explained(String::new(), causes);
 
     Some(error.strip_suffix(&of_causes).unwrap_or(error).into())
+}
+
+/// Returns true if the failure of an upgrade's step says that its node did not run the new program.
+pub(crate) fn ran_old_program(step: &Injection) -> bool {
+    let failure = step.failure.as_deref().unwrap_or_default();
+    failure.contains("does not run the program")
 }
 
 /// Reads an entry of `damaged` in `ending.json`.
