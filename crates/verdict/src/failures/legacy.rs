@@ -234,11 +234,17 @@ fn lacks_stored_key(failures: &[Failure], check: &str, stored: &[RunFailure]) ->
         .filter(|event| !matches!(event.symptom.class, Class::LostWrite | Class::Anomaly));
 
     events.any(|event| {
-        event.direct_reports().any(|report| report.check == check)
-            && failures
+        let is_reported = event.direct_reports().any(|report| report.check == check);
+        is_reported
+            && !failures
                 .iter()
-                .all(|failure| failure.key() != event.symptom.key)
+                .any(|failure| gives(failure, &event.symptom))
     })
+}
+
+/// Returns true if a failure has the key of a symptom, and the node from which the symptom's service follows.
+fn gives(failure: &Failure, symptom: &Symptom) -> bool {
+    failure.key() == symptom.key && (symptom.service.is_none() || failure.failed_node().is_some())
 }
 
 /// Returns what a check has reported in stored failures. They keep their keys, but their evidence is gone.
