@@ -89,8 +89,7 @@ pub fn start(
     let start = || -> io::Result<Process> {
         // This file is only in memory.
         let mut input = File::from(memfd_create(c"run", MFdFlags::MFD_CLOEXEC)?);
-        serde_json::to_writer(&input, &handed)?;
-        input.flush()?;
+        input.write_all(&serde_json::to_vec(&handed)?)?;
         input.rewind()?;
         let mut command = Command::new(program);
         // The folder is only for people who list the processes.
@@ -109,7 +108,9 @@ pub fn start(
 /// # Errors
 /// As for [`run::run`]. Exit code 64 if standard input has no run.
 pub fn execute() -> Result<RunVerdict, Error> {
-    let handed: Handed = serde_json::from_reader(io::stdin().lock()).map_err(|_| {
+    // `from_reader` would compile the readers of the whole plan a second time.
+    let input = io::read_to_string(io::stdin()).unwrap_or_default();
+    let handed: Handed = serde_json::from_str(&input).map_err(|_| {
         let text = format!("{COMMAND} is for the harness itself: use `ordeal run`");
         Error::new(exit::USAGE, text)
     })?;

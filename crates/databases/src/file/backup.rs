@@ -122,7 +122,7 @@ impl BackupTable {
             on: self.on,
             command: Some(self.take.clone()),
             timeout: self.timeout.map_or(USUAL_TIMEOUT, |time| time.0),
-            ..Action::deserialize(toml::Table::new()).expect("each field has a default")
+            ..toml::from_str("").expect("each field has a default")
         }
     }
 }

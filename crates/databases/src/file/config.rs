@@ -328,7 +328,8 @@ pub struct Node {
 
 impl Default for Node {
     fn default() -> Node {
-        Node::deserialize(toml::Table::new()).expect("each field has a default")
+        // Another kind of input than text would compile the readers of all fields a second time.
+        toml::from_str("").expect("each field has a default")
     }
 }
 
