@@ -15,7 +15,7 @@ use std::time::Duration;
 use checker::{Event, Kind};
 
 use crate::generator::{Context, Generator, Next, Open, Request};
-use crate::ledger::{Ledger, bit};
+use crate::ledger::{Audit, Ledger, bit};
 use crate::native_queue::Drain;
 
 /// Time without a new answer after which reads are no longer repeated.
@@ -53,6 +53,8 @@ pub struct FinalReads {
     errors: BTreeMap<usize, String>,
     /// Replaces [`PATIENCE`] while some keys answer and others do not.
     wait_for_keys: Duration,
+    /// The key and the error of the last read that has failed.
+    last_failure: Option<(String, String)>,
 }
 
 /// Keys with acknowledged writes that no node has read, although other keys answered.
@@ -162,6 +164,7 @@ impl FinalReads {
             agreement: None,
             errors: BTreeMap::new(),
             wait_for_keys: PATIENCE,
+            last_failure: None,
             late: Late {
                 wait,
                 ..Late::default()
@@ -194,6 +197,24 @@ impl FinalReads {
             error: self.errors_of_unreadable().next()?.clone(),
             keys: self.errors_of_unreadable().count(),
         })
+    }
+
+    /// Returns a key that no node has read so far, and its last error. Unlike [`FinalReads::unreadable`], it also does so if
+    /// no read works at all.
+    pub fn unanswered(&self) -> Option<(String, String)> {
+        let mut errors = self.errors.iter();
+        let unread = errors.find(|(key, _)| !self.ledger.is_read(**key));
+        let of_key = unread.map(|(key, error)| (self.ledger.name_of(*key).into(), error.clone()));
+        of_key.or_else(|| {
+            self.last_failure
+                .clone()
+                .filter(|_| self.nodes.iter().all(|node| node.answered.is_none()))
+        })
+    }
+
+    /// Returns what the reads so far show about the acknowledged writes.
+    pub fn audit(&self) -> Audit {
+        self.ledger.audit()
     }
 
     fn errors_of_unreadable(&self) -> impl Iterator<Item = &String> {
@@ -273,6 +294,12 @@ impl FinalReads {
             node.health = node.health.min(Health::WasSilent);
         }
         (!self.round.is_empty()).then_some(pause)
+    }
+
+    /// Returns true if some node has answered for each key, and no answer lacks an acknowledged write.
+    pub fn has_found_all(&self) -> bool {
+        let mut keys = 0..self.ledger.keys();
+        keys.all(|key| self.ledger.is_read(key) && !self.ledger.lacks_a_write(key))
     }
 
     /// Returns true while missing writes get time to turn up.
@@ -454,6 +481,12 @@ impl Generator for FinalReads {
                 let error = event.error.as_deref().unwrap_or("no answer");
                 self.errors.insert(key, error.to_owned());
             }
+        }
+
+        if event.kind != Kind::Ok && asked.node.is_some() {
+            let key = event.key.as_deref().unwrap_or("the keys of the workload");
+            let error = event.error.as_deref().unwrap_or("no answer");
+            self.last_failure = Some((key.into(), error.into()));
         }
 
         let node = asked.node;

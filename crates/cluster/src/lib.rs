@@ -106,7 +106,7 @@ pub struct Cluster {
     serving: Serving,
     cores: health::cores::Cores,
     voters: Mutex<members::voters::Knowledge>,
-    saver: OnceLock<Arc<copies::crash_states::Saver>>,
+    recording: OnceLock<disks::recording::DiskRecording>,
 }
 
 /// Declares the parts of a cluster. Each offers only its own methods, so a function that takes one acts on no other.
@@ -245,6 +245,7 @@ impl Cluster {
         addresses: Arc<RunAddresses>,
         deployment: Arc<dyn Deployment>,
         shim: &Path,
+        disks: Disks,
         observations: Arc<Lines>,
     ) -> Result<Cluster, Error> {
         Cluster::on_links(
@@ -252,7 +253,7 @@ impl Cluster {
             addresses,
             deployment,
             shim,
-            Disks::default(),
+            disks,
             observations,
         )
     }
@@ -315,7 +316,7 @@ impl Cluster {
             serving: Serving::default(),
             cores: Default::default(),
             voters: Mutex::default(),
-            saver: OnceLock::new(),
+            recording: OnceLock::new(),
         })
     }
 

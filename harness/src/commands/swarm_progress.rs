@@ -193,6 +193,7 @@ mod tests {
             },
             lost: Default::default(),
             late_nodes: Vec::new(),
+            recorded: None,
         }));
         assert_eq!(line(&record), "an acknowledged write is lost (crash state)");
     }

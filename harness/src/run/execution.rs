@@ -84,7 +84,13 @@ impl Execution<'_> {
             progress: self.progress,
             stop: &stop,
         };
-        let copies = Copies::new(testbed, self.options, self.database, self.binaries);
+        let copies = Copies::new(
+            testbed,
+            self.options,
+            self.database,
+            self.binaries,
+            for_clients,
+        );
         if let Some(state) = &self.options.failed_state {
             return panics::forbid(copies.replay(state)).await;
         }
@@ -99,6 +105,8 @@ impl Execution<'_> {
         };
 
         let (recorded, error) = self.run_phases(testbed, &environment, for_clients).await?;
+        // All nodes have ended, so the kernel has written their mapped pages.
+        let recording = cluster.recording().and_then(|it| it.recorder().finish());
         observations.check()?;
         self.write_seen(&cluster)?;
 
@@ -135,7 +143,7 @@ impl Execution<'_> {
         }
 
         panics::forbid(copies.restore_backups(&mut ending)).await?;
-        panics::forbid(copies.start_on_crash_states(&mut ending)).await?;
+        panics::forbid(copies.test_crash_states(recording, &mut ending)).await?;
         write(&mut ending)?;
         if self.plan.stimulus.crash_states {
             self.write_seen(&cluster)?;
@@ -169,7 +177,7 @@ impl Execution<'_> {
         let mut disks = Disks::default();
 
         if support::needs_disks(plan, self.database) {
-            disks = Disks::mount(addresses, plan.disk_model(), plan.stimulus.seed)?;
+            disks = Disks::mount(addresses, plan)?;
 
             if let Some(problem) = seccomp::problem() {
                 self.progress.line(&format!(

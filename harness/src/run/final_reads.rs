@@ -140,6 +140,10 @@ pub(super) struct Done {
     /// `None` unless keys stayed unreadable, or messages were held back, for their whole time.
     pub(super) problem: Option<Problem>,
     pub(super) drain: Drain,
+    /// A key that no node has read, and its last error.
+    pub(super) unanswered: Option<(String, String)>,
+    /// True if each key was read, and no acknowledged write is missing.
+    pub(super) has_found_all: bool,
 }
 
 pub(super) fn problem(Unreadable { keys, error }: Unreadable) -> Problem {
@@ -189,11 +193,12 @@ fn held_back(drain: Drain) -> Option<Problem> {
     })
 }
 
-/// Lets `work` do all rounds of `reads`.
+/// Lets `work` do all rounds of `reads`, or those until `is_enough`. `progress` learns of a wait for missing writes.
 pub(super) async fn run(
     reads: FinalReads,
-    (cluster, progress, stop): (&Cluster, &Progress, &Stop),
+    (cluster, progress, stop): (&Cluster, Option<&Progress>, &Stop),
     work: impl AsyncFn(Box<dyn Generator>),
+    is_enough: impl Fn(&FinalReads) -> bool,
 ) -> Done {
     let reads = Arc::new(Mutex::new(reads));
     let mut has_waited = false;
@@ -208,13 +213,18 @@ pub(super) async fn run(
         drain.missing_messages = Some(lock(&reads).missing_messages() as u64);
 
         let unreadable = lock(&reads).unreadable();
-        let reads_begun = lock(&reads).begun();
-        let Some(pause) = pause else {
-            return Done {
-                reads: reads_begun,
-                problem: unreadable.map(problem).or_else(|| held_back(drain)),
+        let done = |problem| {
+            let reads = lock(&reads);
+            Done {
+                reads: reads.begun(),
+                problem,
                 drain,
-            };
+                unanswered: reads.unanswered(),
+                has_found_all: reads.has_found_all(),
+            }
+        };
+        let Some(pause) = pause.filter(|_| !is_enough(&lock(&reads))) else {
+            return done(unreadable.map(problem).or_else(|| held_back(drain)));
         };
 
         // An interrupted run must end soon, but a key may only have been read at the wrong node so far.
@@ -222,14 +232,10 @@ pub(super) async fn run(
             && stop.by_user()
             && interrupted.get_or_insert_with(Instant::now).elapsed() > SHORT_WAIT
         {
-            return Done {
-                reads: reads_begun,
-                problem: None,
-                drain,
-            };
+            return done(None);
         }
 
-        if !has_waited && lock(&reads).waits() {
+        if let Some(progress) = progress.filter(|_| !has_waited && lock(&reads).waits()) {
             has_waited = true;
             progress.say(
                 "the final reads lack acknowledged writes; waiting to see if they are only late",

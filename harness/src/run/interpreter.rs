@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use checker::history::MISMATCH;
 use checker::{Event, Kind, Process};
+use recording::{Answer, Mark, Reply};
 use serde_json::json;
 use smol_str::{SmolStr, ToSmolStr};
 use tokio::sync::{mpsc, oneshot};
@@ -91,6 +92,14 @@ struct Worker {
     open: Option<Open>,
 }
 
+/// One slot for the calls of the user's commands.
+struct Caller {
+    process: u64,
+    /// The time at which its last call began, and the index of that invocation.
+    since: Duration,
+    invocation: u64,
+}
+
 struct Open {
     op: Op,
     since: Duration,
@@ -103,8 +112,8 @@ pub struct Interpreter {
     began: Instant,
     recorder: Recorder,
     workers: Vec<Worker>,
-    /// Process of each slot for calls, and the time at which its last call began.
-    callers: Vec<(u64, Duration)>,
+
+    callers: Vec<Caller>,
     free: VecDeque<usize>,
     totals: Arc<Totals>,
     phase: Option<Phase>,
@@ -112,6 +121,8 @@ pub struct Interpreter {
     pending: bool,
     /// Number of bursts so far. `None` if operations are evenly spaced.
     bursts: Option<usize>,
+    /// `None` unless the disks are recorded.
+    disks: Option<Arc<recording::Recorder>>,
 }
 
 impl Interpreter {
@@ -138,7 +149,11 @@ impl Interpreter {
             recorder,
             callers: (workers.len() as u64..)
                 .take(call_slots)
-                .map(|process| (process, Duration::ZERO))
+                .map(|process| Caller {
+                    process,
+                    since: Duration::ZERO,
+                    invocation: 0,
+                })
                 .collect(),
             workers,
             free,
@@ -147,6 +162,7 @@ impl Interpreter {
             slot: began,
             pending: false,
             bursts: None,
+            disks: None,
         }
     }
 
@@ -154,6 +170,13 @@ impl Interpreter {
     #[must_use]
     pub fn with_bursts(mut self, has_bursts: bool) -> Interpreter {
         self.bursts = has_bursts.then_some(0);
+        self
+    }
+
+    /// Marks each invocation in the recording of the disks.
+    #[must_use]
+    pub fn with_disks(mut self, disks: Option<Arc<recording::Recorder>>) -> Interpreter {
+        self.disks = disks;
         self
     }
 
@@ -304,13 +327,18 @@ impl Interpreter {
             entry: None,
             is_final: phase.is_final,
         };
-        phase.generator.update(&self.recorder.append(event, None));
+        let event = self.recorder.append(event, None);
+        phase.generator.update(&event);
+        if let Some(disks) = &self.disks {
+            disks.mark(Mark::Request(event.index));
+        }
         // The send fails only if the worker has ended. Workers end with the run, and then this
         // operation no longer matters.
         let _ = worker.jobs.send(Job {
             op: op.clone(),
             node,
             is_final: phase.is_final,
+            invocation: event.index,
         });
         worker.open = Some(Open {
             op,
@@ -375,7 +403,11 @@ impl Interpreter {
 
     fn call(&mut self, call: CallEvent) {
         let (time, count) = (self.now(), self.processes());
-        let (process, since) = &mut self.callers[call.slot];
+        let Caller {
+            process,
+            since,
+            invocation,
+        } = &mut self.callers[call.slot];
         let event = Event {
             time,
             error: call.error,
@@ -391,7 +423,14 @@ impl Interpreter {
                 json!(call.value),
             )
         };
-        self.recorder.append(event, None);
+        let index = self.recorder.append(event, None).index;
+        if call.kind == Kind::Invoke {
+            *invocation = index;
+        }
+        if let Some(disks) = &self.disks {
+            disks.mark(mark_of_call(call.kind, *invocation));
+        }
+
         let total = match call.kind {
             Kind::Invoke => {
                 *since = time;
@@ -427,4 +466,18 @@ impl Interpreter {
         };
         self.recorder.append(event, None);
     }
+}
+
+/// A call that succeeds has acknowledged all its work.
+fn mark_of_call(kind: Kind, invocation: u64) -> Mark {
+    let answer = match kind {
+        Kind::Invoke => return Mark::Request(invocation),
+        Kind::Ok => Answer::Write,
+        Kind::Fail | Kind::Info => Answer::Error,
+    };
+    Mark::Reply(Reply {
+        invocation,
+        answer,
+        watched: None,
+    })
 }

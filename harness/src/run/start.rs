@@ -26,7 +26,7 @@ pub(super) async fn start(
     cluster: &Arc<Cluster>,
     supervisor: &mut JoinSet<()>,
     mut stopped: watch::Receiver<bool>,
-    progress: &Progress,
+    progress: Option<&Progress>,
     within: Duration,
 ) -> Result<(), Error> {
     let is_due = |node: &_| !cluster.deployment().node_profile(*node).lifecycle.waits;
@@ -95,7 +95,10 @@ async fn until_ready(cluster: &Cluster, within: Duration) -> Result<(), Error> {
                 None => text,
             });
         }
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        // Most copies are ready within a few milliseconds.
+        let pause =
+            (began.elapsed() / 10).clamp(Duration::from_millis(1), Duration::from_millis(5));
+        tokio::time::sleep(pause).await;
     }
     for node in cluster.nodes() {
         let runs = cluster
@@ -130,7 +133,10 @@ fn for_leader_of(cluster: &Cluster, Group { nodes, .. }: &Group) -> Option<Strin
 }
 
 /// Names the steps at which the start waits, whenever they change. Never returns.
-async fn say_waits(cluster: &Cluster, progress: &Progress) -> Result<(), Error> {
+async fn say_waits(cluster: &Cluster, progress: Option<&Progress>) -> Result<(), Error> {
+    let Some(progress) = progress else {
+        return std::future::pending().await;
+    };
     let began = Instant::now();
     let mut said = (String::new(), began);
     loop {

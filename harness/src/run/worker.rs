@@ -31,6 +31,8 @@ pub struct Job {
     pub node: Option<NodeId>,
     /// True for a final read.
     pub is_final: bool,
+    /// Index of its invocation in the history.
+    pub invocation: u64,
 }
 
 /// Operation that has ended.
@@ -93,9 +95,9 @@ pub async fn run(
         }
         let client = borrowed.as_mut().unwrap_or(&mut own);
         debug!("worker {worker} request to {}: {:?}", client.node(), job.op);
-        let watched = cluster
-            .saver()
-            .and_then(|saver| Some((saver, saver.watch(&job.op)?)));
+        let recorded = cluster
+            .recording()
+            .map(|recording| (recording, recording.watch(job.invocation, &job.op)));
         let asked = Instant::now();
         // The client's own deadline may be longer than this one. Without a reply by
         // now, the outcome is unknown.
@@ -117,10 +119,10 @@ pub async fn run(
             cluster.processes().answered(node, asked);
         }
         let mut ending = ending(&job.op, result);
+        if let Some((recording, operation)) = &recorded {
+            recording.replied(operation, ending.kind == Kind::Ok);
+        }
         if ending.kind == Kind::Ok {
-            if let Some((saver, write)) = &watched {
-                saver.acknowledged(write);
-            }
             cluster.serving().succeed();
             ending.revision = client.revision();
             if let Some(node) = node.filter(|_| job.op.may_change()) {

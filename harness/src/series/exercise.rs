@@ -8,6 +8,7 @@ use checker::Valid;
 use crate::series::record;
 use records::result::not_tested::{NotTested, Omission};
 use records::run::assertions::{Assertion, Claim};
+use records::run::crash_states::CrashStatesFile;
 use records::run::{load, observation};
 use records::series::exercise::{EarlyEnd, Exercise};
 use records::series::record::Record;
@@ -57,7 +58,13 @@ fn early_end(record: &Record, directory: &Path, known: &Known) -> Option<EarlyEn
         return Some(EarlyEnd::Run);
     }
 
-    // The search through the crash states goes on only past a known failure.
+    let states: CrashStatesFile =
+        records::read_json(&directory.join(records::CRASH_STATES)).ok()?;
+    if states.went_on_after_failures {
+        return None;
+    }
+
+    // No known failure ends the examination of the crash states.
     let mut failures = record.failures.iter();
     failures
         .any(|failure| {

@@ -329,6 +329,10 @@ impl Ledger {
         self.keys.len()
     }
 
+    pub(crate) fn name_of(&self, key: usize) -> &str {
+        &self.keys[key].name
+    }
+
     /// Returns the operation that reads a key.
     pub(crate) fn read_of(&self, key: usize) -> Op {
         self.keys[key].route.read(self.keys[key].name.clone())

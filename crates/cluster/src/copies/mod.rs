@@ -3,7 +3,6 @@
 //! A copy takes over the addresses and links of the first cluster. In the sandbox its nodes also find their data at the same
 //! paths. So saved files may name any of these, and nothing leads back to the files of the first cluster.
 
-pub mod crash_states;
 pub(crate) mod proof;
 
 use std::path::{Path, PathBuf};
@@ -11,18 +10,21 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
+use recording::Recorder;
 use sandbox::isolation::{self, Cover};
 use sandbox::process::Exit;
 
 use crate::Cluster;
 use crate::deployment::programs::Program;
 use crate::deployment::{Deployer, Deployment};
+use crate::disks::Disks;
 pub use crate::network::addresses::Origin;
 use crate::network::addresses::RunAddresses;
 use crate::nodes::programs::Processes;
 use console::exit::Error;
 use records::node::NodeId;
 use records::plan::Plan;
+use records::run::calls;
 use records::{Lines, cannot_write};
 use stdx::files;
 
@@ -38,6 +40,20 @@ pub struct Copier<'a> {
     pub plan: Plan,
     pub binary: PathBuf,
     pub shim: &'a Path,
+}
+
+/// Puts saved files into the directory `nodes` of a copy.
+pub type Fill<'a> = &'a dyn Fn(&Path) -> io::Result<()>;
+
+/// The files on which a copy starts.
+#[derive(Clone, Copy)]
+pub enum Files<'a> {
+    /// The backup with this number.
+    Backup(u32, Fill<'a>),
+    /// The data directories of a stored crash state.
+    Saved(Fill<'a>),
+    /// The files that are in the [`Copier::roots`] already. The copy gets disks, which record its calls there.
+    Recorded(&'a Arc<Recorder>),
 }
 
 /// A copy. Dropping it ends its nodes, and shows the first cluster's files again.
@@ -62,63 +78,47 @@ impl Copier<'_> {
         run.join(records::run::copies::DIRECTORY).join("cluster")
     }
 
-    /// Creates a copy, and starts no node. `fill` puts the saved files into its directory `nodes`.
+    /// Returns the directories of a copy's disks, in the order of a recording.
+    pub fn roots(&self) -> Vec<PathBuf> {
+        let nodes = self.directory().join("nodes");
+        let names = self.first.nodes().into_iter().map(|node| node.to_string());
+        let names = names.chain([calls::HOST.into()]);
+        let disks = self.first.disks.recorded().len();
+        names.take(disks).map(|name| nodes.join(name)).collect()
+    }
+
+    /// Creates a copy, and starts no node.
     ///
     /// The breakpoints that measure coverage cost more than a start, so a copy that does little else should go without.
     ///
     /// # Errors
     /// A file cannot be written, or the database cannot be deployed.
-    pub fn create(
-        &self,
-        origin: Origin,
-        measures_coverage: bool,
-        fill: impl FnOnce(&Path) -> io::Result<()>,
-    ) -> Result<ClusterCopy, Error> {
-        let (mut cluster, hidden) = self.deploy(origin, fill)?;
-        if measures_coverage {
-            cluster = cluster.with_coverage_of(self.first);
-        }
-        Ok(ClusterCopy::new(cluster, hidden))
-    }
-
-    /// Starts one node on saved files, without the others. Returns false if it ends before it has nothing more to do, or
-    /// within `limit`.
-    ///
-    /// That is only a hint: a node may end because it misses its peers, and may fail only when they come.
-    pub async fn opens_alone(&self, node: NodeId, state: &Path, limit: Duration) -> bool {
-        let fill = |directory: &Path| lay_out(state, &[node], directory);
-        let opens = match self.create(Origin::DataDirectories, false, fill) {
-            Ok(copy) => copy.stays_up(node, limit).await,
-            Err(_) => false,
+    pub fn create(&self, files: Files<'_>, measures_coverage: bool) -> Result<ClusterCopy, Error> {
+        let origin = match files {
+            Files::Backup(number, _) => Origin::Backup(number),
+            Files::Saved(_) | Files::Recorded(_) => Origin::DataDirectories,
+        };
+        let addresses = self.addresses(origin);
+        let (disks, hidden) = match files {
+            Files::Backup(_, fill) | Files::Saved(fill) => (Disks::default(), self.prepare(fill)?),
+            Files::Recorded(recorder) => {
+                let disks = Disks::mount(&addresses, &self.plan)?;
+                sandbox::disk::record(&disks.recorded(), |_| Ok(recorder.clone()))
+                    .map_err(|error| cannot_write(&self.directory(), &error))?;
+                (disks, self.prepare(|_| Ok(()))?)
+            }
         };
 
-        // Ignore an error: the next copy then reports it.
-        let _ = self.clear(None);
-        opens
-    }
-
-    /// Creates a copy whose nodes have the last commands of the first cluster. Faults may have changed its programs and flags.
-    pub(crate) fn reopen(
-        &self,
-        fill: impl FnOnce(&Path) -> io::Result<()>,
-    ) -> Result<ClusterCopy, Error> {
-        let hidden = self.prepare(fill)?;
-        let addresses = self.addresses(Origin::DataDirectories);
-        let cluster = self.cluster(addresses, self.first.deployment.clone())?;
-        Ok(ClusterCopy::new(cluster, hidden))
-    }
-
-    fn deploy(
-        &self,
-        origin: Origin,
-        fill: impl FnOnce(&Path) -> io::Result<()>,
-    ) -> Result<(Cluster, Hidden), Error> {
-        let hidden = self.prepare(fill)?;
-        let addresses = self.addresses(origin);
         let deployment =
             self.database
                 .deploy(addresses.clone(), &self.plan, self.binary.clone())?;
-        let cluster = self.cluster(addresses, deployment.into())?;
+        let mut cluster = self.cluster(addresses, deployment.into(), disks)?;
+        if let Files::Recorded(recorder) = files {
+            cluster.continue_recording(recorder);
+        }
+        if measures_coverage {
+            cluster = cluster.with_coverage_of(self.first);
+        }
 
         let protocols = cluster.protocols();
         let has_files = protocols
@@ -129,7 +129,18 @@ impl Copier<'_> {
         {
             saved_files.skip_setup();
         }
-        Ok((cluster, hidden))
+        Ok(ClusterCopy::new(cluster, hidden))
+    }
+
+    /// Creates a copy whose nodes have the last commands of the first cluster. Faults may have changed its programs and flags.
+    pub(crate) fn reopen(
+        &self,
+        fill: impl FnOnce(&Path) -> io::Result<()>,
+    ) -> Result<ClusterCopy, Error> {
+        let hidden = self.prepare(fill)?;
+        let addresses = self.addresses(Origin::DataDirectories);
+        let cluster = self.cluster(addresses, self.first.deployment.clone(), Disks::default())?;
+        Ok(ClusterCopy::new(cluster, hidden))
     }
 
     /// Puts the files of the copy in the place of the first cluster's.
@@ -150,10 +161,16 @@ impl Copier<'_> {
         &self,
         addresses: Arc<RunAddresses>,
         deployment: Arc<dyn Deployment>,
+        disks: Disks,
     ) -> Result<Cluster, Error> {
         let observations = Lines::create(self.directory().join(records::OBSERVATIONS))?;
-        self.first
-            .successor(addresses, deployment, self.shim, Arc::new(observations))
+        self.first.successor(
+            addresses,
+            deployment,
+            self.shim,
+            disks,
+            Arc::new(observations),
+        )
     }
 
     /// Adds what the nodes need beside their data.
@@ -191,11 +208,11 @@ impl Copier<'_> {
         Ok(hidden)
     }
 
-    /// Deletes the files of the last copy. Its logs move to `logs`, if that is given.
+    /// Deletes the files of the last copy, apart from those in `kept`. Its logs move to `logs`, if that is given.
     ///
     /// # Errors
     /// A file cannot be moved or deleted.
-    pub fn clear(&self, logs: Option<&Path>) -> io::Result<()> {
+    pub fn clear(&self, logs: Option<&Path>, kept: &[PathBuf]) -> io::Result<()> {
         let directory = self.directory();
 
         for entry in fs::read_dir(directory.join("nodes"))? {
@@ -204,6 +221,7 @@ impl Copier<'_> {
             let is_log = path.extension().is_some_and(|extension| extension == "log");
 
             match logs {
+                _ if kept.contains(&path) => {}
                 Some(logs) if is_log => {
                     fs::create_dir_all(logs)?;
                     fs::rename(path, logs.join(entry.file_name()))?;
@@ -224,8 +242,10 @@ impl ClusterCopy {
         }
     }
 
-    /// Starts a node, and watches it until it is idle.
-    async fn stays_up(&self, node: NodeId, limit: Duration) -> bool {
+    /// Starts one node without the others. Returns false if it ends before it has nothing more to do, or within `limit`.
+    ///
+    /// That is only a hint: a node may end because it misses its peers, and may fail only when they come.
+    pub async fn opens_alone(&self, node: NodeId, limit: Duration) -> bool {
         let processes = self.cluster.processes();
         if processes.start(node).is_err() {
             return false;
@@ -268,12 +288,13 @@ impl ClusterCopy {
     }
 }
 
-/// Copies the files that these nodes have in a saved state into the directory `nodes` of a copy.
+/// Copies the files that these nodes and the user's commands have in a saved state into the directory `nodes` of a copy.
 ///
 /// # Errors
 /// A file cannot be copied.
 pub fn lay_out(state: &Path, nodes: &[NodeId], directory: &Path) -> io::Result<()> {
-    for node in nodes.iter().map(NodeId::to_string) {
+    let work = state.join(calls::HOST).exists().then(|| calls::HOST.into());
+    for node in nodes.iter().map(NodeId::to_string).chain(work) {
         files::copy(&state.join(&node), &directory.join(&node), &mut |_, _| {
             Ok(true)
         })?;
@@ -284,6 +305,10 @@ pub fn lay_out(state: &Path, nodes: &[NodeId], directory: &Path) -> io::Result<(
 impl Drop for ClusterCopy {
     fn drop(&mut self) {
         self.cluster.processes().end_for_good();
+        // Tasks may hold the cluster a moment longer, but the next copy needs the directories now.
+        for disk in self.cluster.disks.recorded() {
+            disk.unmount();
+        }
     }
 }
 

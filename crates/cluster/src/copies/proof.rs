@@ -130,7 +130,7 @@ impl Starts<'_> {
                 let log = copy.start_program(node, &self.crash.exit.program)?;
                 self.ends_as_in_the_run(|| Ok(copy.exit_of(node)), &log)
             });
-        self.copier.clear(None)?;
+        self.copier.clear(None, &[])?;
         fails
     }
 

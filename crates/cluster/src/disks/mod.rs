@@ -3,6 +3,7 @@
 pub(crate) mod callers;
 pub(crate) mod damage;
 pub(crate) mod inspection;
+pub mod recording;
 pub(crate) mod snapshot;
 pub mod start_script;
 
@@ -25,8 +26,9 @@ use crate::network::addresses::RunAddresses;
 use console::exit::{self, Error};
 use records::faults::half_working::HalfWorking;
 use records::node::NodeId;
-use records::plan::{MilderCrashes, Spared};
+use records::plan::{MilderCrashes, Plan, Spared};
 use records::result::not_tested::NotTested;
+use records::run::calls;
 use records::run::observation::{Harm, Observation};
 use stdx::sync::lock;
 
@@ -36,6 +38,8 @@ pub struct Disks {
     of: BTreeMap<NodeId, Disk>,
     /// Disk of the volumes that several containers mount. Faults reach it through those of the nodes.
     shared: Option<Disk>,
+    /// Disk of the working directory of the user's commands. No fault reaches it, but a recording needs its changes.
+    work: Option<Disk>,
     model: DiskModel,
     /// Places that each container can write.
     storage: BTreeMap<NodeId, Storage>,
@@ -61,7 +65,8 @@ impl Disks {
     ///
     /// # Errors
     /// Exit code 69 if there is no sandbox, or if this machine allows no such file system.
-    pub fn mount(addresses: &RunAddresses, model: DiskModel, seed: u64) -> Result<Disks, Error> {
+    pub fn mount(addresses: &RunAddresses, plan: &Plan) -> Result<Disks, Error> {
+        let model = plan.disk_model();
         let unavailable = |problem: String| {
             let text = format!("{problem}; choose another --nemesis, or --crash-model process");
             Error::new(exit::UNAVAILABLE, text)
@@ -70,19 +75,24 @@ impl Disks {
             let text = "disks of the harness need the sandbox, see `ordeal doctor`";
             return Err(unavailable(text.into()));
         }
-        let mut of = BTreeMap::new();
-        for node in addresses.nodes() {
-            let folder = addresses.node_folder(node);
+        let mount = |name: &str| {
+            let folder = addresses.folder().join("nodes").join(name);
             std::fs::create_dir_all(&folder)
                 .map_err(|error| records::cannot_write(&folder, &error))?;
-            let disk = Disk::mount(&folder, model)
-                .map_err(|error| unavailable(format!("the disk of {node}: {error}")))?;
-            of.insert(node, disk);
+            Disk::mount(&folder, model)
+                .map_err(|error| unavailable(format!("the disk of {name}: {error}")))
+        };
+        let mut of = BTreeMap::new();
+        for node in addresses.nodes() {
+            of.insert(node, mount(&node.to_string())?);
         }
+        let records_work = plan.stimulus.crash_states && plan.stimulus.commands.is_some();
+
         Ok(Disks {
             of,
+            work: records_work.then(|| mount(calls::HOST)).transpose()?,
             model,
-            seed,
+            seed: plan.stimulus.seed,
             ..Disks::default()
         })
     }
@@ -116,6 +126,11 @@ impl Disks {
             self.shared = Some(shared);
         }
         Ok(self)
+    }
+
+    /// Returns the disks that a recording has, in its order.
+    pub(crate) fn recorded(&self) -> Vec<&Disk> {
+        self.of.values().chain(&self.work).collect()
     }
 
     /// Returns the handle for the syncs of a node that the harness catches as system calls. `None` without disks.
@@ -203,14 +218,21 @@ impl<'a> DiskControl<'a> {
 
     /// Makes durable what a node has written while it was set up, as if that were long ago. The model `posix` tests the
     /// setup too, so it spares only what a container has outside its volumes.
+    ///
+    /// In a recording the changes stay unsynced, so that some crash states can lose them.
     pub fn set_up_done(self, node: NodeId) {
+        let Some(disk) = self.0.disks.of.get(&node) else {
+            return;
+        };
         if self.0.disks.model != DiskModel::Posix {
-            self.settle(node);
+            disk.settle_first_start();
         } else if let Some(storage) = self.0.disks.storage.get(&node)
             && storage.root_at_risk != Some(true)
         {
             self.of(node)
                 .settle_where(|path| storage.is_outside_volumes(path));
+        } else {
+            disk.flush_maps();
         }
     }
 
@@ -225,7 +247,7 @@ impl<'a> DiskControl<'a> {
     /// Changes files of a node, which has been killed, with a function that gets their folder. Other faults may act
     /// on the same disk. They cannot refuse these changes, delay them or take them back.
     ///
-    /// A caller that damages files must first stop or suspend the saving of crash states.
+    /// A caller that damages files must first end or suspend the crash points.
     pub fn edit_files<T>(self, node: NodeId, change: impl FnOnce(&Path) -> T) -> T {
         match self.0.disks.of.get(&node) {
             Some(disk) => disk.edit(change),
@@ -242,7 +264,8 @@ impl<'a> DiskControl<'a> {
         node: NodeId,
         change: impl FnOnce(&Path) -> std::io::Result<()>,
     ) -> std::io::Result<()> {
-        self.0.stop_saving_states();
+        self.0
+            .end_crash_points(Some("a fault replaced the files of a node"));
         let disk = self.0.disks.of.get(&node);
         let _no_command_starts = self.0.addresses.tools().end_with(node, disk)?;
 
@@ -439,7 +462,7 @@ impl<'a> DiskControl<'a> {
 }
 
 /// Makes durable what an experiment keeps from power losses.
-pub(crate) fn spare(disk: &DiskHandle, milder: &MilderCrashes) {
+fn spare(disk: &DiskHandle, milder: &MilderCrashes) {
     if milder.spared != Spared::Nothing {
         disk.spare(|path| milder.spared.has(&pattern(path)));
     }

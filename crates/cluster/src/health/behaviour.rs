@@ -46,7 +46,7 @@ impl Behaviour {
     }
 
     /// Returns the number of crash states of each kind on which earlier episodes have started.
-    pub(crate) fn tried_states(&self) -> BTreeMap<String, u32> {
+    pub fn tried_states(&self) -> BTreeMap<String, u32> {
         self.earlier.states.clone()
     }
 

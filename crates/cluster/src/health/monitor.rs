@@ -6,6 +6,7 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use crate::Cluster;
@@ -22,6 +23,10 @@ const MOST_NEW_BYTES: u64 = 256 << 10;
 /// Interval at which the harness looks for logs that are too long.
 const TRIM_EVERY: Duration = Duration::from_millis(200);
 
+/// While a copy starts, the pause between two questions is its age divided by this number, and at least the shortest pause.
+const EAGERNESS: u32 = 10;
+const SHORTEST_PAUSE: Duration = Duration::from_millis(1);
+
 /// Asks one node for its status until the run ends.
 pub async fn ask(cluster: Arc<Cluster>, node: NodeId, limits: TimeLimits) {
     loop {
@@ -31,6 +36,7 @@ pub async fn ask(cluster: Arc<Cluster>, node: NodeId, limits: TimeLimits) {
 
         // Ask a dead node too. If it answers, the fault has missed its server.
         let status = cluster.deployment().status(node).await;
+        let has_answered = status.is_some();
         if status.is_some() && !is_running {
             cluster.processes().answered(node, began.into_std());
         }
@@ -47,7 +53,13 @@ pub async fn ask(cluster: Arc<Cluster>, node: NodeId, limits: TimeLimits) {
 
         // With a common beat, all nodes share one wake-up, and more of their statuses have the same applied index.
         let interval = limits.stretched(ASK_EVERY);
-        if began.elapsed() < interval {
+        if cluster.addresses().origin().is_some()
+            && (!has_answered || !cluster.was_ready.load(Relaxed))
+        {
+            // A run starts hundreds of copies, and most are ready within a few milliseconds.
+            let pause = (cluster.began().elapsed() / EAGERNESS).clamp(SHORTEST_PAUSE, interval);
+            tokio::time::sleep(pause).await;
+        } else if began.elapsed() < interval {
             tick(interval).await;
         }
     }

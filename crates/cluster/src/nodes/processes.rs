@@ -442,7 +442,8 @@ impl ProcessControl<'_> {
     /// Sets flags that are added to the node's command at every start from now on.
     pub fn add_flags(self, node: NodeId, flags: Vec<String>) {
         if !flags.is_empty() {
-            self.0.stop_saving_states();
+            self.0
+                .end_crash_points(Some("a fault changed the flags of a node"));
         }
         self.0.member(node).flags = flags;
     }

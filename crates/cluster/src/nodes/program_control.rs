@@ -80,6 +80,7 @@ impl ProcessControl<'_> {
         member: &mut Member,
         program: Program,
     ) -> Result<(), String> {
+        self.0.note_launch(node);
         let name = program.name.as_deref();
         let flags = if program.is_tested {
             &*member.flags

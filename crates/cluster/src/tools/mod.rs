@@ -24,6 +24,7 @@ use stdx::sync::lock;
 use log::ToolLog;
 use log_search::Patterns;
 
+use crate::disks::recording::{Marks, RecordedCommand};
 pub(crate) use log::Report;
 pub use output::{Output, Printed};
 
@@ -78,6 +79,7 @@ pub struct Tools {
     log: Mutex<ToolLog>,
     running: Mutex<Vec<Weak<Running>>>,
     impaired: Mutex<BTreeMap<NodeId, Impairment>>,
+    marks: OnceLock<Arc<Marks>>,
 }
 
 #[derive(Debug)]
@@ -89,6 +91,8 @@ struct Running {
     /// The node in whose container it runs.
     container: Option<NodeId>,
     ended_with: OnceLock<NodeId>,
+    /// It is dropped after `tree`, so the mark of the end follows the command's last call.
+    _recorded: Option<RecordedCommand>,
 }
 
 /// The faults that may make the programs of a node fail.
@@ -112,6 +116,7 @@ impl Tools {
             log: Mutex::default(),
             running: Mutex::default(),
             impaired: Mutex::default(),
+            marks: OnceLock::new(),
         }
     }
 
@@ -125,13 +130,9 @@ impl Tools {
         self.patterns.get_or_init(Patterns::default)
     }
 
-    /// Returns true while a command runs.
-    pub(crate) fn is_any_running(&self) -> bool {
-        // A power loss holds the lock while it waits for the disk, and so for the caller.
-        let Ok(all) = self.running.try_lock() else {
-            return true;
-        };
-        all.iter().any(|running| running.strong_count() > 0)
+    /// Marks the start and the end of each command in a recording from now on.
+    pub(crate) fn record_in(&self, marks: &Arc<Marks>) {
+        self.marks.get_or_init(|| marks.clone());
     }
 
     /// Runs a command until its last process has ended. Dropping the future kills it.
@@ -184,6 +185,7 @@ impl Tools {
 
         let mut all = lock(&self.running);
         let running = Arc::new(Running {
+            _recorded: self.marks.get().map(Marks::command),
             began: Instant::now(),
             tree: ProcessTree::spawn(host, command, output)?,
             words,

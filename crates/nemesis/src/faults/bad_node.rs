@@ -8,7 +8,7 @@ use super::damage::{self, Damaged};
 use super::on_disk;
 use super::prelude::*;
 use super::stage::Stage;
-use cluster::copies::crash_states::Suspension;
+use cluster::disks::recording::Suspension;
 
 /// A node with a bad disk, which may end because of that.
 pub(super) struct BadNode<'a> {
@@ -63,7 +63,7 @@ impl<'a> BadNode<'a> {
         node: NodeId,
         damage: impl FnOnce(&Path) -> Option<io::Result<Damaged>>,
     ) -> Result<Option<BadNode<'a>>, String> {
-        let suspension = stage.cluster.suspend_saving_states();
+        let suspension = stage.cluster.suspend_crash_points();
         let Some(damaged) = on_disk(|| stage.cluster.disks().edit_files(node, damage)) else {
             return Ok(None);
         };

@@ -63,7 +63,7 @@ impl Victim {
     ) -> Result<Victim, String> {
         cluster.processes().kill(owner, node)?;
         cluster.processes().may_end(owner, node);
-        cluster.stop_saving_states();
+        cluster.end_crash_points(Some("a fault spoiled the files of a node"));
 
         let flipped = on_disk(|| how.spoil(cluster, node))
             .map_err(|error| format!("cannot spoil the files of {node}: {error}"))?;

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use checker::Event;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::run::calls::CheckResult;
 use crate::run::cause::Cause;
+use crate::run::run_end::RunEnd;
 
 /// Directory of the copy that runs. In the end it has only the logs of restored backups.
 pub const DIRECTORY: &str = "restored";
@@ -21,9 +23,10 @@ pub type CheckResults = BTreeMap<String, CheckResult>;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CopyResult {
     pub outcome: Outcome,
-    /// Where and when the contents were read. Earlier releases asked only the leader, once.
+    /// `None` if the copy has not started, or is of a crash state that has passed. Files of earlier releases have only
+    /// the other fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reading: Option<Reading>,
+    pub run: Option<Box<CopyRun>>,
     /// Why a node has ended, or the line that it must not log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
@@ -39,7 +42,7 @@ impl From<Outcome> for CopyResult {
     fn from(outcome: Outcome) -> CopyResult {
         CopyResult {
             outcome,
-            reading: None,
+            run: None,
             cause: None,
             checks: CheckResults::new(),
             is_volatile: false,
@@ -47,19 +50,58 @@ impl From<Outcome> for CopyResult {
     }
 }
 
-/// One round of reads at one node.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Reading {
-    /// `None` for the client that follows the leader.
-    pub node: Option<String>,
-    pub is_after_restart: bool,
+impl CopyResult {
+    /// Changes the directory of the logs that it names.
+    pub fn move_logs(&mut self, from: &str, to: &str) {
+        let moved =
+            |text: &mut String| *text = text.replace(&format!("{from}/"), &format!("{to}/"));
+        if let Outcome::NoStart { words, .. } | Outcome::Logged { words, .. } = &mut self.outcome {
+            moved(words);
+        }
+
+        let mut causes = Vec::from_iter(&mut self.cause);
+        if let Some(run) = &mut self.run {
+            let ending = &mut run.ending;
+            ending.node_failures.iter_mut().for_each(moved);
+            causes.extend(ending.causes.iter_mut().chain(&mut ending.forbidden_lines));
+        }
+        for line in causes.into_iter().flat_map(|cause| &mut cause.line) {
+            moved(&mut line.log);
+        }
+    }
+}
+
+/// The short run of a copy, which continues the history of the first run.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct CopyRun {
+    /// The part of the first run's history that comes before the crash. `None` for a backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut: Option<Cut>,
+    /// The events between two crashes, which an earlier copy has recorded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_events: Vec<Event>,
+    /// Its own events. Their times count from the start of the first run.
+    pub events: Vec<Event>,
+    /// Number of writes that it was meant to get after its first reads.
+    pub writes: usize,
+    /// Its end. The fields about faults and files are empty.
+    pub ending: RunEnd,
+}
+
+/// The part of a history that comes before a crash.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cut {
+    /// The operations that the history invokes before this index had begun.
+    pub invoked_before: u64,
+    /// Indices of the invocations among them that had no reply yet, in ascending order.
+    pub open: Vec<u64>,
 }
 
 /// End of a copy.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// The cluster started and answered. These are the first wrong answers, or else the first of all.
+    /// The cluster started and answered. These are its last answers.
     Read(Contents),
     /// The command `restore` failed.
     Refused { status: String, output: String },
@@ -77,7 +119,7 @@ pub enum Outcome {
     Unreadable { key: String, error: String },
     /// A new write to a key kept failing.
     Unwritable { key: String, error: String },
-    /// The copy acknowledged a new write, and a read after its restart lacked it.
+    /// The copy acknowledged a new write, and a read after its restart lacked it. Only earlier releases wrote this.
     LostNewWrite { key: String, value: i64 },
     /// The machine or the system file may be to blame, for this reason.
     Undecided(String),

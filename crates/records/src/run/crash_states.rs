@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use sandbox_types::disk::crash::{CrashCall, CrashCause, Fate};
 use sandbox_types::disk::{Change, DiskCall, Lost, LostChange};
 use serde::{Deserialize, Serialize};
 
@@ -21,20 +22,61 @@ pub fn script(node: &str) -> String {
 }
 
 /// Content of the file.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct CrashStatesFile {
     pub format: u32,
-    /// Number of states that were saved.
+    /// Number of states whose files were built.
     pub saved: usize,
-    /// Number of those that only one node had to open, and did.
+    /// Number of states with a result, also those of `opened`. Read it with [`CrashStatesFile::counts`], because files of
+    /// earlier releases lack it.
+    #[serde(default)]
+    pub tested: usize,
+    /// Number of states that only one node had to open, and did.
     pub opened: usize,
-    /// The kinds of the states that were opened or got a copy.
+    /// The kinds of the tested states.
     pub kinds: BTreeSet<String>,
     /// `None` if the promises allow the loss of acknowledged writes.
     pub replies: Option<Replies>,
     pub place: Place,
-    /// The states that got a copy.
+    /// The states that have failed or are undecided, and the first ones that have passed.
     pub copies: Vec<StartedState>,
+    /// Seconds spent on the states, without the search for causes.
+    #[serde(default)]
+    pub examination_s: f64,
+    /// `None` for a replay, and in files of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<Coverage>,
+    /// What went wrong after a crash that concerns the first start, before any write was acknowledged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_start: Option<String>,
+    /// True if no failed state has ended the examination. Earlier releases stopped at a failure.
+    #[serde(default)]
+    pub went_on_after_failures: bool,
+}
+
+/// How much of a run its tested states cover.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Coverage {
+    /// Number of the run's own kinds of crash points with a tested state.
+    pub tested_kinds: usize,
+    /// The other kinds, the rarest first.
+    pub untested_kinds: Vec<String>,
+    /// Number of crash points, and of those with a tested state.
+    pub points: usize,
+    pub tested_points: usize,
+    /// True if every state of every crash point was tested.
+    pub is_complete: bool,
+    /// Times of the earliest and the latest tested state, in nanoseconds since the run began.
+    pub tested_ns: [u64; 2],
+    /// Number of tested states that follow an earlier crash.
+    pub second_crashes: usize,
+    /// Number of copies that got writes after their recovery.
+    pub loaded_copies: usize,
+    /// Number of failed states, also those that only repeat a failure.
+    pub failed: usize,
+    /// What kept states from being tested, each as a clause.
+    pub limits: Vec<String>,
 }
 
 /// Counts of the acknowledged writes whose values the disks looked for.
@@ -78,16 +120,37 @@ pub struct CrashState {
     /// Nodes that start only after the others have had the time to elect a leader.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub late_nodes: Vec<String>,
+    /// What the recording says about it. States of earlier releases lack that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recorded: Option<Recorded>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// What the recording of the disks says about a state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recorded {
+    /// Kind of its crash point, such as `sync log after append to log`.
+    pub kind: String,
+    /// The call or the reply at which the crash comes.
+    pub point: Option<CrashCall>,
+    /// The last calls before the crash, each kept or lost. Empty unless the state has failed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<CrashCall>,
+    /// `None` if nobody has searched for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<CrashCause>,
+    /// For a crash of a copy: the state on which that copy had started. Both have the same `at_ns`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_crash: Option<Box<CrashState>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Crash {
     Kill,
     PowerLoss,
 }
 
-/// Why a state was saved.
+/// The crash point of a state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Moment {
@@ -97,10 +160,10 @@ pub enum Moment {
         call: DiskCall,
         path: String,
     },
-    /// A client had just got the acknowledgement of a write.
+    /// A client had just got a reply, or a command had written its output.
     Reply {
         key: String,
-        /// `None` for a delete.
+        /// `None` unless the operation wrote a value.
         value: Option<i64>,
         /// Number of disks on which its value was durable.
         durable_on: usize,
@@ -123,8 +186,65 @@ impl CrashState {
         }
     }
 
-    /// Says which sync had not happened by then, as a clause. `None` if the crash took nothing.
-    pub fn missing_sync(&self) -> Option<String> {
+    /// Returns the state and the one before it, the earlier first.
+    pub fn crashes(&self) -> impl Iterator<Item = &CrashState> {
+        let first = self
+            .recorded
+            .as_ref()
+            .and_then(|it| it.first_crash.as_deref());
+        first.into_iter().chain([self])
+    }
+
+    /// Returns the last calls before the crash.
+    pub fn calls(&self) -> &[CrashCall] {
+        self.recorded.as_ref().map_or(&[], |it| &it.calls)
+    }
+
+    /// Returns the cause that copies on similar states have proved.
+    pub fn cause(&self) -> Option<&CrashCause> {
+        self.recorded.as_ref()?.cause.as_ref()
+    }
+
+    /// Says in whole sentences why it fails. Without a proved cause, it says only what the crash has discarded.
+    pub fn cause_in_words(&self) -> Option<String> {
+        let discarded = self
+            .discarded()
+            .map(|clause| format!("In this state, {clause}."));
+        match (self.cause(), discarded) {
+            (Some(cause @ CrashCause::NotFound), Some(discarded)) => {
+                Some(format!("The cause: {cause} {discarded}"))
+            }
+            (Some(cause), _) => Some(format!("The cause: {cause}")),
+            (None, discarded) => discarded,
+        }
+    }
+
+    /// Returns the crash point as words that follow the crash: `right after the rename of a to b`.
+    pub fn point_in_words(&self) -> String {
+        let point = self.recorded.as_ref().and_then(|it| it.point.as_ref());
+        match (point, &self.moment) {
+            (Some(point), _) => {
+                let is_unfinished = matches!(point.fate, Fate::Unfinished | Fate::PartlyLost);
+                let when = if is_unfinished {
+                    "during"
+                } else {
+                    "right after"
+                };
+                let node = point.node.iter().map(|node| format!(" on {node}"));
+                format!("{when} {point}{}", String::from_iter(node))
+            }
+            (None, Moment::Step { node, call, path }) => {
+                format!("right after {node} did '{call} {}'", path.escape_debug())
+            }
+            (None, Moment::Reply { key, value, .. }) => match value {
+                Some(value) => format!("right after the reply to the write of {value} to {key}"),
+                None => format!("right after the reply to a delete of {key}"),
+            },
+        }
+    }
+
+    /// Says what the crash has discarded, as a clause. `None` if it took nothing.
+    fn discarded(&self) -> Option<String> {
         if let Moment::Reply {
             value: Some(value),
             unsynced: Some((node, file)),
@@ -155,26 +275,32 @@ impl CrashState {
     }
 }
 
-/// Prints `a power loss at 5.244 s, right after n1 did 'rename snap/db'`.
+/// Prints `a power loss at 5.244 s, right after the rename of db.tmp to db on n1`.
 impl fmt::Display for CrashState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let crash = match self.crash {
+        let point = self.point_in_words();
+        match self
+            .recorded
+            .as_ref()
+            .and_then(|it| it.first_crash.as_ref())
+        {
+            Some(first) => write!(f, "{first}, then a restart, and {} {point}", self.crash),
+            None => write!(
+                f,
+                "{} at {:.3} s, {point}",
+                self.crash,
+                self.at_ns as f64 / 1e9
+            ),
+        }
+    }
+}
+
+impl fmt::Display for Crash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
             Crash::Kill => "a kill",
             Crash::PowerLoss => "a power loss",
-        };
-        write!(f, "{crash} at {:.3} s, ", self.at_ns as f64 / 1e9)?;
-
-        match &self.moment {
-            Moment::Step { node, call, path } => {
-                write!(f, "right after {node} did '{call} {}'", path.escape_debug())
-            }
-            Moment::Reply {
-                key,
-                value: Some(value),
-                ..
-            } => write!(f, "right after the reply to the write of {value} to {key}"),
-            Moment::Reply { key, .. } => write!(f, "right after the reply to a delete of {key}"),
-        }
+        })
     }
 }
 
@@ -192,7 +318,7 @@ impl CrashStatesFile {
         let checksum = |kind: &String| crc32c::crc32c(kind.as_bytes());
 
         Counts {
-            started: self.opened + self.copies.len(),
+            started: self.tested.max(self.opened + self.copies.len()),
             kinds: self.kinds.iter().map(checksum).collect(),
         }
     }

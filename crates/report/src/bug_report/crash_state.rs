@@ -6,8 +6,8 @@ use records::run::crash_states::{self, CrashState, Moment};
 pub(super) fn markdown(state: &CrashState) -> String {
     let files = state.files();
     let missing_sync = state
-        .missing_sync()
-        .map(|clause| format!(" {}.", cell(&clause)));
+        .cause_in_words()
+        .map(|words| format!(" {}", cell(&words)));
     let script = crash_states::script(state.node().unwrap_or("n1"));
 
     let mut text = format!(

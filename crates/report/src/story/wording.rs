@@ -232,8 +232,7 @@ pub(crate) fn suspect(account: &Account) -> Option<String> {
         Blame::Fault { fault, .. } => fault,
         Blame::NoFaults => return Some("None: no fault acted in this run.".into()),
         Blame::CrashState => {
-            let missing_sync = incident.crash_state.as_ref()?.missing_sync()?;
-            return Some(format!("{}.", clipped(&missing_sync, LONGEST)));
+            return incident.crash_state.as_ref()?.cause_in_words();
         }
         Blame::Cleared => return Some("None: it also happens without faults.".into()),
         Blame::BeforeAnyFault => return Some("None: it happened before any fault.".into()),

@@ -1,6 +1,7 @@
 //! The records of the sandbox's disks.
 
 mod calls;
+pub mod crash;
 pub mod lost;
 mod model;
 pub mod patterns;

@@ -16,6 +16,7 @@ use fuser::{FileAttr, FileType, INodeNo, Notifier, Owner};
 use nix::fcntl::FallocateFlags;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use recording::{DiskEvent, SyncCall, SyncOutcome};
 
 use super::attributes::hand_over;
 use super::authors::Author;
@@ -27,12 +28,12 @@ use super::lost::Lost;
 use super::model::{DiskModel, Loss};
 use super::names::Names;
 use super::overlay::{self, UPPER, WORK};
+use super::recorded::Recorded;
 use super::replaced::Copies;
 use super::rules::Rules;
-use super::saving::PendingCopies;
 use super::sessions::Sessions;
 use super::shared::Share;
-use super::steps::{Begun, DiskCall, Hook, Learned, Step};
+use super::steps::{DiskCall, Learned};
 use super::trap::{Passage, Trap};
 use super::tree::{Id, Name, Tree, kept_beside};
 use super::unsynced::{Unsynced, WHOLE};
@@ -53,6 +54,8 @@ pub(super) type Entry = (Id, FileType, OsString);
 pub(super) struct Open {
     pub(super) id: Id,
     pub(super) file: File,
+    /// Inode of that file.
+    inode: u64,
     /// Thread that has opened it.
     pub(super) opener: u32,
     pub(super) author: Author,
@@ -62,7 +65,6 @@ pub(super) struct Open {
     /// The flags of `open(2)`. The program may have changed some since.
     pub(super) first_flags: i32,
     pub(super) unsynced: Arc<Mutex<Unsynced>>,
-    pending: Arc<PendingCopies>,
     pub(super) cached: Arc<CachedPages>,
     /// Bytes that each thread has written with `O_DSYNC`, and that the kernel is about to sync.
     to_sync: Mutex<HashMap<u32, Range<u64>>>,
@@ -88,11 +90,6 @@ impl Open {
     pub(super) fn read_hole(&self, offset: u64, length: usize) -> Option<&'static [u8]> {
         let _unchanging = lock(&self.unsynced);
         holes::read(&self.file, offset, length)
-    }
-
-    /// Records that a sync of these bytes has failed.
-    pub(super) fn fail(&self, bytes: Range<u64>) {
-        lock(&self.unsynced).fail(bytes);
     }
 }
 
@@ -120,8 +117,6 @@ pub(super) struct Files {
     /// Shared by the writes under way. All other changes hold the lock of the names, which comes after it.
     writes: RwLock<()>,
     names: Mutex<Names>,
-    /// Number of the kernel's writes of mapped pages so far.
-    pub(super) write_backs: AtomicU64,
     pub(super) cache: Cache,
     pub(super) copies: Copies,
     open: Mutex<HashMap<u64, Arc<Open>>>,
@@ -130,7 +125,8 @@ pub(super) struct Files {
     pub(super) rules: Rules,
     /// Kinds of steps so far. `None` while nobody needs them.
     pub(super) learned: Mutex<Option<Learned>>,
-    pub(super) hook: Hook,
+    /// Set while the disk is recorded. The names have a copy, and a write takes this one without their lock.
+    pub(super) recorded: OnceLock<Recorded>,
     /// Set if writes are searched for values.
     pub(super) values: OnceLock<Values>,
     /// Traps by their owners, each with the number that it has for this disk.
@@ -139,6 +135,8 @@ pub(super) struct Files {
     /// Set if calls get their stacks.
     pub(super) tracer: OnceLock<Tracer>,
     pub(super) sessions: Sessions,
+    /// True once the mount is gone. A call that is still under way must no longer change the files.
+    pub(super) is_unmounted: AtomicBool,
     /// True if the node is a container.
     pub(super) has_container: AtomicBool,
     /// Source of the root of this node's container.
@@ -157,11 +155,10 @@ impl Files {
         let opened = File::open(folder)?;
         // The dot leads through the symbolic link to the folder itself.
         let root = PathBuf::from(format!("/proc/self/fd/{}/.", opened.as_raw_fd()));
-        let tree = Tree::new(root.clone(), kept_beside(folder));
+        let tree = Tree::new(root.clone(), opened.metadata()?.ino(), kept_beside(folder));
         Ok(Files {
             names: Mutex::new(Names::new(tree, model)),
             writes: RwLock::default(),
-            write_backs: AtomicU64::new(0),
             cache: Cache::default(),
             copies: Copies::beside(folder),
             folder: opened,
@@ -172,12 +169,13 @@ impl Files {
             next: AtomicU64::new(1),
             rules: Rules::default(),
             learned: Mutex::default(),
-            hook: Hook::default(),
+            recorded: OnceLock::new(),
             values: OnceLock::new(),
             traps: Mutex::default(),
             calls: Mutex::default(),
             tracer: OnceLock::new(),
             sessions: Sessions::default(),
+            is_unmounted: AtomicBool::new(false),
             has_container: AtomicBool::new(false),
             container: overlay::root_source(folder),
             written: Mutex::default(),
@@ -203,12 +201,35 @@ impl Files {
         } else {
             names.sync_file(opened.id, bytes, only_data)?;
         }
-        // Under the lock, so that the log of a saved state agrees with its files.
+
         lock(&self.faults_of(opened.author).calls).finish_sync(thread);
         drop(names);
 
         std::thread::sleep(SYNC);
         Ok(())
+    }
+
+    /// Notes a sync that a fault has failed or faked.
+    pub(super) fn spoil_sync(
+        &self,
+        opened: &Open,
+        bytes: Range<u64>,
+        only_data: bool,
+        outcome: SyncOutcome,
+    ) {
+        let mut unsynced = lock(&opened.unsynced);
+        if let Some(recorded) = self.recorded.get() {
+            recorded.sync(Some(opened.inode), bytes.clone(), only_data, outcome);
+        }
+        if outcome == SyncOutcome::Failed {
+            unsynced.fail(bytes);
+        }
+    }
+
+    /// Records the mode, owner, times and extended attributes that a file has now.
+    pub(super) fn record_attributes(&self, id: Id) {
+        let names = self.names();
+        names.recorded.attributes(&names.tree, id);
     }
 
     /// Locks the names of all files.
@@ -227,15 +248,6 @@ impl Files {
     pub(super) fn stop(&self) -> (RwLockWriteGuard<'_, ()>, MutexGuard<'_, Names>) {
         let writes = self.writes.write().unwrap_or_else(PoisonError::into_inner);
         (writes, self.names())
-    }
-
-    /// Returns the identities of all nodes that use this disk.
-    pub(super) fn authors(&self) -> Vec<Author> {
-        if self.is_shared() {
-            (0..self.users.len()).map(Some).collect()
-        } else {
-            vec![None]
-        }
     }
 
     pub(super) fn is_shared(&self) -> bool {
@@ -269,25 +281,49 @@ impl Files {
     }
 
     /// Writes all of `data`.
-    pub(super) fn write(&self, opened: &Arc<Open>, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.write_below(opened, offset, data)?;
+    pub(super) fn write(
+        &self,
+        opened: &Arc<Open>,
+        offset: u64,
+        data: &[u8],
+        is_mapped: bool,
+    ) -> io::Result<()> {
+        self.write_below(opened, offset, data, is_mapped)?;
         if let Some(values) = self.faults_of(opened.author).values.get() {
             values.scan(opened, offset, data);
         }
         Ok(())
     }
 
-    fn write_below(&self, opened: &Open, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write_below(
+        &self,
+        opened: &Open,
+        offset: u64,
+        data: &[u8],
+        is_mapped: bool,
+    ) -> io::Result<()> {
         let _under_way = self.writes.read().unwrap_or_else(PoisonError::into_inner);
-        let bytes = offset..offset + data.len() as u64;
-        opened.pending.preserve(&opened.file, bytes);
+        if self.is_unmounted.load(Relaxed) {
+            return Err(io::Error::from_raw_os_error(libc::EIO));
+        }
 
         // On a shared disk the lock keeps the power loss of another container out.
         let mut names = self.is_shared().then(|| self.names_as(opened.author));
         if let Some(names) = &mut names {
             names.will_write(opened.id)?;
         }
-        lock(&opened.unsynced).write(&opened.file, offset, data, Instant::now())
+
+        // The file's lock gives the recording the same order of writes and syncs.
+        let mut unsynced = lock(&opened.unsynced);
+        let result = unsynced.write(&opened.file, offset, data, Instant::now());
+        match self.recorded.get() {
+            Some(recorded) if result.is_ok() => {
+                recorded.write(opened.inode, offset, data, is_mapped)
+            }
+            Some(recorded) => recorded.lose_track(),
+            None => {}
+        }
+        result
     }
 
     /// Records the volume of a file that a thread opens for writing, if the thread belongs to this node's container.
@@ -312,14 +348,13 @@ impl Files {
         author: Author,
         call: DiskCall,
         subject: &Subject<'_>,
-    ) -> Result<Begun, (u64, Passage)> {
+    ) -> Result<(), (u64, Passage)> {
         let faults = self.faults_of(author);
         let Some(mut entry) = self.log_entry(thread, call, subject) else {
-            return Ok(Begun::default());
+            return Ok(());
         };
 
-        let (step, trapped) = faults.ask_traps(&entry).unzip();
-        let trapped = trapped.flatten();
+        let trapped = faults.ask_traps(&entry);
         match trapped {
             Some((_, Passage::Held)) => entry.outcome = Outcome::Held,
             Some(_) => entry.outcome = Outcome::Unfinished,
@@ -328,7 +363,7 @@ impl Files {
 
         entry.callers = faults.tracer.get().and_then(|tracer| tracer.trace(&entry));
         lock(&faults.calls).push(entry);
-        trapped.map_or_else(|| Ok(faults.hook.begin(step)), Err)
+        trapped.map_or(Ok(()), Err)
     }
 
     /// Logs the kernel's write of pages that a program has changed through a memory map.
@@ -363,18 +398,17 @@ impl Files {
         (!is_of_overlay).then_some(entry)
     }
 
-    /// Sorts a call into its kind, and returns it with the trap that acts. `None` while nobody needs the kinds.
-    fn ask_traps(&self, entry: &call_log::Entry) -> Option<(Step, Option<(u64, Passage)>)> {
+    /// Sorts a call into its kind, and returns the trap that acts on the call.
+    fn ask_traps(&self, entry: &call_log::Entry) -> Option<(u64, Passage)> {
         let mut learned = lock(&self.learned);
         let step = learned
             .as_mut()?
             .step(entry.call, entry.path.clone(), entry.from.as_deref());
 
-        let trapped = lock(&self.traps)
+        lock(&self.traps)
             .iter()
             .map(|(owner, (disk, trap))| (*owner, trap.pass(*disk, &step)))
-            .find(|(_, passage)| *passage != Passage::Free);
-        Some((step, trapped))
+            .find(|(_, passage)| *passage != Passage::Free)
     }
 
     /// Calls a function with the path of a file below the mount. The file cannot move meanwhile.
@@ -446,8 +480,11 @@ impl Files {
     ) -> io::Result<FileAttr> {
         self.entry(author, |names| {
             let folder = names.tree.path(name.folder)?;
-            let id = names.make(name, make)?;
-            hand_over(&names.tree.path(id)?, &folder, owner, mode)?;
+            // A recording must never have the file with another owner.
+            let id = names.make(name, |path| {
+                make(path)?;
+                hand_over(path, &folder, owner, mode)
+            })?;
             names.tree.attributes(id)
         })
     }
@@ -469,6 +506,7 @@ impl Files {
             names.created(id)?;
             let tree = &names.tree;
             hand_over(&tree.path(id)?, &tree.path(folder)?, owner, mode)?;
+            names.recorded.create(tree, id, None);
             tree.attributes(id)
         })
     }
@@ -480,13 +518,13 @@ impl Files {
         let opened = Open {
             id,
             file: open_below(&names.tree.path(id)?)?,
+            inode: names.tree.inode_below(id).unwrap_or_default(),
             opener,
             author,
             is_writable: flags & libc::O_ACCMODE != libc::O_RDONLY,
             is_mappable: flags & libc::O_ACCMODE == libc::O_RDWR,
             first_flags: flags,
             unsynced: names.tree.unsynced(id)?.clone(),
-            pending: names.tree.pending(id)?.clone(),
             cached: names.tree.cached(id)?.clone(),
             to_sync: Mutex::default(),
             entries: Mutex::default(),
@@ -518,15 +556,6 @@ impl Files {
         mappable.map(|opened| opened.id).collect()
     }
 
-    /// Returns those of all programs, each once.
-    pub(super) fn all_mappable(&self) -> BTreeSet<Id> {
-        lock(&self.open)
-            .values()
-            .filter(|opened| opened.is_mappable)
-            .map(|opened| opened.id)
-            .collect()
-    }
-
     /// Returns all open files and folders.
     pub(super) fn handles(&self) -> Vec<Arc<Open>> {
         lock(&self.open).values().cloned().collect()
@@ -555,7 +584,6 @@ impl Files {
         let mut names = self.names_as(author);
         let file = open_below(&names.tree.path(id)?)?;
         let unsynced = names.tree.unsynced(id)?.clone();
-        names.tree.pending(id)?.preserve(&file, length..u64::MAX);
 
         names.resize(id, || {
             lock(&unsynced).resize(&file, length, Instant::now())?;
@@ -569,12 +597,22 @@ impl Files {
     /// Reserves, zeroes or frees a range, as `fallocate(2)` does.
     pub(super) fn allocate(&self, opened: &Open, mode: i32, range: Range<u64>) -> io::Result<()> {
         let flags = FallocateFlags::from_bits_retain(mode);
-        self.names_as(opened.author).resize(opened.id, || {
-            if !FallocateFlags::FALLOC_FL_KEEP_SIZE.contains(flags) {
-                opened.pending.preserve(&opened.file, range.clone());
+        let zeroes = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_ZERO_RANGE;
+        let mut names = self.names_as(opened.author);
+        let recorded = names.recorded.clone();
+        names.resize(opened.id, || {
+            let mut unsynced = lock(&opened.unsynced);
+            let old_length = opened.file.metadata()?.len();
+            let length = unsynced.allocate(&opened.file, flags, range.clone(), Instant::now())?;
+            if flags.intersects(zeroes) {
+                recorded.punch(opened.inode, range.start..range.end.min(old_length));
             }
-            lock(&opened.unsynced).allocate(&opened.file, flags, range.clone(), Instant::now())
+            Ok(length)
         })?;
+        if flags.intersects(zeroes) {
+            names.record_hole(opened.id);
+        }
+        drop(names);
 
         if flags.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
             opened.cached.freed(range);
@@ -624,21 +662,34 @@ impl Files {
         paths.chain([PathBuf::new()]).collect()
     }
 
-    /// Syncs all files and names, except those for whose paths `is_left_out` is true. It calls `instead` for these.
+    /// Syncs all files and names, except those for whose paths `is_left_out` is true. If it `fails`, their pages are dropped.
     pub(super) fn sync_all(
         &self,
         author: Author,
         is_left_out: impl Fn(&[PathBuf]) -> bool,
-        instead: impl Fn(&mut Unsynced),
+        fails: bool,
     ) {
         let mut names = self.names();
         for (id, unsynced) in names.tree.files(author) {
             let mut unsynced = lock(unsynced);
-            match !unsynced.is_empty() && is_left_out(&names.tree.shown_paths(id)) {
-                true => instead(&mut unsynced),
-                false => drop(unsynced.sync(WHOLE)),
+            if unsynced.is_empty() || !is_left_out(&names.tree.shown_paths(id)) {
+                unsynced.sync(WHOLE);
+            } else if fails {
+                let inode = names.tree.inode_below(id);
+                names
+                    .recorded
+                    .sync(inode, WHOLE, false, SyncOutcome::Failed);
+                unsynced.fail(WHOLE);
             }
         }
+
+        // The recording counts a partly faked call as a whole one, which only gives it fewer crash states.
+        names.recorded.push(DiskEvent::Sync {
+            call: SyncCall::Syncfs,
+            file: None,
+            bytes: WHOLE,
+            outcome: SyncOutcome::Done,
+        });
         if !is_left_out(&[PathBuf::new()]) {
             names.sync_names();
         }
@@ -647,7 +698,6 @@ impl Files {
     /// Makes everything durable, and then changes the content of the files below with a function.
     pub(super) fn edit<T>(&self, change: impl FnOnce(&Path) -> T) -> T {
         let mut names = self.names();
-        names.tree.complete_copies();
         names.settle();
         let result = change(&self.root);
         let files = names.tree.written_by(None);
@@ -661,6 +711,7 @@ impl Files {
     /// Forgets all files, and then changes them with a function that gets their folder. The node must have ended.
     pub(super) fn start_over<T>(&self, change: impl FnOnce(&Path) -> T) -> T {
         let mut names = self.names();
+        names.recorded.lose_track();
         names.clear();
         let result = change(&self.root);
         drop(names);

@@ -6,7 +6,6 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use fuser::{
@@ -17,6 +16,7 @@ use fuser::{
     WriteFlags,
 };
 use nix::sys::stat::{Mode, SFlag, mknod};
+use recording::SyncOutcome;
 
 use super::append::Append;
 use super::attributes::{self, Attributes};
@@ -26,7 +26,7 @@ use super::cached_pages::BLOCK;
 use super::caller::Caller;
 use super::files::{Files, Open, Subject};
 use super::rules::{Call, Fate};
-use super::steps::{Begun, DiskCall};
+use super::steps::DiskCall;
 use super::trap::Passage;
 use super::tree::{Id, Name};
 use super::unsynced;
@@ -50,11 +50,8 @@ macro_rules! or_reply {
 /// Begins a step, or leaves the function if a trap fails it or holds it.
 macro_rules! step {
     ($kernel:expr, $thread:expr, $author:expr, $call:ident, $subject:expr, $reply:ident) => {
-        match $kernel.0.step($thread, $author, DiskCall::$call, &$subject) {
-            Ok(begun) => begun,
-            Err(trapped) => {
-                return $kernel.refuse(trapped, $thread, $author, move || $reply.error(Errno::EIO));
-            }
+        if let Err(trapped) = $kernel.0.step($thread, $author, DiskCall::$call, &$subject) {
+            return $kernel.refuse(trapped, $thread, $author, move || $reply.error(Errno::EIO));
         }
     };
 }
@@ -156,19 +153,15 @@ impl Kernel {
 
         let files = self.0.clone();
         let subject = Subject::File(opened.id);
-        let step = match files.step(thread, opened.author, DiskCall::Sync, &subject) {
-            Ok(begun) => begun,
-            Err(trapped) => {
-                if trapped.1 == Passage::Fails {
-                    opened.fail(bytes);
-                }
-                let thread = if thread == 0 { opened.opener } else { thread };
-                return self.refuse(trapped, thread, opened.author, move || {
-                    done(Err(io::Error::from_raw_os_error(libc::EIO)))
-                });
+        if let Err(trapped) = files.step(thread, opened.author, DiskCall::Sync, &subject) {
+            if trapped.1 == Passage::Fails {
+                files.spoil_sync(&opened, bytes, only_data, SyncOutcome::Failed);
             }
-        };
-
+            let thread = if thread == 0 { opened.opener } else { thread };
+            return self.refuse(trapped, thread, opened.author, move || {
+                done(Err(io::Error::from_raw_os_error(libc::EIO)))
+            });
+        }
         let fate = self.fate(opened.author, Call::Sync, opened.id);
         let sync = move || {
             if fate.holds_up() {
@@ -181,13 +174,17 @@ impl Kernel {
                 caller
                     .waits_for_sync(fate, || files.faults_of(opened.author).rules.stalls(&paths))?;
             }
-            fate.result().inspect_err(|_| opened.fail(bytes.clone()))?;
+            if let Err(error) = fate.result() {
+                files.spoil_sync(&opened, bytes, only_data, SyncOutcome::Failed);
+                return Err(error);
+            }
             if fate.lies {
+                files.spoil_sync(&opened, bytes, only_data, SyncOutcome::Faked);
                 return Ok(());
             }
             files.sync(thread, &opened, bytes, only_data)
         };
-        let work = move || done(step.ended(sync()));
+        let work = move || done(sync());
         match fate.holds_up() {
             true => drop(std::thread::spawn(work)),
             false => work(),
@@ -208,12 +205,14 @@ impl Kernel {
         fate: Fate,
         offset: u64,
         data: &[u8],
+        is_write_back: bool,
     ) -> io::Result<(Arc<Open>, Range<u64>)> {
         // A power loss closes the file, and an asynchronous write may outlive its process.
         let opened = self.0.opened(handle.0)?;
         let length = fate.written(offset, data.len())?;
 
-        self.0.write(&opened, offset, &data[..length])?;
+        self.0
+            .write(&opened, offset, &data[..length], is_write_back)?;
         Ok((opened, offset..offset + length as u64))
     }
 
@@ -406,7 +405,7 @@ impl Filesystem for Kernel {
     ) {
         if let Some(length) = length {
             let author = self.0.author(request.pid());
-            let step = step!(
+            step!(
                 self,
                 request.pid(),
                 author,
@@ -422,7 +421,6 @@ impl Filesystem for Kernel {
             };
             or_reply!(self.fate(author, call, id.0).result(), reply);
             or_reply!(self.0.resize(author, id.0, length), reply);
-            step.done();
         }
         if drops_privileges {
             or_reply!(self.0.at(id.0, attributes::drop_privileges), reply);
@@ -435,6 +433,14 @@ impl Filesystem for Kernel {
             modified,
         };
         or_reply!(self.0.at(id.0, |path| new.apply(path)), reply);
+        if drops_privileges
+            || mode.is_some()
+            || user.is_some()
+            || group.is_some()
+            || modified.is_some()
+        {
+            self.0.record_attributes(id.0);
+        }
 
         let found = or_reply!(self.0.names().tree.attributes(id.0), reply);
         reply.attr(&self.attributes_kept(id, &found), &found);
@@ -459,12 +465,16 @@ impl Filesystem for Kernel {
         reply: ReplyEmpty,
     ) {
         let set = |path: &Path| attributes::set_extended(path, name, value, flags);
-        empty(self.0.at(id.0, set), reply);
+        let result = self.0.at(id.0, set);
+        self.0.record_attributes(id.0);
+        empty(result, reply);
     }
 
     fn removexattr(&self, _: &Request, id: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let remove = |path: &Path| attributes::remove_extended(path, name);
-        empty(self.0.at(id.0, remove), reply);
+        let result = self.0.at(id.0, remove);
+        self.0.record_attributes(id.0);
+        empty(result, reply);
     }
 
     fn readlink(&self, _: &Request, id: INodeNo, reply: ReplyData) {
@@ -503,7 +513,7 @@ impl Filesystem for Kernel {
         reply: ReplyEntry,
     ) {
         let author = self.0.author(request.pid());
-        let step = step!(
+        step!(
             self,
             request.pid(),
             author,
@@ -513,7 +523,7 @@ impl Filesystem for Kernel {
         );
         let make = |path: &Path| fs::create_dir(path);
         let made = self.0.make(author, named(parent, name), owner, mode, make);
-        entry(step.ended(made), reply);
+        entry(made, reply);
     }
 
     fn symlink(
@@ -542,7 +552,7 @@ impl Filesystem for Kernel {
         reply: ReplyEntry,
     ) {
         let author = self.0.author(request.pid());
-        let step = step!(
+        step!(
             self,
             request.pid(),
             author,
@@ -554,13 +564,13 @@ impl Filesystem for Kernel {
             names.link(id.0, named(parent, name))?;
             names.tree.attributes(id.0)
         });
-        entry(step.ended(linked), reply);
+        entry(linked, reply);
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = named(parent, name);
         let author = self.0.author(request.pid());
-        let step = step!(
+        step!(
             self,
             request.pid(),
             author,
@@ -569,7 +579,7 @@ impl Filesystem for Kernel {
             reply
         );
         let removed = self.0.names_as(author).remove(name);
-        empty(step.ended(removed), reply);
+        empty(removed, reply);
     }
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -589,7 +599,7 @@ impl Filesystem for Kernel {
     ) {
         let (from, to) = (named(parent, name), named(new_parent, new_name));
         let author = self.0.author(request.pid());
-        let step = step!(
+        step!(
             self,
             request.pid(),
             author,
@@ -608,7 +618,7 @@ impl Filesystem for Kernel {
         } else {
             Err(io::Error::from_raw_os_error(libc::EINVAL))
         };
-        empty(step.ended(done), reply);
+        empty(done, reply);
     }
 
     fn open(&self, request: &Request, id: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
@@ -646,7 +656,7 @@ impl Filesystem for Kernel {
         reply: ReplyCreate,
     ) {
         let author = self.0.author(request.pid());
-        let step = step!(
+        step!(
             self,
             request.pid(),
             author,
@@ -656,7 +666,7 @@ impl Filesystem for Kernel {
         );
         let make = |path: &Path| File::create_new(path).map(drop);
         let made = self.0.make(author, named(parent, name), owner, mode, make);
-        self.created(request, step.ended(made), flags, reply);
+        self.created(request, made, flags, reply);
     }
 
     fn tmpfile(
@@ -718,21 +728,22 @@ impl Filesystem for Kernel {
     ) {
         if flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
             or_reply!(self.0.at(id.0, attributes::drop_privileges), reply);
+            self.0.record_attributes(id.0);
         }
         let written = offset..offset + data.len() as u64;
         let is_write_back = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
-        let (step, fate) = if is_write_back {
+        let fate = if is_write_back {
             if let Ok(opened) = self.0.opened(handle.0) {
                 self.0.log_write_back(&opened, written);
             }
             // A write-back is no step. The end of a process waits for it, so no trap may hold it. On a shared disk no
             // rule acts here, because the kernel would report the error to any container.
-            (Begun::default(), self.fate(None, Call::WriteBack, id.0))
+            self.fate(None, Call::WriteBack, id.0)
         } else {
             let author = or_reply!(self.0.opened(handle.0), reply).author;
             let subject = Subject::Bytes(id.0, written);
-            let step = step!(self, request.pid(), author, Write, subject, reply);
-            (step, self.fate(author, Call::Write, id.0))
+            step!(self, request.pid(), author, Write, subject, reply);
+            self.fate(author, Call::Write, id.0)
         };
 
         let (kernel, thread) = (self.clone(), request.pid());
@@ -740,11 +751,9 @@ impl Filesystem for Kernel {
             if !is_write_back {
                 kernel.note_append(thread, handle, mode, offset + data.len() as u64);
             }
-            let result = kernel.write_some(handle, fate, offset, data);
-            if is_write_back {
-                kernel.0.write_backs.fetch_add(1, SeqCst);
-            }
-            let (opened, bytes) = or_reply!(step.ended(result), reply);
+            let result = kernel.write_some(handle, fate, offset, data, is_write_back);
+
+            let (opened, bytes) = or_reply!(result, reply);
 
             // A read during a direct write may have cached the old bytes. Dropping them waits for that read.
             let is_direct = !is_write_back && kernel.is_direct(&opened, mode);
@@ -776,7 +785,7 @@ impl Filesystem for Kernel {
     ) {
         let opened = or_reply!(self.0.opened(handle.0), reply);
         let author = self.0.author(request.pid());
-        let step = step!(
+        step!(
             self,
             request.pid(),
             author,
@@ -790,7 +799,7 @@ impl Filesystem for Kernel {
         };
         or_reply!(self.fate(author, call, id.0).result(), reply);
         let allocated = self.0.allocate(&opened, mode, offset..offset + length);
-        empty(step.ended(allocated), reply);
+        empty(allocated, reply);
     }
 
     fn lseek(

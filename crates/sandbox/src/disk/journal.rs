@@ -74,6 +74,8 @@ pub(super) struct Entry {
     /// Time of the last sync before it. Any sync may have ended a transaction.
     pub(super) last_sync: Instant,
     pub(super) step: Step,
+    /// Its position in the recording of the disk, if there is one.
+    pub(super) position: Option<recording::Position>,
     pub(super) author: Author,
     /// ext4 only: the file reaches the disk before this step does, as it was at this time.
     pub(super) flushed: Option<(Id, Instant)>,
@@ -244,6 +246,7 @@ mod tests {
                     flushed: None,
                     after: Vec::new(),
                     record: None,
+                    position: None,
                 });
             }
             assert_eq!([4, 5, 36].map(|now| journal.due(at(now)).len()), expected);

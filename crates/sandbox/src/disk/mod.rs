@@ -4,8 +4,8 @@
 //! files below. The mount exists only in the sandbox, so it ends with the run, however that ends.
 //!
 //! A power loss needs no second copy of the data: `unsynced` and `journal` remember what the last syncs
-//! have made durable, and [`Disk::lose_power`] restores that. A [`DiskModel`] has the rules. [`save_states`] does the
-//! same to a copy of the files, while the node runs on.
+//! have made durable, and [`Disk::lose_power`] restores that. A [`DiskModel`] has the rules. With [`record`], a disk also
+//! passes its calls on to a recording, from which crash states are built after the run.
 
 mod append;
 mod attributes;
@@ -22,9 +22,10 @@ mod model;
 mod names;
 pub(crate) mod overlay;
 mod ranges;
+mod recorded;
 mod replaced;
 mod rules;
-mod saving;
+
 mod sessions;
 mod shared;
 mod steps;
@@ -46,6 +47,7 @@ use std::time::Instant;
 
 use fuser::{BackgroundSession, Config, FopenFlags, MountOption, Session, SessionACL};
 use nix::mount::{MntFlags, umount2};
+use recording::Recorder;
 use sandbox_types::disk::{lost, patterns};
 
 use crate::isolation;
@@ -54,6 +56,7 @@ use crate::util::temporary;
 use call_log::Tracer;
 use files::Files;
 use filesystem::Kernel;
+use recorded::Recorded;
 use shared::Share;
 
 pub use call_log::{Callers, LoggedCall, Outcome, StackFrame, WHOLE_DISK};
@@ -61,12 +64,8 @@ pub use lost::{Change, Lost, LostChange};
 pub use model::{DiskModel, Loss};
 pub use patterns::pattern;
 pub use rules::{Call, Rule, Trouble};
-pub use saving::{
-    CrashKind, SaveError, Saved, SavedDisk, SavedState, Saving, Space, WantedState, WantedStates,
-    save_states,
-};
 pub use shared::Written;
-pub use steps::{DiskCall, Step, StepHook, StepKind};
+pub use steps::{DiskCall, Step, StepKind};
 pub use sync_counts::SyncCounts;
 pub use syncs::Syncs;
 pub use trap::{Means, Sprung, Trap};
@@ -82,7 +81,7 @@ pub struct Disk {
     session: Option<BackgroundSession>,
 }
 
-/// Handle of a disk for other threads, and for a [`StepHook`].
+/// Handle of a disk for other threads.
 #[derive(Clone, Debug)]
 pub struct DiskHandle(Arc<Files>);
 
@@ -159,7 +158,7 @@ impl Disk {
         })
     }
 
-    /// Returns a handle that saves states of this disk, and asks it about values.
+    /// Returns a handle that asks this disk about values.
     pub fn handle(&self) -> DiskHandle {
         DiskHandle(self.files.clone())
     }
@@ -189,7 +188,29 @@ impl Disk {
         }
     }
 
-    /// Does the same for the chosen paths alone. Returns the files that had unsynced content.
+    /// Does the same for what the node has written during its first start. A recording keeps those changes unsynced, so that
+    /// some crash states can lose them.
+    pub fn settle_first_start(&self) {
+        self.flush_maps();
+        for (disk, author) in self.files.with_shared() {
+            let mut names = disk.names_as(author);
+            let recorded = std::mem::take(&mut names.recorded);
+            names.settle();
+            names.recorded = recorded;
+        }
+    }
+
+    /// Lets the kernel write the pages that programs have changed through memory maps. The disk does not see them before.
+    pub fn flush_maps(&self) {
+        for (disk, author) in self.files.with_shared() {
+            for id in disk.mappable(author) {
+                // After an error the file has no name, or the kernel reports the failed write to its program.
+                let _ = disk.flush_maps(id);
+            }
+        }
+    }
+
+    /// Does what [`Disk::settle`] does for the chosen paths alone. Returns the files that had unsynced content.
     pub fn settle_where(&self, is_chosen: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
         let disks = self.files.with_shared();
         disks
@@ -272,7 +293,6 @@ impl Disk {
         let Some(share) = self.files.share.get() else {
             return read(self.below());
         };
-        let _without_links = saving::exclude_captures();
         share.linked_into(self.below(), || read(self.below()))
     }
 
@@ -282,16 +302,12 @@ impl Disk {
         let Some(share) = self.files.share.get() else {
             return self.files.edit(change);
         };
-        let without_captures = saving::exclude_captures();
         self.settle();
-        share.complete_copies();
 
         let result = self
             .files
             .edit(|root| share.linked_into(root, || change(root)));
 
-        // The kernel may wait for threads of the shared disk, and their hooks for this lock.
-        drop(without_captures);
         share.drop_pages();
         result
     }
@@ -361,12 +377,6 @@ impl Disk {
         lock(&self.files.learned).get_or_insert_default();
     }
 
-    /// Calls a function at each step from now on. `None` removes it.
-    pub fn on_step(&self, hook: Option<StepHook>) {
-        self.learn_steps();
-        self.files.hook.set(hook);
-    }
-
     /// Returns the kinds of steps so far.
     pub fn step_kinds(&self) -> Vec<StepKind> {
         let learned = lock(&self.files.learned);
@@ -399,13 +409,49 @@ impl Disk {
     }
 }
 
-impl Drop for Disk {
-    fn drop(&mut self) {
+impl Disk {
+    /// Uncovers the folder, which then has the node's files. No call changes them afterwards.
+    pub fn unmount(&self) {
+        if self.files.is_unmounted.swap(true, Relaxed) {
+            return;
+        }
         self.heal();
-        self.files.hook.set(None);
         // Ignore an error: the mount ends with the sandbox anyway.
         let _ = umount2(&self.folder, MntFlags::MNT_DETACH);
-        self.files.start_over(|_| self.files.copies.end());
+
+        let (_no_writes, mut names) = self.files.stop();
+        names.clear();
+        self.files.copies.end();
+    }
+}
+
+/// Records the calls of these disks from now on. `begin` gets their directories below the mounts, in which no file changes
+/// meanwhile. The changes so far are durable for the recording.
+///
+/// # Errors
+/// `begin` has failed.
+pub fn record(
+    disks: &[&Disk],
+    begin: impl FnOnce(&[&Path]) -> io::Result<Arc<Recorder>>,
+) -> io::Result<Arc<Recorder>> {
+    for disk in disks {
+        disk.flush_maps();
+    }
+    let mut stopped: Vec<_> = disks.iter().map(|disk| disk.files.stop()).collect();
+    let roots: Vec<&Path> = disks.iter().map(|disk| disk.below()).collect();
+    let recorder = begin(&roots)?;
+
+    for (number, (disk, (_, names))) in disks.iter().zip(&mut stopped).enumerate() {
+        names.settle();
+        names.recorded = Recorded::new(recorder.of_disk(number));
+        disk.files.recorded.get_or_init(|| names.recorded.clone());
+    }
+    Ok(recorder)
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        self.unmount();
         // The session ends when the last process has closed its files. Nobody needs to wait for that.
         let session = self.session.take();
         std::thread::spawn(move || drop(session));

@@ -12,11 +12,13 @@ use std::time::{Duration, Instant};
 use fuser::FileType;
 use nix::sys::stat::{Mode, SFlag, mknod};
 use rand::rngs::StdRng;
+use recording::{DiskEvent, Position, SyncOutcome};
 
 use super::authors::Author;
 use super::journal::{EXT4_COMMITS, Entry, Journal, Step};
 use super::lost::{Change, Lost, LostChange, text};
 use super::model::{DiskModel, Loss};
+use super::recorded::Recorded;
 use super::tree::{Id, Name, Tree};
 use super::unsynced::{Crash, Flush, Unsynced, WHOLE};
 use crate::util::sync::lock;
@@ -41,6 +43,7 @@ pub(super) struct Names {
     committed: Instant,
     /// Directory to which the next power loss copies each file before it takes its data.
     pub(super) intact_files: Option<PathBuf>,
+    pub(super) recorded: Recorded,
 }
 
 impl Names {
@@ -55,18 +58,7 @@ impl Names {
             last_sync: Instant::now(),
             committed: Instant::now(),
             intact_files: None,
-        }
-    }
-
-    /// Returns the same unsynced changes for a copy of the files in this folder.
-    pub(super) fn fork(&self, folder: &Path) -> Names {
-        Names {
-            tree: self.tree.fork(folder),
-            journal: self.journal.clone(),
-            new: self.new.clone(),
-            emptied: self.emptied.clone(),
-            intact_files: None,
-            ..*self
+            recorded: Recorded::default(),
         }
     }
 
@@ -92,7 +84,8 @@ impl Names {
         make(&self.tree.path_of(&name)?)?;
         let id = self.tree.find(&name)?.ino.0;
         self.created(id)?;
-        self.log(Step::Added(id, name));
+        let position = self.recorded.create(&self.tree, id, Some(&name));
+        self.log_at(Step::Added(id, name), position);
         self.new.insert(id, Instant::now());
         Ok(id)
     }
@@ -196,8 +189,11 @@ impl Names {
         self.age();
         self.will_write(file)?;
         let length = call()?;
-        if length.is_some() && self.model != DiskModel::Posix {
-            self.log(Step::Resized(file));
+        if let Some(length) = length {
+            let position = self.recorded.resize(&self.tree, file, length);
+            if self.model != DiskModel::Posix {
+                self.log_at(Step::Resized(file), position);
+            }
         }
         if length == Some(0) {
             self.emptied.insert(file);
@@ -229,14 +225,29 @@ impl Names {
             .newest(is_its)
             .is_none_or(|entry| entry.last_sync < self.last_sync)
         {
-            self.log(Step::Resized(file));
+            self.log_at(Step::Resized(file), None);
         }
         if let Some(entry) = self.journal.newest(is_its) {
+            let position = self.recorded.flush(&self.tree, file, entry.position);
+            entry.position = entry.position.or(position);
             entry.flushed = Some((file, Instant::now()));
         }
     }
 
+    /// Records that the last resize of a file has punched a hole, which a journal commits together with that entry.
+    pub(super) fn record_hole(&mut self, file: Id) {
+        let is_its = |step: &Step| matches!(step, Step::Resized(id) if *id == file);
+        if let Some(position) = self.journal.newest(is_its).and_then(|entry| entry.position) {
+            self.recorded.flush(&self.tree, file, Some(position));
+        }
+    }
+
     fn log(&mut self, step: Step) {
+        let position = self.recorded.step(&self.tree, &step);
+        self.log_at(step, position);
+    }
+
+    fn log_at(&mut self, step: Step, position: Option<Position>) {
         step.files().for_each(|file| self.tree.pin(file));
         self.age();
         let folders: HashSet<Id> = step.names().map(|name| name.folder).collect();
@@ -250,6 +261,7 @@ impl Names {
             at: Instant::now(),
             last_sync: self.last_sync,
             step,
+            position,
             author: self.author,
             flushed: None,
             after,
@@ -290,6 +302,13 @@ impl Names {
 
     /// Makes entries durable.
     fn commit(&mut self, entries: Vec<Entry>) {
+        let mut positions: Vec<Position> =
+            entries.iter().filter_map(|entry| entry.position).collect();
+        if !positions.is_empty() {
+            positions.sort_unstable();
+            self.recorded.push(DiskEvent::Committed(positions.into()));
+        }
+
         for entry in entries {
             match entry.step {
                 Step::Added(file, _) => drop(self.new.remove(&file)),
@@ -318,6 +337,9 @@ impl Names {
         only_data: bool,
     ) -> io::Result<()> {
         let mut unsynced = lock(self.tree.unsynced(file)?);
+        let inode = self.tree.inode_below(file);
+        self.recorded
+            .sync(inode, bytes.clone(), only_data, SyncOutcome::Done);
         let mut change = unsynced.sync(bytes).max(self.new.get(&file).copied());
         if !only_data {
             let names_it =
@@ -345,6 +367,8 @@ impl Names {
 
     /// Makes the names in a folder durable.
     pub(super) fn sync_folder(&mut self, folder: Id) {
+        let inode = self.tree.inode_below(folder);
+        self.recorded.sync(inode, WHOLE, false, SyncOutcome::Done);
         self.last_sync = Instant::now();
         self.committed = self.last_sync;
         let entries = self.journal.of_folder(folder);
@@ -360,6 +384,7 @@ impl Names {
 
     /// Makes all names durable, and the content of the author's files.
     pub(super) fn settle(&mut self) {
+        self.recorded.push(DiskEvent::Settled(Vec::new()));
         self.sync_names();
         for (_, unsynced) in self.tree.files(self.author) {
             *lock(unsynced) = Unsynced::default();
@@ -496,7 +521,6 @@ impl Names {
         rng: &mut StdRng,
         now: Instant,
     ) -> io::Result<Lost> {
-        self.tree.complete_copies();
         let due = self.journal.due(now);
         self.commit(due);
 
@@ -514,8 +538,10 @@ impl Names {
         let mut journal = self.journal.split_off(self.author);
         self.commit(journal.survivors(loss, rng));
         let entries = journal.all();
+        let mut undone = Vec::new();
         for entry in entries.iter().rev() {
             self.take_back(&entry.step)?;
+            undone.extend(self.recorded.undone(&self.tree, &entry.step));
         }
         let ext4_committed =
             (now.checked_sub(EXT4_COMMITS).max(Some(self.committed))).unwrap_or(now);
@@ -551,7 +577,10 @@ impl Names {
                     let _ = copy_to(&self.tree.path(id)?, &directory.join(&path));
                 }
 
+                let pages = unsynced.pages();
                 if let Some((lost, on_ext4)) = unsynced.lose(&file, &crash, rng)? {
+                    let inode = self.tree.inode_below(id).unwrap_or_default();
+                    undone.extend(self.recorded.restored(inode, &file, &pages));
                     let change = self.record(text(&path), lost, [true, on_ext4]);
                     changes.push(named(Some(id), change));
                 }
@@ -573,6 +602,7 @@ impl Names {
                 self.tree.unpin(file);
             }
         }
+        self.recorded.push(DiskEvent::Settled(undone));
         Ok(Lost::new(changes))
     }
 

@@ -60,13 +60,6 @@ impl Share {
         }
     }
 
-    /// Completes the copies of all shared files that saved states wait for.
-    pub(super) fn complete_copies(&self) {
-        if let Some(disk) = self.disk() {
-            disk.names().tree.complete_copies();
-        }
-    }
-
     /// Returns the paths that must not change, because another container has a file open for writing.
     fn in_use(&self, disk: &Files, tree: &Tree) -> Vec<PathBuf> {
         let mut handles = disk.handles();

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
 
 use super::patterns::pattern;
-use crate::util::sync::lock;
 
 pub use sandbox_types::disk::DiskCall;
 
@@ -41,55 +39,6 @@ pub struct Step {
     pub path: PathBuf,
     /// Number of steps of this kind on its disk so far, with this one.
     pub times: u32,
-}
-
-/// Function that a disk calls right after a step has taken effect, and before the program gets its reply. A step that
-/// fails, or that a trap holds, gets no call.
-///
-/// It runs on a thread of the disk that holds no lock, so it may call [`save_states`](super::save_states) for any disks.
-/// It must not use their mounts.
-pub type StepHook = Arc<dyn Fn(&Step) + Send + Sync>;
-
-/// Place for the hook of a disk.
-#[derive(Default)]
-pub(super) struct Hook(Mutex<Option<StepHook>>);
-
-impl fmt::Debug for Hook {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Hook")
-    }
-}
-
-impl Hook {
-    pub(super) fn set(&self, hook: Option<StepHook>) {
-        *lock(&self.0) = hook;
-    }
-
-    pub(super) fn begin(&self, step: Option<Step>) -> Begun {
-        Begun(lock(&self.0).clone().zip(step))
-    }
-}
-
-/// Step that the traps have let pass.
-#[derive(Default)]
-#[must_use]
-pub(super) struct Begun(Option<(StepHook, Step)>);
-
-impl Begun {
-    /// Calls the hook. The caller must hold no lock.
-    pub(super) fn done(self) {
-        if let Some((hook, step)) = self.0 {
-            hook(&step);
-        }
-    }
-
-    /// Does so if the step has succeeded, and passes its result on.
-    pub(super) fn ended<T, E>(self, result: Result<T, E>) -> Result<T, E> {
-        if result.is_ok() {
-            self.done();
-        }
-        result
-    }
 }
 
 /// What a disk has learned of its program's steps.

@@ -12,7 +12,6 @@ use super::caller::Caller;
 use super::files::Files;
 use super::rules::{Call, Fate};
 use super::steps::DiskCall;
-use super::unsynced::WHOLE;
 use crate::util::sync::lock;
 
 /// Handle of a disk for the threads that answer system calls. `thread` is always the id of the calling thread.
@@ -105,11 +104,7 @@ impl Syncs {
         let fails = fate.error.is_some();
         let is_spoiled = |paths: &[PathBuf]| (fails || fate.lies) && rules.spoils_syncs(paths);
         for (disk, author) in disks {
-            disk.sync_all(author, is_spoiled, |unsynced| {
-                if fails {
-                    unsynced.fail(WHOLE);
-                }
-            });
+            disk.sync_all(author, is_spoiled, fails);
         }
         if !fails && !fate.lies {
             lock(&self.files.calls).finish_sync(thread);

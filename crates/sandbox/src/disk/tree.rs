@@ -18,9 +18,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use super::authors::{Author, Authors};
 use super::cached_pages::CachedPages;
 use super::replaced::beside;
-use super::saving::PendingCopies;
 use super::unsynced::Unsynced;
-use crate::util::sync::lock;
 
 /// Number of a file or folder. No second file ever gets it.
 pub(super) type Id = u64;
@@ -53,12 +51,11 @@ struct Node {
     is_kept: bool,
     /// References of the kernel, which gives them back with `forget`.
     lookups: u64,
-    /// Unsynced changes and pending copies that refer to it.
+    /// Unsynced changes that refer to it.
     pins: usize,
     authors: Authors,
     unsynced: Arc<Mutex<Unsynced>>,
     cached: Arc<CachedPages>,
-    pending: Arc<PendingCopies>,
 }
 
 /// All files that the disk has seen. Every change of a name below the mount must go through it.
@@ -89,12 +86,13 @@ pub(super) fn kept_beside(folder: &Path) -> PathBuf {
 }
 
 impl Tree {
-    /// Creates a tree that has only the data folder.
-    pub(super) fn new(root: PathBuf, kept: PathBuf) -> Tree {
+    /// Creates a tree that has only the data folder, which has this inode below the mount.
+    pub(super) fn new(root: PathBuf, inode: u64, kept: PathBuf) -> Tree {
         static DISKS: AtomicU64 = AtomicU64::new(1);
         let root_inode = DISKS.fetch_add(1, Relaxed) * DISK_SPACING;
 
         let folder = Node {
+            inode,
             is_folder: true,
             ..Node::default()
         };
@@ -109,34 +107,14 @@ impl Tree {
         }
     }
 
-    /// Returns an independent tree for a copy of the files in this folder.
-    pub(super) fn fork(&self, folder: &Path) -> Tree {
-        let fork = |node: &Node| Node {
-            names: node.names.clone(),
-            authors: node.authors.clone(),
-            unsynced: Arc::new(Mutex::new(lock(&node.unsynced).clone())),
-            cached: node.cached.clone(),
-            pending: Arc::default(),
-            ..*node
-        };
-
-        Tree {
-            root: folder.into(),
-            kept: kept_beside(folder),
-            shown_as: self.shown_as.clone(),
-            nodes: self
-                .nodes
-                .iter()
-                .map(|(id, node)| (*id, fork(node)))
-                .collect(),
-            by_inode: HashMap::new(),
-            ..*self
-        }
-    }
-
     /// Returns the inode number that programs see for a file.
     pub(super) fn inode(&self, id: Id) -> u64 {
         if id == ROOT { self.root_inode } else { id }
+    }
+
+    /// Returns the inode of a file on the file system below.
+    pub(super) fn inode_below(&self, id: Id) -> Option<u64> {
+        Some(self.nodes.get(&id)?.inode)
     }
 
     fn node(&self, id: Id) -> io::Result<&Node> {
@@ -161,7 +139,7 @@ impl Tree {
         Ok(self.path(name.folder)?.join(&name.name))
     }
 
-    pub(super) fn kept_path(&self, id: Id) -> PathBuf {
+    fn kept_path(&self, id: Id) -> PathBuf {
         self.kept.join(id.to_string())
     }
 
@@ -193,26 +171,6 @@ impl Tree {
 
     pub(super) fn cached(&self, id: Id) -> io::Result<&Arc<CachedPages>> {
         Ok(&self.node(id)?.cached)
-    }
-
-    pub(super) fn pending(&self, id: Id) -> io::Result<&Arc<PendingCopies>> {
-        Ok(&self.node(id)?.pending)
-    }
-
-    /// Completes the copies that saved states wait for. A fault must call it before it changes the files.
-    pub(super) fn complete_copies(&self) {
-        for (id, node) in &self.nodes {
-            node.pending.complete(|| self.path(*id));
-        }
-    }
-
-    /// Returns the kept files that a power loss may need.
-    pub(super) fn pinned_kept(&self) -> Vec<Id> {
-        self.nodes
-            .iter()
-            .filter(|(_, node)| node.is_kept && node.pins > 0)
-            .map(|(id, _)| *id)
-            .collect()
     }
 
     pub(super) fn is_pinned(&self, id: Id) -> bool {
@@ -445,7 +403,6 @@ impl Tree {
     ///
     /// Files get new numbers afterwards, so the kernel drops their cached pages and the errors that it has stored.
     pub(super) fn clear(&mut self) {
-        self.complete_copies();
         self.nodes.retain(|id, _| *id == ROOT);
         self.by_inode.clear();
         // Ignore an error: the folder may not exist.

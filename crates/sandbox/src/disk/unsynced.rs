@@ -67,7 +67,7 @@ struct Resize {
 struct Version {
     /// Time at which a call changed it.
     until: Instant,
-    /// Saved states share them, so a clone is quick.
+
     bytes: Arc<Vec<u8>>,
     /// True if it was a hole or reserved space, so that a write to it changes the file's extents.
     is_unwritten: bool,
@@ -120,6 +120,11 @@ impl Unsynced {
     /// Returns whether a power loss can take nothing.
     pub(super) fn is_empty(&self) -> bool {
         !self.is_changed && self.failed.is_empty()
+    }
+
+    /// Returns the numbers of the pages that a power loss may change.
+    pub(super) fn pages(&self) -> Vec<u64> {
+        self.old.keys().chain(self.failed.keys()).copied().collect()
     }
 
     /// Returns the content of a page on the disk, unless that is the one which programs see.

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use checker::Valid;
 
-use crate::checks::copies::{self, Assessment, Debts};
+use crate::checks::copies::{self, FirstRun, Judgement};
 use crate::checks::details::Details;
 use crate::checks::{Input, Output, catalogue, excuses};
 use crate::failures::Failure;
 use console::counts::counted;
 use records::result::failure::wording::Host;
 use records::result::not_tested::NotTested;
-use records::run::backups::{Backup, BackupsFile, Flaw};
+use records::run::backups::{BackupsFile, Flaw, Restore};
 use records::run::copies::FlawKind;
 
 /// Results of all restores.
@@ -48,17 +48,13 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
             Err(error) => return undecided(&error.message),
         };
 
-    let debts = Debts::after_checks(input);
+    let first = FirstRun::after_checks(input);
     let mut tally = Tally::default();
     for restore in &file.restores {
-        let demands = debts.of_backup(&restore.backup, file.may_lag);
         tally.is_volatile |= restore.result.is_volatile;
-        tally.add(
-            &restore.backup,
-            debts.assess(&restore.result, demands, "was restored"),
-        );
+        let judgement = first.judge_backup(&restore.backup, file.may_lag, &restore.result);
+        tally.add(restore, judgement);
     }
-
     if let Some((backup, error)) = file.broken {
         let kind = FlawKind::NoMoreBackups;
         let explanation = format!(
@@ -98,8 +94,8 @@ pub(super) fn not_tested(input: &Input<'_>) -> Option<NotTested> {
 }
 
 impl Tally {
-    fn add(&mut self, backup: &Backup, assessment: Assessment) {
-        for problem in assessment.problems {
+    fn add(&mut self, Restore { backup, result }: &Restore, judgement: Judgement) {
+        for problem in judgement.problems {
             // A wrong script spoils every backup, and one example is enough.
             if self.flaws.iter().all(|flaw| flaw.kind != problem.kind) {
                 self.flaws.push(Flaw {
@@ -107,23 +103,30 @@ impl Tally {
                     kind: problem.kind,
                     cause: problem.cause,
                     explanation: format!(
-                        "a backup {}: {backup} {}",
+                        "a backup {}: {backup} {}, but {}",
                         problem.kind.words(),
+                        if problem.kind == FlawKind::Refused {
+                            "reported success"
+                        } else {
+                            "was restored"
+                        },
                         problem.words
                     ),
                 });
             }
         }
-
-        if let Some(doubt) = assessment.doubt {
-            self.doubt = Some(format!("{backup} {doubt}"));
+        if let Some(doubt) = judgement.doubt {
+            self.doubt = Some(format!("{backup} was not checked: {doubt}"));
         }
-        if let Some(owed) = assessment.owed {
+        if let Some(owed) = judgement.owed {
             self.read += 1;
             self.owed = self.owed.max(owed);
         }
-        self.has_transactions |= assessment.has_transactions;
-        self.passed.extend(assessment.passed);
+        self.has_transactions |= judgement.has_transactions;
+
+        let checks = result.checks.iter();
+        let passed = checks.filter(|(_, check)| check.valid == Valid::Yes);
+        self.passed.extend(passed.map(|(name, _)| name.clone()));
     }
 
     fn output(self, taken: usize, host: Host<'_>) -> Option<Output> {

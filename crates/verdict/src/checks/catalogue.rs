@@ -116,7 +116,7 @@ checks! {
     FILES = "files", Some(Class::Damage), [ENDING], |on| run_end::files(on.run.ending.as_ref()?);
     /// Checks that restored backups start, and have the earlier writes in whole transactions.
     BACKUP = "backup", Some(Class::Backup), [HISTORY, INJECTIONS, OBSERVATIONS, BACKUPS, ENDING], backup::check;
-    /// Checks that copies start on saved crash states, and have the writes that were acknowledged before.
+    /// Checks that copies which start on crash states pass the checks that follow a real crash.
     CRASH_STATES = "crash-states", Some(Class::LostWrite), [HISTORY, INJECTIONS, OBSERVATIONS, CRASH_STATES, ENDING], crash_states::check;
     /// Checks that clients got the service that `--slo` demands.
     SERVICE_LEVEL = "service-level", Some(Class::ServiceLevel), [SLO, HISTORY, INJECTIONS, ENDING], slo::check;

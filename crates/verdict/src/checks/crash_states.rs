@@ -1,23 +1,24 @@
-//! Checks the copies that a run has started on its crash states.
+//! Checks the copies that a run has started on its crash states, and says what they cover.
 
 use std::path::Path;
 
-use sandbox_types::disk::LOST_PAGE;
-
-use crate::checks::copies::{self, Debts};
+use crate::checks::copies::{self, FirstRun};
 use crate::checks::details::Details;
 use crate::checks::{Input, Output};
-use crate::failures::Failure;
 use console::counts::{count, counted};
 use records::faults::{self, Capability};
 use records::plan::Plan;
-use records::run::copies::FlawKind;
-use records::run::crash_states::{Counts, CrashState, CrashStatesFile, Replies};
+use records::result::not_tested::NotTested;
+use records::run::copies::Outcome;
+use records::run::crash_states::{Counts, Coverage, CrashStatesFile, Replies, StartedState};
 
-/// Returns no result if no copy has started.
+/// Most untested kinds that the summary names.
+const MOST_NAMED: usize = 3;
+
+/// Returns no result if the run has not asked for crash states, or if other episodes of its swarm may test them.
 pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     if !copies::has_file(input, records::CRASH_STATES) {
-        return None;
+        return untested(input);
     }
     let undecided = |why: &str| {
         Some(Output::undecided(format!(
@@ -27,63 +28,73 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     if let Some(obstacle) = copies::obstacle(input) {
         return undecided(&obstacle);
     }
-
     let directory = input.records.directory;
     let file: CrashStatesFile = match records::read_json(&directory.join(records::CRASH_STATES)) {
         Ok(file) => file,
         Err(error) => return undecided(&error.message),
     };
 
-    let clocks = if has_wrong_clocks(&input.run.plan) {
-        ". The run had wrong clocks, and a copy has the true time"
-    } else {
-        ""
-    };
-
-    let debts = Debts::after_checks(input);
+    let first = FirstRun::after_checks(input);
     let mut failures = Vec::new();
     let mut doubt = None;
-    let mut most_owed = 0;
-
     // The headline and the suspect are both about the earliest state.
-    let mut copies: Vec<_> = file.copies.iter().collect();
+    let mut copies: Vec<_> = file
+        .copies
+        .iter()
+        .filter(|started| has_evidence(started))
+        .collect();
     copies.sort_by_key(|started| started.state.at_ns);
-
-    for started in copies {
-        let state = &started.state;
-        let assessment = debts.assess(&started.result, debts.of_state(state), "was started");
-
-        for problem in &assessment.problems {
-            let words = format!("{}{clocks}", problem.words.trim_end_matches('.'));
-            let explanation = explanation(state, &words, Some(problem.kind));
-            let said = problem.cause.as_deref();
-            let failure =
-                Failure::crash_state(started, problem.kind, said, &explanation, input.records);
-            failures.push((explanation, failure.of_old_data(assessment.lacks_old_data)));
-        }
-        doubt = doubt.or(assessment
+    for StartedState { state, result } in copies {
+        let judgement = first.judge_state(state, result);
+        failures.extend(judgement.failures_in(state, input.records));
+        doubt = doubt.or(judgement
             .doubt
-            .map(|words| explanation(state, &words, None)));
-        most_owed = most_owed.max(assessment.owed.unwrap_or(0));
+            .map(|why| format!("after {state}, a copy was not checked: {why}")));
+    }
+    if has_wrong_clocks(&input.run.plan) {
+        for failure in &mut failures {
+            failure.explanation += ". The run had wrong clocks, and a copy has the true time.";
+        }
     }
 
-    let details = Details::CrashStates {
-        saved: file.saved,
-        copies: file.copies.len(),
-        opened: file.opened,
-        kinds: file.kinds.clone(),
-        replies: file.replies,
-    };
-    let output = match (failures.first().map(|(words, _)| words.clone()), doubt) {
-        (Some(first), _) => Output::failed(
-            first,
-            failures.into_iter().map(|(_, failure)| failure).collect(),
-        ),
+    let tested = file.counts().started;
+    let output = match (failures.first(), doubt) {
+        (Some(first), _) => Output::failed(first.explanation.clone(), failures),
         (None, Some(doubt)) => Output::undecided(doubt),
-        (None, None) if file.copies.is_empty() => return None,
-        (None, None) => Output::passed(evidence(&file, most_owed, &input.run.plan)),
+        (None, None) if tested == 0 => return untested(input),
+        (None, None) => Output::passed(evidence(&file, &input.run.plan)),
     };
-    Some(output.with_details(details))
+    Some(output.with_details(Details::CrashStates {
+        saved: file.saved,
+        tested,
+        copies: tested - file.opened,
+        opened: file.opened,
+        kinds: file.kinds,
+        replies: file.replies,
+        coverage: file.coverage.map(Box::new),
+        first_start: file.first_start,
+    }))
+}
+
+/// Returns false for a state that has passed, of which the file keeps no answers.
+fn has_evidence(StartedState { result, .. }: &StartedState) -> bool {
+    let is_empty = matches!(&result.outcome, Outcome::Read(contents) if contents.is_empty());
+    result.run.is_some() || !is_empty || !result.checks.is_empty()
+}
+
+/// A user who has asked for crash states must not take a run without any for a proof.
+fn untested(input: &Input<'_>) -> Option<Output> {
+    let plan = &input.run.plan;
+    let ending = input.run.ending.as_ref()?;
+    let reason = ending.not_tested.iter().find_map(|gap| match gap {
+        NotTested::CrashStates { reason } => Some(reason),
+        _ => None,
+    })?;
+
+    let has_failed = ending.recovered_after_ns.is_none() || ending.stopped_by_violation;
+    let is_demanded = plan.stimulus.crash_states && !plan.is_aimed();
+    (is_demanded && !has_failed && !ending.interrupted)
+        .then(|| Output::undecided(format!("no crash state was tested, because {reason}")))
 }
 
 /// Returns the figures of the states of the run in this directory.
@@ -98,66 +109,93 @@ fn has_wrong_clocks(plan: &Plan) -> bool {
     all.any(|fault| fault.needs == Capability::Clocks)
 }
 
-fn explanation(state: &CrashState, words: &str, flaw: Option<FlawKind>) -> String {
-    let mut changes = state.lost.values().flat_map(|lost| &lost.files);
-    let is_torn = changes.any(|change| change.lost.is_torn());
-
-    let missing_sync = match state.missing_sync() {
-        None => String::new(),
-        Some(clause) if is_torn && flaw == Some(FlawKind::NoStart) => {
-            format!(" {clause}; {LOST_PAGE}.")
-        }
-        Some(clause) => format!(" {clause}."),
+fn evidence(file: &CrashStatesFile, plan: &Plan) -> String {
+    let states = counted(file.counts().started, "state");
+    let mut clauses = match &file.coverage {
+        Some(coverage) => covered(coverage, &states),
+        None => vec![format!(
+            "tested {states} of {}",
+            counted(file.kinds.len(), "kind")
+        )],
     };
-    format!(
-        "after {state}, a copy {}.{missing_sync} Its files: {}",
-        words.trim_end_matches('.'),
-        state.files()
-    )
-}
-
-fn evidence(file: &CrashStatesFile, most_owed: usize, plan: &Plan) -> String {
-    let started = file.copies.len() + file.opened;
-    let mut text = format!(
-        "started on {} of {}, of {}: {} got a whole copy",
-        count(started as u64),
-        counted(file.saved, "saved state"),
-        counted(file.kinds.len(), "kind"),
-        count(file.copies.len() as u64),
-    );
-
-    if most_owed > 0 {
-        text += &format!(", which kept up to {}", counted(most_owed, "earlier write"));
-    }
     if file.opened > 0 {
-        text += &format!(
-            ", and a single node started on {}",
-            counted(file.opened, "other")
-        );
+        clauses.push(format!(
+            "on {} only one node was started",
+            counted(file.opened, "state")
+        ));
     }
-    text + "; " + &replies(file.replies, plan)
+    clauses.extend(replies(file.replies, plan));
+
+    let mut text = clauses.join("; ");
+    if let Some(note) = &file.first_start {
+        text += &format!(". A note on the first start, before any write was acknowledged: {note}");
+    }
+    text
 }
 
-fn replies(replies: Option<Replies>, plan: &Plan) -> String {
+fn covered(coverage: &Coverage, states: &str) -> Vec<String> {
+    let [from, to] = coverage.tested_ns.map(|time_ns| time_ns as f64 / 1e9);
+    let points = counted(coverage.points, "crash point");
+    let untested = &coverage.untested_kinds;
+    let kinds = counted(coverage.tested_kinds + untested.len(), "kind");
+
+    let mut clauses = vec![if coverage.is_complete {
+        format!(
+            "tested all states: {states} at {points} of {kinds}, from {from:.1} s to {to:.1} s of the run"
+        )
+    } else {
+        let share = if untested.is_empty() {
+            "all".into()
+        } else {
+            format!("{} of", coverage.tested_kinds)
+        };
+        format!(
+            "tested {states} at {} of {points}, from {from:.1} s to {to:.1} s of the run, with {share} {kinds}",
+            count(coverage.tested_points as u64)
+        )
+    }];
+
+    if !untested.is_empty() {
+        let named = untested.iter().take(MOST_NAMED);
+        let mut names = Vec::from_iter(named.map(|kind| format!("'{}'", kind.escape_debug())));
+        if untested.len() > MOST_NAMED {
+            names.push(format!(
+                "{} more in {}",
+                untested.len() - MOST_NAMED,
+                records::CRASH_STATES
+            ));
+        }
+        clauses.push(format!("not tested: {}", names.join(", ")));
+    }
+    clauses.push(format!(
+        "{} followed an earlier crash, and {} got new writes",
+        counted(coverage.second_crashes, "state"),
+        match coverage.loaded_copies {
+            1 => "1 copy".into(),
+            copies => format!("{} copies", count(copies as u64)),
+        }
+    ));
+    clauses.extend(coverage.limits.iter().cloned());
+    clauses
+}
+
+fn replies(replies: Option<Replies>, plan: &Plan) -> Option<String> {
     match replies {
-        None => "the promises allow a crash to take acknowledged writes".into(),
-        Some(Replies { measured: 0, .. }) if plan.stimulus.load.value_size == 0 => {
-            "whether replies wait for a sync was not measured, because the client does not pad its values".into()
-        }
-        Some(Replies { measured: 0, .. }) => {
-            "whether replies wait for a sync was not measured, because no padded value showed in a file"
-                .into()
-        }
-        Some(Replies { measured, early: 0 }) => {
-            format!(
-                "each of {} was on a majority of disks before its reply",
-                counted(measured, "measured write")
-            )
-        }
-        Some(Replies { measured, early }) => format!(
+        None => Some("the promises allow a crash to take acknowledged writes".into()),
+        Some(Replies { measured: 0, .. }) => None,
+        Some(Replies { measured, early: 0 }) => Some(format!(
+            "each of {} was {} before its reply",
+            counted(measured, "measured write"),
+            if plan.stimulus.nodes == 1 {
+                "on disk"
+            } else {
+                "on a majority of disks"
+            }
+        )),
+        Some(Replies { measured, early }) => Some(format!(
             "{} of {} seemed to come before a majority of disks had synced, but no copy has confirmed that",
             count(early),
             counted(measured, "acknowledgement")
-        ),
+        )),
     }
 }

@@ -16,7 +16,7 @@ use records::result::liveness::Breach;
 use records::run::assertions::{Assertions, Counterexample};
 use records::run::backups::Flaw;
 use records::run::cause::Cause;
-use records::run::crash_states::Replies;
+use records::run::crash_states::{self, Replies};
 
 /// The names of the fields are those in the file, so they never change.
 #[derive(Clone, Serialize)]
@@ -115,10 +115,15 @@ pub(super) enum Details {
     },
     CrashStates {
         saved: usize,
+        tested: usize,
         copies: usize,
         opened: usize,
         kinds: BTreeSet<String>,
         replies: Option<Replies>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        coverage: Option<Box<crash_states::Coverage>>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        first_start: Option<String>,
     },
     ServiceLevel(BTreeMap<String, Limit>),
 }

@@ -48,6 +48,7 @@ use workloads::Workload;
 use workloads::allowances::{Allowances, Excuses, When};
 use workloads::ledger::Audit;
 
+use crate::checks::catalogue::Check;
 use crate::checks::details::Details;
 use crate::checks::gaps::Gaps;
 use crate::checks::losses::Losses;
@@ -92,6 +93,8 @@ pub type Inside<'a> = &'a dyn Fn() -> Option<&'a WhiteboxResult>;
 struct Input<'a> {
     /// If it has clients, its history lacks the calls of commands.
     run: &'a StoredRun,
+    /// The same with the calls. The indices of its events are those in the file.
+    stored: &'a StoredRun,
     records: Records<'a>,
     with_calls: &'a checker::History,
     assertions: Assertions,
@@ -136,7 +139,7 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
     let earlier = earlier::read(folder);
     let (recorded, (gaps, mut checked), inside) = beside_evidence(folder, |recorded, inside| {
         let gaps = Gaps::find(folder, recorded, earlier.as_ref());
-        let checked = run_all(folder, recorded, &gaps, budget, inside)?;
+        let checked = run_all(folder, recorded, catalogue::ALL, &gaps, budget, inside)?;
         Ok((gaps, checked))
     })?;
     let records = Records::of(folder, &recorded);
@@ -195,7 +198,13 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
 /// The run's files cannot be read.
 pub fn check_run(directory: &Path, run: &StoredRun, budget: u32) -> Result<Vec<Output>, Error> {
     let gaps = Gaps::find(directory, run, None);
-    Ok(run_all(directory, run, &gaps, budget, &|| None)?.outputs)
+    Ok(run_all(directory, run, catalogue::ALL, &gaps, budget, &|| None)?.outputs)
+}
+
+/// Does the same for some rows of the catalogue.
+fn run_rows(directory: &Path, run: &StoredRun, rows: &[Check]) -> Result<Vec<Output>, Error> {
+    let gaps = Gaps::find(directory, run, None);
+    Ok(run_all(directory, run, rows, &gaps, USUAL_BUDGET, &|| None)?.outputs)
 }
 
 /// Returns the failures that have no excuse.
@@ -277,10 +286,11 @@ impl Checked {
     }
 }
 
-/// Runs each row of the catalogue, and answers the obligations.
+/// Runs rows of the catalogue, and answers the obligations.
 fn run_all(
     directory: &Path,
     run: &StoredRun,
+    rows: &[Check],
     gaps: &Gaps,
     budget: u32,
     inside: Inside<'_>,
@@ -291,6 +301,7 @@ fn run_all(
         .has_clients()
         .then(|| workloads::find(name).ok_or(Error::new(exit::DAMAGED, unknown)));
     let (with_calls, of_clients) = (&run.history, calls::hidden(run)?);
+    let stored = run;
     let run = of_clients.as_ref().unwrap_or(run);
     let allowances = promises::allowances(run);
     let is_lenient = plan.promised().allow_anomalies();
@@ -299,6 +310,7 @@ fn run_all(
     let logs = (run.ending.as_ref()).and_then(|ending| ending.applied_logs.as_deref());
     let mut input = Input {
         run,
+        stored,
         records: Records::of(directory, run),
         with_calls,
         assertions: Assertions::read(directory)?,
@@ -321,7 +333,7 @@ fn run_all(
 
     let machine = machine::Trouble::of(run);
     let full = old_data::Full::of(run);
-    for check in catalogue::ALL
+    for check in rows
         .iter()
         .filter(|check| plan.has_clients() || !catalogue::needs_clients(check))
     {

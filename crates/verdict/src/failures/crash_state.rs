@@ -5,36 +5,15 @@ use std::collections::BTreeSet;
 use sandbox_types::disk::pattern;
 
 use crate::failures::evidence::Evidence;
-use crate::failures::{Class, Failure, Interval, Records, RunFailure, Symptom, output, wording};
+use crate::failures::{Alias, Class, Failure, Interval, RunFailure, Symptom, output, wording};
 use records::result::failure::Occasion;
 use records::result::failure::keys::with_cause;
 use records::result::failure::wording::Host;
 use records::run::copies::FlawKind;
-use records::run::crash_states::{Crash, CrashState, StartedState};
+use records::run::crash_states::{Crash, CrashState};
 use records::run::observation::Harm;
 
 impl Failure {
-    /// Describes a flaw of a copy. `said` has the database's own words.
-    pub(crate) fn crash_state(
-        started: &StartedState,
-        kind: FlawKind,
-        said: Option<&str>,
-        explanation: &str,
-        run: Records<'_>,
-    ) -> Failure {
-        let of_node = started.result.cause.as_ref().and_then(|cause| match kind {
-            FlawKind::NoStart => Failure::of_node(cause, run),
-            FlawKind::Logged => Failure::forbidden_line(cause, run),
-            _ => None,
-        });
-
-        let failure = of_node.unwrap_or_else(|| {
-            let symptom = symptom(kind, said.unwrap_or_default(), run.host());
-            Failure::new(symptom, kind.words(), explanation)
-        });
-        failure.in_copy(&started.state, explanation)
-    }
-
     /// Turns a failure of a copy into a failure of the run that saved the state. The symptom stays.
     #[must_use]
     pub(crate) fn in_copy(mut self, state: &CrashState, explanation: &str) -> Failure {
@@ -53,40 +32,37 @@ impl Failure {
         if self.failed_node().is_none() {
             self.nodes = Vec::from_iter(state.node().map(String::from));
         }
+        self.aliases.push(Alias::Check(self.check.clone()));
         self.explanation = explanation.into();
         self.crash_state = Some(Box::new(state.clone()));
         self
     }
 
-    /// Notes whether it has lost writes from before the first fault.
-    #[must_use]
-    pub(crate) fn of_old_data(mut self, has_lost: bool) -> Failure {
-        if has_lost && matches!(self.evidence, Evidence::Summary) {
-            self.evidence = Evidence::LostOldData;
+    /// Lets the entries of earlier releases match, which had keys of their own for copies. `said` has the database's own words.
+    pub(crate) fn add_alias_of_copy(&mut self, kind: FlawKind, said: &str, host: Host<'_>) {
+        self.aliases.push(Alias::Name(kind.words().into()));
+        // The failure of a node, and a lost write, had the key of a real crash even then.
+        if self.node_failure().is_none() && self.class() != Class::LostWrite {
+            self.aliases
+                .push(Alias::Placed(former_symptom(kind, said, host)));
         }
-        self
     }
 }
 
-fn symptom(kind: FlawKind, said: &str, host: Host<'_>) -> Symptom {
-    let keyed = |class, cause: String| {
-        Symptom::new(
-            class,
-            with_cause(&format!("a copy {}", kind.words()), &cause),
-        )
-    };
-
-    match kind {
-        FlawKind::MissingWrites | FlawKind::LostNewWrite => Symptom::only(Class::LostWrite),
-        FlawKind::UnwrittenValue | FlawKind::PartialTransaction => {
-            keyed(Class::Anomaly, String::new())
-        }
-        FlawKind::FailedCheck => keyed(Class::Command, output::cause_in_output(said, host)),
-        FlawKind::Logged => keyed(Class::Logged, wording::key(said, host)),
+fn former_symptom(kind: FlawKind, said: &str, host: Host<'_>) -> Symptom {
+    let (class, cause) = match kind {
+        FlawKind::MissingWrites | FlawKind::LostNewWrite => return Symptom::only(Class::LostWrite),
+        FlawKind::UnwrittenValue | FlawKind::PartialTransaction => (Class::Anomaly, String::new()),
+        FlawKind::FailedCheck => (Class::Command, output::cause_in_output(said, host)),
+        FlawKind::Logged => (Class::Logged, wording::key(said, host)),
         // How a client fails to reach a node is chance.
-        _ if output::is_connection_error(said) => keyed(Class::NoRecovery, String::new()),
-        _ => keyed(Class::NoRecovery, wording::key(said, host)),
-    }
+        _ if output::is_connection_error(said) => (Class::NoRecovery, String::new()),
+        _ => (Class::NoRecovery, wording::key(said, host)),
+    };
+    Symptom::new(
+        class,
+        with_cause(&format!("a copy {}", kind.words()), &cause),
+    )
 }
 
 /// Adds the crash of each state to the circumstances of a failure, as if a fault had done it.
@@ -130,19 +106,28 @@ pub(super) fn add_crashes(failure: &mut RunFailure, own: &[&Failure]) {
             &mut circumstances.damaged_files,
         );
         circumstances
+            .effective
+            .extend(state.crashes().map(|crash| fault_of(crash).to_string()));
+        circumstances
             .crash_state
             .get_or_insert_with(|| state.clone());
     }
 }
 
-fn add_crash(state: &CrashState, faults: &mut BTreeSet<String>, damaged_files: &mut Vec<String>) {
-    let harms: &[Harm] = match state.crash {
-        Crash::Kill => &[Harm::Kill],
-        Crash::PowerLoss => &[Harm::Kill, Harm::PowerLoss],
-    };
-    faults.extend(harms.iter().map(Harm::to_string));
+/// Returns the fault that does to a running cluster what a state simulates.
+pub(crate) fn fault_of(state: &CrashState) -> Harm {
+    match state.crash {
+        Crash::Kill => Harm::Kill,
+        Crash::PowerLoss => Harm::PowerLoss,
+    }
+}
 
-    let damaged = state.lost.values().flat_map(|lost| &lost.damaged);
+fn add_crash(state: &CrashState, faults: &mut BTreeSet<String>, damaged_files: &mut Vec<String>) {
+    faults.insert(Harm::Kill.to_string());
+    faults.extend(state.crashes().map(|crash| fault_of(crash).to_string()));
+
+    let lost = state.crashes().flat_map(|crash| crash.lost.values());
+    let damaged = lost.flat_map(|lost| &lost.damaged);
     for files in damaged.map(|path| pattern(path.as_ref())) {
         if !damaged_files.contains(&files) {
             damaged_files.push(files);

@@ -105,7 +105,7 @@ impl Entry {
         let in_driver = identity::symptom_in_driver(failure);
         let earlier = failure.aliases().filter_map(|alias| match alias {
             Alias::Unplaced(symptom) | Alias::Placed(symptom) => Some(symptom),
-            Alias::Name(_) | Alias::Survived(_) => None,
+            Alias::Name(_) | Alias::Check(_) | Alias::Survived(_) => None,
         });
 
         earlier

@@ -22,8 +22,7 @@ pub(crate) enum Evidence {
     History(Box<Contradiction>),
     /// A key of `--preload` has a wrong value. The history lacks the operations on such keys.
     OldKey(OldKeyAnswer),
-    /// A copy lacks writes from before the first fault.
-    LostOldData,
+
     /// The nodes' own records break an invariant.
     Invariant,
     /// An assertion of the user has failed.

@@ -191,7 +191,7 @@ impl Failure {
             (Evidence::OldKey(old), None) => Vec::from_iter(old.lost_within_ns(self.time)),
             // The old data of a copy dates from before the first fault.
             (Evidence::OldKey(old), Some(_)) if old.was_durable => vec![0..=0],
-            (Evidence::LostOldData, _) => vec![0..=0],
+
             _ => Vec::new(),
         }
     }

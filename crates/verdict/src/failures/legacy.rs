@@ -409,10 +409,11 @@ pub(super) fn has_name(
 
     is(&report.check, &report.what)
         || report.check == "old-data" && is("kept", &report.what)
-        || report
-            .aliases
-            .iter()
-            .any(|alias| matches!(alias, Alias::Name(name) if is(&report.check, name)))
+        || report.aliases.iter().any(|alias| match alias {
+            Alias::Name(name) => is(&report.check, name),
+            Alias::Check(check) => is(check, &report.what),
+            Alias::Unplaced(_) | Alias::Survived(_) | Alias::Placed(_) => false,
+        })
         || (class == Class::LostWrite && is("kept", LOST_WRITE))
         || (report.exit.is_some() && is("nodes", &report.what))
 }

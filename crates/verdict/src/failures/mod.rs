@@ -51,6 +51,7 @@ use records::run::load::StoredRun;
 use records::run::observation::Observation;
 use records::run::run_end::RunEnd;
 
+pub(crate) use crash_state::fault_of;
 pub(crate) use dating::date;
 pub use entry::Entry;
 pub(crate) use events::join;

@@ -94,7 +94,6 @@ impl Failure {
             Evidence::Assertion { .. } | Evidence::Call(_) => Kind::OwnTest(name),
             Evidence::Recovery(_) => Kind::NoRecovery,
             Evidence::OldKey(_)
-            | Evidence::LostOldData
             | Evidence::OwnCheck { .. }
             | Evidence::Breach { .. }
             | Evidence::OtherCheck
@@ -155,7 +154,6 @@ impl Failure {
                 incident.explanation = Some(words.clone());
             }
             Evidence::Node(_)
-            | Evidence::LostOldData
             | Evidence::OwnCheck { .. }
             | Evidence::OtherCheck
             | Evidence::Summary => {}

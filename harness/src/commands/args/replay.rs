@@ -17,6 +17,7 @@ use console::stdout;
 use databases::Database;
 use databases::file::{images, variants};
 use records::plan::{Contract, Plan, Target};
+use verdict::failures::Known;
 use verdict::findings::Finding;
 use verdict::keep::Keep;
 use verdict::repeats;
@@ -91,7 +92,8 @@ fn failed_state(
     given: &Given,
     notes: &mut Vec<String>,
 ) -> Result<Option<FailedState>, Error> {
-    let Some(state) = FailedState::find(directory)? else {
+    let known = args.ci.known.as_deref().map(Known::read).transpose()?;
+    let Some(state) = FailedState::find(directory, &known.unwrap_or_default())? else {
         return Ok(None);
     };
     let is_named = state.is(directory);

@@ -79,7 +79,9 @@ pub fn describe(finding: &Finding, directory: &Path) -> Result<(), Error> {
         },
     )
     .map_err(unwritable)?;
-    let state = FailedState::find(directory).ok().flatten();
+    let state = FailedState::find(directory, &Default::default())
+        .ok()
+        .flatten();
     write(
         &directory.join(BUG_REPORT),
         &report::bug_report(finding, state.as_ref().map(FailedState::state)),

@@ -159,7 +159,9 @@ fn attach_state(night: &Night, original: &Path, out: &Path) -> Result<(), Error>
 
     let mut kept = Vec::new();
     for directory in [out.into(), original.into()].into_iter().chain(runs) {
-        kept.extend(FailedState::find(&directory)?.map(|found| (directory, found)));
+        kept.extend(
+            FailedState::find(&directory, &Default::default())?.map(|found| (directory, found)),
+        );
     }
 
     match kept.iter().min_by_key(|(_, found)| found.state() != wanted) {

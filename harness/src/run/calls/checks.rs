@@ -3,7 +3,9 @@
 //! The run stores their results. `ordeal check` repeats none of them, because a stored run must not execute anything.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::io;
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,7 +24,7 @@ use cluster::sdk::{Sdk, Writer};
 use cluster::tools::Tool;
 use records::node::NodeId;
 use records::plan::Plan;
-use records::run::calls::CheckResult;
+use records::run::calls::{self, CheckResult, Prefix};
 use records::run::run_end::RunEnd;
 
 /// Time in which a check that cannot decide is tried again. Its node may still be catching up.
@@ -81,8 +83,8 @@ impl<'a> Checks<'a> {
             .collect()
     }
 
-    /// Runs those that ask the nodes in a restored cluster. One that the run's own cluster did not pass would say nothing new.
-    pub(crate) fn run_on_restored(&self, ending: &RunEnd) -> BTreeMap<String, CheckResult> {
+    /// Runs those that ask the nodes in a copy. One that the run's own cluster did not pass would say nothing new.
+    pub(crate) fn run_in_copy(&self, ending: &RunEnd) -> BTreeMap<String, CheckResult> {
         let result = |name: &String| {
             let (on, nodes) = self.suite.nodes_of_check(name)?;
             let result = self.run_on_each(name, &self.choose(on, nodes))?;
@@ -91,6 +93,35 @@ impl<'a> Checks<'a> {
 
         let all = ending.checks.iter();
         let passed = all.filter(|(_, own)| own.valid == Valid::Yes);
+        passed.filter_map(|(name, _)| result(name)).collect()
+    }
+
+    /// Runs those that need no nodes, after the nodes of a copy have ended.
+    ///
+    /// A copy has only a sample of the final reads and none of the last commands. So it gets no check that may read their results.
+    pub(crate) fn run_after_copy(&self, first: &RunEnd) -> BTreeMap<String, CheckResult> {
+        let directory = self.cluster.addresses().folder();
+        let nodes = directory.join("nodes");
+        let work = nodes.join(calls::HOST);
+        let has_last_commands = first
+            .commands
+            .iter()
+            .any(|name| Prefix::of(name) == Some(Prefix::Finally));
+        let needs_whole_run = |word: &OsStr| {
+            let names = |path: &Path| word.to_string_lossy().contains(&*path.to_string_lossy());
+            names(directory) && !names(&nodes) || has_last_commands && names(&work)
+        };
+
+        let result = |name: &String| {
+            let (command, _) = self.suite.check(name, NodeId(1))?;
+            let fits = self.suite.nodes_of_check(name).is_none()
+                && !command.get_args().any(needs_whole_run);
+            Some((name.clone(), fits.then(|| self.run(name, NodeId(1)))??))
+        };
+        let passed = first
+            .checks
+            .iter()
+            .filter(|(_, own)| own.valid == Valid::Yes);
         passed.filter_map(|(name, _)| result(name)).collect()
     }
 

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::{Copies, Extent, Order};
+use super::{Copies, Load, Order, Patience};
 use cluster::Cluster;
-use cluster::copies::Origin;
+use cluster::copies::Files;
 use cluster::deployment::actions::On;
 use cluster::deployment::backups::{BACKUP, Backups};
 use console::exit::Error;
@@ -17,7 +17,7 @@ use records::run::backups::{Backup, BackupsFile, DIRECTORY, Flaw, Restore};
 use records::run::copies::{CopyResult, Outcome};
 use records::run::run_end::RunEnd;
 use stdx::files;
-use verdict::checks::copies::Debts;
+use verdict::checks::copies::FirstRun;
 
 /// Further restores begin for half of the run's time. Outside a swarm, they get at least this.
 const LEAST_TIME: Duration = Duration::from_secs(30);
@@ -125,19 +125,21 @@ impl Copies<'_> {
         let deadline = Instant::now() + least.max(plan.stimulus.time / 2);
 
         let run = self.read_run()?;
-        let debts = Debts::of(&run);
+        let first = FirstRun::of(self.first.directory, &run);
 
         let mut restores = Vec::new();
         for backup in backups.archive().kept() {
             let text = format!("restoring {backup} into a fresh cluster");
             self.first.progress.say(&text);
 
-            let (result, is_clean) = self.restore(&backup, backups, &debts).await;
+            let (result, is_clean) = self.restore(&backup, backups, &first).await;
             let Some(result) = result else {
                 break;
             };
 
-            let goes_on = is_clean && matches!(result.outcome, Outcome::Read(_));
+            let judgement = first.judge_backup(&backup, backups.may_lag(), &result);
+            let goes_on =
+                is_clean && matches!(result.outcome, Outcome::Read(_)) && !judgement.has_failed();
             restores.push(Restore { backup, result });
             if !goes_on || Instant::now() >= deadline {
                 break;
@@ -151,17 +153,19 @@ impl Copies<'_> {
         &self,
         backup: &Backup,
         backups: &dyn Backups,
-        debts: &Debts<'_>,
+        first: &FirstRun<'_>,
     ) -> (Option<CopyResult>, bool) {
         let logs = backup.logs();
         let order = Order {
-            origin: Origin::Backup(backup.number),
-            debts,
-            demands: debts.of_backup(backup, backups.may_lag()),
+            past: &first.before_backup(backup, backups.may_lag(), &[]),
+            first: first.run(),
             sample: SAMPLE,
+            seed: 0,
             late_nodes: &[],
-            logs: &logs,
-            extent: Extent::Whole,
+            load: Some(Load::SHORT),
+            patience: Patience::Full,
+            measures_coverage: true,
+            runs_checks: true,
         };
 
         // The users of the servers can reach only the directory `nodes` of their own cluster.
@@ -171,13 +175,18 @@ impl Copies<'_> {
             fs::create_dir_all(nodes.join(DIRECTORY))?;
             fs::rename(&home, &moved)
         };
-        let result = self.examine(&order, move_in).await;
+        let mut result = self
+            .run(&order, Files::Backup(backup.number, &move_in))
+            .await;
+        if let Some(result) = &mut result {
+            result.move_logs("nodes", &logs);
+        }
 
         // Ignore an error: a restore may use its backup up.
         let _ = fs::rename(&moved, &home);
         let cleared = self
             .copier
-            .clear(Some(&self.first.directory.join(logs.as_str())));
+            .clear(Some(&self.first.directory.join(logs.as_str())), &[]);
         (result, cleared.is_ok())
     }
 }

@@ -1,33 +1,32 @@
-//! Starts copies after a run, and gives each the ordinary end of a run: recovery, reads at each node, new writes, a restart,
-//! the user's checks, and the search of the logs.
+//! Starts copies after a run. Each is a short, ordinary run: a start, final reads, perhaps new writes and a restart, the user's
+//! checks, and the search of the logs.
 
 pub(super) mod backups;
-mod client;
 pub mod crash_states;
+mod operations;
 mod steps;
 
-use std::io;
-use std::path::Path;
+use std::time::Duration;
 
-use tokio::task::JoinSet;
+use tokio::runtime::Handle;
 
 use crate::run::binaries::Binaries;
 use crate::run::images;
 use crate::run::options::RunOptions;
 use crate::run::phases::Testbed;
 use crate::run::watchers::Watchers;
-use cluster::Cluster;
-use cluster::copies::{Copier, Origin};
+use cluster::copies::{Copier, Files};
 use console::exit::Error;
 use databases::Database;
 use records::node::NodeId;
-use records::run::cause::{self, Cause, Kind};
 use records::run::copies::{CopyResult, Outcome};
 use records::run::inspection::Inspection;
-use records::run::load::{self, StoredRun};
-use records::run::observation::Observation;
+use records::run::load::StoredRun;
 use steps::Steps;
-use verdict::checks::copies::{Debts, Demands};
+use verdict::checks::copies::Past;
+
+/// Most clients of a copy. Each may need a process of its own, which costs more than all its reads.
+const MOST_CLIENTS: usize = 3;
 
 /// Starts the copies of one run.
 pub(super) struct Copies<'a> {
@@ -36,29 +35,59 @@ pub(super) struct Copies<'a> {
     options: &'a RunOptions,
     database: &'a dyn Database,
     copier: Copier<'a>,
+    for_clients: &'a Handle,
 }
 
 /// One copy to start.
 struct Order<'a> {
-    origin: Origin,
-    /// The writes of the run, and which of them the copy owes.
-    debts: &'a Debts<'a>,
-    demands: Demands,
+    first: &'a StoredRun,
+    past: &'a Past,
     /// Number of the newest keys to read. As many others are read too.
     sample: usize,
+    /// Chooses those others.
+    seed: usize,
     /// Nodes that start after the others.
     late_nodes: &'a [NodeId],
-    /// Where its logs will be, relative to the run's directory.
-    logs: &'a str,
-    extent: Extent,
+    /// `None` if it gets only its first reads.
+    load: Option<Load>,
+    patience: Patience,
+    measures_coverage: bool,
+    /// False if it goes without the user's checks.
+    runs_checks: bool,
 }
 
-/// The steps that a copy gets.
+/// The writes that a copy gets after its first reads. A kill, a restart and more reads follow them.
+#[derive(Clone, Copy)]
+struct Load {
+    writes: usize,
+    /// Time after which it begins no further write.
+    within: Duration,
+}
+
+impl Load {
+    const SHORT: Load = Load::of(0);
+
+    /// Returns a load with at least the writes that show whether a recovered store goes on correctly.
+    const fn of(writes: usize) -> Load {
+        const FEWEST_WRITES: usize = 6;
+        Load {
+            writes: if writes > FEWEST_WRITES {
+                writes
+            } else {
+                FEWEST_WRITES
+            },
+            within: Duration::MAX,
+        }
+    }
+}
+
+/// The time that a copy gets for each of its steps.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Extent {
-    Whole,
-    /// Only its start and its first reads.
-    Reads,
+enum Patience {
+    /// As much as a recovery gets after a real crash.
+    Full,
+    /// A multiple of what other copies have needed. A copy that misses this time has not failed yet.
+    Short(Duration),
 }
 
 impl<'a> Copies<'a> {
@@ -67,6 +96,7 @@ impl<'a> Copies<'a> {
         options: &'a RunOptions,
         database: &'a dyn Database,
         binaries: &'a Binaries,
+        for_clients: &'a Handle,
     ) -> Copies<'a> {
         // The new program of an upgrade reads the files of both.
         let mut plan = first.plan.clone();
@@ -77,6 +107,7 @@ impl<'a> Copies<'a> {
             .unwrap_or(&binaries.system)
             .clone();
         plan.target.binary = plan.target.upgrade_to.take().or(plan.target.binary);
+        plan.stimulus.concurrency = MOST_CLIENTS.min(plan.layout().serving().into());
 
         let copier = Copier {
             first: first.cluster,
@@ -90,6 +121,7 @@ impl<'a> Copies<'a> {
             options,
             database,
             copier,
+            for_clients,
         }
     }
 
@@ -103,69 +135,52 @@ impl<'a> Copies<'a> {
         StoredRun::read(self.first.directory)
     }
 
-    /// Starts a copy on the files that `fill` lays out, and examines it. `None` if the user interrupts that.
-    async fn examine(
-        &self,
-        order: &Order<'_>,
-        fill: impl FnOnce(&Path) -> io::Result<()>,
-    ) -> Option<CopyResult> {
+    /// Takes a copy through all its steps. Its logs are in its directory `nodes` afterwards. `None` if the user interrupts that.
+    async fn run(&self, order: &Order<'_>, files: Files<'_>) -> Option<CopyResult> {
         let result = tokio::select! {
             biased;
             () = self.first.stop.interruption() => return None,
-            result = self.start_and_examine(order, fill) => result,
+            result = self.create_and_run(order, files) => result,
         };
         Some(result.unwrap_or_else(|error| Outcome::Undecided(error.message).into()))
     }
 
-    async fn start_and_examine(
+    async fn create_and_run(
         &self,
         order: &Order<'_>,
-        fill: impl FnOnce(&Path) -> io::Result<()>,
+        files: Files<'_>,
     ) -> Result<CopyResult, Error> {
         let directory = self.copier.directory();
         let _layers = images::place_layers(self.options, self.database, &directory)?;
-        let measures_coverage = order.extent == Extent::Whole;
-        let copy = self.copier.create(order.origin, measures_coverage, fill)?;
-        let cluster = &copy.cluster;
+        let copy = self.copier.create(files, order.measures_coverage)?;
+        let _watchers = Watchers::start(&copy.cluster, &directory, self.copier.plan.limits())?;
 
-        let watchers = Watchers::start(cluster, &directory, self.copier.plan.limits())?;
-        let mut supervisor = JoinSet::new();
         let steps = Steps {
             testbed: Testbed {
                 plan: &self.copier.plan,
-                cluster,
+                cluster: &copy.cluster,
                 directory: &directory,
                 ..self.first
             },
             order,
+            for_clients: self.for_clients,
+            began: self.began_of(order.first, &copy.cluster),
         };
-        let (Ok(result) | Err(result)) = steps.run(&mut supervisor).await;
+        steps.run().await
+    }
 
-        // A node may have ended although the others have answered for it.
-        let mut result = crash(cluster).unwrap_or(result);
-        let has_crashed = cluster.diagnosis().first_crash().is_some();
-        supervisor.shutdown().await;
-        cluster.processes().end_for_good();
-        drop(watchers);
+    /// Returns the start of a copy, counted from the start of the first run. A lease may have ended meanwhile.
+    fn began_of(&self, first: &StoredRun, copy: &cluster::Cluster) -> Duration {
+        /// Stands for the unknown time between a run and the replay of one of its states.
+        const BEFORE_REPLAY: Duration = Duration::from_secs(60);
 
-        if !has_crashed {
-            result = forbidden_line(cluster, &result).unwrap_or(result);
-        }
-        if !has_crashed && missed_deadline(&result.outcome) && was_starved(cluster) {
-            let reason = "its cluster did not answer in time, but the machine was overloaded";
-            result = Outcome::Undecided(reason.into()).into();
-        }
-
-        if let Some(line) = result.cause.as_mut().and_then(|cause| cause.line.as_mut()) {
-            let kept = line.log.replacen("nodes", order.logs, 1);
-            if let Outcome::NoStart { words, .. } | Outcome::Logged { words, .. } =
-                &mut result.outcome
-            {
-                *words = words.replace(&line.log, &kept);
+        let since_first = copy.began().duration_since(self.first.cluster.began());
+        match first.history.events().next_back() {
+            Some(last) if self.options.failed_state.is_some() => {
+                last.time + BEFORE_REPLAY + since_first
             }
-            line.log = kept;
+            _ => since_first,
         }
-        Ok(result)
     }
 }
 
@@ -176,75 +191,4 @@ impl Drop for Copies<'_> {
         let _ = stdx::files::remove(&directory);
         let _ = directory.parent().map(std::fs::remove_dir);
     }
-}
-
-fn missed_deadline(outcome: &Outcome) -> bool {
-    matches!(
-        outcome,
-        Outcome::NoStart { .. } | Outcome::Unreadable { .. } | Outcome::Unwritable { .. }
-    )
-}
-
-/// Returns a result if a node has ended by itself.
-fn crash(cluster: &Cluster) -> Option<CopyResult> {
-    for node in cluster.nodes() {
-        cluster.processes().look_after(node);
-    }
-
-    let (causes, _) = cluster.diagnosis().causes_of_crashes();
-    let cause = causes.into_iter().next()?;
-    let outcome = Outcome::NoStart {
-        words: cause.to_string(),
-        cause: cause.line.as_ref().map(|line| line.message.clone()),
-    };
-    Some(with_cause(outcome, Some(cause)))
-}
-
-/// Returns a result if a node or a command has printed what it must not. That says more than what followed from it.
-fn forbidden_line(cluster: &Cluster, so_far: &CopyResult) -> Option<CopyResult> {
-    if matches!(so_far.outcome, Outcome::Refused { .. }) {
-        return None;
-    }
-
-    let cause = cluster.diagnosis().forbidden_lines().into_iter().next()?;
-    let outcome = Outcome::Logged {
-        words: cause.to_string(),
-        cause: cause.line.as_ref().map(|line| line.message.clone()),
-    };
-    Some(with_cause(outcome, Some(cause)))
-}
-
-/// Describes a cluster that does not become ready, with what its logs say.
-async fn no_start(cluster: &Cluster, problem: String) -> CopyResult {
-    // The gravest comes first.
-    let diagnosis = cluster.diagnosis();
-    let mut causes = diagnosis
-        .why_not_ready(Kind::FailedRecovery, cluster.began())
-        .await;
-    causes.truncate(1);
-
-    let outcome = Outcome::NoStart {
-        words: cause::explained(problem, &causes),
-        cause: None,
-    };
-    with_cause(outcome, causes.pop())
-}
-
-fn with_cause(outcome: Outcome, cause: Option<Cause>) -> CopyResult {
-    CopyResult {
-        cause,
-        ..outcome.into()
-    }
-}
-
-/// Returns true if the machine was too busy for half of the life of a cluster.
-fn was_starved(cluster: &Cluster) -> bool {
-    let observations = load::observations(cluster.addresses().folder()).unwrap_or_default();
-    let starved_ns = observations.iter().map(|observation| match observation {
-        Observation::Stall { duration_ns, .. }
-        | Observation::Overload { duration_ns, .. }
-        | Observation::BusyDisk { duration_ns, .. } => *duration_ns,
-        _ => 0,
-    });
-    starved_ns.sum::<u64>() > cluster.now_ns() / 2
 }

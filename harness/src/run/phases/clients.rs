@@ -3,11 +3,12 @@
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
+use checker::Event;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
-use workloads::Generator;
 use workloads::ledger::Ledger;
+use workloads::{Context, Generator, Next};
 
 use super::Testbed;
 use crate::run::final_reads::Recording;
@@ -45,6 +46,27 @@ pub(in crate::run) struct Clients {
     /// It keeps its state from one phase to the next.
     load: OnceLock<Arc<Mutex<Stoppable>>>,
     stopped: watch::Receiver<bool>,
+    /// Number of the events in the history that this one continues.
+    earlier_events: u64,
+}
+
+/// Generator that shows events to another one with their indices in the whole history.
+struct Continued {
+    inner: Box<dyn Generator>,
+    earlier_events: u64,
+}
+
+impl Generator for Continued {
+    fn next(&mut self, context: &Context) -> Next {
+        self.inner.next(context)
+    }
+
+    fn update(&mut self, event: &Event) {
+        self.inner.update(&Event {
+            index: event.index + self.earlier_events,
+            ..event.clone()
+        });
+    }
 }
 
 impl Clients {
@@ -68,7 +90,12 @@ impl Clients {
         let has_bursts = plan.is_aimed() && cluster.protocols().white_box.is_none();
         let interpreter =
             Interpreter::new(cluster.began(), recorder, workers, slots, totals.clone())
-                .with_bursts(has_bursts);
+                .with_bursts(has_bursts)
+                .with_disks(
+                    cluster
+                        .recording()
+                        .map(|recording| recording.recorder().clone()),
+                );
 
         let (phases, phases_in) = mpsc::unbounded_channel();
         let (notes, notes_in) = mpsc::unbounded_channel();
@@ -82,7 +109,17 @@ impl Clients {
             ledger: Arc::new(Mutex::new(ledger)),
             load: OnceLock::new(),
             stopped: testbed.stop.sender.subscribe(),
+            earlier_events: 0,
         })
+    }
+
+    /// Lets the ledger order the operations of a copy after those of the history that the copy continues.
+    #[must_use]
+    pub(in crate::run) fn continuing(self, earlier_events: u64) -> Clients {
+        Clients {
+            earlier_events,
+            ..self
+        }
     }
 
     /// Returns the channel on which the nemesis enters its faults into the history.
@@ -145,13 +182,29 @@ impl Clients {
 
     /// Executes all operations of a generator as final reads, without a rate limit.
     pub(in crate::run) async fn run_final_reads(&self, generator: Box<dyn Generator>) {
+        self.run_to_end(generator, true).await;
+    }
+
+    /// Executes all operations of a generator without a rate limit. Its writes enter the ledger.
+    pub(in crate::run) async fn run_all(&self, generator: Box<dyn Generator>) {
+        let recording = Recording {
+            inner: generator,
+            ledger: self.ledger.clone(),
+        };
+        self.run_to_end(Box::new(recording), false).await;
+    }
+
+    async fn run_to_end(&self, generator: Box<dyn Generator>, is_final: bool) {
         let (finished, is_finished) = oneshot::channel();
         let _ = self.phases.send(Phase {
-            generator,
+            generator: Box::new(Continued {
+                inner: generator,
+                earlier_events: self.earlier_events,
+            }),
             until: None,
             rate: 0.0,
             is_open: false,
-            is_final: true,
+            is_final,
             finished,
         });
         let _ = is_finished.await;

@@ -107,13 +107,7 @@ impl Phases<'_> {
         let watchers = Watchers::start(cluster, directory, plan.limits())?;
         // Dropping this set aborts its task, so that no node is restarted after the run.
         let mut supervisor = JoinSet::new();
-        startup::run(testbed, &mut supervisor, self.old_keys.as_ref()).await?;
-
-        let unsaved = plan
-            .stimulus
-            .crash_states
-            .then(|| tokio::task::block_in_place(|| cluster.save_crash_states(plan)));
-
+        let unrecorded = startup::run(testbed, &mut supervisor, self.old_keys.as_ref()).await?;
         let ledger = plan.promised().ledger();
         let clients = Clients::start(testbed, ledger, for_clients).await?;
         let calls = Calls::begin(plan, cluster, (progress, stop), clients.call_events()).await;
@@ -137,11 +131,11 @@ impl Phases<'_> {
         recorded.old_data = self.old_keys.as_ref().and_then(OldKeys::record);
 
         // The last commands follow the final reads, because they may destroy the data.
-        cluster.stop_saving_states();
+        cluster.end_crash_points(None);
         recorded.commands = calls.finish(recorded.has_recovered()).await;
         let commands = &recorded.commands.chosen;
         recorded.not_tested = not_tested::of(plan, cluster, &nemesis.injections(), commands);
-        if let Some(Err(reason)) = unsaved {
+        if let Some(reason) = unrecorded {
             recorded.not_tested.push(NotTested::CrashStates { reason });
         }
 

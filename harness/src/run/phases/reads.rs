@@ -88,7 +88,7 @@ pub(in crate::run) async fn run(
         }
 
         let work = async |reads| clients.run_final_reads(reads).await;
-        final_reads::run(reads, (cluster, progress, stop), work).await
+        final_reads::run(reads, (cluster, Some(progress), stop), work, |_| false).await
     };
 
     let began = Instant::now();

@@ -11,7 +11,7 @@ use console::counts::counted;
 use console::exit::Error;
 use records::plan::Plan;
 
-/// Starts all nodes and waits for the first leader.
+/// Starts all nodes and waits for the first leader. If the disks cannot be recorded for crash states, returns the reason.
 ///
 /// # Errors
 /// The cluster did not start. The run then has its `verdict.json` already.
@@ -19,7 +19,7 @@ pub(super) async fn run(
     testbed: Testbed<'_>,
     supervisor: &mut JoinSet<()>,
     old_keys: Option<&OldKeys<'_>>,
-) -> Result<(), Error> {
+) -> Result<Option<String>, Error> {
     let Testbed {
         plan,
         cluster,
@@ -35,6 +35,12 @@ pub(super) async fn run(
     for node in cluster.nodes() {
         cluster.disks().settle(node);
     }
+
+    // The loading of old data would fill the recording, and is in no history.
+    let mut unrecorded = old_keys
+        .is_none()
+        .then(|| begin_recording(testbed))
+        .flatten();
 
     let start = start_measured(testbed, supervisor);
     let started = match old_keys {
@@ -52,8 +58,20 @@ pub(super) async fn run(
     for node in cluster.nodes() {
         cluster.disks().set_up_done(node);
     }
+    if old_keys.is_some() {
+        unrecorded = begin_recording(testbed);
+    }
+    if let Some(recording) = cluster.recording() {
+        recording.mark_ready();
+    }
     announce(testbed);
-    Ok(())
+    Ok(unrecorded)
+}
+
+/// Returns the reason if that fails.
+fn begin_recording(Testbed { plan, cluster, .. }: Testbed<'_>) -> Option<String> {
+    let begin = || tokio::task::block_in_place(|| cluster.begin_recording(plan));
+    plan.stimulus.crash_states.then(begin)?.err()
 }
 
 /// Starts the nodes, and notes what that has cost.
@@ -61,7 +79,7 @@ async fn start_measured(testbed: Testbed<'_>, supervisor: &mut JoinSet<()>) -> R
     let cluster = testbed.cluster;
     let stopped = testbed.stop.sender.subscribe();
     let within = testbed.plan.limits().start();
-    start::start(cluster, supervisor, stopped, testbed.progress, within).await?;
+    start::start(cluster, supervisor, stopped, Some(testbed.progress), within).await?;
 
     let elapsed = cluster.began().elapsed();
     let start_time = elapsed.saturating_sub(cluster.reading_time());

@@ -81,7 +81,8 @@ impl<'a> ActionControl<'a> {
             !action.is_plain() || action.ends_target || action.effect == Some(Effect::Members)
         };
         if OF_MEMBERS.contains(&name.as_str()) || action.as_ref().is_ok_and(changes_cluster) {
-            self.0.stop_saving_states();
+            self.0
+                .end_crash_points(Some("an action changed the members or ended a node"));
         }
 
         let failures = self.0.pending.failures.clone();

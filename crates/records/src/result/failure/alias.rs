@@ -9,6 +9,8 @@ use super::Symptom;
 pub enum Alias {
     /// Its `what` in the first release.
     Name(String),
+    /// The check that has found it in a copy, and that reports the same failure after a real crash.
+    Check(String),
     /// Its symptom in the releases whose keys had no place. Several failures may share it.
     Unplaced(Symptom),
     /// The same, if that quotes a line which the node has survived. An entry for it is about another failure.
@@ -21,7 +23,7 @@ impl Alias {
     /// Returns its symptom, unless it is only a name.
     pub fn symptom_mut(&mut self) -> Option<&mut Symptom> {
         match self {
-            Alias::Name(_) => None,
+            Alias::Name(_) | Alias::Check(_) => None,
             Alias::Unplaced(symptom) | Alias::Survived(symptom) | Alias::Placed(symptom) => {
                 Some(symptom)
             }
@@ -35,6 +37,8 @@ impl Alias {
 struct Stored {
     #[serde(skip_serializing_if = "Option::is_none")]
     former: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    check_in_copy: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     former_symptom: Option<Symptom>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -51,6 +55,7 @@ pub(super) fn serialize<S: Serializer>(
     for alias in aliases.iter().cloned() {
         match alias {
             Alias::Name(name) => stored.former = Some(name),
+            Alias::Check(check) => stored.check_in_copy = Some(check),
             Alias::Unplaced(symptom) => stored.former_symptom = Some(symptom),
             Alias::Survived(symptom) => {
                 stored.former_symptom = Some(symptom);
@@ -72,6 +77,7 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Alia
 
     let aliases = [
         stored.former.map(Alias::Name),
+        stored.check_in_copy.map(Alias::Check),
         stored.former_symptom.map(unplaced),
         stored.probed_symptom.map(Alias::Placed),
     ];

@@ -38,7 +38,7 @@ impl RunFailure {
         let mut aliases = self.reports.first()?.aliases.iter();
         aliases.find_map(|alias| match alias {
             Alias::Unplaced(symptom) | Alias::Survived(symptom) => Some(symptom),
-            Alias::Name(_) | Alias::Placed(_) => None,
+            Alias::Name(_) | Alias::Check(_) | Alias::Placed(_) => None,
         })
     }
 

@@ -6,7 +6,7 @@ mod direct;
 mod like_below;
 mod like_real;
 mod power;
-mod saved;
+mod recorded;
 mod shared;
 mod spared;
 mod survivors;

@@ -104,11 +104,6 @@ fn a_saved_power_loss_of_the_shared_disk_is_that_of_all_its_containers() {
     let unsynced = Durability::Unsynced("volumes/v/b/log".into());
     assert_eq!(found, [Durability::Absent, unsynced]);
 
-    let state = pair.directory.path().join("state");
-    let lost = saved::save(&pair.shared, saved::LOSES_ALL, &state);
-    assert_eq!((lost.pages, lost.names), (2, 1));
-    let read = |path| fs::read_to_string(state.join(path)).unwrap_or_default();
-    assert_eq!(["v/a/log", "v/a/new", "v/b/log"].map(read), ["A", "", "B"]);
     assert_eq!(pair.contents(), "A12Ba long value");
 }
 

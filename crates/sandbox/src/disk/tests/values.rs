@@ -5,7 +5,6 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::saved::{LOSES_ALL, save};
 use super::*;
 
 const VALUE: &[u8] = b"v1234_60_bcdfghjklmnpqrstvwxz";
@@ -65,17 +64,23 @@ fn a_value_is_durable_exactly_if_a_power_loss_leaves_it() {
             }
         }
 
-        let state = directory.path().join("state");
-        save(&disk, LOSES_ALL, &state);
+        // Only the power loss shows what was durable, and it also ends the search for the values.
+        let mut found = Vec::new();
         for (value, watched) in &written {
-            let (kind, expected) = if has(&state.join("log"), value) {
+            found.push((value, disk.handle().durability(watched), has(&log, value)));
+        }
+        drop((plain, synchronous));
+        disk.lose_power(Loss::All, 0).unwrap();
+
+        for (value, durability, was_cached) in found {
+            let (kind, expected) = if has(&log, value) {
                 (0, Durability::Durable("log".into()))
-            } else if has(&log, value) {
+            } else if was_cached {
                 (1, Durability::Unsynced("log".into()))
             } else {
                 (2, Durability::Absent)
             };
-            assert_eq!(disk.handle().durability(watched), expected, "seed {seed}");
+            assert_eq!(durability, expected, "seed {seed}");
             counts[kind] += 1;
         }
     }

@@ -1,68 +1,75 @@
-//! Compares a copy with the writes that it owes. The checks of backups and of crash states share this, and so does the harness,
-//! which must know when a copy has shown enough.
+//! Judges a copy as a short run that continues the first run, with the ordinary checks. So a bug has the same key in a copy as
+//! after a real crash.
+//!
+//! The checks of backups and of crash states share this, and so does the harness, which must know which states have failed.
 
-mod compare;
-mod keys;
+mod continued;
+mod legacy;
+mod past;
 #[cfg(test)]
 mod tests;
-mod writes;
 
-use std::collections::BTreeSet;
-use std::ops::Range;
+use std::borrow::Cow;
+use std::collections::HashSet;
+use std::path::Path;
+use std::sync::OnceLock;
 
-use checker::Valid;
-use sandbox_types::disk::pattern;
+use checker::{AnomalyKind, Event, Valid};
 use workloads::allowances::When;
+use workloads::ledger::Ledger;
 
-use crate::checks::{Input, catalogue, failovers};
-use crate::failures::Class;
-use compare::compare;
+use crate::checks::catalogue::{self, Check};
+use crate::checks::{Input, Output, counted_failures};
+use crate::failures::{self, Class, Failure, Records, RunFailure};
 use console::excerpt::excerpt;
-use records::result::failure::output::message_in_output;
-use records::result::failure::wording;
+use records::result::failure::output::{is_error, message_in_output};
 use records::run::backups::Backup;
-use records::run::copies::{Contents, CopyResult, FlawKind, Outcome, Reading};
-use records::run::crash_states::{CrashState, Moment};
+use records::run::copies::{Contents, CopyResult, CopyRun, FlawKind, Outcome};
+use records::run::crash_states::CrashState;
 use records::run::load::StoredRun;
-use records::run::old_data::OldData;
-use records::run::run_end::RunEnd;
-use stdx::clock::nanos;
-use writes::Writes;
 
-pub use compare::Demands;
-pub use keys::NewWrite;
+pub use legacy::cut_of;
+pub use past::{Past, events_before};
 
 /// Most characters that are quoted of an error.
 const QUOTED: usize = 400;
 
-/// The writes of a run, of which each copy owes the earlier ones.
-pub struct Debts<'a> {
+/// The checks of the data that a cluster has.
+const OF_DATA: [Check; 4] = [
+    catalogue::WORKLOAD,
+    catalogue::KEPT,
+    catalogue::OLD_DATA,
+    catalogue::CONVERGENCE,
+];
+
+/// The other checks that a copy gets.
+const OF_PROGRAMS: [Check; 5] = [
+    catalogue::COMMANDS,
+    catalogue::OWN,
+    catalogue::RECOVERY,
+    catalogue::NODES,
+    catalogue::LOG_LINES,
+];
+
+/// The run that its copies continue.
+pub struct FirstRun<'a> {
+    directory: &'a Path,
     run: &'a StoredRun,
-    writes: Writes,
-    /// True if the cluster itself has lost writes or given wrong answers. A true copy of that is no second failure.
+    /// True if its own cluster has lost writes or given wrong answers. A true copy of that is no second failure.
     has_wrong_data: bool,
+    survivors: OnceLock<HashSet<(String, i64)>>,
 }
 
-/// All that the result of one copy shows.
+/// All that one copy shows.
 #[derive(Default)]
-pub(super) struct Assessment {
+pub struct Judgement {
+    /// One for each symptom, the gravest first.
     pub(super) problems: Vec<Problem>,
-    /// Why it cannot decide, as words that follow the name of the copy.
-    pub(super) doubt: Option<String>,
+    /// Why it cannot decide, as a clause.
+    pub doubt: Option<String>,
     /// Number of the writes that it owed and was asked for. `None` if it answered no read.
     pub(super) owed: Option<usize>,
     pub(super) has_transactions: bool,
-    pub(super) lacks_old_data: bool,
-    /// The user's checks that it has passed.
-    pub(super) passed: Vec<String>,
-}
-
-/// The facts about a failed copy that decide whether a known entry excuses it.
-#[derive(PartialEq, Eq)]
-pub struct Flaws {
-    problems: Vec<(FlawKind, Option<String>)>,
-    lacks_old_data: bool,
-    damaged_files: BTreeSet<String>,
 }
 
 /// One thing that is wrong with a copy.
@@ -70,257 +77,334 @@ pub(super) struct Problem {
     pub(super) kind: FlawKind,
     /// The database's own words, if it has said why.
     pub(super) cause: Option<String>,
-    /// Words that follow the name of the copy.
+    /// The evidence, as a clause.
     pub(super) words: String,
+    /// `None` for a restore that has failed.
+    failure: Option<Failure>,
 }
 
-impl<'a> Debts<'a> {
-    pub fn of(run: &'a StoredRun) -> Debts<'a> {
-        let mut debts = Debts {
+impl<'a> FirstRun<'a> {
+    /// Takes a run that was read from `directory`, and checks its data.
+    pub fn of(directory: &'a Path, run: &'a StoredRun) -> FirstRun<'a> {
+        let mut first = FirstRun {
+            directory,
             run,
-            writes: Writes::of(&run.history),
             has_wrong_data: false,
+            survivors: OnceLock::new(),
         };
-
-        if let Some(OldData::Loaded { at_ns, sample, .. }) = debts.old_data() {
-            for old in sample {
-                debts.writes.add_old(old, *at_ns);
-            }
-        }
-        debts
+        let outputs = super::run_rows(directory, run, &OF_DATA);
+        first.has_wrong_data = outputs.is_ok_and(|outputs| first.shows_wrong_data(&outputs));
+        first
     }
 
     /// Does the same after the checks of the run's own cluster.
-    pub(super) fn after_checks(input: &'a Input<'_>) -> Debts<'a> {
-        let own_checks = &input.run.plan.contract.checks;
-        let has_wrong_data = input.outputs.iter().any(|output| {
-            let class = catalogue::of(&output.check, own_checks).class;
-            output.valid() == Valid::No && matches!(class, Some(Class::LostWrite | Class::Anomaly))
-        });
-
-        Debts {
-            has_wrong_data,
-            ..Debts::of(input.run)
-        }
-    }
-
-    pub fn ending(&self) -> Option<&'a RunEnd> {
-        self.run.ending.as_ref()
-    }
-
-    fn old_data(&self) -> Option<&'a OldData> {
-        self.ending()?.old_data.as_ref()
-    }
-
-    /// Returns true if the database promises to keep each acknowledged write through a crash of all nodes.
-    pub fn keeps_writes(&self) -> bool {
-        self.run.plan.keeps_writes_through_crash()
-    }
-
-    /// Returns the demands on a backup.
-    pub fn of_backup(&self, backup: &Backup, may_lag: When) -> Demands {
-        let promises = self.run.plan.promised();
-
-        // Where a deposed leader acknowledges writes, it also takes backups.
-        let may_lag = may_lag.max(promises.lost_writes);
-        let failovers = if may_lag == When::AtFailover {
-            let history = &self.run.history;
-            let first = history.operations().first();
-            let began_ns = first.map_or(0, |first| history.columns().time_ns(first.invoke()));
-            failovers::of_run(self.run, began_ns, nanos(promises.margin()))
-        } else {
-            Vec::new()
+    pub(super) fn after_checks(input: &'a Input<'_>) -> FirstRun<'a> {
+        let mut first = FirstRun {
+            directory: input.records.directory,
+            run: input.stored,
+            has_wrong_data: false,
+            survivors: OnceLock::new(),
         };
-
-        let before_ns = if may_lag == When::Always {
-            self.old_data_due(backup.began_ns)
-        } else {
-            due_ns(backup, &failovers)
-        };
-        Demands {
-            before_ns,
-            ended_ns: backup.ended_ns,
-            only_survivors: self.has_wrong_data || !failovers.is_empty(),
-            is_consistent: !self.has_wrong_data,
-            acknowledged: None,
-        }
+        first.has_wrong_data = first.shows_wrong_data(&input.outputs);
+        first
     }
 
-    /// Returns the time before which the old data was loaded, if no lag explains its absence at `now_ns`. Otherwise 0.
-    fn old_data_due(&self, now_ns: u64) -> u64 {
-        let margin_ns = nanos(self.run.plan.promised().margin());
-
-        match self.old_data() {
-            Some(OldData::Loaded { at_ns, .. }) if at_ns.saturating_add(margin_ns) <= now_ns => {
-                at_ns + 1
-            }
-            _ => 0,
-        }
-    }
-
-    /// Returns the demands on a crash state.
-    pub fn of_state(&self, state: &CrashState) -> Demands {
-        let keeps_writes = self.keeps_writes();
-
-        // The history gets a reply a moment after its client did, and so after this state was saved.
-        let acknowledged = match &state.moment {
-            Moment::Reply { key, value, .. } if keeps_writes => {
-                self.writes.open_at(key, *value, state.at_ns)
-            }
-            _ => None,
-        };
-        Demands {
-            before_ns: if keeps_writes { state.at_ns } else { 0 },
-            ended_ns: state.at_ns,
-            only_survivors: self.has_wrong_data,
-            is_consistent: self.run.plan.promise().keeps()
-                && !self.has_wrong_data
-                && !self.run.plan.promised().partial_writes,
-            acknowledged,
-        }
-    }
-
-    /// Returns true if nothing is wrong with these answers.
-    pub fn are_paid(&self, contents: &Contents, demands: Demands) -> bool {
-        compare(contents, &self.writes, demands).flaws.is_empty()
-    }
-
-    /// Returns what is wrong with the copy of a state, in a form that its like share. `None` if nothing is.
-    pub fn flaws_of(&self, state: &CrashState, result: &CopyResult) -> Option<Flaws> {
-        let assessment = self.assess(result, self.of_state(state), "");
-        let summary = |problem: &Problem| {
-            (
-                problem.kind,
-                problem
-                    .cause
-                    .as_deref()
-                    .map(|cause| wording::key(cause, wording::Host::UNKNOWN)),
-            )
-        };
-        let damaged = state.lost.values().flat_map(|lost| &lost.damaged);
-
-        (!assessment.problems.is_empty()).then(|| Flaws {
-            problems: assessment.problems.iter().map(summary).collect(),
-            lacks_old_data: assessment.lacks_old_data,
-            damaged_files: damaged.map(|path| pattern(path.as_ref())).collect(),
+    fn shows_wrong_data(&self, outputs: &[Output]) -> bool {
+        outputs.iter().any(|output| {
+            let row = catalogue::of(&output.check, &self.run.plan.contract.checks);
+            output.valid() == Valid::No && OF_DATA.iter().any(|data| data.name == row.name)
         })
     }
 
-    /// `began` says how the copy came about, such as `was restored`.
-    pub(super) fn assess(&self, result: &CopyResult, demands: Demands, began: &str) -> Assessment {
-        let mut assessment = Assessment::default();
-        let mut note = |kind, cause: Option<&String>, words: String| {
-            let cause = cause.cloned();
-            assessment.problems.push(Problem { kind, cause, words });
-        };
-        let place = result.reading.as_ref().map(place_of).unwrap_or_default();
+    pub fn run(&self) -> &'a StoredRun {
+        self.run
+    }
 
+    /// Returns the values that its own final reads have found.
+    fn survivors(&self) -> &HashSet<(String, i64)> {
+        self.survivors.get_or_init(|| {
+            let events = self.run.history.events().filter(|event| event.is_final);
+            past::shown_values(&Vec::from_iter(events))
+        })
+    }
+
+    fn run_of<'b>(&self, result: &'b CopyResult) -> Cow<'b, CopyRun> {
+        match &result.run {
+            Some(run) => Cow::Borrowed(run),
+            None => Cow::Owned(legacy::run_of(result, &self.run.history)),
+        }
+    }
+
+    /// Judges the copy of a crash state.
+    pub fn judge_state(&self, state: &CrashState, result: &CopyResult) -> Judgement {
+        let mut copy = self.run_of(result);
+        if copy.cut.is_none() {
+            copy.to_mut().cut = Some(cut_of(&self.run.history, state));
+        }
+        self.judge(&self.before_state(state, &copy), Some(state), result, &copy)
+    }
+
+    /// Judges a restored backup.
+    pub fn judge_backup(&self, backup: &Backup, may_lag: When, result: &CopyResult) -> Judgement {
+        let copy = self.run_of(result);
+        self.judge(
+            &self.before_backup(backup, may_lag, &copy.events),
+            None,
+            result,
+            &copy,
+        )
+    }
+
+    /// Judges a copy whose past is at hand.
+    pub fn judge(
+        &self,
+        past: &Past,
+        state: Option<&CrashState>,
+        result: &CopyResult,
+        copy: &CopyRun,
+    ) -> Judgement {
+        let mut judgement = Judgement::default();
         match &result.outcome {
-            Outcome::Read(contents) => {
-                let comparison = compare(contents, &self.writes, demands);
-                for (kind, words) in comparison.flaws {
-                    note(kind, None, format!("{place}{words}"));
+            Outcome::Undecided(why) => judgement.doubt = Some(excerpt(why, QUOTED).into()),
+            Outcome::Refused { status, output } => judgement.problems.push(Problem {
+                kind: FlawKind::Refused,
+                cause: Some(output.clone()),
+                words: format!(
+                    "its restore {status}: {}",
+                    excerpt(reason_in(output), QUOTED)
+                ),
+                failure: None,
+            }),
+            _ => {
+                if let Err(error) = self.apply_checks(past, state, result, copy, &mut judgement) {
+                    judgement.doubt = Some(format!("its history is damaged: {error}"));
                 }
-                assessment.owed = Some(comparison.owed);
-                assessment.lacks_old_data = comparison.lacks_old_data;
-                assessment.has_transactions = comparison.has_transactions;
-            }
-            Outcome::Refused { status, output } => {
-                let said = excerpt(reason_in(output), QUOTED);
-                let words = format!("reported success, but its restore {status}: {said}");
-                note(FlawKind::Refused, Some(output), words);
-            }
-            Outcome::NoStart { words, cause } => {
-                note(
-                    FlawKind::NoStart,
-                    cause.as_ref(),
-                    format!("{began}, but {words}"),
-                );
-            }
-            Outcome::Logged { words, cause } => {
-                note(
-                    FlawKind::Logged,
-                    cause.as_ref(),
-                    format!("{began}, and {words}"),
-                );
-            }
-            Outcome::Unreadable { key, error } => {
-                let words = format!(
-                    "{began}, but {place}each read of {key} failed: {}",
-                    excerpt(error, QUOTED)
-                );
-                note(FlawKind::Unreadable, Some(error), words);
-            }
-            Outcome::Unwritable { key, error } => {
-                let words = format!(
-                    "{began}, but each write to {key} failed: {}",
-                    excerpt(error, QUOTED)
-                );
-                note(FlawKind::Unwritable, Some(error), words);
-            }
-            Outcome::LostNewWrite { key, value } => {
-                let words = format!(
-                    "{began} and acknowledged the write of {value} to {key}, but lacked it after a kill"
-                );
-                note(FlawKind::LostNewWrite, None, words);
-            }
-            Outcome::Undecided(why) => {
-                assessment.doubt = Some(format!("was not checked: {}", excerpt(why, QUOTED)));
             }
         }
 
-        for (name, check) in &result.checks {
-            let said = excerpt(&check.output.replace('\n', "; "), QUOTED);
-            let words = format!("{began}, but the check {name} {}: {said}", check.ended);
+        for (name, check) in result
+            .checks
+            .iter()
+            .filter(|(_, it)| it.valid == Valid::Unknown)
+        {
+            let said = excerpt(&check.output.replace('\n', "; "), QUOTED).to_string();
+            judgement.doubt = Some(format!("the check {name} {}: {said}", check.ended));
+        }
+        judgement
+    }
 
-            match check.valid {
-                Valid::Yes => assessment.passed.push(name.clone()),
-                Valid::No => assessment.problems.push(Problem {
-                    kind: FlawKind::FailedCheck,
-                    cause: Some(check.output.clone()),
-                    words,
-                }),
-                Valid::Unknown => assessment.doubt = Some(words),
+    /// Checks the first reads by themselves, because the new writes may hide what those have shown.
+    fn apply_checks(
+        &self,
+        past: &Past,
+        state: Option<&CrashState>,
+        result: &CopyResult,
+        copy: &CopyRun,
+        judgement: &mut Judgement,
+    ) -> Result<(), String> {
+        let load = copy.events.iter().position(continued::is_load);
+        let mut parts = vec![&copy.events[..load.unwrap_or(copy.events.len())]];
+        if load.is_some() && !result.is_volatile {
+            parts.push(&copy.events);
+        }
+
+        for (number, events) in parts.into_iter().enumerate() {
+            let has_load = number > 0;
+            let run = self.continued(past.clone(), state, events, &copy.ending)?;
+            let mut rows = [&OF_DATA[..], &OF_PROGRAMS].concat();
+            let has_new_writes = has_load || !copy.earlier_events.is_empty();
+            if !self.trusts_workload(has_new_writes, result) {
+                rows.retain(|row| {
+                    ![catalogue::WORKLOAD.name, catalogue::CONVERGENCE.name].contains(&row.name)
+                });
+            }
+
+            let outputs = self.check(&run, &rows, past.time_ns)?;
+            if !has_load && matches!(result.outcome, Outcome::Read(_)) {
+                judgement.note_reads(&run, past, rows.len() == OF_DATA.len() + OF_PROGRAMS.len());
+            }
+            let mut failures = counted_failures(&outputs);
+            failures::join(&mut failures, Records::of(self.directory, &run));
+            for failure in failures {
+                judgement.add(failure, result, has_load);
+            }
+            if !judgement.problems.is_empty() {
+                break;
             }
         }
-        assessment
+        Ok(())
+    }
+
+    /// Returns false if the checks of the workload could fail for another reason than the crash.
+    fn trusts_workload(&self, has_new_writes: bool, result: &CopyResult) -> bool {
+        let plan = &self.run.plan;
+        // The results of earlier releases lack the revisions that this workload needs.
+        let lacks_revisions = result.run.is_none() && plan.stimulus.workload == "transactions";
+        // Only as lasting writes can the checks tell the new writes from those of the workload.
+        let has_foreign_writes = has_new_writes && !plan.stimulus.load.lasting_writes;
+        !self.has_wrong_data && !lacks_revisions && !has_foreign_writes
+    }
+
+    /// Returns the failures that a state gives its run, in the form that known entries match.
+    pub fn events_of(&self, state: &CrashState, judgement: &Judgement) -> Vec<RunFailure> {
+        let records = Records::of(self.directory, self.run);
+        let failures = judgement.failures_in(state, records).into_iter();
+        let name =
+            catalogue::name_beside(catalogue::CRASH_STATES.name, &self.run.plan.contract.checks);
+        failures::events_so_far(failures.map(|failure| failure.by(&name)).collect(), records)
     }
 }
 
-/// Says where and when a copy was read, with a space behind it. Empty for the first reads at the leader.
-fn place_of(reading: &Reading) -> String {
-    let node = reading.node.iter().map(|node| format!("at {node} "));
-    let time = reading
-        .is_after_restart
-        .then(|| "after a restart ".to_string());
-    node.chain(time).collect()
+impl Judgement {
+    pub fn has_failed(&self) -> bool {
+        !self.problems.is_empty()
+    }
+
+    /// Returns the symptoms of its failures, the gravest first.
+    pub fn symptoms(&self) -> Vec<failures::Symptom> {
+        let failures = self.problems.iter().flat_map(|problem| &problem.failure);
+        failures.map(|failure| failure.symptom.clone()).collect()
+    }
+
+    /// Says what is wrong with the copy: `a copy does not start: n1 exited with 1`. `None` if nothing is.
+    pub fn words(&self) -> Option<String> {
+        self.problems.first().map(Problem::sentence)
+    }
+
+    /// Returns its failures as failures of the run that has the state.
+    pub(super) fn failures_in(&self, state: &CrashState, run: Records<'_>) -> Vec<Failure> {
+        let in_run = |problem: &Problem| {
+            let mut failure = problem.failure.clone()?;
+            let said = problem.cause.as_deref().unwrap_or_default();
+            failure.add_alias_of_copy(problem.kind, said, run.host());
+            let cause = state.cause_in_words().map(|cause| format!(" {cause}"));
+            let explanation = format!(
+                "after {state}, {}.{} Its files: {}",
+                problem.sentence(),
+                cause.unwrap_or_default(),
+                state.files()
+            );
+            Some(failure.in_copy(state, &explanation))
+        };
+        self.problems.iter().filter_map(in_run).collect()
+    }
+
+    fn note_reads(&mut self, run: &StoredRun, past: &Past, has_checked_workload: bool) {
+        let audit = Ledger::of(&run.history).audit();
+        let old_keys = match run
+            .ending
+            .as_ref()
+            .and_then(|ending| ending.old_data.as_ref())
+        {
+            Some(records::run::old_data::OldData::Loaded { sample, .. }) => sample.len(),
+            _ => 0,
+        };
+        self.owed = Some(audit.acknowledged - audit.unread + old_keys);
+        self.has_transactions = has_checked_workload && continued::has_transactions(past);
+    }
+
+    fn add(&mut self, failure: Failure, result: &CopyResult, has_load: bool) {
+        if self.symptoms().contains(&failure.symptom) {
+            return;
+        }
+
+        let of_data = |kind| (kind, None, evidence(&failure));
+        let (kind, cause, words) = match (failure.class(), &result.outcome) {
+            (Class::LostWrite, _) if has_load => of_data(FlawKind::LostNewWrite),
+            (Class::LostWrite, _) => of_data(FlawKind::MissingWrites),
+            (Class::Anomaly, _) => of_data(flaw_of_anomaly(&failure.name)),
+            (Class::Command, _) => {
+                let output = result
+                    .checks
+                    .get(&failure.check)
+                    .map(|check| check.output.clone());
+                let words = match &output {
+                    Some(_) => {
+                        format!("the check {} failed: {}", failure.check, evidence(&failure))
+                    }
+                    None => evidence(&failure),
+                };
+                (FlawKind::FailedCheck, output, words)
+            }
+            (Class::Logged, Outcome::Logged { words, cause }) => {
+                (FlawKind::Logged, cause.clone(), words.clone())
+            }
+            (Class::Logged, _) => of_data(FlawKind::Logged),
+            (_, Outcome::NoStart { words, cause }) => {
+                (FlawKind::NoStart, cause.clone(), words.clone())
+            }
+            (_, Outcome::Unreadable { key, error }) => {
+                let words = format!("each read of {key} failed: {}", excerpt(error, QUOTED));
+                (FlawKind::Unreadable, Some(error.clone()), words)
+            }
+            (_, Outcome::Unwritable { key, error }) => {
+                let words = format!("each write to {key} failed: {}", excerpt(error, QUOTED));
+                (FlawKind::Unwritable, Some(error.clone()), words)
+            }
+            _ => of_data(FlawKind::NoStart),
+        };
+        self.problems.push(Problem {
+            kind,
+            cause,
+            words,
+            failure: Some(failure),
+        });
+    }
+}
+
+impl Problem {
+    fn sentence(&self) -> String {
+        format!(
+            "a copy {}: {}",
+            self.kind.words(),
+            self.words.trim_end_matches('.')
+        )
+    }
+}
+
+/// Returns the last answer for each key among the events of a copy.
+pub fn contents(events: &[Event]) -> Contents {
+    let reads = past::final_reads(events).into_iter();
+    reads
+        .map(|(_, key, found)| (key.into(), found.clone()))
+        .collect()
+}
+
+/// Returns the explanation of an ordinary check as one line about a copy.
+fn evidence(failure: &Failure) -> String {
+    let line = failure.explanation.replace('\n', " ");
+    let line = line.replace("After the last heal it is gone", "In the copy it is gone");
+    excerpt(&line, 2 * QUOTED).into()
+}
+
+fn flaw_of_anomaly(name: &str) -> FlawKind {
+    use AnomalyKind::*;
+    match AnomalyKind::named(name) {
+        Some(
+            UnwrittenValue | FutureValue | ReadOfFailedWrite | GarbageRead | DuplicateElements
+            | AbortedRead | InventedElement | DuplicatedElement | ReadOfUnaddedElement
+            | ElementReadTwice | InventedValue | CountedTooMuch | UnexpectedMessage,
+        ) => FlawKind::UnwrittenValue,
+        Some(
+            NotLinearizable | StaleRead | ContradictingReads | StaleFinalRead | LostElement
+            | LostMessage | DivergedReplicas,
+        ) => FlawKind::MissingWrites,
+        _ => FlawKind::PartialTransaction,
+    }
 }
 
 /// Returns the line in which a failed restore says why. The first error is the cause, and later ones sum up.
 fn reason_in(output: &str) -> &str {
-    let first_error = output
-        .lines()
-        .find(|line| records::result::failure::output::is_error(line));
+    let first_error = output.lines().find(|line| is_error(line));
     first_error
         .or(message_in_output(output))
         .unwrap_or("it printed nothing")
-}
-
-/// Returns the beginning of a backup, or of a failover that was going on by then.
-fn due_ns(backup: &Backup, failovers: &[Range<u64>]) -> u64 {
-    let unfinished = failovers
-        .iter()
-        .filter(|failover| backup.began_ns < failover.end);
-    unfinished
-        .map(|failover| failover.start)
-        .fold(backup.began_ns, u64::min)
 }
 
 /// Returns why the copies of a run cannot be checked. `None` if they can.
 pub(super) fn obstacle(input: &Input<'_>) -> Option<String> {
     let ending = input.run.ending.as_ref()?;
     let is_full = ending.machine.disk_full_ns.is_some();
-
     input
         .gap
         .clone()

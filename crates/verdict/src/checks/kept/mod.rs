@@ -11,6 +11,7 @@
 //! | nothing is missing at the end, but another check shows a lost write in the history | invalid, as the same failure |
 //! | the records cannot be read, or do not reach back far enough | unknown |
 
+mod accounts;
 mod journal;
 mod log;
 mod old_values;
@@ -45,7 +46,10 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let by_reads = (input.gap.is_none() && ending.reads_every_key)
         .then(|| reads::check(&run.history, input.audit().clone(), ending, losses));
 
-    let mut output = join(by_reads.flatten(), by_log)?;
+    let by_reads = by_reads
+        .flatten()
+        .or_else(|| accounts::check(&run.history, losses));
+    let mut output = join(by_reads, by_log)?;
     vanished::explain_losses(output.failures_mut(), input);
     if output.valid() == Valid::No {
         output

@@ -460,5 +460,6 @@ pub(super) fn crash_state() -> CrashState {
         },
         lost: Default::default(),
         late_nodes: Vec::new(),
+        recorded: None,
     }
 }

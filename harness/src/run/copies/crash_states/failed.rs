@@ -6,20 +6,27 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
+use super::SAMPLE;
 use crate::run::build_watch::digest_of_program;
-use crate::run::copies::{Copies, Extent};
+use crate::run::copies::{Copies, Load, Order, Patience};
 use crate::run::old_data::replace_in_texts;
+use cluster::copies::{Files, lay_out};
 use cluster::disks::start_script::Binary;
 use console::exit::{self, Error, RunVerdict};
 use records::cannot_write;
+use records::node::NodeId;
 use records::plan::Target;
+use records::result::verdict::VerdictFile;
+use records::run::copies::CopyRun;
 use records::run::crash_states::{
     self, CrashState, CrashStatesFile, DIRECTORY, RECORDS, StartedState,
 };
 use records::run::load;
 use records::run::run_end::{self, RunEnd};
+use records::series::campaign::FINDING;
 use stdx::files;
-use verdict::checks::copies::Debts;
+use verdict::checks::copies::{FirstRun, cut_of};
+use verdict::failures::Known;
 
 /// The records from which the writes and the promises of a run follow.
 const OF_RUN: [&str; 6] = [
@@ -40,17 +47,23 @@ pub struct FailedState {
 }
 
 impl FailedState {
-    /// Finds the state that a directory is, or else the first that it has kept as a run or a finding.
+    /// Finds the state that a directory is. Of a run or a finding, that is the state of the failure that has decided its verdict.
     ///
     /// # Errors
     /// Exit code 65 if its record is damaged.
-    pub fn find(directory: &Path) -> Result<Option<FailedState>, Error> {
+    pub fn find(directory: &Path, known: &Known) -> Result<Option<FailedState>, Error> {
         let kept = fs::read_dir(directory.join(DIRECTORY))
             .into_iter()
             .flatten()
             .flatten();
         let mut places: Vec<PathBuf> = kept.map(|entry| entry.path()).collect();
         places.sort();
+        match state_of_verdict(directory, known) {
+            Some(Some(state)) => places.insert(0, directory.join(state.files())),
+            // The run's own cluster has failed, and only the whole test repeats that.
+            Some(None) if !directory.join(FINDING).exists() => places.clear(),
+            _ => {}
+        }
         places.insert(0, directory.into());
 
         let record = |place: &Path| place.join(RECORDS).join(records::CRASH_STATES);
@@ -94,6 +107,17 @@ impl FailedState {
     pub(in crate::run) fn place(&self) -> &crash_states::Place {
         &self.file.place
     }
+}
+
+/// Returns the state of the first failure of a run, if possible of one that no known entry excuses. `None` without a verdict that
+/// has failures.
+fn state_of_verdict(run: &Path, known: &Known) -> Option<Option<CrashState>> {
+    let file: VerdictFile = records::read_json(&run.join(records::VERDICT)).ok()?;
+    let mut failures = file.failures.iter();
+    let failure = failures
+        .find(|failure| known.entry(failure).is_none())
+        .or(file.failures.first())?;
+    Some(failure.circumstances.crash_state.as_deref().cloned())
 }
 
 /// Deletes all states of a run but these. An error only leaves files behind.
@@ -145,8 +169,8 @@ impl Copies<'_> {
         });
 
         let mut own = file.clone();
-        own.copies
-            .retain(|started| started.state.number == state.number);
+        own.first_start = None;
+        own.copies.retain(|started| started.state == *state);
         let records = directory.join(RECORDS);
         let _ = copy_records(run, &records)
             .and_then(|()| records::write_json(&records.join(records::CRASH_STATES), &own));
@@ -167,8 +191,7 @@ impl Copies<'_> {
 
         let saved = directory.join(state.files());
         fs::create_dir_all(&saved).map_err(unwritable)?;
-        cluster::copies::lay_out(earlier.directory.as_ref(), &cluster.nodes(), &saved)
-            .map_err(unwritable)?;
+        lay_out(earlier.directory.as_ref(), &cluster.nodes(), &saved).map_err(unwritable)?;
 
         let place = self.place();
         for (node, path) in &place.data {
@@ -178,20 +201,61 @@ impl Copies<'_> {
         }
 
         let run = self.read_run()?;
-        let debts = Debts::of(&run);
+        let first = FirstRun::of(directory, &run);
         self.first.progress.say(&format!(
             "starting on the files of {state}; to test a fixed program, add --repeat 1, and for another setting use the `repeat:` line of the first run"
         ));
-        let Some(result) = self.start_on(&state, &debts, Extent::Whole).await else {
+        let stored = earlier.file.copies[0].result.run.as_deref();
+        let start = CopyRun {
+            cut: Some(
+                stored
+                    .and_then(|run| run.cut.clone())
+                    .unwrap_or_else(|| cut_of(&run.history, &state)),
+            ),
+            earlier_events: stored.map_or(Vec::new(), |run| run.earlier_events.clone()),
+            ..CopyRun::default()
+        };
+        let order = Order {
+            past: &first.before_state(&state, &start),
+            first: &run,
+            sample: SAMPLE.max(stored.map_or(0, |run| run.events.len())),
+            seed: 0,
+            late_nodes: &Vec::from_iter(
+                state
+                    .late_nodes
+                    .iter()
+                    .filter_map(|name| NodeId::parse(name)),
+            ),
+            load: Some(Load::of(stored.map_or(0, |run| run.writes))),
+            patience: Patience::Full,
+            measures_coverage: true,
+            runs_checks: true,
+        };
+
+        let fill = |nodes: &Path| lay_out(&saved, &cluster.nodes(), nodes);
+        let result = self.run(&order, Files::Saved(&fill)).await;
+        // Ignore an error: it only leaves files behind.
+        let _ = self.copier.clear(Some(&saved), &[]);
+        let Some(mut result) = result else {
             return Err(Error::new(
                 RunVerdict::Unknown,
                 "interrupted before the copy had a result",
             ));
         };
 
-        let has_failed = debts.flaws_of(&state, &result).is_some();
+        result.move_logs("nodes", &state.files());
+        if let Some(own) = &mut result.run {
+            own.cut = start.cut;
+            own.earlier_events = start.earlier_events;
+        }
+
+        let has_failed = first.judge_state(&state, &result).has_failed();
         let file = CrashStatesFile {
             saved: 1,
+            tested: 1,
+            coverage: None,
+            first_start: None,
+            examination_s: 0.0,
             opened: 0,
             kinds: [state.to_string()].into(),
             place,

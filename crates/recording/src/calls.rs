@@ -1,0 +1,411 @@
+//! Describes a crash state for people: its calls, each kept or lost, and its damage to each disk.
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use sandbox_types::disk::crash::{CallKind, CrashCall, Fate};
+use sandbox_types::disk::lost::text;
+use sandbox_types::disk::{Change as LostKind, DiskModel, Lost, LostChange, pattern};
+
+use crate::event::{
+    Answer, Body, Change, DiskEvent, FileId, Mark, Position, SyncCall, SyncOutcome,
+};
+use crate::model::EXT4_COMMITS_NS;
+use crate::model::unsynced::PAGE;
+use crate::state::{Crashed, DiskDamage};
+use crate::timeline::Timeline;
+
+/// Number of the last calls that a list has.
+const LAST_CALLS: usize = 12;
+
+/// Most earlier lines that the list has because the crash has lost their calls.
+const EARLIER_LOSSES: usize = 4;
+
+/// Most calls that the list looks at. Long runs of writes become one line.
+const MOST_LOOKED_AT: usize = 300;
+
+/// Names the operation that the history invokes at an index, such as `the write of 1 to k1`.
+pub type Operations<'a> = &'a (dyn Fn(u64) -> String + Sync);
+
+/// A crash state with all that its description needs.
+#[derive(Clone, Copy)]
+pub struct Description<'a> {
+    /// The timeline of the state.
+    pub timeline: &'a Timeline,
+    /// The state.
+    pub crashed: &'a Crashed,
+    /// The operations of that timeline's history.
+    pub operations: Operations<'a>,
+}
+
+impl Description<'_> {
+    /// Returns the call that makes the state's position a crash point.
+    pub fn crash_point(&self) -> Option<CrashCall> {
+        self.call_at(self.crashed.state.event)
+    }
+
+    /// Returns the index of the invocation whose reply is the crash point.
+    pub fn answered_invocation(&self) -> Option<u64> {
+        match &self.timeline.event(self.crashed.state.event).body {
+            Body::Mark(Mark::Reply(reply)) => Some(reply.invocation),
+            Body::Mark(_) | Body::Disk { .. } => None,
+        }
+    }
+
+    /// Returns the disk that explains the state best: the first with a chosen loss, or else the one that changed last.
+    pub fn disk(&self) -> usize {
+        let state = &self.crashed.state;
+        let lost = state
+            .chosen_losses()
+            .iter()
+            .map(|loss| loss.position())
+            .max();
+        let latest = match (&self.timeline.event(state.event).body, lost) {
+            (Body::Mark(_), Some(lost)) => lost,
+            _ => state.event,
+        };
+        let mut disks = (0..=latest)
+            .rev()
+            .filter_map(|position| self.disk_at(position));
+        disks.next().unwrap_or(0)
+    }
+
+    fn disk_at(&self, position: Position) -> Option<usize> {
+        match self.timeline.event(position).body {
+            Body::Disk { disk, .. } => Some(disk).filter(|disk| *disk < self.crashed.damage.len()),
+            Body::Mark(_) => None,
+        }
+    }
+
+    /// Returns the disks on which the value of the acknowledged write was durable. `None` unless they were too few.
+    pub fn minority_with_write(&self) -> Option<&[usize]> {
+        let Body::Mark(Mark::Reply(reply)) = &self.timeline.event(self.crashed.state.event).body
+        else {
+            return None;
+        };
+        let watched = reply.watched.as_ref().filter(|watched| watched.is_early)?;
+        Some(&watched.durable_on)
+    }
+
+    /// Returns the last calls on that disk and the replies between them, after some earlier calls that the crash has lost.
+    pub fn last_calls(&self) -> Vec<CrashCall> {
+        let state = &self.crashed.state;
+        let disk = self.disk();
+        let mut lines: Vec<CrashCall> = Vec::new();
+        let mut oldest = state.event;
+
+        // The replies of the first run would be a riddle among the calls of a copy.
+        let own = self.timeline.positions().start;
+        let shown =
+            (0..=state.event)
+                .rev()
+                .filter(|position| match &self.timeline.event(*position).body {
+                    _ if *position == state.event => true,
+                    Body::Mark(Mark::Reply(reply)) => {
+                        *position >= own && matches!(reply.answer, Answer::Write | Answer::Delete)
+                    }
+                    Body::Mark(_) => false,
+                    Body::Disk { .. } => self.disk_at(*position).is_none_or(|other| other == disk),
+                });
+        for position in shown.take(MOST_LOOKED_AT) {
+            let Some(call) = self.call_at(position) else {
+                continue;
+            };
+            if !lines.last_mut().is_some_and(|later| join(later, &call)) {
+                if lines.len() == LAST_CALLS {
+                    break;
+                }
+                lines.push(call);
+            }
+            oldest = position;
+        }
+
+        let chosen = state.chosen_losses().iter().map(|loss| loss.position());
+        let earlier: BTreeSet<Position> = chosen.filter(|position| *position < oldest).collect();
+        let earlier = self.calls_at(&earlier);
+        let mut all = earlier[earlier.len().saturating_sub(EARLIER_LOSSES)..].to_vec();
+        all.extend(lines.into_iter().rev());
+        all
+    }
+
+    /// Returns the calls at some positions, with writes in a row as one.
+    pub(crate) fn calls_at(&self, positions: &BTreeSet<Position>) -> Vec<CrashCall> {
+        let mut lines: Vec<CrashCall> = Vec::new();
+        for position in positions.iter().rev().take(MOST_LOOKED_AT) {
+            if let Some(call) = self.call_at(*position)
+                && !lines.last_mut().is_some_and(|later| join(later, &call))
+            {
+                lines.push(call);
+            }
+        }
+        lines.reverse();
+        lines
+    }
+
+    /// Returns `None` for an event that is no call of a program and no reply.
+    pub(crate) fn call_at(&self, position: Position) -> Option<CrashCall> {
+        let event = self.timeline.event(position);
+        let crash_ns = self.timeline.event(self.crashed.state.event).at_ns;
+        let mut call = CrashCall {
+            call: CallKind::Reply,
+            node: self.disk_at(position).map(|disk| format!("n{}", disk + 1)),
+            subject: String::new(),
+            to: None,
+            bytes: None,
+            times: 1,
+            before_us: crash_ns.saturating_sub(event.at_ns) / 1000,
+            fate: Fate::Kept,
+        };
+
+        match &event.body {
+            Body::Mark(Mark::Reply(reply)) => call.subject = (self.operations)(reply.invocation),
+            Body::Disk {
+                event: DiskEvent::Change(change),
+                ..
+            } => {
+                self.describe_change(&mut call, position, change)?;
+                if self.timeline.is_output(event) {
+                    call.call = CallKind::Output;
+                }
+            }
+            Body::Disk {
+                event:
+                    DiskEvent::Sync {
+                        call: sync,
+                        file,
+                        outcome,
+                        ..
+                    },
+                ..
+            } if call.node.is_some() => {
+                call.call = match sync {
+                    SyncCall::Fsync => CallKind::Fsync,
+                    SyncCall::Fdatasync => CallKind::Fdatasync,
+                    SyncCall::Syncfs => CallKind::Syncfs,
+                };
+                call.subject = file.map_or(String::new(), |file| self.path_at(position, file));
+                call.fate = match outcome {
+                    _ if position >= self.crashed.state.position => Fate::Unfinished,
+                    SyncOutcome::Done => Fate::Kept,
+                    SyncOutcome::Failed => Fate::Failed,
+                    SyncOutcome::Faked => Fate::Faked,
+                };
+            }
+            Body::Mark(_) | Body::Disk { .. } => return None,
+        }
+        Some(call)
+    }
+
+    pub(crate) fn path_at(&self, position: Position, file: FileId) -> String {
+        let model = self.timeline.model_at(position);
+        text(&model.image.path(file, &model.store.first))
+    }
+
+    fn describe_change(
+        &self,
+        call: &mut CrashCall,
+        position: Position,
+        change: &Change,
+    ) -> Option<()> {
+        let model = self.timeline.model_at(position);
+        let first = &model.store.first;
+        let (kind, path, to) = match change {
+            Change::Attributes { .. } => return None,
+            Change::Created { name, .. } => (
+                CallKind::Create,
+                model.image.path_of(name.as_ref()?, first),
+                None,
+            ),
+            Change::Linked { name, .. } => {
+                (CallKind::Create, model.image.path_of(name, first), None)
+            }
+            Change::Removed { name, .. } => {
+                (CallKind::Delete, model.image.path_of(name, first), None)
+            }
+            Change::Renamed { from, to, .. } => {
+                (CallKind::Rename, model.image.path_of(from, first), Some(to))
+            }
+            Change::Exchanged { one, other } => (
+                CallKind::Exchange,
+                model.image.path_of(one, first),
+                Some(other),
+            ),
+            Change::Resized { file, length } => {
+                call.bytes = Some(*length..*length);
+                (CallKind::Truncate, model.image.path(*file, first), None)
+            }
+            Change::Written {
+                file,
+                bytes,
+                is_mapped,
+                ..
+            } => {
+                call.bytes = Some(bytes.clone());
+                let kind = if *is_mapped {
+                    CallKind::MappedWrite
+                } else {
+                    CallKind::Write
+                };
+                (kind, model.image.path(*file, first), None)
+            }
+        };
+
+        call.call = kind;
+        call.subject = text(&path);
+        call.to = to.map(|name| text(&model.image.path_of(name, first)));
+        if let Some(disk) = self.disk_at(position) {
+            call.fate = fate_of(&self.crashed.damage[disk], position, change);
+        }
+        Some(())
+    }
+
+    /// Returns what each node's disk has lost, in the form that a real power loss has.
+    pub fn lost(&self) -> Vec<Lost> {
+        let disks = self.crashed.damage.iter();
+        disks.map(|damage| self.lost_on(damage)).collect()
+    }
+
+    fn lost_on(&self, damage: &DiskDamage) -> Lost {
+        let Crashed { before, after, .. } = self.crashed;
+        let first = &before.store.first;
+        let own = before.store.model;
+        let mut changes = Vec::new();
+
+        for (file, lost) in &damage.files {
+            let image = after.image.file(*file, first);
+            if image.links == 0 {
+                continue;
+            }
+            let ranges = lost.writes.values().flatten();
+            let pages: BTreeSet<u64> = ranges
+                .flat_map(|bytes| bytes.start / PAGE..bytes.end.div_ceil(PAGE))
+                .collect();
+
+            // ext4 is named only where no rule of it is in doubt: appends are cut off, and no rename or truncation is near.
+            let is_plain = lost.length_after < lost.length_before
+                && lost.length_after > 0
+                && lost.writes.len() <= lost.lengths.len();
+            let change = LostChange {
+                path: text(&after.image.path(*file, first)),
+                lost: LostKind::Data {
+                    pages: pages.len() as u64,
+                    length_before: lost.length_before,
+                    length_after: lost.length_after,
+                    after_failed_sync: lost.has_failed_sync,
+                },
+                models: models(own, true, is_plain),
+            };
+            changes.push((change, text(&before.image.path(*file, first))));
+        }
+
+        for position in damage.entries.iter().take(MOST_LOOKED_AT) {
+            let Some(call) = self
+                .call_at(*position)
+                .filter(|call| call.call.changes_name())
+            else {
+                continue;
+            };
+            let last_name = call.to.clone().unwrap_or_else(|| call.subject.clone());
+            let lost = match call.call {
+                CallKind::Create => LostKind::Creation,
+                CallKind::Delete => LostKind::Removal,
+                CallKind::Exchange => LostKind::Exchange {
+                    with: last_name.clone(),
+                },
+                _ => LostKind::Rename {
+                    to: last_name.clone(),
+                },
+            };
+            let has_order = own != DiskModel::Posix;
+            let is_recent = call.before_us * 1000 < EXT4_COMMITS_NS;
+            let change = LostChange {
+                path: call.subject,
+                lost,
+                models: models(own, has_order, has_order && is_recent),
+            };
+            changes.push((change, last_name));
+        }
+        Lost::new(changes)
+    }
+}
+
+fn models(own: DiskModel, journaled: bool, ext4: bool) -> Vec<DiskModel> {
+    let all = DiskModel::ALL.into_iter();
+    all.filter(|model| match model {
+        _ if *model == own => true,
+        DiskModel::Journaled => journaled,
+        DiskModel::Ext4 => ext4,
+        DiskModel::Posix => true,
+    })
+    .collect()
+}
+
+pub(crate) fn fate_of(damage: &DiskDamage, position: Position, change: &Change) -> Fate {
+    let Change::Written { file, bytes, .. } = change else {
+        return if damage.entries.contains(&position) {
+            Fate::Lost
+        } else {
+            Fate::Kept
+        };
+    };
+    let Some(of_file) = damage.files.get(file) else {
+        return Fate::Kept;
+    };
+
+    // Bytes beyond a lost length are lost too. Bytes beyond a later, durable cut are no loss of the crash.
+    let is_cut = of_file.lengths.range(..=position).next().is_some();
+    let end = if is_cut {
+        of_file.length_after
+    } else {
+        u64::MAX
+    };
+    let within = bytes.start..bytes.end.min(end).max(bytes.start);
+    let ranges = of_file.writes.get(&position).into_iter().flatten();
+    let lost: u64 = ranges
+        .map(|range| crate::content::common(range, &within))
+        .map(|range| range.end - range.start)
+        .sum();
+
+    let kept = within.end - within.start - lost;
+    let has_only_length = kept == 0 && !is_cut && of_file.grown.contains(&position);
+    if kept == bytes.end - bytes.start {
+        Fate::Kept
+    } else if kept == 0 && !has_only_length {
+        Fate::Lost
+    } else {
+        Fate::PartlyLost
+    }
+}
+
+/// Adds an earlier write to a line of writes. Returns false if the two are too different.
+fn join(later: &mut CrashCall, earlier: &CrashCall) -> bool {
+    let is_write = matches!(later.call, CallKind::Write | CallKind::MappedWrite);
+    let is_alike = later.call == earlier.call
+        && later.subject == earlier.subject
+        && later.node == earlier.node
+        && later.fate == earlier.fate;
+    let (Some(bytes), Some(more), true) = (&mut later.bytes, &earlier.bytes, is_write && is_alike)
+    else {
+        return false;
+    };
+    *bytes = bytes.start.min(more.start)..bytes.end.max(more.end);
+    later.times += 1;
+    true
+}
+
+impl Crashed {
+    /// Returns a hash of the kinds of files that exist. States with leftovers of different steps have different hashes.
+    pub fn kinds_of_files(&self) -> u64 {
+        let image = &self.after.image;
+        let first = &self.after.store.first;
+        let mut patterns = BTreeSet::new();
+        for (name, file) in image.names.iter().take(MOST_LOOKED_AT) {
+            let is_empty = file.map(|file| image.file(file, first).content.length() == 0);
+            patterns.insert((pattern(&image.path_of(name, first)), is_empty));
+        }
+
+        let mut hasher = DefaultHasher::new();
+        patterns.hash(&mut hasher);
+        hasher.finish()
+    }
+}

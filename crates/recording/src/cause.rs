@@ -1,0 +1,387 @@
+//! Finds the cause of a failed crash state, by testing states that lose less, or that crash earlier.
+//!
+//! 1. If a kill at the same point fails too, no lost change matters.
+//! 2. Otherwise lost changes are restored until a smallest set is left whose loss still fails.
+//! 3. The crash then moves to the earliest position at which that loss fails. The event right before that position is the one
+//!    that relied on the lost changes: a reply, a later change, or the rest of the same write.
+//!
+//! Each of these states is one that the disk model allows, and the result is a state that has failed.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use sandbox_types::disk::crash::{CrashCause, Fate, Remains};
+
+use crate::calls::{Description, Operations, fate_of};
+use crate::event::{Answer, Body, Change, DiskEvent, FileId, Mark, Position, SyncOutcome};
+use crate::model::unsynced::{Effect, PAGE};
+use crate::state::{Crashed, Loss, State};
+use crate::timeline::Timeline;
+
+/// Most events after a crash point in which the search looks for the sync that came too late.
+const MOST_LOOKED_AHEAD: usize = 2000;
+
+/// The search has no time for another copy.
+struct OutOfTime;
+
+struct Search<'a, F> {
+    timeline: &'a Timeline,
+    fails: F,
+    /// The simplest state that has failed so far.
+    failed: State,
+}
+
+/// Returns the simplest state that fails as `failed` does, and the cause. `fails` starts a copy on a state, and returns whether
+/// the copy fails in the same way, or `None` if no time is left. It has returned true for the resulting state last.
+pub async fn find_cause(
+    timeline: &Timeline,
+    failed: &State,
+    operations: Operations<'_>,
+    fails: impl AsyncFnMut(&Crashed) -> Option<bool>,
+) -> (Crashed, CrashCause) {
+    let mut search = Search {
+        timeline,
+        fails,
+        failed: failed.clone(),
+    };
+    let result = search.simplify().await;
+
+    let crashed = timeline.crash(search.failed);
+    let description = Description {
+        timeline,
+        crashed: &crashed,
+        operations,
+    };
+    let cause = result.ok().and_then(|()| classify(&description));
+    (crashed, cause.unwrap_or(CrashCause::NotFound))
+}
+
+impl<F: AsyncFnMut(&Crashed) -> Option<bool>> Search<'_, F> {
+    /// Tests a state, which becomes the simplest one if it fails.
+    async fn try_state(&mut self, state: State) -> Result<bool, OutOfTime> {
+        if state == self.failed {
+            return Ok(true);
+        }
+        let crashed = self.timeline.crash(state);
+        let has_failed = (self.fails)(&crashed).await.ok_or(OutOfTime)?;
+        if has_failed {
+            self.failed = crashed.state;
+        }
+        Ok(has_failed)
+    }
+
+    async fn try_losses(&mut self, losses: Vec<Loss>) -> Result<bool, OutOfTime> {
+        self.try_state(State {
+            losses: Some(losses),
+            ..self.failed
+        })
+        .await
+    }
+
+    async fn simplify(&mut self) -> Result<(), OutOfTime> {
+        if !self.failed.is_power_loss() || self.fails_without_losses(self.failed.clone()).await? {
+            return Ok(());
+        }
+
+        // Whole files first, because a file may have thousands of unsynced writes.
+        self.restore(self.groups(true)).await?;
+        self.restore(self.groups(false)).await?;
+        self.crash_earlier().await?;
+
+        // If the last call is lost as a whole, the files are those of the position before it.
+        let last = self.failed.position - 1;
+        let losses = self.failed.chosen_losses();
+        if last > self.timeline.positions().start && losses.iter().all(|it| it.position() == last) {
+            let before = State {
+                position: last,
+                event: self.last_call_before(last).unwrap_or(last),
+                losses: None,
+            };
+            let is_partial = remains(
+                self.timeline,
+                &self.timeline.crash(self.failed.clone()),
+                last,
+            );
+            if is_partial.is_none() && self.timeline.can_kill_at(last) {
+                self.try_state(before).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Tries a kill, and a power loss that discards only what no later sync could have saved.
+    async fn fails_without_losses(&mut self, state: State) -> Result<bool, OutOfTime> {
+        let can_kill = self.timeline.can_kill_at(state.position);
+        let kill = State {
+            losses: None,
+            ..state
+        };
+        if can_kill && self.try_state(kill).await? {
+            return Ok(true);
+        }
+
+        let model = self.timeline.model_at(state.position);
+        let mut files = model.disks.iter().flat_map(|disk| disk.files.values());
+        let has_failed_pages = files.any(|file| !file.failed.is_empty());
+        Ok((has_failed_pages || !can_kill) && self.try_losses(Vec::new()).await?)
+    }
+
+    /// Groups the losses by file or by call. The groups that the cause should rather name come first: data before names,
+    /// because a sync of a file often saves its name too, and newer changes before older ones.
+    fn groups(&self, by_file: bool) -> Vec<Vec<Loss>> {
+        let mut of_data: BTreeMap<(Option<FileId>, Position), Vec<Loss>> = BTreeMap::new();
+        let mut of_names = Vec::new();
+        for loss in self.failed.chosen_losses() {
+            if matches!(loss, Loss::Entry { .. }) {
+                of_names.push(vec![loss.clone()]);
+                continue;
+            }
+            let file = change_at(self.timeline, loss.position()).and_then(Change::file);
+            let call = if by_file { 0 } else { loss.position() };
+            of_data.entry((file, call)).or_default().push(loss.clone());
+        }
+
+        let mut of_data: Vec<Vec<Loss>> = of_data.into_values().collect();
+        for groups in [&mut of_data, &mut of_names] {
+            groups.sort_by_key(|group| Reverse(group.iter().map(Loss::position).max()));
+        }
+        of_data.extend(of_names);
+        of_data
+    }
+
+    /// Restores groups until each remaining one is needed. Each needed group costs a binary search.
+    async fn restore(&mut self, mut groups: Vec<Vec<Loss>>) -> Result<(), OutOfTime> {
+        let mut needed: Vec<Loss> = Vec::new();
+        while !groups.is_empty() {
+            // The loss of `needed` and of the first `failing` groups is known to fail.
+            let mut passing = 0;
+            let mut failing = groups.len();
+            while failing - passing > 1 {
+                let middle = passing.midpoint(failing);
+                let losses = [needed.clone(), groups[..middle].concat()].concat();
+                if self.try_losses(losses).await? {
+                    failing = middle;
+                } else {
+                    passing = middle;
+                }
+            }
+
+            groups.truncate(failing);
+            needed.extend(groups.pop().unwrap_or_default());
+            if !groups.is_empty() && self.try_losses(needed.clone()).await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves the crash to the earliest position at which its losses fail.
+    async fn crash_earlier(&mut self) -> Result<(), OutOfTime> {
+        let losses = self.failed.chosen_losses().to_vec();
+        let first_loss = losses.iter().map(Loss::position).min().unwrap_or(0);
+        let earliest = first_loss.max(self.timeline.positions().start);
+        let mut events: Vec<Position> = (earliest..self.failed.position).collect();
+        events.retain(|position| self.is_step(*position));
+
+        // The state after the last event has the same files and promises as the failed one.
+        let Some(last) = events.pop() else {
+            return Ok(());
+        };
+        self.failed.event = last;
+        self.failed.position = last + 1;
+
+        let mut events = events.as_slice();
+        while let Some(&event) = events.get(events.len() / 2) {
+            let earlier = losses.iter().filter(|loss| loss.position() <= event);
+            let state = State {
+                position: event + 1,
+                event,
+                losses: Some(earlier.cloned().collect()),
+            };
+            events = if self.try_state(state).await? {
+                &events[..events.len() / 2]
+            } else {
+                &events[events.len() / 2 + 1..]
+            };
+        }
+        Ok(())
+    }
+
+    /// Returns true if the event at a position can turn a state that passes into one that fails.
+    fn is_step(&self, position: Position) -> bool {
+        match &self.timeline.event(position).body {
+            Body::Mark(Mark::Reply(reply)) => reply.answer != Answer::Error,
+            Body::Disk {
+                event: DiskEvent::Change(change),
+                ..
+            } => !matches!(
+                change,
+                Change::Attributes { .. } | Change::Created { name: None, .. }
+            ),
+            Body::Mark(_) | Body::Disk { .. } => false,
+        }
+    }
+
+    fn last_call_before(&self, position: Position) -> Option<Position> {
+        let mut earlier = (self.timeline.positions().start..position).rev();
+        earlier.find(|position| self.is_step(*position))
+    }
+}
+
+fn change_at(timeline: &Timeline, position: Position) -> Option<&Change> {
+    match &timeline.event(position).body {
+        Body::Disk {
+            event: DiskEvent::Change(change),
+            ..
+        } => Some(change),
+        Body::Disk { .. } | Body::Mark(_) => None,
+    }
+}
+
+/// Names the cause that a state shows which cannot be made simpler.
+fn classify(description: &Description<'_>) -> Option<CrashCause> {
+    let Description {
+        timeline, crashed, ..
+    } = *description;
+    let state = &crashed.state;
+    let Some(losses) = &state.losses else {
+        return Some(CrashCause::Kill);
+    };
+    if losses.is_empty() {
+        return Some(without_chosen_losses(description));
+    }
+
+    let positions: BTreeSet<Position> = losses.iter().map(Loss::position).collect();
+    let lost = description.calls_at(&positions);
+    let last = description.call_at(state.event)?;
+
+    let is_reply = change_at(timeline, state.event).is_none()
+        || timeline.is_output(timeline.event(state.event));
+    if let Some(remains) = remains(timeline, crashed, state.event) {
+        return Some(CrashCause::NotAtomic {
+            write: last,
+            remains,
+        });
+    }
+
+    if !is_reply {
+        let kept = match last.fate {
+            Fate::Kept => Some(last),
+            _ => last_kept_write(description, &positions).and_then(|at| description.call_at(at)),
+        };
+        if let Some(kept) = kept {
+            return Some(CrashCause::Order { lost, kept });
+        }
+    }
+
+    let first = *positions.first()?;
+    Some(CrashCause::MissingSync {
+        lost,
+        before: description.call_at(state.event).filter(|_| is_reply),
+        next_sync_us: next_sync_us(timeline, state, first),
+        is_of_first_start: crashed.concerns_first_start(),
+    })
+}
+
+fn without_chosen_losses(description: &Description<'_>) -> CrashCause {
+    let Description {
+        timeline, crashed, ..
+    } = *description;
+    let position = crashed.state.position;
+
+    let damaged = crashed.damage.iter().flat_map(|damage| &damage.files);
+    let with_failed_sync: Vec<FileId> = damaged.map(|(file, _)| *file).collect();
+    let failed_sync = (0..position).rev().find(|position| {
+        matches!(
+            &timeline.event(*position).body,
+            Body::Disk { event: DiskEvent::Sync { file: Some(file), outcome: SyncOutcome::Failed, .. }, .. }
+                if with_failed_sync.contains(file)
+        )
+    });
+    if let Some(sync) = failed_sync.and_then(|position| description.call_at(position)) {
+        return CrashCause::FailedSync { sync };
+    }
+
+    let mapped = timeline.mapped_at(position);
+    CrashCause::KillOrMap {
+        mapped: mapped
+            .map(|file| description.path_at(position, file))
+            .collect(),
+    }
+}
+
+/// Returns what is left of the write at a position. `None` unless a part of it is lost.
+fn remains(timeline: &Timeline, crashed: &Crashed, position: Position) -> Option<Remains> {
+    let Body::Disk {
+        disk,
+        event: DiskEvent::Change(change @ Change::Written { file, .. }),
+    } = &timeline.event(position).body
+    else {
+        return None;
+    };
+    let damage = crashed.damage.get(*disk)?;
+    if fate_of(damage, position, change) != Fate::PartlyLost {
+        return None;
+    }
+
+    let of_file = damage.files.get(file)?;
+    let mut losses = crashed.state.chosen_losses().iter();
+    let has_old_blocks = losses.any(|loss| {
+        matches!(loss, Loss::Bytes { leaves_old_blocks: true, bytes, .. } if bytes.end > bytes.start.next_multiple_of(PAGE))
+    });
+    Some(if of_file.lengths.contains(&position) {
+        Remains::ShortFile
+    } else if !of_file.grown.contains(&position) {
+        Remains::Mixture
+    } else if has_old_blocks {
+        Remains::OldBlocks
+    } else {
+        Remains::Zeros
+    })
+}
+
+/// Returns the newest unsynced write to the files of the lost changes that has survived. The kernel writes the pages of one
+/// sync in any order, so that write may have come before the lost ones.
+fn last_kept_write(description: &Description<'_>, lost: &BTreeSet<Position>) -> Option<Position> {
+    let Crashed { before, damage, .. } = description.crashed;
+    let files: Vec<FileId> = lost
+        .iter()
+        .filter_map(|position| change_at(description.timeline, *position)?.file())
+        .collect();
+
+    let mut newest = None;
+    for (disk, damage) in before.disks.iter().zip(damage) {
+        for (file, unsynced) in disk.files.iter().filter(|(file, _)| files.contains(file)) {
+            let lost_writes = damage.files.get(file).map(|damage| &damage.writes);
+            let mut kept = unsynced.changes.iter().rev().filter(|change| {
+                matches!(change.effect, Effect::Write { .. })
+                    && lost_writes.is_none_or(|lost| !lost.contains_key(&change.position))
+            });
+            newest = newest.max(kept.next().map(|change| change.position));
+        }
+    }
+    newest
+}
+
+/// Returns the time from a crash to the end of the next sync that covers the change at `lost`.
+fn next_sync_us(timeline: &Timeline, state: &State, lost: Position) -> Option<u64> {
+    let needed = match change_at(timeline, lost)? {
+        Change::Written { file, .. } | Change::Resized { file, .. } => *file,
+        Change::Created { name, .. } => name.as_ref()?.directory,
+        Change::Linked { name, .. }
+        | Change::Removed { name, .. }
+        | Change::Renamed { to: name, .. }
+        | Change::Exchanged { other: name, .. } => name.directory,
+        Change::Attributes { .. } => return None,
+    };
+
+    let later = (state.position..timeline.positions().end).take(MOST_LOOKED_AHEAD);
+    let sync = later.map(|position| timeline.event(position)).find(|event| {
+        matches!(
+            &event.body,
+            Body::Disk { event: DiskEvent::Sync { file: Some(file), outcome: SyncOutcome::Done, .. }, .. }
+                if *file == needed
+        )
+    })?;
+    Some(sync.at_ns.saturating_sub(timeline.event(state.event).at_ns) / 1000)
+}

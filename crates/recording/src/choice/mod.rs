@@ -1,0 +1,504 @@
+//! Puts the crash states of a timeline into the order in which they are tested.
+//!
+//! A series is one kind of crash point with one list of survivors. The series take turns, the rarest kind first, so each kind
+//! gets a state before any kind gets a second. Within a series the contexts take turns in the same way, and the points of a
+//! context come in an order that spreads them over the run. In the end each state has come once.
+
+mod labels;
+mod points;
+mod survivors;
+
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::event::{Answer, Body, Mark, Position};
+use crate::state::{Crashed, State};
+use crate::timeline::Timeline;
+use points::{Kind, Occasion, Point};
+use survivors::Chooser;
+
+pub use survivors::Survivors;
+
+/// Most points that a series passes over in one turn, because their states were tested before.
+const MOST_SKIPS: usize = 8;
+
+/// Turns that a series waits after it has failed. Its next states would mostly fail in the same way.
+const TURNS_AFTER_FAILURE: u32 = 3;
+
+/// Most copies whose crash points wait in one series. Each such copy keeps its recording alive.
+const MOST_WAITING_COPIES: usize = 2;
+
+/// Decides by its path whether a file keeps its unsynced changes.
+pub type Spares = Box<dyn Fn(&Path) -> bool + Send + Sync>;
+
+/// The crashes that a database must survive.
+#[derive(Default)]
+pub struct Rules {
+    /// False if only kills are tested.
+    pub has_power_losses: bool,
+    /// True if a power loss discards all unsynced changes, and never a part of them.
+    pub never_tears: bool,
+    /// Files whose data no power loss discards.
+    pub spares_data: Option<Spares>,
+    /// Names whose changes no power loss discards.
+    pub spares_name: Option<Spares>,
+}
+
+/// A state that is next in turn. `T` is what the caller knows about its timeline.
+pub struct Candidate<T> {
+    /// The timeline of the state.
+    pub timeline: Arc<Timeline>,
+    /// The value that came with that timeline.
+    pub context: T,
+    /// The disks after the crash.
+    pub crashed: Crashed,
+    /// The kind of its crash point, such as `sync log after append to log`.
+    pub kind: Arc<str>,
+    /// What survives.
+    pub survivors: Survivors,
+    /// True for the first state of a series whose kind no earlier run has tested.
+    pub is_new: bool,
+    /// True for a reply that seems to come before its write is durable.
+    pub is_suspicious: bool,
+    series: usize,
+    identity: Identity,
+}
+
+/// All that decides the result of a state.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Identity {
+    /// Number of its timeline.
+    source: usize,
+    files: u64,
+    promises: u32,
+    is_power_loss: bool,
+}
+
+/// The result of a candidate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// A whole copy has passed all checks.
+    Passed,
+    /// One node has started on its files, which proves less.
+    Opened,
+    /// A copy has failed.
+    Failed,
+    /// No copy could decide.
+    Undecided,
+}
+
+/// How much of a run's own crash states was tested.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Coverage {
+    /// The kinds of crash points with a tested state.
+    pub tested_kinds: Vec<Arc<str>>,
+    /// The other kinds, the rarest first.
+    pub untested_kinds: Vec<Arc<str>>,
+    /// Number of crash points.
+    pub points: usize,
+    /// Number of those with a tested state.
+    pub tested_points: usize,
+    /// True if each state has had its turn.
+    pub is_complete: bool,
+    /// Number of turns at which a kill could not be simulated, because mapped pages may have been dirty.
+    pub mapped_kills: usize,
+    /// The same because a command ran.
+    pub kills_beside_commands: usize,
+}
+
+/// The points of one context, in an order that spreads them over the run.
+struct Spread<T> {
+    timeline: Arc<Timeline>,
+    context: T,
+    source: usize,
+    points: Vec<Point>,
+    next: usize,
+    stride: usize,
+    left: usize,
+}
+
+struct Series<T> {
+    kind: usize,
+    survivors: Survivors,
+    /// Turns that it has had, counted twice, so that a less promising series can begin half a turn later.
+    rank: u32,
+    has_begun: bool,
+    waiting: VecDeque<Spread<T>>,
+}
+
+struct KindState {
+    name: Arc<str>,
+    /// Lower for a kind that goes first among those with the same rank.
+    rarity: usize,
+    is_of_copy: bool,
+    is_tested: bool,
+    was_tested_earlier: bool,
+}
+
+/// The states that have not had their turn.
+pub struct Choice<T> {
+    rules: Rules,
+    random: u64,
+    earlier_tries: BTreeMap<String, u32>,
+    kinds: Vec<KindState>,
+    series: Vec<Series<T>>,
+    numbers: HashMap<(Arc<str>, Survivors), usize>,
+    sources: usize,
+    tried: HashSet<Identity>,
+    /// For each timeline and set of files, the most promises with which a copy has passed.
+    passed: HashMap<(usize, u64), u32>,
+    tested_points: HashSet<Position>,
+    coverage: Coverage,
+}
+
+impl<T: Clone> Choice<T> {
+    /// Takes the timeline of a run. `earlier_tries` counts the states of each kind that earlier runs have tested.
+    pub fn new(
+        timeline: &Arc<Timeline>,
+        context: T,
+        rules: Rules,
+        seed: u64,
+        earlier_tries: BTreeMap<String, u32>,
+    ) -> Choice<T> {
+        let mut choice = Choice {
+            rules,
+            random: seed,
+            earlier_tries,
+            kinds: Vec::new(),
+            series: Vec::new(),
+            numbers: HashMap::new(),
+            sources: 0,
+            tried: HashSet::new(),
+            passed: HashMap::new(),
+            tested_points: HashSet::new(),
+            coverage: Coverage::default(),
+        };
+        choice.add(timeline, context);
+        choice
+    }
+
+    /// Adds the crash points of a timeline. Of the copies' timelines, each series keeps only a few points of the newest ones.
+    pub fn add(&mut self, timeline: &Arc<Timeline>, context: T) {
+        let source = self.sources;
+        self.sources += 1;
+
+        for mut kind in points::kinds(timeline) {
+            if !timeline.is_of_copy() {
+                self.coverage.points += kind.points;
+            }
+            let mut lists: Vec<_> = std::mem::take(&mut kind.by_survivors).into_iter().collect();
+            lists.retain(|(survivors, _)| self.rules.allow(*survivors));
+            lists.sort_by_key(|(survivors, _)| *survivors);
+
+            for (survivors, contexts) in lists {
+                let mut groups: Vec<Vec<Point>> = contexts.into_values().collect();
+                groups.sort_by_key(|points| (points.len(), points[0].position));
+                if timeline.is_of_copy() {
+                    groups = vec![groups.concat()];
+                }
+
+                let number = self.series_of(&kind, survivors, timeline.is_of_copy());
+                for points in groups {
+                    let spread = Spread {
+                        timeline: timeline.clone(),
+                        context: context.clone(),
+                        source,
+                        next: self.draw() as usize % points.len(),
+                        stride: stride(points.len()),
+                        left: if timeline.is_of_copy() {
+                            1
+                        } else {
+                            points.len()
+                        },
+                        points,
+                    };
+                    self.series[number].waiting.push_back(spread);
+                }
+                if timeline.is_of_copy() && self.series[number].waiting.len() > MOST_WAITING_COPIES
+                {
+                    self.series[number].waiting.pop_front();
+                }
+            }
+        }
+    }
+
+    fn series_of(&mut self, kind: &Kind, survivors: Survivors, is_of_copy: bool) -> usize {
+        if let Some(number) = self.numbers.get(&(kind.name.clone(), survivors)) {
+            return *number;
+        }
+
+        let earlier_tries = self.earlier_tries.get(&*kind.name).copied().unwrap_or(0);
+        let known = self.kinds.iter().rposition(|known| known.name == kind.name);
+        let number_of_kind = known.unwrap_or_else(|| {
+            // A missing sync is the most common bug, and the first start is the same in every run.
+            let rarity = match kind.points {
+                _ if kind.is_suspicious => 0,
+                _ if is_of_copy || kind.name.starts_with(points::FIRST_START) => usize::MAX,
+                points => points,
+            };
+            self.kinds.push(KindState {
+                name: kind.name.clone(),
+                rarity,
+                is_of_copy,
+                is_tested: false,
+                was_tested_earlier: earlier_tries > 0,
+            });
+            self.kinds.len() - 1
+        });
+
+        let is_minor = is_of_copy || kind.name.starts_with(points::FIRST_START);
+        self.series.push(Series {
+            kind: number_of_kind,
+            survivors,
+            rank: first_rank(kind.occasion, survivors)
+                + u32::from(is_minor)
+                + 2 * (earlier_tries + 1).ilog2(),
+            has_begun: false,
+            waiting: VecDeque::new(),
+        });
+        self.numbers
+            .insert((kind.name.clone(), survivors), self.series.len() - 1);
+        self.series.len() - 1
+    }
+
+    /// SplitMix64.
+    fn draw(&mut self) -> u64 {
+        self.random = self.random.wrapping_add(0x9E37_79B9_7F4A_7C15);
+        let mixed = (self.random ^ (self.random >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
+        mixed ^ (mixed >> 31)
+    }
+
+    /// Returns the next state. With `only_new`, it is the first of a series whose kind no earlier run has tested.
+    pub fn next(&mut self, only_new: bool) -> Option<Candidate<T>> {
+        loop {
+            let waiting = (0..self.series.len()).filter(|number| {
+                !self.series[*number].waiting.is_empty() && (!only_new || self.is_new(*number))
+            });
+            let number = waiting.min_by_key(|number| {
+                let series = &self.series[*number];
+                (series.rank, self.kinds[series.kind].rarity)
+            })?;
+
+            let candidate = (0..MOST_SKIPS).find_map(|_| self.take_point(number));
+            let series = &mut self.series[number];
+            series.rank += 2;
+            series.has_begun = true;
+            if candidate.is_some() {
+                return candidate;
+            }
+        }
+    }
+
+    /// Returns true if `next(true)` may have a state.
+    pub fn has_new_series(&self) -> bool {
+        (0..self.series.len())
+            .any(|number| !self.series[number].waiting.is_empty() && self.is_new(number))
+    }
+
+    fn is_new(&self, series: usize) -> bool {
+        let series = &self.series[series];
+        !series.has_begun && !self.kinds[series.kind].was_tested_earlier
+    }
+
+    /// Takes the next point of a series. Returns `None` if the point has no state that still needs a test.
+    fn take_point(&mut self, number: usize) -> Option<Candidate<T>> {
+        let random = self.draw();
+        let is_new = self.is_new(number);
+        let series = &mut self.series[number];
+        let mut spread = series.waiting.pop_front()?;
+        let point = spread.points[spread.next];
+        spread.next = (spread.next + spread.stride) % spread.points.len();
+        spread.left -= 1;
+
+        let timeline = spread.timeline.clone();
+        let context = spread.context.clone();
+        let source = spread.source;
+        let survivors = series.survivors;
+        let kind = series.kind;
+        if spread.left > 0 {
+            series.waiting.push_back(spread);
+        }
+
+        let crashed = self.crash(&timeline, &point, survivors, random)?;
+        let identity = Identity {
+            source,
+            files: crashed.after.image.fingerprint(&timeline.store().first),
+            promises: point.promises,
+            is_power_loss: crashed.state.is_power_loss(),
+        };
+
+        // Files that kept more promises also keep these.
+        let has_passed = self.passed.get(&(source, identity.files)) >= Some(&point.promises);
+        let candidate = Candidate {
+            timeline,
+            context,
+            crashed,
+            kind: self.kinds[kind].name.clone(),
+            survivors,
+            is_new,
+            is_suspicious: self.kinds[kind].rarity == 0,
+            series: number,
+            identity,
+        };
+        if has_passed || !self.tried.insert(identity) {
+            self.note_tested(&candidate);
+            return None;
+        }
+        Some(candidate)
+    }
+
+    fn crash(
+        &mut self,
+        timeline: &Timeline,
+        point: &Point,
+        survivors: Survivors,
+        random: u64,
+    ) -> Option<Crashed> {
+        let model = timeline.model_at(point.position);
+        let chooser = Chooser {
+            model: &model,
+            point,
+            rules: &self.rules,
+        };
+        let losses = chooser.losses(survivors, random);
+
+        let is_kill = survivors == Survivors::Everything && timeline.can_kill_at(point.position);
+        if survivors == Survivors::Everything && !is_kill && !timeline.is_of_copy() {
+            if timeline.has_command_at(point.position) {
+                self.coverage.kills_beside_commands += 1;
+            } else {
+                self.coverage.mapped_kills += 1;
+            }
+        }
+
+        // The only loss may be that of pages whose sync has failed.
+        let may_be_whole = matches!(survivors, Survivors::Everything | Survivors::Nothing);
+        let is_possible = self.rules.has_power_losses && (may_be_whole || !losses.is_empty());
+        let state = State {
+            position: point.position,
+            event: point.event,
+            losses: (!is_kill).then_some(losses),
+        };
+        (is_kill || is_possible).then(|| Crashed::new(model, state))
+    }
+
+    fn note_tested(&mut self, candidate: &Candidate<T>) {
+        self.kinds[self.series[candidate.series].kind].is_tested = true;
+        if !candidate.timeline.is_of_copy() {
+            self.tested_points.insert(candidate.crashed.state.event);
+        }
+    }
+
+    /// Takes the result of a candidate.
+    pub fn report(&mut self, candidate: &Candidate<T>, outcome: Outcome) {
+        let Identity {
+            source,
+            files,
+            promises,
+            ..
+        } = candidate.identity;
+        match outcome {
+            Outcome::Undecided => return,
+            Outcome::Opened => {}
+            Outcome::Passed => {
+                let most = self.passed.entry((source, files)).or_default();
+                *most = promises.max(*most);
+            }
+            Outcome::Failed => self.series[candidate.series].rank += 2 * TURNS_AFTER_FAILURE,
+        }
+        self.note_tested(candidate);
+    }
+
+    /// Returns true if each state of the run's own timeline has had its turn.
+    pub fn is_complete(&self) -> bool {
+        let mut own = self
+            .series
+            .iter()
+            .filter(|it| !self.kinds[it.kind].is_of_copy);
+        own.all(|series| series.waiting.is_empty())
+    }
+
+    /// Returns the number of crash points of the rarest kind that follows the first start.
+    pub fn fewest_points(&self) -> Option<usize> {
+        let rarities = self.kinds.iter().map(|kind| kind.rarity);
+        rarities
+            .filter(|points| (1..usize::MAX).contains(points))
+            .min()
+    }
+
+    /// Returns how much of the run's own timeline was tested.
+    pub fn coverage(&self) -> Coverage {
+        let mut own: Vec<&KindState> = self.kinds.iter().filter(|it| !it.is_of_copy).collect();
+        own.sort_by_key(|kind| kind.rarity);
+
+        let mut coverage = self.coverage.clone();
+        for kind in own {
+            if kind.is_tested {
+                coverage.tested_kinds.push(kind.name.clone());
+            } else {
+                coverage.untested_kinds.push(kind.name.clone());
+            }
+        }
+        coverage.tested_points = self.tested_points.len();
+        coverage.is_complete = self.is_complete();
+        coverage
+    }
+
+    /// Returns the power loss that discards all unsynced changes right after the last acknowledged write of a timeline. `None`
+    /// if there is no such write, or if the rules have no power losses.
+    pub fn power_loss_after_last_write(&mut self, timeline: &Timeline) -> Option<Crashed> {
+        let mut events = timeline.events().rev();
+        let (event, _) = events.find(|(_, event)| {
+matches!(&event.body, Body::Mark(Mark::Reply(reply)) if reply.answer == Answer::Write)
+})?;
+        let point = Point {
+            position: event + 1,
+            event,
+            occasion: Occasion::AfterReply,
+            disk: 0,
+            file: None,
+            promises: 0,
+        };
+        self.crash(timeline, &point, Survivors::Nothing, 0)
+    }
+}
+
+impl Rules {
+    fn allow(&self, survivors: Survivors) -> bool {
+        match survivors {
+            Survivors::Everything => true,
+            Survivors::Nothing | Survivors::NothingOfFirstStart => self.has_power_losses,
+            _ => self.has_power_losses && !self.never_tears,
+        }
+    }
+}
+
+/// Returns 0 for the states with which a kind of crash point begins, and more for those that come later.
+fn first_rank(occasion: Occasion, survivors: Survivors) -> u32 {
+    match (occasion, survivors) {
+        // Before a sync, the loss of everything mostly repeats the state after the previous sync.
+        (Occasion::BeforeSync, Survivors::Nothing) => 2,
+        (_, Survivors::Everything | Survivors::Nothing) => 0,
+        (_, Survivors::AllButFile(number) | Survivors::AllButName(number)) => 1 + u32::from(number),
+        _ => 1,
+    }
+}
+
+/// Returns a step through `count` points that visits each once, and keeps the points so far evenly spread.
+fn stride(count: usize) -> usize {
+    const GOLDEN_RATIO: f64 = 0.618;
+    let near = ((count as f64 * GOLDEN_RATIO) as usize).max(1);
+    (near..)
+        .find(|stride| gcd(*stride, count) == 1)
+        .unwrap_or(1)
+}
+
+fn gcd(one: usize, other: usize) -> usize {
+    if other == 0 {
+        one
+    } else {
+        gcd(other, one % other)
+    }
+}

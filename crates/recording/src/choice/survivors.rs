@@ -1,0 +1,400 @@
+//! The short, fixed list of the states that a crash point gets, and the changes that each of them loses.
+
+use std::cmp::Reverse;
+use std::ops::Range;
+
+use sandbox_types::disk::DiskModel;
+
+use super::Rules;
+use super::points::{Occasion, Point};
+use crate::content::{Content, common};
+use crate::event::{FileId, Position};
+use crate::model::Model;
+use crate::model::unsynced::{Effect, PAGE, Pending, SECTOR};
+use crate::state::Loss;
+
+/// Most files, and most changes of names, that are lost alone at one point. The newest ones come first.
+const MOST_ALONE: usize = 6;
+
+/// Number of a file's last changes that decide cheaply which states its point gets.
+const RECENT: usize = 8;
+
+/// Most bytes of a write that are compared with the old ones, to tear the write where they differ.
+const MOST_COMPARED: u64 = 1 << 20;
+
+/// The unsynced changes that survive a crash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Survivors {
+    /// None, on all disks.
+    Nothing,
+    /// All, as after a kill.
+    Everything,
+    /// All changes of names, and no data, on all disks.
+    Names,
+    /// All but the end of one write, and the file ends at the tear.
+    TornShort,
+    /// All but the end of one write, and the file has its new length.
+    Torn,
+    /// The new length of one file, with zeros in place of its new data.
+    Zeros,
+    /// The same with the old bytes of the newly allocated blocks.
+    OldBytes,
+    /// Of one file, only the unsynced page with the lowest offset.
+    FirstPage,
+    /// Of one file, only the unsynced page with the highest offset.
+    LastPage,
+    /// All but the data of one file. 0 stands for the file that was written last.
+    AllButFile(u8),
+    /// All but one change of a name. 0 stands for the last one.
+    AllButName(u8),
+    /// Nothing, not even what the first start has left unsynced.
+    NothingOfFirstStart,
+    /// All names, but no data, not even that of the first start.
+    NamesOfFirstStart,
+}
+
+impl Survivors {
+    /// Returns true if a file has only a part of a write.
+    pub fn is_partial_write(self) -> bool {
+        use Survivors::{FirstPage, LastPage, OldBytes, Torn, TornShort, Zeros};
+        matches!(
+            self,
+            TornShort | Torn | Zeros | OldBytes | FirstPage | LastPage
+        )
+    }
+}
+
+/// Returns the first position whose changes the ordinary states lose. A bug of the first start would otherwise fail them all.
+fn floor(model: &Model) -> Position {
+    model.ready.unwrap_or(0)
+}
+
+/// Returns the files of a disk that have a name, and unsynced changes from `floor` on.
+fn unsynced_files(
+    model: &Model,
+    disk: usize,
+    floor: Position,
+) -> impl Iterator<Item = (FileId, Position)> {
+    model.disks[disk]
+        .files
+        .iter()
+        .filter_map(move |(file, unsynced)| {
+            let last = unsynced.last_position().filter(|last| *last >= floor)?;
+            let has_name = model
+                .image
+                .files
+                .get(file)
+                .is_none_or(|image| image.links > 0);
+            has_name.then_some((*file, last))
+        })
+}
+
+/// Returns the positions of a disk's unsynced changes of names from `floor` on, the newest first.
+fn unsynced_names(model: &Model, disk: usize, floor: Position) -> impl Iterator<Item = Position> {
+    let entries = model.disks[disk].journal.0.iter().rev();
+    entries
+        .take_while(move |entry| entry.position >= floor)
+        .filter(|entry| !entry.undo.is_empty())
+        .map(|entry| entry.position)
+}
+
+/// Returns the unsynced changes of a file from `floor` on, the newest first.
+fn changes_of(
+    model: &Model,
+    disk: usize,
+    file: Option<FileId>,
+    floor: Position,
+) -> impl Iterator<Item = &Pending> + Clone {
+    let unsynced = file.and_then(|file| model.disks[disk].files.get(&file));
+    let changes = unsynced
+        .into_iter()
+        .flat_map(|file| file.changes.iter().rev());
+    changes.take_while(move |change| change.position >= floor)
+}
+
+fn written(change: &Pending) -> Option<&Range<u64>> {
+    match &change.effect {
+        Effect::Write { bytes, .. } => Some(bytes),
+        Effect::Growth { .. } | Effect::Resize { .. } => None,
+    }
+}
+
+fn crosses(bytes: &Range<u64>, block: u64) -> bool {
+    bytes.start / block != (bytes.end - 1) / block
+}
+
+/// Returns the lists of survivors that may give a point different states. It is cheap, and may name too many.
+pub(super) fn possible(model: &Model, point: &Point) -> Vec<Survivors> {
+    let floor = floor(model);
+    let mut possible = vec![Survivors::Everything];
+
+    if point.occasion != Occasion::AfterData {
+        let has_unsynced = model.disks.iter().any(|disk| {
+            let mut files = disk.files.values();
+            disk.journal
+                .0
+                .back()
+                .is_some_and(|entry| entry.position >= floor)
+                || files.any(|file| !file.failed.is_empty() || file.last_position() >= Some(floor))
+        });
+        possible.extend(has_unsynced.then_some(Survivors::Nothing));
+
+        let files = unsynced_files(model, point.disk, floor)
+            .take(MOST_ALONE)
+            .count();
+        let names = unsynced_names(model, point.disk, floor)
+            .take(MOST_ALONE)
+            .count();
+        let newest_entry = model.disks[point.disk].journal.0.back();
+        let has_entries = newest_entry.is_some_and(|entry| entry.position >= floor);
+        possible.extend((files > 0 && has_entries).then_some(Survivors::Names));
+        if files > 1 {
+            possible.extend((0..files as u8).map(Survivors::AllButFile));
+        }
+        if names > 1 || (names == 1 && files > 0) {
+            possible.extend((0..names as u8).map(Survivors::AllButName));
+        }
+    }
+
+    match point.occasion {
+        Occasion::BeforeSync | Occasion::AfterData => {
+            possible.extend(partial_writes(model, point, floor));
+        }
+        Occasion::AfterReply if has_unsynced_first_start(model) => {
+            possible.extend([Survivors::NothingOfFirstStart, Survivors::NamesOfFirstStart]);
+        }
+        Occasion::AfterReply | Occasion::AfterName => {}
+    }
+    possible
+}
+
+fn partial_writes(model: &Model, point: &Point, floor: Position) -> Vec<Survivors> {
+    let recent = changes_of(model, point.disk, point.file, floor).take(RECENT);
+    let writes = recent.clone().filter_map(written);
+    let mut possible = Vec::new();
+
+    let pages = writes
+        .clone()
+        .flat_map(|bytes| [bytes.start / PAGE, (bytes.end - 1) / PAGE]);
+    if pages.clone().min() != pages.max() {
+        possible.extend([Survivors::FirstPage, Survivors::LastPage]);
+    }
+    let is_tearable = writes.clone().any(|bytes| crosses(bytes, SECTOR));
+    possible.extend(is_tearable.then_some(Survivors::Torn));
+
+    let mut growths = recent.filter_map(|change| match change.effect {
+        Effect::Growth { from, to } => Some(from..to),
+        Effect::Write { .. } | Effect::Resize { .. } => None,
+    });
+    if growths.clone().next().is_some() {
+        possible.extend(is_tearable.then_some(Survivors::TornShort));
+        possible.extend((model.store.model != DiskModel::Ext4).then_some(Survivors::Zeros));
+    }
+    if model.store.model == DiskModel::Posix
+        && growths.any(|growth| growth.end > growth.start.next_multiple_of(PAGE))
+    {
+        possible.push(Survivors::OldBytes);
+    }
+    possible
+}
+
+fn has_unsynced_first_start(model: &Model) -> bool {
+    let floor = floor(model);
+    model.disks.iter().any(|disk| {
+        let mut oldest = disk.files.values().filter_map(|file| file.changes.front());
+        disk.journal
+            .0
+            .front()
+            .is_some_and(|entry| entry.position < floor)
+            || oldest.any(|change| change.position < floor)
+    })
+}
+
+/// Chooses the losses of one state. The model must be at the point's position.
+pub(super) struct Chooser<'a> {
+    pub(super) model: &'a Model,
+    pub(super) point: &'a Point,
+    pub(super) rules: &'a Rules,
+}
+
+impl Chooser<'_> {
+    /// Returns the changes that are lost if these survive. `random` decides where a write is torn.
+    pub(super) fn losses(&self, survivors: Survivors, random: u64) -> Vec<Loss> {
+        let floor = floor(self.model);
+        let disk = self.point.disk;
+        match survivors {
+            Survivors::Everything => Vec::new(),
+            Survivors::Nothing => [self.all_data(floor), self.all_entries(floor)].concat(),
+            Survivors::NothingOfFirstStart => [self.all_data(0), self.all_entries(0)].concat(),
+            Survivors::Names => self.all_data(floor),
+            Survivors::NamesOfFirstStart => self.all_data(0),
+            Survivors::AllButFile(number) => {
+                let mut files: Vec<_> = unsynced_files(self.model, disk, floor).collect();
+                files.sort_by_key(|(_, last)| Reverse(*last));
+                let file = files.get(usize::from(number)).map(|(file, _)| *file);
+                self.data_of(disk, file, floor)
+            }
+            Survivors::AllButName(number) => {
+                let chosen = unsynced_names(self.model, disk, floor).nth(number.into());
+                let mut entries = self.all_entries(floor);
+                entries.retain(|loss| Some(loss.position()) == chosen);
+                entries
+            }
+            Survivors::Zeros => self.bytes_within(&(0..u64::MAX), false),
+            Survivors::OldBytes => self.bytes_within(&(0..u64::MAX), true),
+            Survivors::FirstPage => {
+                let start = self.own_writes().map(|bytes| bytes.start).min();
+                let end_of_page = (start.unwrap_or(0) / PAGE + 1) * PAGE;
+                self.bytes_within(&(end_of_page..u64::MAX), false)
+            }
+            Survivors::LastPage => {
+                let last = self.own_writes().map(|bytes| bytes.end - 1).max();
+                self.bytes_within(&(0..last.unwrap_or(0) / PAGE * PAGE), false)
+            }
+            Survivors::Torn => self.tear(false, random).unwrap_or_default(),
+            Survivors::TornShort => self.tear(true, random).unwrap_or_default(),
+        }
+    }
+
+    fn is_spared(&self, file: FileId) -> bool {
+        let is_spared = self.rules.spares_data.as_ref();
+        is_spared.is_some_and(|is_spared| {
+            is_spared(&self.model.image.path(file, &self.model.store.first))
+        })
+    }
+
+    fn all_data(&self, floor: Position) -> Vec<Loss> {
+        let mut losses = Vec::new();
+        for (number, disk) in self.model.disks.iter().enumerate() {
+            for file in disk.files.keys() {
+                losses.extend(self.data_of(number, Some(*file), floor));
+            }
+        }
+        losses
+    }
+
+    fn data_of(&self, disk: usize, file: Option<FileId>, floor: Position) -> Vec<Loss> {
+        if file.is_none_or(|file| self.is_spared(file)) {
+            return Vec::new();
+        }
+        let changes = changes_of(self.model, disk, file, floor);
+        let losses = changes.filter_map(|change| match &change.effect {
+            Effect::Write { bytes, .. } => Some(Loss::Bytes {
+                position: change.position,
+                bytes: bytes.clone(),
+                leaves_old_blocks: false,
+            }),
+            Effect::Growth { from, .. } => Some(Loss::Growth {
+                position: change.position,
+                length: *from,
+            }),
+            Effect::Resize { .. } => None,
+        });
+        losses.collect()
+    }
+
+    fn all_entries(&self, floor: Position) -> Vec<Loss> {
+        let Model { image, store, .. } = self.model;
+        let mut losses = Vec::new();
+        for entry in self.model.disks.iter().flat_map(|disk| &disk.journal.0) {
+            let mut names = entry.undo.iter().map(|(name, _)| name);
+            let has_spared_name = self.rules.spares_name.as_ref().is_some_and(|is_spared| {
+                names.any(|name| is_spared(&image.path_of(name, &store.first)))
+            });
+            let has_spared_length = entry.resized.is_some_and(|file| self.is_spared(file));
+            let has_effect = !entry.undo.is_empty() || entry.resized.is_some();
+            if entry.position >= floor && has_effect && !has_spared_name && !has_spared_length {
+                losses.push(Loss::Entry {
+                    position: entry.position,
+                });
+            }
+        }
+        losses
+    }
+
+    /// Returns the unsynced changes of the point's file, the newest first.
+    fn own_changes(&self) -> impl Iterator<Item = &Pending> {
+        let file = self.point.file.filter(|file| !self.is_spared(*file));
+        changes_of(self.model, self.point.disk, file, floor(self.model))
+    }
+
+    fn own_writes(&self) -> impl Iterator<Item = &Range<u64>> {
+        self.own_changes().filter_map(written)
+    }
+
+    /// Loses all unsynced writes to these bytes of the point's file. Its length survives.
+    fn bytes_within(&self, range: &Range<u64>, leaves_old_blocks: bool) -> Vec<Loss> {
+        let losses = self.own_changes().filter_map(|change| {
+            let bytes = common(written(change)?, range);
+            (!bytes.is_empty()).then_some(Loss::Bytes {
+                position: change.position,
+                bytes,
+                leaves_old_blocks,
+            })
+        });
+        losses.collect()
+    }
+
+    /// Tears the newest write that has changed bytes on both sides of the end of a sector.
+    fn tear(&self, cuts_file: bool, random: u64) -> Option<Vec<Loss>> {
+        for change in self.own_changes().take(RECENT) {
+            let Effect::Write {
+                bytes, old_length, ..
+            } = &change.effect
+            else {
+                continue;
+            };
+            let Some(changed) = self.changed_bytes(change) else {
+                continue;
+            };
+
+            // A cut can only come behind the old end of the file.
+            let lowest = if cuts_file { *old_length } else { 0 };
+            let first = changed.start.max(lowest) / SECTOR + 1;
+            let ends_of_sectors = ((changed.end - 1) / SECTOR + 1).saturating_sub(first);
+            if ends_of_sectors == 0 {
+                continue;
+            }
+
+            let tear = (first + random % ends_of_sectors) * SECTOR;
+            let position = change.position;
+            let mut losses = vec![Loss::Bytes {
+                position,
+                bytes: tear..bytes.end,
+                leaves_old_blocks: false,
+            }];
+            losses.extend(cuts_file.then_some(Loss::Growth {
+                position,
+                length: tear,
+            }));
+            return Some(losses);
+        }
+        None
+    }
+
+    /// Returns the range from the first to the last byte that a write has changed. A database often writes a whole page to
+    /// change a few bytes of it, and a tear beside those bytes would test nothing.
+    fn changed_bytes(&self, change: &Pending) -> Option<Range<u64>> {
+        let Effect::Write { bytes, before, .. } = &change.effect else {
+            return None;
+        };
+        if !crosses(bytes, SECTOR) {
+            return None;
+        }
+        if bytes.end - bytes.start > MOST_COMPARED {
+            return Some(bytes.clone());
+        }
+
+        let store = &self.model.store;
+        let file = self.point.file?;
+        let mut old = Content::default();
+        old.restore(bytes, before);
+        let old = store.bytes_of(file, &old, bytes).ok()?;
+        let new = &self.model.image.file(file, &store.first).content;
+        let new = store.bytes_of(file, new, bytes).ok()?;
+
+        let first = old.iter().zip(&new).position(|(old, new)| old != new)?;
+        let last = old.iter().zip(&new).rposition(|(old, new)| old != new)?;
+        Some(bytes.start + first as u64..bytes.start + last as u64 + 1)
+    }
+}

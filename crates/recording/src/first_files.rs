@@ -1,0 +1,127 @@
+//! The files that the disks had when the recording began. They are copied once, and never change.
+
+use std::collections::HashMap;
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use stdx::files;
+
+use crate::event::{FileId, FileKind, Name};
+
+/// The recording's number for each inode of the file system below the disks.
+pub(crate) type Inodes = HashMap<u64, FileId>;
+
+#[derive(Debug)]
+pub(crate) struct FirstFile {
+    /// Path of its copy.
+    pub(crate) path: PathBuf,
+    pub(crate) kind: FileKind,
+    pub(crate) length: u64,
+    /// Empty for the top directory of a disk.
+    pub(crate) names: Vec<Name>,
+}
+
+/// The first files of all disks. Their numbers are the lowest ones.
+#[derive(Debug, Default)]
+pub(crate) struct FirstFiles {
+    files: Vec<FirstFile>,
+    by_name: HashMap<Name, FileId>,
+    /// The top directory of each disk.
+    pub(crate) roots: Vec<FileId>,
+}
+
+impl FirstFiles {
+    /// Copies the files below each of `roots` into `directory`. Also returns the inodes of the originals.
+    pub(crate) fn copy(roots: &[&Path], directory: &Path) -> io::Result<(FirstFiles, Inodes)> {
+        let mut first = FirstFiles::default();
+        let mut inodes = Inodes::new();
+        for (disk, root) in roots.iter().enumerate() {
+            let copy = directory.join(disk.to_string());
+            files::copy(root, &copy, &mut |_, _| Ok(true))?;
+            let id = first.add(root, copy, None, &mut inodes)?;
+            first.roots.push(id);
+        }
+        Ok((first, inodes))
+    }
+
+    /// Adds a file, and all files below it.
+    fn add(
+        &mut self,
+        original: &Path,
+        copy: PathBuf,
+        name: Option<Name>,
+        inodes: &mut Inodes,
+    ) -> io::Result<FileId> {
+        let metadata = fs::symlink_metadata(original)?;
+        let next = FileId(self.files.len() as u32);
+        let id = *inodes.entry(metadata.ino()).or_insert(next);
+        if id == next {
+            self.files.push(FirstFile {
+                path: copy.clone(),
+                kind: FileKind::of(original)?,
+                length: if metadata.is_file() {
+                    metadata.len()
+                } else {
+                    0
+                },
+                names: Vec::new(),
+            });
+        }
+        if let Some(name) = name {
+            self.files[id.0 as usize].names.push(name.clone());
+            self.by_name.insert(name, id);
+        }
+
+        if metadata.is_dir() {
+            for entry in fs::read_dir(original)? {
+                let entry = entry?;
+                let name = Name {
+                    directory: id,
+                    name: entry.file_name().into(),
+                };
+                let inner = copy.join(entry.file_name());
+                self.add(&entry.path(), inner, Some(name), inodes)?;
+            }
+        }
+        Ok(id)
+    }
+
+    /// Returns `None` for a file that was created during the recording.
+    pub(crate) fn get(&self, file: FileId) -> Option<&FirstFile> {
+        self.files.get(file.0 as usize)
+    }
+
+    pub(crate) fn named(&self, name: &Name) -> Option<FileId> {
+        self.by_name.get(name).copied()
+    }
+
+    /// Returns the lowest number that no first file has.
+    pub(crate) fn end(&self) -> FileId {
+        FileId(self.files.len() as u32)
+    }
+
+    pub(crate) fn ids(&self) -> impl Iterator<Item = FileId> + use<> {
+        (0..self.end().0).map(FileId)
+    }
+}
+
+impl FileKind {
+    /// Reads the type of a file, without following a symbolic link.
+    pub(crate) fn of(path: &Path) -> io::Result<FileKind> {
+        let metadata = fs::symlink_metadata(path)?;
+        Ok(if metadata.is_file() {
+            FileKind::Regular
+        } else if metadata.is_dir() {
+            FileKind::Directory
+        } else if metadata.is_symlink() {
+            FileKind::Symlink(fs::read_link(path)?)
+        } else {
+            FileKind::Special {
+                mode: metadata.mode(),
+                device: metadata.rdev(),
+            }
+        })
+    }
+}

@@ -1,0 +1,39 @@
+//! Records the calls of disks, and builds the files that a crash would have left.
+//!
+//! ```text
+//! Recorder ─► Recording ─► Timeline ─► Choice ─► State ─► Workspace ─► a copy starts on the files
+//!                           (points)               ▲                        │ fails
+//!                                                  └────── find_cause ◄─────┘
+//! ```
+//!
+//! Only [`Recorder`] and [`Workspace`] write files. All other types are pure functions of a recording.
+
+mod attributes;
+mod calls;
+mod cause;
+mod choice;
+mod content;
+mod event;
+mod first_files;
+mod model;
+mod recorder;
+mod state;
+mod store;
+#[cfg(test)]
+mod tests;
+mod timeline;
+mod workspace;
+
+pub use attributes::Attributes;
+pub use calls::{Description, Operations};
+pub use cause::find_cause;
+pub use choice::{Candidate, Choice, Coverage, Outcome, Rules, Spares, Survivors};
+pub use content::Source;
+pub use event::{
+    Answer, Change, DiskEvent, FileId, FileKind, Mark, Name, Position, Reply, SyncCall,
+    SyncOutcome, Watched,
+};
+pub use recorder::{DiskRecorder, End, Limits, Recorder, Recording, Writer};
+pub use state::{Crashed, State};
+pub use timeline::{Cut, Timeline};
+pub use workspace::Workspace;

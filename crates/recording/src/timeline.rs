@@ -1,0 +1,275 @@
+//! A finished recording, with quick access to the disks at each of its positions.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::event::{Answer, Body, Change, DiskEvent, Event, FileId, Mark, Position};
+use crate::model::Model;
+use crate::model::image::Image;
+use crate::recorder::{End, Recording};
+use crate::state::{Crashed, State};
+use crate::store::Store;
+
+/// Number of checkpoints of a long recording. A state replays only the events since the last checkpoint before it.
+const CHECKPOINTS: usize = 64;
+
+/// Fewest events between two checkpoints.
+const LEAST_DISTANCE: usize = 512;
+
+/// The disks of one cluster through time.
+#[derive(Debug)]
+pub struct Timeline {
+    recording: Recording,
+    /// For a copy: the timeline that has the events before its crash.
+    parent: Option<Arc<Timeline>>,
+    checkpoints: Vec<Model>,
+    last: Model,
+    /// For each file with writes through a memory map, the positions at which the kernel may have had dirty pages.
+    mapped: BTreeMap<FileId, Range<Position>>,
+    /// The positions at which a command ran.
+    commands: Vec<Range<Position>>,
+}
+
+/// The part of a cluster's history that comes before a crash.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Cut {
+    /// The operations that the history invokes before this index had begun.
+    pub invoked_before: u64,
+    /// Indices of the invocations among them that had no reply yet.
+    pub open: Vec<u64>,
+    /// True if a write had been acknowledged.
+    pub has_acknowledged_write: bool,
+}
+
+impl Timeline {
+    /// Takes the recording of a run's own cluster.
+    pub fn new(recording: Recording) -> Timeline {
+        let start = Model::new(recording.store.clone());
+        Timeline::replay(recording, None, start)
+    }
+
+    pub(crate) fn of_copy(
+        recording: Recording,
+        parent: Arc<Timeline>,
+        crashed: &Crashed,
+    ) -> Timeline {
+        Timeline::replay(recording, Some(parent), crashed.after.clone())
+    }
+
+    fn replay(recording: Recording, parent: Option<Arc<Timeline>>, mut model: Model) -> Timeline {
+        let distance = LEAST_DISTANCE.max(recording.events.len() / CHECKPOINTS);
+        let mut checkpoints = vec![model.clone()];
+        for (count, event) in (1_usize..).zip(&recording.events) {
+            model.apply(event);
+            if count.is_multiple_of(distance) {
+                checkpoints.push(model.clone());
+            }
+        }
+
+        Timeline {
+            mapped: mapped_files(&recording),
+            commands: command_times(&recording),
+            recording,
+            parent,
+            checkpoints,
+            last: model,
+        }
+    }
+
+    pub(crate) fn store(&self) -> &Arc<Store> {
+        &self.recording.store
+    }
+
+    pub(crate) fn is_of_copy(&self) -> bool {
+        self.parent.is_some()
+    }
+
+    /// Returns the reason why the recording lacks the end of its run. `None` if it is complete.
+    pub fn early_end(&self) -> Option<End> {
+        self.recording.end
+    }
+
+    /// Returns the time of the last event, in nanoseconds since the run began.
+    pub fn end_ns(&self) -> u64 {
+        self.last.now_ns + self.recording.pause_ns
+    }
+
+    pub(crate) fn first_model(&self) -> Model {
+        self.checkpoints[0].clone()
+    }
+
+    pub(crate) fn last_image(&self) -> &Image {
+        &self.last.image
+    }
+
+    /// Returns its own events, without those of its parent.
+    pub(crate) fn events(&self) -> impl DoubleEndedIterator<Item = (Position, &Event)> {
+        let first = self.recording.first;
+        let events = self.recording.events.iter().enumerate();
+        events.map(move |(offset, event)| (first + offset, event))
+    }
+
+    pub(crate) fn positions(&self) -> Range<Position> {
+        self.recording.first..self.last.position
+    }
+
+    pub(crate) fn event(&self, position: Position) -> &Event {
+        match &self.parent {
+            Some(parent) if position < self.recording.first => parent.event(position),
+            _ => &self.recording.events[position - self.recording.first],
+        }
+    }
+
+    pub(crate) fn model_at(&self, position: Position) -> Model {
+        if let Some(parent) = self
+            .parent
+            .as_ref()
+            .filter(|_| position < self.recording.first)
+        {
+            return parent.model_at(position);
+        }
+        let later = self
+            .checkpoints
+            .partition_point(|checkpoint| checkpoint.position <= position);
+        let mut model = self.checkpoints[later - 1].clone();
+        while model.position < position {
+            model.apply(self.event(model.position));
+        }
+        model
+    }
+
+    /// Returns the files that its own events have created or changed.
+    pub(crate) fn changed_files(&self) -> BTreeSet<FileId> {
+        let mut files = BTreeSet::new();
+        for (_, event) in self.events() {
+            match &event.body {
+                Body::Disk {
+                    event: DiskEvent::Change(change),
+                    ..
+                } => files.extend(change.file()),
+                Body::Disk {
+                    event: DiskEvent::Settled(changes),
+                    ..
+                } => files.extend(changes.iter().filter_map(Change::file)),
+                _ => {}
+            }
+        }
+        files
+    }
+
+    /// Returns the disks right after a crash.
+    pub fn crash(&self, state: State) -> Crashed {
+        Crashed::new(self.model_at(state.position), state)
+    }
+
+    /// Returns the time of a crash, in nanoseconds since the run began.
+    pub fn time_ns(&self, state: &State) -> u64 {
+        self.event(state.event).at_ns + self.recording.pause_ns
+    }
+
+    /// Returns the part of this cluster's own history that comes before a crash.
+    pub fn cut(&self, state: &State) -> Cut {
+        let mut cut = Cut::default();
+        let mut open = BTreeSet::new();
+        for (_, event) in self.events().take_while(|(at, _)| *at < state.position) {
+            match &event.body {
+                Body::Mark(Mark::Request(invocation)) => {
+                    open.insert(*invocation);
+                    cut.invoked_before = cut.invoked_before.max(invocation + 1);
+                }
+                Body::Mark(Mark::Reply(reply)) => {
+                    open.remove(&reply.invocation);
+                    cut.has_acknowledged_write |=
+                        matches!(reply.answer, Answer::Write | Answer::Delete);
+                }
+                _ => cut.has_acknowledged_write |= self.is_output(event),
+            }
+        }
+        cut.open = open.into_iter().collect();
+        cut
+    }
+
+    /// Returns true if a command of the test has written to its own disk, which is how a command acknowledges its work.
+    pub(crate) fn is_output(&self, event: &Event) -> bool {
+        matches!(
+            &event.body,
+            Body::Disk { disk, event: DiskEvent::Change(change) }
+                if *disk >= self.store().nodes && !matches!(change, Change::Attributes { .. })
+        )
+    }
+
+    /// Returns the files whose mapped pages may have been dirty at a position. A kill keeps such pages, but only the kernel
+    /// knew them.
+    pub(crate) fn mapped_at(&self, position: Position) -> impl Iterator<Item = FileId> {
+        let mapped = self.mapped.iter();
+        mapped.filter_map(move |(file, dirty)| dirty.contains(&position).then_some(*file))
+    }
+
+    /// Returns true if a command ran at a position. It would have finished its work after a kill of the nodes.
+    pub(crate) fn has_command_at(&self, position: Position) -> bool {
+        let later = self.commands.partition_point(|time| time.end <= position);
+        self.commands
+            .get(later)
+            .is_some_and(|time| time.contains(&position))
+    }
+
+    /// Returns true if the recording has all that a kill at this position would leave.
+    pub(crate) fn can_kill_at(&self, position: Position) -> bool {
+        self.mapped_at(position).next().is_none() && !self.has_command_at(position)
+    }
+}
+
+fn mapped_files(recording: &Recording) -> BTreeMap<FileId, Range<Position>> {
+    let mut created = HashMap::new();
+    let mut mapped = BTreeMap::new();
+    for (position, event) in (recording.first..).zip(&recording.events) {
+        let Body::Disk {
+            event: DiskEvent::Change(change),
+            ..
+        } = &event.body
+        else {
+            continue;
+        };
+        match change {
+            Change::Created { file, .. } => drop(created.insert(*file, position)),
+            Change::Written {
+                file,
+                is_mapped: true,
+                ..
+            } => {
+                let since = created.get(file).map_or(0, |created| created + 1);
+                mapped.insert(*file, since..position + 1);
+            }
+            _ => {}
+        }
+    }
+
+    for (_, file) in &recording.mapped_after_end {
+        mapped.insert(*file, 0..Position::MAX);
+    }
+    mapped
+}
+
+fn command_times(recording: &Recording) -> Vec<Range<Position>> {
+    let mut times: Vec<Range<Position>> = Vec::new();
+    let mut running = 0_usize;
+    for (position, event) in (recording.first..).zip(&recording.events) {
+        match event.body {
+            Body::Mark(Mark::CommandBegins) => {
+                if running == 0 {
+                    times.push(position + 1..Position::MAX);
+                }
+                running += 1;
+            }
+            Body::Mark(Mark::CommandEnds) if running > 0 => {
+                running -= 1;
+                if let Some(time) = times.last_mut().filter(|_| running == 0) {
+                    time.end = position + 1;
+                }
+            }
+            _ => {}
+        }
+    }
+    times
+}

@@ -1,0 +1,209 @@
+//! Passes the calls of a disk on to a [`recording`], which names files by their inodes below the mount.
+
+use std::fs::File;
+use std::ops::Range;
+use std::sync::Arc;
+
+use recording::{
+    Attributes, Change, DiskEvent, DiskRecorder, End, Position, SyncCall, SyncOutcome, Writer,
+};
+
+use super::journal::Step;
+use super::tree::{Id, Name, Tree};
+use super::unsynced::{PAGE, read};
+
+/// The recorder of one disk. Its methods do nothing while the disk is not recorded.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Recorded(Option<DiskRecorder>);
+
+impl Recorded {
+    pub(super) fn new(recorder: DiskRecorder) -> Recorded {
+        Recorded(Some(recorder))
+    }
+
+    fn writer(&self) -> Option<Writer<'_>> {
+        self.0.as_ref().map(DiskRecorder::writer)
+    }
+
+    pub(super) fn push(&self, event: DiskEvent) -> Option<Position> {
+        self.writer()?.push(event)
+    }
+
+    /// Ends the recording, because files change without a call.
+    pub(super) fn lose_track(&self) {
+        if let Some(mut writer) = self.writer() {
+            writer.end(End::Untracked);
+        }
+    }
+
+    pub(super) fn write(&self, inode: u64, offset: u64, data: &[u8], is_mapped: bool) {
+        if let Some(mut writer) = self.writer().filter(|_| !data.is_empty())
+            && let Some(change) = writer.written(inode, offset, data, is_mapped)
+        {
+            writer.push(DiskEvent::Change(change));
+        }
+    }
+
+    pub(super) fn punch(&self, inode: u64, bytes: Range<u64>) -> Option<Position> {
+        let mut writer = self.writer().filter(|_| !bytes.is_empty())?;
+        let change = Change::Written {
+            file: writer.file(inode)?,
+            bytes,
+            source: None,
+            is_mapped: false,
+        };
+        writer.push(DiskEvent::Change(change))
+    }
+
+    pub(super) fn resize(&self, tree: &Tree, id: Id, length: u64) -> Option<Position> {
+        let mut writer = self.writer()?;
+        let file = writer.file(tree.inode_below(id)?)?;
+        writer.push(DiskEvent::Change(Change::Resized { file, length }))
+    }
+
+    pub(super) fn attributes(&self, tree: &Tree, id: Id) -> Option<Position> {
+        let mut writer = self.writer()?;
+        let change = Change::Attributes {
+            file: writer.file(tree.inode_below(id)?)?,
+            attributes: Arc::new(Attributes::read(&tree.path(id).ok()?).ok()?),
+        };
+        writer.push(DiskEvent::Change(change))
+    }
+
+    pub(super) fn sync(
+        &self,
+        inode: Option<u64>,
+        bytes: Range<u64>,
+        only_data: bool,
+        outcome: SyncOutcome,
+    ) -> Option<Position> {
+        let mut writer = self.writer()?;
+        let event = DiskEvent::Sync {
+            call: if only_data {
+                SyncCall::Fdatasync
+            } else {
+                SyncCall::Fsync
+            },
+            file: Some(writer.file(inode?)?),
+            bytes,
+            outcome,
+        };
+        writer.push(event)
+    }
+
+    /// Records that ext4 writes a file before it commits the entry at `before`.
+    pub(super) fn flush(&self, tree: &Tree, id: Id, before: Option<Position>) -> Option<Position> {
+        let mut writer = self.writer()?;
+        let file = writer.file(tree.inode_below(id)?)?;
+        writer.push(DiskEvent::Flushed { file, before })
+    }
+
+    /// Records a new file, which has no name if it was made with `O_TMPFILE`.
+    pub(super) fn create(&self, tree: &Tree, id: Id, name: Option<&Name>) -> Option<Position> {
+        self.change_names(|writer| {
+            let name = match name {
+                Some(name) => Some(recorded_name(writer, tree, name)?),
+                None => None,
+            };
+            writer.created(tree.inode_below(id)?, &tree.path(id).ok()?, name)
+        })
+    }
+
+    /// Records any other change of names.
+    pub(super) fn step(&self, tree: &Tree, step: &Step) -> Option<Position> {
+        self.change_names(|writer| change_of(writer, tree, step))
+    }
+
+    fn change_names(
+        &self,
+        change: impl FnOnce(&mut Writer<'_>) -> Option<Change>,
+    ) -> Option<Position> {
+        let mut writer = self.writer()?;
+        let Some(change) = change(&mut writer) else {
+            writer.end(End::Untracked);
+            return None;
+        };
+        writer.push(DiskEvent::Change(change))
+    }
+
+    /// Returns the changes by which a power loss has undone a step.
+    pub(super) fn undone(&self, tree: &Tree, step: &Step) -> Vec<Change> {
+        let Some(writer) = self.writer() else {
+            return Vec::new();
+        };
+        let reverse = match step.clone() {
+            Step::Added(file, name) => vec![Step::Removed(file, name)],
+            Step::Removed(file, name) => vec![Step::Added(file, name)],
+            Step::Renamed {
+                file,
+                from,
+                to,
+                replaced,
+            } => {
+                let mut steps = vec![Step::Renamed {
+                    file,
+                    from: to.clone(),
+                    to: from,
+                    replaced: None,
+                }];
+                steps.extend(replaced.map(|replaced| Step::Added(replaced, to)));
+                steps
+            }
+            exchange @ Step::Exchanged(_) => vec![exchange],
+            Step::Resized(_) => Vec::new(),
+        };
+        let changes = reverse.iter().map(|step| change_of(&writer, tree, step));
+        changes.flatten().collect()
+    }
+
+    /// Returns the changes that give a file the length and the pages which a power loss has left.
+    pub(super) fn restored(&self, inode: u64, file: &File, pages: &[u64]) -> Vec<Change> {
+        let Some(mut writer) = self.writer() else {
+            return Vec::new();
+        };
+        let Some((id, metadata)) = writer.file(inode).zip(file.metadata().ok()) else {
+            return Vec::new();
+        };
+
+        let mut changes = vec![Change::Resized {
+            file: id,
+            length: metadata.len(),
+        }];
+        for offset in pages.iter().map(|page| page * PAGE) {
+            match read(file, offset, PAGE as usize) {
+                Ok(data) if data.is_empty() => {}
+                Ok(data) => changes.extend(writer.written(inode, offset, &data, false)),
+                Err(_) => writer.end(End::Untracked),
+            }
+        }
+        changes
+    }
+}
+
+fn recorded_name(writer: &Writer<'_>, tree: &Tree, name: &Name) -> Option<recording::Name> {
+    writer.name(tree.inode_below(name.folder)?, &name.name)
+}
+
+fn change_of(writer: &Writer<'_>, tree: &Tree, step: &Step) -> Option<Change> {
+    let file = writer.file(tree.inode_below(step.files().next()?)?)?;
+    Some(match step {
+        Step::Added(_, name) => Change::Linked {
+            file,
+            name: recorded_name(writer, tree, name)?,
+        },
+        Step::Removed(_, name) => Change::Removed {
+            file,
+            name: recorded_name(writer, tree, name)?,
+        },
+        Step::Renamed { from, to, .. } => Change::Renamed {
+            file,
+            from: recorded_name(writer, tree, from)?,
+            to: recorded_name(writer, tree, to)?,
+        },
+        Step::Exchanged([(_, one), (_, other)]) => Change::Exchanged {
+            one: recorded_name(writer, tree, one)?,
+            other: recorded_name(writer, tree, other)?,
+        },
+        Step::Resized(_) => return None,
+    })
+}

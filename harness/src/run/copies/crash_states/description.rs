@@ -1,0 +1,184 @@
+//! Turns a state of a recording into its record.
+
+use std::sync::Arc;
+
+use checker::Event;
+use recording::{Crashed, Description, Timeline};
+use sandbox_types::disk::DiskCall;
+use sandbox_types::disk::crash::{CallKind, CrashCause};
+use workloads::ledger::{self, Effect};
+
+use records::node::NodeId;
+use records::run::calls;
+use records::run::copies::Cut;
+use records::run::crash_states::{Crash, CrashState, Moment, Recorded};
+use records::run::load::StoredRun;
+
+/// A copy whose own recording has crash points.
+pub(super) struct EarlierCopy {
+    /// The state on which it has started.
+    pub(super) state: CrashState,
+    pub(super) cut: Cut,
+    pub(super) events: Vec<Event>,
+    /// True if it has started on the files of an unfinished or unsynced first start, before any acknowledgement.
+    pub(super) has_nothing_at_stake: bool,
+}
+
+/// A timeline, with the history that belongs to it.
+#[derive(Clone)]
+pub(super) struct Source {
+    pub(super) timeline: Arc<Timeline>,
+    /// `None` for the run's own timeline.
+    pub(super) copy: Option<Arc<EarlierCopy>>,
+}
+
+impl Source {
+    /// Returns the event with an index of its history.
+    fn event(&self, run: &StoredRun, index: u64) -> Option<Event> {
+        let index = index as usize;
+        match &self.copy {
+            Some(copy) => copy.events.get(index).cloned(),
+            None => {
+                (index < run.history.columns().len()).then(|| run.history.columns().event(index))
+            }
+        }
+    }
+
+    /// Names the operation that its history invokes at an index: `the write of 1 to k1`.
+    pub(super) fn operation(&self, run: &StoredRun, index: u64) -> String {
+        let Some(invocation) = self.event(run, index) else {
+            return "an operation".into();
+        };
+        let verb = &invocation.f;
+        match (
+            &ledger::writes(&invocation, &invocation)[..],
+            &invocation.key,
+        ) {
+            ([(key, Effect::Delete)], _) => format!("the delete of {key}"),
+            ([(key, Effect::Append(value))], _) => format!("the append of {value} to {key}"),
+            ([(key, effect)], _) => format!(
+                "the write of {} to {key}",
+                effect.value().unwrap_or_default()
+            ),
+            ([(first, _), others @ ..], _) => format!(
+                "a transaction with {} writes, the first to {first}",
+                others.len() + 1
+            ),
+            ([], Some(key)) => format!("the {verb} of {key}"),
+            ([], None) if calls::is_call(verb) => format!("the command {verb}"),
+            ([], None) if verb == "txn" => "a transaction that only reads".into(),
+            ([], None) => format!("a {verb}"),
+        }
+    }
+
+    /// Describes a state with all that a copy needs. [`Source::explain`] adds what a reader needs.
+    pub(super) fn describe(
+        &self,
+        run: &StoredRun,
+        crashed: &Crashed,
+        number: u32,
+        kind: &str,
+    ) -> CrashState {
+        let description = Description {
+            timeline: &self.timeline,
+            crashed,
+            operations: &|index| self.operation(run, index),
+        };
+        let name = |disk: usize| NodeId(disk as u16 + 1).to_string();
+        let lost = description.lost().into_iter().enumerate();
+        let lost = lost.filter(|(_, lost)| !lost.is_empty());
+
+        // The others are a majority that lacks the value. They must be enough.
+        let minority = description.minority_with_write().unwrap_or_default();
+        let layout = run.plan.layout();
+        let is_minority =
+            |disk: &usize| 2 * minority.len() < layout.peers_of(NodeId(*disk as u16 + 1)).len();
+        let late_nodes = minority.iter().filter(|disk| is_minority(disk));
+
+        let first_crash = self.copy.as_ref().map(|copy| Box::new(copy.state.clone()));
+        CrashState {
+            number,
+            at_ns: first_crash
+                .as_ref()
+                .map_or(self.timeline.time_ns(crashed.state()), |first| first.at_ns),
+            crash: if crashed.state().is_power_loss() {
+                Crash::PowerLoss
+            } else {
+                Crash::Kill
+            },
+            moment: self.moment(run, &description),
+            lost: lost.map(|(disk, lost)| (name(disk), lost)).collect(),
+            late_nodes: late_nodes.map(|disk| name(*disk)).collect(),
+            recorded: Some(Recorded {
+                kind: kind.into(),
+                point: description.crash_point(),
+                calls: Vec::new(),
+                cause: None,
+                first_crash,
+            }),
+        }
+    }
+
+    /// Adds the last calls and the cause to the description of a failed state.
+    pub(super) fn explain(
+        &self,
+        run: &StoredRun,
+        crashed: &Crashed,
+        state: &mut CrashState,
+        cause: Option<CrashCause>,
+    ) {
+        let description = Description {
+            timeline: &self.timeline,
+            crashed,
+            operations: &|index| self.operation(run, index),
+        };
+        if let Some(recorded) = &mut state.recorded {
+            recorded.calls = description.last_calls();
+            recorded.cause = cause;
+        }
+    }
+
+    fn moment(&self, run: &StoredRun, description: &Description<'_>) -> Moment {
+        let node = NodeId(description.disk() as u16 + 1).to_string();
+        let point = description.crash_point();
+        let path = point
+            .as_ref()
+            .map(|point| point.to.as_ref().unwrap_or(&point.subject).clone());
+
+        let call = match point.map_or(CallKind::Write, |point| point.call) {
+            CallKind::Create => DiskCall::Create,
+            CallKind::Delete => DiskCall::Delete,
+            CallKind::Rename | CallKind::Exchange => DiskCall::Rename,
+            CallKind::Write | CallKind::MappedWrite | CallKind::Output => DiskCall::Write,
+            CallKind::Truncate => DiskCall::Truncate,
+            CallKind::Fsync | CallKind::Fdatasync | CallKind::Syncfs => DiskCall::Sync,
+            CallKind::Reply => return self.reply(run, description, node),
+        };
+        Moment::Step {
+            node,
+            call,
+            path: path.unwrap_or_default(),
+        }
+    }
+
+    fn reply(&self, run: &StoredRun, description: &Description<'_>, node: String) -> Moment {
+        let invocation = description
+            .answered_invocation()
+            .and_then(|index| self.event(run, index));
+        let (key, value) = invocation.map_or((String::new(), None), |invocation| {
+            match ledger::writes(&invocation, &invocation).pop() {
+                Some((key, effect)) => (key.into(), effect.value()),
+                None => (invocation.key.as_deref().unwrap_or_default().into(), None),
+            }
+        });
+        let lost = description.lost().into_iter().nth(description.disk());
+        let file = lost.and_then(|lost| Some(lost.files.first()?.path.clone()));
+
+        Moment::Reply {
+            key,
+            value,
+            durable_on: description.minority_with_write().map_or(0, <[usize]>::len),
+            unsynced: file.map(|file| (node, file)),
+        }
+    }
+}
