@@ -3,6 +3,7 @@
 mod assertions;
 mod commands;
 mod containers;
+mod crash;
 mod effects;
 mod failures;
 mod findings;
@@ -112,7 +113,7 @@ mod real {
         suite.harness(
             &format!("{flags} --time 20 --setting sync=off"),
             1,
-            &["finally_read_back.sh:9"],
+            &["eventually_read_back.sh:9"],
         );
         assert!(
             suite

@@ -196,6 +196,11 @@ pub trait SavedFiles: Sync {
         Vec::new()
     }
 
+    /// Returns the same for the verb `status`.
+    fn status_request(&self, _node: NodeId) -> Option<Exchange> {
+        None
+    }
+
     /// Returns the same for a test that succeeds once the node serves.
     fn readiness(&self, _node: NodeId) -> Vec<Exchange> {
         Vec::new()

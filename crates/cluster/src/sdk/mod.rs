@@ -4,6 +4,7 @@
 
 mod calm;
 mod examples;
+mod in_copy;
 mod inbox;
 mod scripts;
 mod tally;
@@ -34,6 +35,7 @@ use stdx::sync::lock;
 use tally::Tally;
 
 pub use calm::{Calm, Permission};
+pub use in_copy::CopyAssertions;
 
 const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/libvoidstar.so"));
 /// Path of the run's directory `sdk` in the sandbox and in images. The library knows it, too.

@@ -12,7 +12,7 @@ use super::inbox::{Replaced, Tail};
 use super::tally::Tally;
 use records::run::assertions::Origin;
 
-const NAME: &str = "sdk.jsonl";
+pub(super) const NAME: &str = "sdk.jsonl";
 
 /// Reader of each file that bears that name.
 pub(super) struct ScriptOutput {

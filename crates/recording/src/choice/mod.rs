@@ -89,7 +89,7 @@ pub enum Outcome {
 }
 
 /// How much of a run's own crash states was tested.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Coverage {
     /// The kinds of crash points with a tested state.
     pub tested_kinds: Vec<Arc<str>>,
@@ -101,6 +101,8 @@ pub struct Coverage {
     pub tested_points: usize,
     /// True if each state has had its turn.
     pub is_complete: bool,
+    /// Share of the states that have had their turn, from 0 to 1.
+    pub share_of_turns: f64,
     /// Number of turns at which a kill could not be simulated, because mapped pages may have been dirty.
     pub mapped_kills: usize,
     /// The same because a command ran.
@@ -145,6 +147,8 @@ pub struct Choice<T> {
     series: Vec<Series<T>>,
     numbers: HashMap<(Arc<str>, Survivors), usize>,
     sources: usize,
+    /// Number of the states of the run's own timeline.
+    own_states: usize,
     tried: HashSet<Identity>,
     /// For each timeline and set of files, the most promises with which a copy has passed.
     passed: HashMap<(usize, u64), u32>,
@@ -169,6 +173,7 @@ impl<T: Clone> Choice<T> {
             series: Vec::new(),
             numbers: HashMap::new(),
             sources: 0,
+            own_states: 0,
             tried: HashSet::new(),
             passed: HashMap::new(),
             tested_points: HashSet::new(),
@@ -200,6 +205,9 @@ impl<T: Clone> Choice<T> {
 
                 let number = self.series_of(&kind, survivors, timeline.is_of_copy());
                 for points in groups {
+                    if !timeline.is_of_copy() {
+                        self.own_states += points.len();
+                    }
                     let spread = Spread {
                         timeline: timeline.clone(),
                         context: context.clone(),
@@ -443,6 +451,16 @@ impl<T: Clone> Choice<T> {
         }
         coverage.tested_points = self.tested_points.len();
         coverage.is_complete = self.is_complete();
+
+        let own = self
+            .series
+            .iter()
+            .filter(|it| !self.kinds[it.kind].is_of_copy);
+        let left: usize = own
+            .flat_map(|series| &series.waiting)
+            .map(|spread| spread.left)
+            .sum();
+        coverage.share_of_turns = 1.0 - left as f64 / self.own_states.max(1) as f64;
         coverage
     }
 

@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::faults::damage::Damage;
+use crate::run::calls::Prefix;
 use crate::run::replica::StatusRule;
 use stdx::word::Word as _;
 
@@ -97,6 +98,11 @@ pub enum NotTested {
     CrashStates {
         /// The reason as a clause.
         reason: String,
+    },
+    /// A command or a check of the user has judged the run, but none of its crash states.
+    OnCrashStates {
+        /// Its name.
+        name: String,
     },
     /// A program printed faster than the harness could search, so some lines were dropped unseen.
     Log {
@@ -260,6 +266,17 @@ impl NotTested {
             ),
             NotTested::Backups { reason } => ("", "backups".into(), reason),
             NotTested::CrashStates { reason } => ("", "crash states".into(), reason),
+            NotTested::OnCrashStates { name } => {
+                let reason = match Prefix::of(name) {
+                    Some(Prefix::Finally) => {
+                        "a crash kills the drivers: if the command copes with that, name it eventually_"
+                    }
+                    _ => {
+                        "it did not pass in the run itself, it reads the records of a whole run, or no copy came so far"
+                    }
+                };
+                ("on crash states, ", name.clone(), reason)
+            }
             NotTested::Command { name, reason } => {
                 let reason = match reason {
                     Omission::NoTurn => "never got a turn",

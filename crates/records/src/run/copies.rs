@@ -6,6 +6,7 @@ use checker::Event;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::run::assertions::Assertion;
 use crate::run::calls::CheckResult;
 use crate::run::cause::Cause;
 use crate::run::run_end::RunEnd;
@@ -86,6 +87,9 @@ pub struct CopyRun {
     pub writes: usize,
     /// Its end. The fields about faults and files are empty.
     pub ending: RunEnd,
+    /// The assertions that its commands have broken.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub broken_assertions: Vec<Assertion>,
 }
 
 /// The part of a history that comes before a crash.

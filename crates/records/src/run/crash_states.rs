@@ -16,6 +16,9 @@ pub const DIRECTORY: &str = "crash-states";
 /// Directory in a failed state with the records of its run, which a replay needs.
 pub const RECORDS: &str = "records";
 
+/// Name of the script in a failed state that starts all nodes of a cluster.
+pub const START_ALL: &str = "start-all.sh";
+
 /// Returns the name of the script in a failed state that starts a node.
 pub fn script(node: &str) -> String {
     format!("start-{node}.sh")
@@ -77,6 +80,9 @@ pub struct Coverage {
     pub failed: usize,
     /// What kept states from being tested, each as a clause.
     pub limits: Vec<String>,
+    /// Names of the user's commands and checks that have decided on a copy.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub judged_by: BTreeSet<String>,
 }
 
 /// Counts of the acknowledged writes whose values the disks looked for.

@@ -112,7 +112,7 @@ fn has_wrong_clocks(plan: &Plan) -> bool {
 fn evidence(file: &CrashStatesFile, plan: &Plan) -> String {
     let states = counted(file.counts().started, "state");
     let mut clauses = match &file.coverage {
-        Some(coverage) => covered(coverage, &states),
+        Some(coverage) => covered(coverage, &states, plan),
         None => vec![format!(
             "tested {states} of {}",
             counted(file.kinds.len(), "kind")
@@ -133,7 +133,7 @@ fn evidence(file: &CrashStatesFile, plan: &Plan) -> String {
     text
 }
 
-fn covered(coverage: &Coverage, states: &str) -> Vec<String> {
+fn covered(coverage: &Coverage, states: &str, plan: &Plan) -> Vec<String> {
     let [from, to] = coverage.tested_ns.map(|time_ns| time_ns as f64 / 1e9);
     let points = counted(coverage.points, "crash point");
     let untested = &coverage.untested_kinds;
@@ -167,14 +167,17 @@ fn covered(coverage: &Coverage, states: &str) -> Vec<String> {
         }
         clauses.push(format!("not tested: {}", names.join(", ")));
     }
-    clauses.push(format!(
-        "{} followed an earlier crash, and {} got new writes",
-        counted(coverage.second_crashes, "state"),
-        match coverage.loaded_copies {
-            1 => "1 copy".into(),
-            copies => format!("{} copies", count(copies as u64)),
-        }
-    ));
+    // The program of `ordeal crash` does not run again in a copy.
+    if !plan.runs_one_program() {
+        clauses.push(format!(
+            "{} followed an earlier crash, and {} got new writes",
+            counted(coverage.second_crashes, "state"),
+            match coverage.loaded_copies {
+                1 => "1 copy".into(),
+                copies => format!("{} copies", count(copies as u64)),
+            }
+        ));
+    }
     clauses.extend(coverage.limits.iter().cloned());
     clauses
 }

@@ -124,6 +124,19 @@ impl Failure {
         self.crash_state.is_none().then_some(&self.evidence)
     }
 
+    /// Returns the keys of the database on which it shows.
+    pub(crate) fn data_keys(&self) -> Vec<&str> {
+        match &self.evidence {
+            Evidence::History(contradiction) => {
+                let lost = contradiction.lost_writes.iter().map(|write| &*write.key);
+                let wrong = contradiction.proof.key.as_deref();
+                wrong.into_iter().chain(lost).collect()
+            }
+            Evidence::OldKey(answer) => vec![&answer.key],
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns the operations of this run's history that contradict each other.
     pub(crate) fn contradiction(&self) -> Option<&Contradiction> {
         match self.own_evidence()? {

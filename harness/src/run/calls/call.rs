@@ -47,7 +47,9 @@ impl Ending {
     /// Returns the exit code of a call that has failed by itself.
     pub(super) fn failing_code(&self) -> Option<i32> {
         match self {
-            Ending::Exited(exit) => exit.status.code().filter(|code| *code != 0),
+            Ending::Exited(exit) | Ending::Doubted(exit) => {
+                exit.status.code().filter(|code| *code != 0)
+            }
             _ => None,
         }
     }
@@ -81,7 +83,8 @@ pub(super) struct Call {
     pub(super) node: Option<NodeId>,
     pub(super) began: Instant,
     pub(super) guest: Arc<Guest>,
-    inbox: (Arc<Sdk>, InboxId),
+    /// `None` in a copy.
+    inbox: Option<(Arc<Sdk>, InboxId)>,
     died: Option<Instant>,
 }
 
@@ -93,7 +96,6 @@ impl Call {
         name: &str,
         writer: &Writer<'_>,
     ) -> io::Result<Option<Call>> {
-        let sdk = cluster.sdk().ok_or(io::ErrorKind::Unsupported)?.clone();
         let (label, _) = writer.call.unwrap_or_default();
         let tool = Tool {
             name: format!("the command {name}"),
@@ -101,19 +103,25 @@ impl Call {
         };
         let output = Output::create(cluster.addresses(), tool, label)?;
         ask_for_backtraces(&mut command);
-        let (node, inbox) = (writer.node, sdk.equip(&mut command, writer)?);
+        let node = writer.node;
+        let inbox = match cluster.sdk() {
+            Some(sdk) => Some((sdk.clone(), sdk.equip(&mut command, writer)?)),
+            None => None,
+        };
         let guest = cluster
             .processes()
             .host(node, command, Some(label), output.path());
-        if !matches!(guest, Ok(Some(_))) {
-            sdk.close(inbox);
+        if let Some((sdk, id)) = &inbox
+            && !matches!(guest, Ok(Some(_)))
+        {
+            sdk.close(*id);
         }
         Ok(guest?.map(|guest| Call {
             output,
             node,
             began: Instant::now(),
             guest,
-            inbox: (sdk, inbox),
+            inbox,
             died: None,
         }))
     }
@@ -151,6 +159,8 @@ impl Drop for Call {
     fn drop(&mut self) {
         // A process that hangs in the kernel ends with the run.
         let _ = self.guest.tree.kill();
-        self.inbox.0.close(self.inbox.1);
+        if let Some((sdk, id)) = &self.inbox {
+            sdk.close(*id);
+        }
     }
 }

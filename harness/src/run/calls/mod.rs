@@ -2,6 +2,7 @@
 
 mod call;
 pub(super) mod checks;
+pub(super) mod in_copy;
 mod output;
 mod runner;
 pub(super) mod setup;

@@ -87,6 +87,8 @@ pub(super) struct Runner<'a> {
     last_number: u64,
     /// Describes a driver that did not end by itself.
     killed_driver: Option<(Shortfall, String)>,
+    /// True if the program of `ordeal crash` was killed. Its files are then those of a crash.
+    was_time_up: bool,
     /// Reasons why the run proves less than it should.
     unmet: Vec<Obligation>,
 }
@@ -146,6 +148,7 @@ impl<'a> Runner<'a> {
             lingering: Vec::new(),
             last_number: 0,
             killed_driver: None,
+            was_time_up: false,
             unmet: Vec::new(),
         })
     }
@@ -352,6 +355,7 @@ impl<'a> Runner<'a> {
                 .say("the time is up (--time), so the program is killed");
             // A process that hangs in the kernel ends with the run.
             let _ = self.running[&slot].call.guest.tree.kill();
+            self.was_time_up = true;
             self.end(slot, Ending::TimeUp);
         }
     }
@@ -491,7 +495,7 @@ impl<'a> Runner<'a> {
         if self.is_over() {
             // The harness may have killed the servers under it.
             Ending::CutOff
-        } else if prefix == Prefix::Finally && self.killed_driver.is_some() {
+        } else if prefix == Prefix::Finally && self.killed_driver.is_some() || self.was_time_up {
             Ending::Doubted(exit)
         } else if !prefix.runs_alone() && (running.was_impaired || is_impaired) {
             Ending::Impaired(exit)

@@ -161,6 +161,7 @@ impl Copies<'_> {
             first: first.run(),
             sample: SAMPLE,
             seed: 0,
+            judges: None,
             late_nodes: &[],
             load: Some(Load::SHORT),
             patience: Patience::Full,

@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 use crate::run::binaries::Binaries;
+use crate::run::calls::in_copy::Judges;
 use crate::run::images;
 use crate::run::options::RunOptions;
 use crate::run::phases::Testbed;
@@ -42,6 +43,8 @@ pub(super) struct Copies<'a> {
 struct Order<'a> {
     first: &'a StoredRun,
     past: &'a Past,
+    /// `None` if it runs none of the user's commands.
+    judges: Option<&'a Judges>,
     /// Number of the newest keys to read. As many others are read too.
     sample: usize,
     /// Chooses those others.
@@ -164,6 +167,7 @@ impl<'a> Copies<'a> {
             },
             order,
             for_clients: self.for_clients,
+            sdk: self.first.cluster.sdk().map(AsRef::as_ref),
             began: self.began_of(order.first, &copy.cluster),
         };
         steps.run().await

@@ -15,6 +15,7 @@ use workloads::{Generator, Op, native_queue};
 use super::operations::{Once, Sample};
 use super::{Load, Order, Patience};
 use crate::run::calls::checks::Checks;
+use crate::run::calls::in_copy::{Called, Host};
 use crate::run::pacing::Shared;
 use crate::run::phases::clients::Clients;
 use crate::run::phases::{Testbed, shutdown};
@@ -24,6 +25,7 @@ use cluster::copies::Origin;
 use cluster::deployment::Reports;
 use cluster::deployment::backups::BACKUP;
 use cluster::health::recovery::{self, FailedRecovery, Problem};
+use cluster::sdk::Sdk;
 use console::exit::Error;
 use records::run::cause::{self, Obstacle, Unrecovered};
 use records::run::copies::{CopyResult, CopyRun, Outcome};
@@ -50,6 +52,8 @@ pub(super) struct Steps<'a> {
     pub(super) testbed: Testbed<'a>,
     pub(super) order: &'a Order<'a>,
     pub(super) for_clients: &'a Handle,
+    /// The first run's.
+    pub(super) sdk: Option<&'a Sdk>,
     /// The start of the copy, counted from the start of the first run.
     pub(super) began: Duration,
 }
@@ -95,6 +99,11 @@ impl Steps<'_> {
 
         let end = self.take_all(&mut so_far).await.err();
         cluster.end_crash_points(None);
+        // As in the first run, the commands come last, because they may destroy the data.
+        let called = match end {
+            None => self.call_commands().await?,
+            Some(_) => Called::default(),
+        };
         for node in cluster.nodes() {
             cluster.processes().look_after(node);
         }
@@ -115,6 +124,10 @@ impl Steps<'_> {
                 time: event.time + self.began,
                 ..event
             }));
+        }
+        for event in called.events {
+            let index = events.len() as u64;
+            events.push(Event { index, ..event });
         }
         so_far.supervisor.shutdown().await;
         // The stacks of stuck nodes take seconds, and only a copy with its full time is kept.
@@ -150,6 +163,7 @@ impl Steps<'_> {
             events,
             writes: order.load.map_or(0, |load| load.writes),
             ending,
+            broken_assertions: called.broken,
             ..CopyRun::default()
         };
         if failed.is_some() && run.ending.node_failures.is_empty() && was_starved(cluster) {
@@ -209,6 +223,29 @@ impl Steps<'_> {
         } = self.testbed;
         let checks = Checks::of(cluster, plan, progress).filter(|_| self.order.runs_checks);
         checks.zip(self.order.first.ending.as_ref())
+    }
+
+    async fn call_commands(&self) -> Result<Called, Error> {
+        let Testbed { plan, cluster, .. } = self.testbed;
+        let (Some(judges), Some(sdk), Some(suite)) =
+            (self.order.judges, self.sdk, cluster.protocols().suite)
+        else {
+            return Ok(Called::default());
+        };
+
+        let full_limit = plan.limits().command.unwrap_or(suite.ends_within());
+        let host = Host {
+            cluster,
+            sdk,
+            began: self.began,
+            limit: match self.order.patience {
+                Patience::Full => full_limit,
+                Patience::Short(limit) => limit.min(full_limit),
+            },
+        };
+        judges
+            .run(&host, self.order.first, self.order.past.time_ns)
+            .await
     }
 
     /// Returns the time for one step.

@@ -68,6 +68,7 @@ pub struct Progress {
 struct OnScreen {
     /// Time of the last progress line, if the output is not a terminal.
     printed: Option<Instant>,
+    last_bar: Option<Instant>,
     dashboard: Dashboard,
     /// Number of dashboard lines on the screen. They must be erased before other text is printed.
     lines: usize,
@@ -75,6 +76,9 @@ struct OnScreen {
 
 /// Shortest time between two progress lines if the output is not a terminal.
 const LINE_EVERY: Duration = Duration::from_millis(4900);
+
+/// Shortest time between two drawings of a bar on a terminal.
+const BAR_EVERY: Duration = Duration::from_millis(250);
 
 /// Number of stored JSON objects above which every second snapshot is removed.
 const REMEMBERED: usize = 1_200;
@@ -173,6 +177,34 @@ impl Progress {
             }
         }
         self.send(message);
+    }
+
+    /// Returns true if it is time for the next [`Progress::bar`].
+    pub fn is_bar_due(&self) -> bool {
+        let every = if self.terminal { BAR_EVERY } else { LINE_EVERY };
+        let mut shown = lock(&self.shown);
+        let last = shown.last_bar.get_or_insert_with(Instant::now);
+        self.style == Style::People && last.elapsed() >= every
+    }
+
+    /// Shows which share of a long step is done. On a terminal, the next text replaces the bar.
+    pub fn bar(&self, share: f64, text: &str) {
+        let mut shown = lock(&self.shown);
+        shown.last_bar = Some(Instant::now());
+        let line = format!("{} {text}", bar(share, 20));
+        if !self.terminal {
+            return stdout::complain(&line);
+        }
+
+        // A line that wraps could not be erased.
+        let width = terminal::width().unwrap_or(120).saturating_sub(1);
+        let clear = away(&mut shown);
+        shown.lines = 1;
+        let _ = writeln!(
+            std::io::stderr(),
+            "{clear}{}",
+            String::from_iter(line.chars().take(width))
+        );
     }
 
     /// Sends the verdict to programs and to the live page. People read it on standard output.

@@ -25,9 +25,6 @@ use records::run::inspection::NoProof;
 use script::{Afterwards, Network, Start};
 use words::Words;
 
-/// Name of the script that starts all nodes of a cluster.
-pub const START_ALL: &str = "start-all.sh";
-
 /// The program under test. A script's reader may name another.
 pub struct Binary<'a> {
     /// The path that the nodes' commands have, which may be a copy in the run's directory.
@@ -59,7 +56,7 @@ pub enum Step {
 
 impl Cluster {
     /// Writes a script for each node into `directory`, which has the saved files of each node under the node's name. A cluster also
-    /// gets [`START_ALL`].
+    /// gets [`crash_states::START_ALL`].
     ///
     /// # Errors
     /// As for a proof.
@@ -94,32 +91,16 @@ impl Cluster {
             scripts.push((crash_states::script(&node.to_string()), start.script()));
         }
         if nodes.len() > 1 {
-            scripts.push((START_ALL.into(), script::start_all(&nodes, repeat)));
+            scripts.push((
+                crash_states::START_ALL.into(),
+                script::start_all(&nodes, repeat),
+            ));
         }
 
         for (name, text) in scripts {
             write(&directory.join(name), &text)?;
         }
         Ok(())
-    }
-
-    /// Writes the scripts of a failure that the start shows.
-    ///
-    /// # Errors
-    /// As for a proof.
-    pub fn write_start_script(
-        &self,
-        node: NodeId,
-        binary: &Binary<'_>,
-        script: &Path,
-    ) -> Result<(), NoProof> {
-        let repeat = Repeat {
-            node,
-            step: Step::Start,
-            failure: String::new(),
-            late_nodes: Vec::new(),
-        };
-        self.write_start_scripts(binary, &repeat, &script.with_file_name(""))
     }
 
     /// Writes a script that starts one program alone, on the directory `data` beside the script.
@@ -156,6 +137,10 @@ impl Cluster {
                     .saved_files
                     .map(|files| files.host_names())
                     .unwrap_or_default(),
+                status: protocols
+                    .saved_files
+                    .and_then(|files| files.status_request(node))
+                    .map(Box::new),
             }
         } else {
             Network::Loopback

@@ -58,6 +58,8 @@ pub(super) enum Network {
         addresses: Vec<IpAddr>,
         /// Lines of `/etc/hosts` with the names of the nodes.
         hosts: String,
+        /// Asks the node for its role.
+        status: Option<Box<Exchange>>,
     },
 }
 
@@ -84,7 +86,10 @@ impl Start {
             self.saved
         );
 
-        if let Network::Private { addresses, hosts } = &self.network {
+        if let Network::Private {
+            addresses, hosts, ..
+        } = &self.network
+        {
             let addresses = Vec::from_iter(addresses.iter().map(IpAddr::to_string));
             script += &format!("addresses='{}'\n", addresses.join(" "));
             script += &format!("hosts={}\n", quoted_for_sh(hosts.as_ref()));
@@ -105,6 +110,7 @@ impl Start {
                        set -- setpriv --reuid=65534 --regid=65534 --clear-groups \"$@\"\n\
                        fi\n";
         }
+        script += &self.announce_election();
         script += END_AT_SIGNAL;
 
         if self.input.is_empty() {
@@ -187,6 +193,35 @@ impl Start {
         text
     }
 
+    /// The reader must know when the cluster serves, and a quiet log does not say that.
+    fn announce_election(&self) -> String {
+        let Network::Private {
+            status: Some(status),
+            ..
+        } = &self.network
+        else {
+            return String::new();
+        };
+        let Some(ask) = self.ask(status) else {
+            return String::new();
+        };
+
+        format!(
+            "\nleads() {{ {ask} | grep -Eq '\"role\": ?\"leader\"'; }} 2>/dev/null\n\
+             (while sleep 0.5 && kill -0 $$ 2>/dev/null; do if leads; then echo '{} became leader.' >&2; break; fi; done &)\n",
+            self.saved
+        )
+    }
+
+    fn ask(&self, Exchange { command, input }: &Exchange) -> Option<String> {
+        let call = self.call(command.as_ref()?);
+        Some(if input.is_empty() {
+            call
+        } else {
+            format!("{} | {call}", self.print(input))
+        })
+    }
+
     /// The program opens the store, answers the requests, and ends with its input.
     fn run_library(&self) -> String {
         let mut text = String::new();
@@ -242,19 +277,7 @@ impl Start {
     }
 
     fn await_answers(&self, exchanges: &[Exchange]) -> String {
-        let mut calls = Vec::new();
-        for Exchange { command, input } in exchanges {
-            let Some(command) = command else {
-                continue;
-            };
-
-            if input.is_empty() {
-                calls.push(self.call(command));
-            } else {
-                calls.push(format!("{} | {}", self.print(input), self.call(command)));
-            }
-        }
-
+        let calls = Vec::from_iter(exchanges.iter().filter_map(|exchange| self.ask(exchange)));
         if calls.is_empty() {
             return String::new();
         }

@@ -338,6 +338,13 @@ impl SavedFiles for Cluster {
         self.exchanges(node, operations)
     }
 
+    fn status_request(&self, node: NodeId) -> Option<Exchange> {
+        let request = serde_json::json!({ "id": 1, "f": "status" });
+        let can_ask = self.speaks("status") && self.has_clients(node);
+        self.with_client(node, vec![request.to_string()], false)
+            .filter(|_| can_ask)
+    }
+
     fn readiness(&self, node: NodeId) -> Vec<Exchange> {
         self.exchanges_for_readiness(node)
     }

@@ -19,34 +19,40 @@ impl Cluster {
             }];
         }
 
-        let Some(client) = &self.client else {
-            let address = self.commands.addresses.client(node);
-            let commands = operations
-                .iter()
-                .filter_map(|op| http::curl(&self.commands.config, address, op));
-            return commands.map(without_input).collect();
-        };
+        if let Some(exchange) = self.with_client(
+            node,
+            self.request_lines(operations),
+            self.is_served_by_leader(),
+        ) {
+            return vec![exchange];
+        }
 
+        let address = self.commands.addresses.client(node);
+        let commands = operations
+            .iter()
+            .filter_map(|op| http::curl(&self.commands.config, address, op));
+        commands.map(without_input).collect()
+    }
+
+    /// Sends requests through the client program. `None` if the system has no such program.
+    pub(super) fn with_client(
+        &self,
+        node: NodeId,
+        requests: Vec<String>,
+        follows_leader: bool,
+    ) -> Option<Exchange> {
+        let client = self.client.as_ref()?;
         let mut command = self.commands.addresses.command(&client.path);
         command
             .args(&client.arguments)
             .current_dir(&self.commands.folder);
 
-        let mut greeting = self.greeting(
-            node,
-            self.limits.operation(),
-            self.is_served_by_leader(),
-            true,
-        );
+        let mut greeting = self.greeting(node, self.limits.operation(), follows_leader, true);
         greeting.value_size = self.load.value_size;
-        vec![Exchange {
+        Some(Exchange {
             command: Some(command),
-            input: [
-                vec![greeting.to_json().to_string()],
-                self.request_lines(operations),
-            ]
-            .concat(),
-        }]
+            input: [vec![greeting.to_json().to_string()], requests].concat(),
+        })
     }
 
     pub(super) fn exchanges_for_readiness(&self, node: NodeId) -> Vec<Exchange> {

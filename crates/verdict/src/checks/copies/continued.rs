@@ -13,7 +13,7 @@ use crate::checks::gaps::Gaps;
 use crate::checks::losses::Losses;
 use crate::checks::{Input, Output, USUAL_BUDGET, calls, promises};
 use crate::failures::{self, Records, fault_of};
-use records::run::assertions::Assertions;
+use records::run::assertions::{Assertion, Assertions};
 use records::run::crash_states::{Crash, CrashState};
 use records::run::injection::Injection;
 use records::run::load::StoredRun;
@@ -77,6 +77,7 @@ impl FirstRun<'_> {
     pub(super) fn check(
         &self,
         run: &StoredRun,
+        broken: &[Assertion],
         rows: &[Check],
         since_ns: u64,
     ) -> Result<Vec<Output>, String> {
@@ -102,7 +103,10 @@ impl FirstRun<'_> {
             stored,
             records: Records::of(self.directory, run),
             with_calls,
-            assertions: Assertions::default(),
+            assertions: Assertions {
+                assertions: broken.into(),
+                ..Assertions::default()
+            },
             workload: workloads::find(&plan.stimulus.workload),
             gaps: &Gaps::default(),
             gap: None,

@@ -14,7 +14,7 @@ use std::collections::HashSet;
 use std::path::Path;
 use std::sync::OnceLock;
 
-use checker::{AnomalyKind, Event, Valid};
+use checker::{AnomalyKind, Event, Kind, Valid};
 use workloads::allowances::When;
 use workloads::ledger::Ledger;
 
@@ -24,6 +24,7 @@ use crate::failures::{self, Class, Failure, Records, RunFailure};
 use console::excerpt::excerpt;
 use records::result::failure::output::{is_error, message_in_output};
 use records::run::backups::Backup;
+use records::run::calls;
 use records::run::copies::{Contents, CopyResult, CopyRun, FlawKind, Outcome};
 use records::run::crash_states::CrashState;
 use records::run::load::StoredRun;
@@ -33,6 +34,8 @@ pub use past::{Past, events_before};
 
 /// Most characters that are quoted of an error.
 const QUOTED: usize = 400;
+/// Most lines that are quoted of a command's output.
+const QUOTED_LINES: usize = 3;
 
 /// The checks of the data that a cluster has.
 const OF_DATA: [Check; 4] = [
@@ -43,7 +46,8 @@ const OF_DATA: [Check; 4] = [
 ];
 
 /// The other checks that a copy gets.
-const OF_PROGRAMS: [Check; 5] = [
+const OF_PROGRAMS: [Check; 6] = [
+    catalogue::ASSERTIONS,
     catalogue::COMMANDS,
     catalogue::OWN,
     catalogue::RECOVERY,
@@ -67,6 +71,8 @@ pub struct Judgement {
     pub(super) problems: Vec<Problem>,
     /// Why it cannot decide, as a clause.
     pub doubt: Option<String>,
+    /// True if that is because a command did not end.
+    pub has_hung_call: bool,
     /// Number of the writes that it owed and was asked for. `None` if it answered no read.
     pub(super) owed: Option<usize>,
     pub(super) has_transactions: bool,
@@ -190,6 +196,13 @@ impl<'a> FirstRun<'a> {
             let said = excerpt(&check.output.replace('\n', "; "), QUOTED).to_string();
             judgement.doubt = Some(format!("the check {name} {}: {said}", check.ended));
         }
+
+        let mut calls = copy.events.iter().filter(|event| calls::is_call(&event.f));
+        if let Some(killed) = calls.find(|event| event.kind == Kind::Info) {
+            let how = killed.error.as_deref().unwrap_or("did not end");
+            judgement.doubt = Some(format!("{} {how}", killed.f));
+            judgement.has_hung_call = !judgement.has_failed();
+        }
         judgement
     }
 
@@ -219,7 +232,7 @@ impl<'a> FirstRun<'a> {
                 });
             }
 
-            let outputs = self.check(&run, &rows, past.time_ns)?;
+            let outputs = self.check(&run, &copy.broken_assertions, &rows, past.time_ns)?;
             if !has_load && matches!(result.outcome, Outcome::Read(_)) {
                 judgement.note_reads(&run, past, rows.len() == OF_DATA.len() + OF_PROGRAMS.len());
             }
@@ -264,6 +277,12 @@ impl Judgement {
     pub fn symptoms(&self) -> Vec<failures::Symptom> {
         let failures = self.problems.iter().flat_map(|problem| &problem.failure);
         failures.map(|failure| failure.symptom.clone()).collect()
+    }
+
+    /// Returns the keys on which its failures show.
+    pub fn keys(&self) -> Vec<&str> {
+        let failures = self.problems.iter().flat_map(|problem| &problem.failure);
+        failures.flat_map(Failure::data_keys).collect()
     }
 
     /// Says what is wrong with the copy: `a copy does not start: n1 exited with 1`. `None` if nothing is.
@@ -313,6 +332,10 @@ impl Judgement {
             (Class::LostWrite, _) if has_load => of_data(FlawKind::LostNewWrite),
             (Class::LostWrite, _) => of_data(FlawKind::MissingWrites),
             (Class::Anomaly, _) => of_data(flaw_of_anomaly(&failure.name)),
+            (Class::Assertion, _) => {
+                let words = format!("{}: {}", failure.name, evidence(&failure));
+                (FlawKind::FailedCheck, None, words)
+            }
             (Class::Command, _) => {
                 let output = result
                     .checks
@@ -322,7 +345,7 @@ impl Judgement {
                     Some(_) => {
                         format!("the check {} failed: {}", failure.check, evidence(&failure))
                     }
-                    None => evidence(&failure),
+                    None => failed_call(&failure, result),
                 };
                 (FlawKind::FailedCheck, output, words)
             }
@@ -375,6 +398,32 @@ fn evidence(failure: &Failure) -> String {
     let line = failure.explanation.replace('\n', " ");
     let line = line.replace("After the last heal it is gone", "In the copy it is gone");
     excerpt(&line, 2 * QUOTED).into()
+}
+
+/// Describes the failed call of a copy with the end of its output. The ordinary explanation names the first run's log.
+fn failed_call(failure: &Failure, result: &CopyResult) -> String {
+    let mut events = result.run.iter().flat_map(|run| &run.events);
+    let end = events.find(|event| event.kind == Kind::Fail && calls::is_call(&event.f));
+    let output = end
+        .and_then(|end| end.value["output"].as_str())
+        .unwrap_or_default();
+
+    let lines = Vec::from_iter(
+        output
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.is_empty()),
+    );
+    match &lines[lines.len().saturating_sub(QUOTED_LINES)..] {
+        [] => format!("{}, and printed nothing", failure.name),
+        last => {
+            let last = Vec::from_iter(
+                last.iter()
+                    .map(|line| excerpt(line, QUOTED / 2).to_string()),
+            );
+            format!("{}: \"{}\"", failure.name, last.join(" | "))
+        }
+    }
 }
 
 fn flaw_of_anomaly(name: &str) -> FlawKind {

@@ -33,7 +33,7 @@ pub struct Past {
     /// Some keys of `--preload` that the copy owes, each with its changes so far.
     pub old_keys: Vec<OldKey>,
     /// The time at which the copy's files were taken.
-    pub(super) time_ns: u64,
+    pub time_ns: u64,
 }
 
 /// The part of an operation that the past has.

@@ -72,6 +72,8 @@ pub(super) struct Examination<'a> {
     loaded_kinds: HashSet<(Arc<str>, recording::Survivors)>,
     false_hints: usize,
     has_skipped: bool,
+    /// True if a command has used up its whole time limit. Each further state might take as long.
+    has_hung: bool,
     searches: BTreeMap<Signature, u32>,
     kept: Vec<(Signature, CrashState)>,
     file: CrashStatesFile,
@@ -117,6 +119,7 @@ impl<'a> Examination<'a> {
             loaded_kinds: HashSet::new(),
             false_hints: 0,
             has_skipped: false,
+            has_hung: false,
             searches: BTreeMap::new(),
             kept: Vec::new(),
             file: CrashStatesFile {
@@ -139,7 +142,7 @@ impl<'a> Examination<'a> {
         let seconds = self.budget.states.as_secs_f64();
         let progress = self.bench.copies.first.progress;
         progress.say(&format!(
-            "testing crash states at {points}, for about {seconds:.0} s"
+            "testing crash states at {points}, for up to about {seconds:.0} s"
         ));
 
         let halt = self.take_turns().await.err();
@@ -153,6 +156,10 @@ impl<'a> Examination<'a> {
                 (_, Some(limit)) => limit,
                 (_, None) => "no node changed a file in its data directory".into(),
             });
+        }
+
+        if let Some(reason) = self.why_nothing_is_proven() {
+            return Err(reason.into());
         }
 
         let covered = self.choice.coverage();
@@ -178,6 +185,21 @@ impl<'a> Examination<'a> {
             self.file,
             self.kept.into_iter().map(|(_, state)| state).collect(),
         ))
+    }
+
+    /// Returns a clause if the results of the copies say nothing about crashes.
+    fn why_nothing_is_proven(&self) -> Option<&'static str> {
+        let plan = self.bench.copies.first.plan;
+        if self.bench.judges.has_failed_after_kill && self.file.tested == self.coverage.failed {
+            return Some(
+                "the check has passed on no files at all: correct the check, or let the program end within --time",
+            );
+        }
+
+        let has_judge = plan.has_clients() || !self.coverage.judged_by.is_empty();
+        // In a swarm, other episodes may have other commands.
+        (!has_judge && self.kept.is_empty() && !self.has_skipped && !plan.is_aimed())
+            .then_some("no check could run on a copy: add an eventually_ command or a check that judges the data")
     }
 
     /// Returns what has kept states from being tested, each as a clause.
@@ -234,10 +256,15 @@ impl<'a> Examination<'a> {
             let has_new_failure = self.kept.iter().any(|(signature, _)| !signature.is_known);
             // Nothing waits for the other kinds of a run that has failed.
             let is_extra = self.elapsed() > self.budget.states && self.file.tested > 0;
-            if is_extra && (has_new_failure || self.elapsed() > self.budget.new_kinds) {
+            if is_extra && self.elapsed() > self.budget.new_kinds
+                || has_new_failure && self.elapsed() > self.budget.after_failure
+            {
                 return Ok(());
             }
-            if self.kept.len() >= MOST_FAILED || self.has_its_answer(has_new_failure) {
+            if self.kept.len() >= MOST_FAILED
+                || self.has_hung
+                || self.has_its_answer(has_new_failure)
+            {
                 self.file.went_on_after_failures = false;
                 return Ok(());
             }
@@ -255,9 +282,29 @@ impl<'a> Examination<'a> {
             let Some(candidate) = self.choice.next(is_extra) else {
                 return Ok(());
             };
+            self.show_progress();
             let outcome = self.take_turn(&candidate).await?;
             self.choice.report(&candidate, outcome);
         }
+    }
+
+    fn show_progress(&self) {
+        let progress = self.bench.copies.first.progress;
+        if !progress.is_bar_due() {
+            return;
+        }
+
+        // The examination ends with its states or with its time, whichever comes first.
+        let covered = self.choice.coverage();
+        let of_time = self.elapsed().div_duration_f64(self.budget.states);
+        let text = format!(
+            "tested {} at {} of {}; {} failed",
+            counted(self.file.tested, "crash state"),
+            covered.tested_points,
+            counted(covered.points, "crash point"),
+            self.coverage.failed
+        );
+        progress.bar(of_time.max(covered.share_of_turns), &text);
     }
 
     /// Returns true if the run only asks whether there is a failure, or a certain one.
@@ -355,7 +402,12 @@ impl<'a> Examination<'a> {
                 .elapsed()
                 .max(self.budget.states / 3)
                 .mul_f64(SHARE_OF_LOADS);
-        if source.copy.is_some() || !has_time || Bench::has_nothing_at_stake(source, crashed) {
+        let has_clients = self.bench.copies.first.plan.has_clients();
+        if source.copy.is_some()
+            || !has_time
+            || !has_clients
+            || Bench::has_nothing_at_stake(source, crashed)
+        {
             return None;
         }
 
@@ -436,9 +488,10 @@ impl<'a> Examination<'a> {
             trial = self.bench.test(attempt).await?;
         }
         self.spent.whole_copies += began.elapsed();
-        if !trial.result.checks.is_empty() {
+        if trial.judged_by().next().is_some() {
             self.spent.with_checks += began.elapsed();
         }
+        self.coverage.judged_by.extend(trial.judged_by());
         if load.is_some() {
             self.spent.loads += began.elapsed();
             self.coverage.loaded_copies += 1;
@@ -451,7 +504,10 @@ impl<'a> Examination<'a> {
         }
         if trial.judgement.doubt.is_some() {
             self.has_skipped = true;
-            if !trial.has_nothing_at_stake && self.file.copies.len() < MOST_LISTED {
+            self.has_hung |= trial.judgement.has_hung_call && !trial.has_nothing_at_stake;
+            if !trial.has_nothing_at_stake
+                && (self.has_hung || self.file.copies.len() < MOST_LISTED)
+            {
                 self.file.copies.push(StartedState {
                     state: trial.state,
                     result: trial.result,
@@ -585,9 +641,9 @@ impl<'a> Examination<'a> {
         let mut events = failed.result.run.iter().flat_map(|run| &run.events);
         let load = attempt.load.filter(|_| events.any(|event| !event.is_final));
 
-        let runs_checks = symptom
-            .as_ref()
-            .is_some_and(|it| matches!(it.class, Class::Command | Class::Logged));
+        let runs_checks = symptom.as_ref().is_some_and(|it| {
+            matches!(it.class, Class::Assertion | Class::Command | Class::Logged)
+        });
 
         let fails = async |crashed: &Crashed| {
             if Instant::now() > deadline {

@@ -4,10 +4,12 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use sandbox::isolation::{self, Cover};
 use serde::{Deserialize, Serialize};
 
-use super::SAMPLE;
+use super::{SAMPLE, repeat};
 use crate::run::build_watch::digest_of_program;
+use crate::run::calls::in_copy::Judges;
 use crate::run::copies::{Copies, Load, Order, Patience};
 use crate::run::old_data::replace_in_texts;
 use cluster::copies::{Files, lay_out};
@@ -145,7 +147,12 @@ fn copy_records(from: &Path, to: &Path) -> io::Result<()> {
 
 impl Copies<'_> {
     /// Adds the scripts and the records to a failed state. Without them it still shows the failure, so an error ends nothing.
-    pub(super) fn complete(&self, state: &CrashState, file: &CrashStatesFile) {
+    pub(super) fn complete(
+        &self,
+        first: &FirstRun<'_>,
+        state: &CrashState,
+        file: &CrashStatesFile,
+    ) {
         let cluster = self.first.cluster;
         let run = cluster.addresses().folder();
         let directory = run.join(state.files());
@@ -162,18 +169,30 @@ impl Copies<'_> {
             installed: installed.as_ref().unwrap_or(&self.copier.binary),
         };
 
-        // The script of the first node comes last: it shows that no file of any node has a secret.
-        let _ = cluster.nodes().into_iter().rev().try_for_each(|node| {
-            let script = directory.join(crash_states::script(&node.to_string()));
-            cluster.write_start_script(node, &binary, &script)
-        });
-
         let mut own = file.clone();
         own.first_start = None;
         own.copies.retain(|started| started.state == *state);
+        if let Some(started) = own.copies.first() {
+            let repeat = repeat::of(started, &first.judge_state(state, &started.result));
+            let _ = cluster.write_start_scripts(&binary, &repeat, &directory);
+        }
+
         let records = directory.join(RECORDS);
         let _ = copy_records(run, &records)
             .and_then(|()| records::write_json(&records.join(records::CRASH_STATES), &own));
+    }
+
+    /// Hides a data directory of the earlier run behind a copy of the state's files. A binary file may name that directory,
+    /// and the replay must neither read nor change the files there.
+    fn cover_earlier_data(&self, saved: &Path, earlier: &Path) -> io::Result<Option<Cover>> {
+        if !isolation::entered() || !earlier.is_dir() || earlier.starts_with(self.first.directory) {
+            return Ok(None);
+        }
+
+        let name = saved.file_name().unwrap_or_default();
+        let stand_in = self.copier.directory().join("earlier").join(name);
+        files::copy_all(saved, &stand_in)?;
+        Cover::mount(&stand_in, earlier).map(Some)
     }
 
     /// Makes this run a replay of a failed state: it takes over the records of the earlier run, and starts only that copy.
@@ -218,6 +237,7 @@ impl Copies<'_> {
         let order = Order {
             past: &first.before_state(&state, &start),
             first: &run,
+            judges: Some(&Judges::of(directory, &run)),
             sample: SAMPLE.max(stored.map_or(0, |run| run.events.len())),
             seed: 0,
             late_nodes: &Vec::from_iter(
@@ -233,7 +253,15 @@ impl Copies<'_> {
         };
 
         let fill = |nodes: &Path| lay_out(&saved, &cluster.nodes(), nodes);
+        let mut covers = Vec::new();
+        for (node, old) in &earlier.file.place.data {
+            covers.extend(
+                self.cover_earlier_data(&saved.join(node), old.as_ref())
+                    .map_err(unwritable)?,
+            );
+        }
         let result = self.run(&order, Files::Saved(&fill)).await;
+        drop(covers);
         // Ignore an error: it only leaves files behind.
         let _ = self.copier.clear(Some(&saved), &[]);
         let Some(mut result) = result else {
@@ -273,7 +301,7 @@ impl Copies<'_> {
         records::write_json(&directory.join(records::ENDING), &ending).map_err(unwritable)?;
 
         if has_failed {
-            self.complete(&state, &file);
+            self.complete(&first, &state, &file);
         } else {
             discard_others(directory, &[]);
         }

@@ -10,18 +10,24 @@ mod budget;
 mod description;
 mod examination;
 pub mod failed;
+mod repeat;
 mod trial;
 
+use std::path::Path;
 use std::sync::Arc;
 
+use checker::Outcome;
 use recording::{Recording, Timeline};
 
 use super::Copies;
 use crate::run::build_watch::digest_of_program;
+use crate::run::calls::in_copy::Judges;
 use console::exit::Error;
 use examination::Examination;
 use records::result::not_tested::NotTested;
+use records::run::calls::Prefix;
 use records::run::crash_states::{self, CrashStatesFile};
+use records::run::load::StoredRun;
 use records::run::run_end::RunEnd;
 use verdict::checks::copies::FirstRun;
 
@@ -44,6 +50,7 @@ impl Copies<'_> {
         let directory = self.first.directory;
         let stray_file = self.first.cluster.file_beside_data();
 
+        let mut stored = None;
         let examined = if let Some(name) = &stray_file {
             Err(format!(
                 "a node has written {name} outside its data directory"
@@ -54,10 +61,15 @@ impl Copies<'_> {
             // The states of a broken cluster would only repeat its failure.
             Err("the cluster itself had failed".into())
         } else {
-            let run = self.read_run()?;
-            let first = FirstRun::of(directory, &run);
-            let timeline = Arc::new(Timeline::new(recording));
-            Examination::new(self, &first, &timeline).run().await
+            let run = stored.insert(self.read_run()?);
+            match failure_without_crash(directory, run) {
+                Some(reason) => Err(reason.into()),
+                None => {
+                    let first = FirstRun::of(directory, run);
+                    let timeline = Arc::new(Timeline::new(recording));
+                    Examination::new(self, &first, &timeline).run().await
+                }
+            }
         };
         ending.interrupted |= examined.is_ok() && self.first.stop.by_user();
 
@@ -76,9 +88,13 @@ impl Copies<'_> {
         failed::discard_others(directory, &failed);
         let path = directory.join(records::CRASH_STATES);
         records::write_json(&path, &file).map_err(|error| records::cannot_write(&path, &error))?;
-        for state in &failed {
-            self.complete(state, &file);
+        if let Some(run) = stored.as_ref().filter(|_| !failed.is_empty()) {
+            let first = FirstRun::of(directory, run);
+            for state in &failed {
+                self.complete(&first, state, &file);
+            }
         }
+        ending.not_tested.extend(not_on_copies(ending, &file));
         Ok(())
     }
 
@@ -87,4 +103,43 @@ impl Copies<'_> {
             .cluster
             .place(digest_of_program(&self.first.plan.target))
     }
+}
+
+/// Returns a clause if the program or the check of `ordeal crash` has not passed by itself. No crash would then be to blame.
+fn failure_without_crash(directory: &Path, run: &StoredRun) -> Option<&'static str> {
+    if !run.plan.runs_one_program() {
+        return None;
+    }
+
+    let history = &run.history;
+    let mut calls = history.operations().iter();
+    let program = calls.find(|call| Prefix::of(history.verb(call)) == Some(Prefix::Singleton));
+    if program.is_none_or(|call| call.outcome != Outcome::Ok) {
+        Some("the program itself failed, without any crash")
+    } else if Judges::of(directory, run).is_empty() {
+        Some("the check did not pass on the files without a crash")
+    } else {
+        None
+    }
+}
+
+/// Names the user's last commands and checks that have judged no state.
+fn not_on_copies(first: &RunEnd, file: &CrashStatesFile) -> Vec<NotTested> {
+    let is_last = |name: &&String| Prefix::of(name).is_some_and(Prefix::is_last);
+    let Some(coverage) = &file.coverage else {
+        return Vec::new();
+    };
+
+    let mut untested = Vec::new();
+    for name in first
+        .commands
+        .iter()
+        .filter(is_last)
+        .chain(first.checks.keys())
+    {
+        if !coverage.judged_by.contains(name) {
+            untested.push(NotTested::OnCrashStates { name: name.clone() });
+        }
+    }
+    untested
 }

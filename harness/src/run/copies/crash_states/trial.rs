@@ -5,15 +5,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
+use checker::Kind;
 use recording::{Crashed, Limits, Timeline, Workspace};
 
 use tracing::debug;
 
 use super::SAMPLE;
 use super::description::{EarlierCopy, Source};
+use crate::run::calls::in_copy::Judges;
 use crate::run::copies::{Copies, Load, Order, Patience};
 use cluster::copies::Files;
 use records::node::NodeId;
+use records::run::calls;
 use records::run::copies::{self, CopyResult, CopyRun, Cut, Outcome};
 use records::run::crash_states::CrashState;
 use stdx::files;
@@ -26,6 +29,7 @@ const LARGER_SAMPLE: usize = 10;
 pub(super) struct Bench<'a> {
     pub(super) copies: &'a Copies<'a>,
     pub(super) first: &'a FirstRun<'a>,
+    pub(super) judges: Judges,
     workspace: Workspace,
     roots: Vec<PathBuf>,
     limits: Limits,
@@ -81,6 +85,17 @@ impl Trial {
         self.judgement.has_failed() && is_late
     }
 
+    /// Returns the names of the user's commands and checks that have decided on the copy.
+    pub(super) fn judged_by(&self) -> impl Iterator<Item = String> {
+        let events = self.result.run.iter().flat_map(|run| &run.events);
+        let calls = events.filter(|event| {
+            calls::is_call(&event.f) && matches!(event.kind, Kind::Ok | Kind::Fail)
+        });
+        calls
+            .map(|call| call.f.to_string())
+            .chain(self.result.checks.keys().cloned())
+    }
+
     /// Returns the copy's own timeline. `None` unless it was recorded completely.
     pub(super) fn into_source(self) -> Option<Source> {
         let run = self.result.run?;
@@ -110,6 +125,7 @@ impl<'a> Bench<'a> {
         Bench {
             copies,
             first,
+            judges: Judges::of(copies.first.directory, first.run()),
             workspace: Workspace::new(timeline, roots.clone()),
             roots,
             limits,
@@ -168,9 +184,11 @@ impl<'a> Bench<'a> {
             },
         };
         let past = first.before_state(&state, &start);
+        self.build(crashed)?;
         let order = Order {
             first: first.run(),
             past: &past,
+            judges: Some(&self.judges).filter(|_| attempt.runs_checks),
             sample: if attempt.load.is_some() {
                 SAMPLE * LARGER_SAMPLE
             } else {
@@ -189,7 +207,6 @@ impl<'a> Bench<'a> {
             runs_checks: attempt.runs_checks,
         };
 
-        self.build(crashed)?;
         let began = Instant::now();
         let recorder =
             self.workspace

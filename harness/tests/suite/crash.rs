@@ -1,0 +1,77 @@
+//! Tests of `ordeal crash`, and of the user's commands as judges of crash states.
+
+use std::process::Command;
+
+use super::Suite;
+
+/// A program that replaces a file, and a check of the acknowledged value.
+fn store(sync: &str) -> Suite {
+    let suite = Suite::new("", &[]);
+    suite.script("create", "echo old >value");
+    suite.script(
+        "load",
+        &format!("echo new >next; sync next; mv next value; {sync} echo saved"),
+    );
+    suite.script(
+        "verify",
+        r#"[ ! -s "$ORDEAL_OUTPUT" ] || grep -qx new value || { echo the value is lost; exit 3; }"#,
+    );
+    suite
+}
+
+const CRASH: &str = "crash --seed 1 --setup ./create --check ./verify -- ./load";
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_missing_sync_fails_the_check_and_its_fix_passes_in_every_state() {
+    let suite = store("");
+    suite.harness(CRASH, 1, &["XX crash-states", "the value is lost"]);
+
+    let mut states = std::fs::read_dir(suite.path("results/latest/crash-states")).unwrap();
+    let script = states.next().unwrap().unwrap().path().join("start-n1.sh");
+    let output = Command::new(script).output().unwrap();
+    assert_eq!(output.stdout, b"the value is lost\n");
+    assert_eq!(output.status.code(), Some(3));
+    suite.harness(
+        "--replay results/latest",
+        1,
+        &["starting on the files of", "the value is lost"],
+    );
+
+    store("sync .;").harness(CRASH, 0, &["tested all states"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_no_crash_is_blamed_for_a_check_that_always_fails_and_a_hang_proves_nothing() {
+    let suite = store("");
+    suite.harness(
+        "crash --check false -- ./load",
+        1,
+        &["did not pass on the files without a crash"],
+    );
+    suite.harness(
+        "crash --check true -- false",
+        1,
+        &["the program itself failed"],
+    );
+
+    suite.script("verify", "[ -e value ] || sleep 60");
+    let flags = "crash --command-timeout 1 --check ./verify -- ./load";
+    suite.harness(flags, 2, &["did not end within 1s"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_crash_states_that_no_check_judges_leave_the_run_unknown() {
+    let scripts = [
+        ("singleton_driver_write", "echo 1 >value"),
+        ("finally_read", "true"),
+    ];
+    let suite = Suite::new("service = 'node'", &scripts);
+    suite.run(
+        "--nemesis none --time 1 --crash-states",
+        2,
+        &["no check could run on a copy"],
+    );
+}
