@@ -90,3 +90,22 @@ fn mistakes_are_refused_before_a_run() {
         assert!(code == expected && said.contains(words), "{code}: {said}");
     }
 }
+
+#[test]
+#[ignore = "a live run"]
+fn live_the_build_has_the_packages_of_a_script_that_leaves_its_directory() {
+    let packages = directory_with(&[("engine.py", "")]);
+    let program =
+        format!("import os, sys, engine\nos.chdir(os.path.dirname(sys.argv[1]))\n{PROGRAM}");
+    let system = format!(
+        "format = 1\nnode.command = ['python3', 'library.py', '{{data}}/store.db', 'OFF']\nnode.environment.PYTHONPATH = '{}'\nclient.in_node = true",
+        packages.path().display()
+    );
+    let files = directory_with(&[("db.toml", &system), ("library.py", &program)]);
+
+    let flags = format!("--system db.toml --nemesis none --out results {FLAGS}");
+    crate::runner::run(files.path(), &flags).expect(0, &[]);
+
+    let build = std::fs::read_to_string(files.path().join("results/latest/build.json")).unwrap();
+    assert!(build.contains("library.py imports engine"), "{build}");
+}

@@ -314,16 +314,18 @@ impl Looker {
 
     fn add_packages(&self, program: &PythonProgram) {
         let mut scripts = Vec::new();
-        for script in program
-            .scripts
-            .iter()
-            .filter(|script| !script.starts_with(&self.run))
-        {
-            let mut named = self.scripts.iter();
-            let moved =
-                named.find(|named| !script.exists() && named.file_name() == script.file_name());
-            scripts.extend(importable_by(moved.unwrap_or(script)));
+        for script in &program.scripts {
+            if !script.starts_with(&self.run) && script.exists() {
+                scripts.extend(importable_by(script));
+                continue;
+            }
+
+            // The process has left the directory in which its relative path was right.
+            let named = self.scripts.iter();
+            let namesakes = named.filter(|named| named.file_name() == script.file_name());
+            scripts.extend(namesakes.flat_map(|named| importable_by(named)));
         }
+
         let mut search_path = program.search_path.clone();
         search_path.retain(|place| !place.starts_with(&self.run));
 
