@@ -57,6 +57,8 @@ pub struct Profile {
     restarts_s: Vec<f64>,
     /// The first failover that was measured. That of the survey is the one without drawn flags.
     failover_s: Option<f64>,
+    /// True if the database shows no leader. Its failover is then only the time until it serves without a node.
+    lacks_roles: bool,
     /// Failovers by the name and the value of each drawn flag or setting.
     by_value: BTreeMap<String, BTreeMap<String, Vec<f64>>>,
     /// Times that episodes took beyond their plan: to start, to recover and to be checked.
@@ -117,6 +119,7 @@ impl Profile {
                 .add(plan.stimulus.rate, seen, usage.overloaded);
         }
         self.admission.note_overload(usage.overloaded);
+        self.lacks_roles = seen.lacks_roles;
         self.starts_s.push(seen.start_s);
         self.restarts_s
             .extend(median(seen.restarts_s.iter().copied()));
@@ -273,15 +276,18 @@ impl Profile {
 
     /// Describes the measurements.
     pub fn in_words(&self) -> String {
-        let failover = (self.failover_s).map_or("no failover".into(), |time| {
-            format!("a failover in {time:.2} s")
-        });
+        let failover = match self.failover_s {
+            Some(time) if self.lacks_roles => format!("service without a node in {time:.2} s, "),
+            Some(time) => format!("a failover in {time:.2} s, "),
+            None if self.lacks_roles => String::new(),
+            None => "no failover, ".into(),
+        };
         let peak = self.capacity.peak().map_or_else(String::new, |peak| {
             format!("{peak:.0} operations a second, ")
         });
 
         format!(
-            "a start in {:.1} s, a restart in {:.1} s, {failover}, {peak}{:.2} cores and {} MiB",
+            "a start in {:.1} s, a restart in {:.1} s, {failover}{peak}{:.2} cores and {} MiB",
             self.start().as_secs_f64(),
             self.restart().as_secs_f64(),
             self.cores_used(),

@@ -102,6 +102,9 @@ pub struct Seen {
     pub start_cpu_s: f64,
     /// Times from the start of a node that had ended to its first answer.
     pub restarts_s: Vec<f64>,
+    /// True if the nodes report no roles, as in a database without a leader.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_roles: bool,
     /// Times from the loss of a leader to the next one, or to an acknowledged write.
     pub failovers_s: Vec<f64>,
     /// Operations a second that the database served without a rate limit, if the run measured that.

@@ -84,7 +84,9 @@ async fn start_measured(testbed: Testbed<'_>, supervisor: &mut JoinSet<()>) -> R
     let elapsed = cluster.began().elapsed();
     let start_time = elapsed.saturating_sub(cluster.reading_time());
     let cpu_time = own_cpu_time();
+    let lacks_roles = cluster.reports() == Reports::Nothing;
     cluster.behaviour().note(|seen| {
+        seen.lacks_roles = lacks_roles;
         seen.start_s += start_time.as_secs_f64();
         seen.start_cpu_s = cpu_time.as_secs_f64();
     });
