@@ -372,16 +372,22 @@ mod slow {
                 "{\"type\": \"info\", \"error\": str",
                 "{\"type\": \"fail\", \"error\": str",
             ),
-            (
-                "    if request[\"f\"] == \"read\":\n        status, body = ask(url)",
-                "    if request[\"f\"] == \"read\":\n        status, body = ask(url + \"?stale=true\")",
-            ),
         ];
         if let Some((code, said)) = check_client(&changes) {
             assert_eq!(code, 1, "{said}");
-            for mistake in ["repeats requests", "reported as failed", "old values"] {
+            for mistake in ["repeats requests", "reported as failed"] {
                 assert!(said.contains(mistake), "{mistake} is missing: {said}");
             }
+        }
+
+        // Stale reads end the command after its first step, so they need a client of their own.
+        let reads_stale = (
+            "    if request[\"f\"] == \"read\":\n        status, body = ask(url)",
+            "    if request[\"f\"] == \"read\":\n        status, body = ask(url + \"?stale=true\")",
+        );
+        if let Some((code, said)) = check_client(&[reads_stale]) {
+            assert_eq!(code, 1, "{said}");
+            assert!(said.contains("old values"), "{said}");
         }
     }
 }
