@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use maud::{Render, html};
 
 use crate::ci_job::CiRun;
+use crate::crash_state::command_for;
 use crate::html::{Table, finish};
 use crate::small_page::{small_page, verdict};
 use crate::units::counted;
@@ -40,6 +41,14 @@ pub fn with_local_commands(page: &str, findings: &[&Finding], out: &Path) -> Str
     findings.iter().fold(page.to_owned(), |page, finding| {
         let [distant, local] =
             [out, Path::new("")].map(|directory| finish(finding.command(directory).render()));
+        let page = page.replace(&distant, &local);
+
+        let Some(state) = &finding.example().circumstances.crash_state else {
+            return page;
+        };
+        let files = finding.directory().join(state.files());
+        let [distant, local] =
+            [out.join(&files), files].map(|files| finish(command_for(&files).render()));
         page.replace(&distant, &local)
     })
 }

@@ -6,6 +6,7 @@ use checker::{Verdict, terminal};
 
 use crate::account::words;
 use crate::cause;
+use crate::crash_state::{self, FailedCopy};
 use console::exit::RunVerdict;
 use records::result::node_names::NodeNames;
 use records::run::assertions::Unreached;
@@ -48,6 +49,8 @@ pub struct CiFinding {
     pub heading: String,
     /// Evidence, needs and smallest run.
     pub details: Vec<String>,
+    /// The last calls before its simulated crash, and the command that replays that state. These lines must not be wrapped.
+    pub crash_state: Vec<String>,
     /// Command that repeats it.
     pub command: Option<String>,
     /// Entry that would make it known. Only a finding that fails the job has one.
@@ -75,13 +78,28 @@ impl CiFinding {
         if summary.fails(finding) {
             details.splice(..0, cause::sentences(finding));
         }
-        if summary.fails(finding) && !title.contains(&*evidence) {
-            details.insert(0, terminal::shortened(&evidence, LONGEST_EVIDENCE).into());
-        }
-        if let Some(incident) =
-            incident.filter(|incident| summary.fails(finding) && incident.at_ns.is_some())
+
+        let cleared = finding.account().filter(|_| summary.fails(finding));
+        let mut crash_state = Vec::new();
+        if let Some(copy) = cleared
+            .as_ref()
+            .and_then(|account| FailedCopy::of(&account.incident))
         {
-            details.insert(0, words::headline(incident));
+            details.splice(..0, crash_state::terminal::facts(copy));
+            details.insert(0, crash_state::terminal::heading(copy));
+
+            let directory = out.map(|out| out.join(finding.directory()));
+            let replay =
+                directory.and_then(|directory| crash_state::replay_command(copy.state, &directory));
+            crash_state = crash_state::terminal::calls(copy.state);
+            crash_state.extend(replay.map(|command| format!("replay: {command}")));
+        } else if summary.fails(finding) {
+            if !title.contains(&*evidence) {
+                details.insert(0, terminal::shortened(&evidence, LONGEST_EVIDENCE).into());
+            }
+            if let Some(incident) = incident.filter(|incident| incident.at_ns.is_some()) {
+                details.insert(0, words::headline(incident));
+            }
         }
         // The headline of a standstill is also its evidence.
         details.dedup();
@@ -95,6 +113,7 @@ impl CiFinding {
             name: format!("{}: {title}", finding.id),
             heading: summary.heading(finding),
             details,
+            crash_state,
             command: out
                 .map(|out| finding.command(out))
                 .or(first_run.map(|run| run.command.clone())),

@@ -11,6 +11,7 @@ mod artifacts;
 mod bug_report;
 mod campaign;
 mod ci_job;
+mod crash_state;
 mod data;
 mod embed;
 mod fault_groups;

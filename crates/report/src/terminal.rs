@@ -7,6 +7,7 @@ use checker::{Valid, Verdict};
 use sandbox_types::disk::LOST_PAGE;
 
 use crate::account::{core, request_words, words};
+use crate::crash_state::{self, Coverage, FailedCopy};
 use crate::{Run, stacks};
 use console::exit::RunVerdict;
 use console::program;
@@ -18,7 +19,7 @@ use records::result::liveness::Liveness;
 use records::run::injection::LEFT_OUT;
 use stdx::sparse_files::disk_use;
 use verdict::accounts::{self, losses};
-use verdict::checks::plain;
+use verdict::checks::{catalogue, plain};
 
 /// Size of the nodes' data and evidence above which the verdict says how to save that space.
 const LARGE_BYTES: u64 = 150_000_000;
@@ -54,7 +55,7 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
     if !run.plan.target.bugs.is_empty() {
         line(out, &format!("  {}", crate::planted(&run.plan, run.valid)))?;
     }
-    write_checks(run, out)?;
+    write_checks(run, folder, out)?;
     for text in stacks::lines(&stacks::of_run(run)) {
         line(out, &format!("  {text}"))?;
     }
@@ -98,7 +99,7 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
 }
 
 /// Prints the result of each check. A failure appears once, below the check that shows it best.
-fn write_checks(run: &Run, out: &mut impl Write) -> std::io::Result<()> {
+fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Result<()> {
     let first = run.incidents.first();
     let events: Vec<(&RunFailure, &Incident)> = run
         .failures
@@ -127,14 +128,17 @@ fn write_checks(run: &Run, out: &mut impl Write) -> std::io::Result<()> {
 
     for verdict in verdicts {
         let own = shown_by(verdict);
-        let summary = summary(verdict, own.first().map(|(_, incident)| *incident));
+        let (summary, mut lines) = heading(verdict, own.first().map(|(_, incident)| *incident));
         line(
             out,
             &format!("  {} {}: {summary}", mark(verdict), verdict.checker),
         )?;
 
-        let mut lines = Vec::new();
-        for (_, incident) in own.iter().take(MOST_FAILURES) {
+        for (position, (_, incident)) in own.iter().take(MOST_FAILURES).enumerate() {
+            if let Some(copy) = FailedCopy::of(incident) {
+                lines.extend(of_copy(copy, position == 0, folder));
+                continue;
+            }
             lines.extend(in_short(run, incident));
             if first == Some(*incident) {
                 lines.extend(details(&accounts::of(run, incident)));
@@ -158,6 +162,36 @@ fn write_checks(run: &Run, out: &mut impl Write) -> std::io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns the text beside the name of a check, and the lines that continue it.
+fn heading(verdict: &Verdict, shown: Option<&Incident>) -> (String, Vec<String>) {
+    if let Some(copy) = shown.and_then(FailedCopy::of) {
+        return (crash_state::terminal::heading(copy), Vec::new());
+    }
+    if verdict.checker != catalogue::CRASH_STATES.name || verdict.valid != Valid::Yes {
+        return (summary(verdict, shown), Vec::new());
+    }
+
+    let coverage = Coverage::of(plain(&verdict.summary));
+    let parts = coverage.clauses.into_iter().chain(coverage.first_start);
+    let mut parts = parts.map(String::from);
+    (parts.next().unwrap_or_default(), parts.collect())
+}
+
+/// Returns the lines of a failed crash state. The first failure of a check has its heading beside the check's name.
+fn of_copy(copy: FailedCopy<'_>, is_first: bool, folder: &Path) -> Vec<String> {
+    let mut lines = Vec::from(crash_state::terminal::facts(copy));
+    lines.extend(crash_state::terminal::calls(copy.state));
+    let command = crash_state::replay_command(copy.state, folder);
+    lines.extend(command.map(|command| format!("replay: {command}")));
+    if is_first {
+        return lines;
+    }
+
+    let heading = format!("also, {}", crash_state::terminal::heading(copy));
+    let indented = lines.iter().map(|line| format!("  {line}"));
+    [heading].into_iter().chain(indented).collect()
 }
 
 /// Returns the summary of a check. It drops its example if the incident below it is about another key.

@@ -123,7 +123,7 @@ fn live_a_single_node_is_read_although_no_time_is_left_for_whole_copies() {
     );
     let flags = FLAGS.replace("--time 1", "--time 3");
 
-    run(store.path(), &flags).expect(1, &["right after n1 did 'rename away', a copy lacks"]);
+    run(store.path(), &flags).expect(1, &["a copy lacks", "to away on n1"]);
 }
 
 #[test]

@@ -250,12 +250,14 @@ impl CrashState {
     }
 
     /// Says what the crash has discarded, as a clause. `None` if it took nothing.
-    fn discarded(&self) -> Option<String> {
+    pub fn discarded(&self) -> Option<String> {
+        // Only in the states of earlier releases is `unsynced` the file with the value.
         if let Moment::Reply {
             value: Some(value),
             unsynced: Some((node, file)),
             ..
         } = &self.moment
+            && self.recorded.is_none()
             && let Some(lost) = self.lost.get(node)
         {
             let missing = if lost.pages == 0 {

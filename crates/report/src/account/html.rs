@@ -54,8 +54,8 @@ pub fn table(account: &Account) -> Markup {
 
 /// Returns the short answers about an account, each with its question.
 pub fn answers(account: &Account) -> Vec<(&'static str, Markup)> {
-    let certain =
-        (account.incident.certain_ns).map(|at_ns| format!("{} into the run", units::moment(at_ns)));
+    let certain = (account.incident.certain_ns).filter(|_| account.incident.crash_state.is_none());
+    let certain = certain.map(|at_ns| format!("{} into the run", units::moment(at_ns)));
     let losses = account.losses.iter().filter(|loss| loss.is_suspect);
     let answers = [
         ("In full", vec![words::headline(&account.incident)]),

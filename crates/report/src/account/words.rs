@@ -2,6 +2,7 @@
 
 use sandbox_types::disk::{Change, LostChange};
 
+use crate::crash_state::{self, FailedCopy};
 use crate::units::{count, counted, duration, moment};
 use records::result::account::{
     Account, Blame, Fault, FaultList, Held, Incident, Kind, Leader, Operation, Outcome, PowerLoss,
@@ -34,6 +35,9 @@ pub struct Row {
 
 /// Returns the name of an incident: `stale read`, `n2 crashed`.
 pub fn name(incident: &Incident) -> String {
+    if let Some(state) = &incident.crash_state {
+        return crash_state::simulated(state).into();
+    }
     let node = incident.node.as_deref();
 
     match (&incident.kind, node) {
@@ -54,6 +58,9 @@ pub fn name(incident: &Incident) -> String {
 
 /// Returns an incident with its time, node and fault: `stale read at 12.204 s on n1 (key k3) while n1 was cut off`.
 pub fn clause(incident: &Incident) -> String {
+    if let Some(copy) = FailedCopy::of(incident) {
+        return copy.clause();
+    }
     let (name, fault) = (name(incident), blame(incident));
     let key = (incident.key.as_ref()).map_or(String::new(), |key| format!(" (key {key})"));
     let Some(at_ns) = incident.at_ns else {
@@ -85,6 +92,7 @@ pub fn headline(incident: &Incident) -> String {
     let explanation = incident.explanation.as_deref().unwrap_or_default();
 
     match (&incident.kind, incident.lost_write()) {
+        _ if incident.crash_state.is_some() => clause(incident),
         (Kind::Gone { lost, acknowledged }, Some(write)) => format!(
             "{lost} of {} {} lost — {} {} a write{} at {}{}",
             counted(*acknowledged, "acknowledged write"),
@@ -107,8 +115,7 @@ pub fn headline(incident: &Incident) -> String {
 /// Returns the end of a clause that has just named the time at which an incident began.
 fn blame(incident: &Incident) -> String {
     let fault = match &incident.blame {
-        Blame::Unknown | Blame::Cleared => return String::new(),
-        Blame::CrashState => return ", in a copy on the crash state of that instant".into(),
+        Blame::Unknown | Blame::Cleared | Blame::CrashState => return String::new(),
         Blame::NoFaults => return ", without any fault".into(),
         Blame::BeforeAnyFault => return ", before any fault".into(),
         Blame::Several(_) | Blame::Unlinked(_) => {
@@ -210,6 +217,7 @@ pub(crate) fn logged(account: &Account) -> Option<String> {
 /// Says why an incident is a failure. That is one sentence, unless a check has more to say. `None` if the headline has it.
 pub fn explanation(incident: &Incident) -> Option<String> {
     let is_in_headline = incident.kind == Kind::Other
+        || incident.crash_state.is_some()
         || incident.kind == Kind::NoRecovery && incident.node.is_none();
     if is_in_headline {
         return None;
@@ -337,6 +345,7 @@ pub fn steps(account: &Account) -> Vec<Row> {
     rows.extend(account.operations.iter().map(of_operation));
     if let Some(certain_ns) = incident.certain_ns.filter(|_| incident.wrong.is_none()) {
         let (node, words) = match &incident.kind {
+            _ if incident.crash_state.is_some() => (None, headline(incident)),
             Kind::NoRecovery => (None, "the cluster had still not recovered".into()),
             Kind::Other => (None, headline(incident)),
             _ => (incident.node.as_deref(), name(incident)),

@@ -1,42 +1,83 @@
-//! Tells the makers of a database how to see a failure on the saved files of a crash state.
+//! Tells the maintainers of a database about a failed crash state, and how to see the failure on its files.
 
+use crate::bug_report::paragraphs;
+use crate::crash_state::{FailedCopy, LAST_CALLS, SIMULATED, call_rows, crashes, has_cause};
+use crate::story::capitalized;
 use console::markdown::{block, cell, code};
-use records::run::crash_states::{self, CrashState, Moment};
+use records::run::crash_states::{self, CrashState};
 
-pub(super) fn markdown(state: &CrashState) -> String {
-    let files = state.files();
-    let missing_sync = state
-        .cause_in_words()
-        .map(|words| format!(" {}", cell(&words)));
-    let script = crash_states::script(state.node().unwrap_or("n1"));
+/// Returns the crash, and what the copy showed.
+pub(super) fn opening(copy: FailedCopy<'_>) -> String {
+    format!(
+        "**Simulated crash:** {}. {SIMULATED}\n\n**Found:** {}\n",
+        cell(&capitalized(&crashes(copy.state))),
+        cell(&copy.result())
+    )
+}
 
-    let mut text = format!(
-        "The directory {} has the files of each node as they would be after {}.{} A copy is a cluster that has started on them.\n\n\
-         This starts a node on a copy of its files, at 127.0.0.1 and without Ordeal. Set `BINARY` to the whole path of your own \
-         build. Each other node has such a script too.\n\n{}",
-        code(&files),
-        cell(&state.to_string()),
-        missing_sync.unwrap_or_default(),
+/// Returns the cause of a state's failure, or says that it is unknown.
+pub(super) fn cause(state: &CrashState) -> String {
+    cell(&capitalized(&crate::crash_state::cause(state))) + "\n"
+}
+
+/// Returns the table of the last calls. Empty for a state without calls.
+pub(super) fn calls(state: &CrashState) -> String {
+    let rows = call_rows(state);
+    if rows.is_empty() {
+        return String::new();
+    }
+
+    let mut table =
+        format!("{LAST_CALLS}:\n\n| time | node | in the files | call |\n|--:|---|---|---|\n");
+    for row in rows {
+        let bold = if row.is_harmed { "**" } else { "" };
+        table += &format!(
+            "| {} | {} | {bold}{}{bold} | {} |\n",
+            row.time,
+            cell(&row.node),
+            row.fate,
+            cell(&row.call)
+        );
+    }
+    table
+}
+
+/// Says how to use the files of the `kept` state. `told` is the state that the report has described already.
+pub(super) fn files(kept: &CrashState, told: Option<&CrashState>) -> String {
+    let files = kept.files();
+    let script = crash_states::script(kept.node().unwrap_or("n1"));
+
+    let mut parts = Vec::new();
+    if told.is_some_and(|told| told.number == kept.number && told.at_ns == kept.at_ns) {
+        parts.push(format!(
+            "The directory {} has the files of each node after this crash.\n",
+            code(&files)
+        ));
+    } else {
+        parts.push(format!(
+            "Another run has shown the same failure after a simulated crash: {}. The directory {} has the files that this crash would have left.\n",
+            cell(&crashes(kept)),
+            code(&files)
+        ));
+        if has_cause(kept) && !told.is_some_and(has_cause) {
+            parts.push(format!("**Its cause:** {}", cause(kept)));
+            parts.push(calls(kept));
+        }
+    }
+
+    parts.extend([
+        "In the directory of this report, Ordeal starts a copy on these files and checks it again:\n".into(),
+        block("sh", &format!("ordeal --replay {files} --out ../replays")),
+        "This starts one node on a copy of its files, at 127.0.0.1 and without Ordeal. Set `BINARY` to the whole path of your own \
+         build. Each other node has such a script too.\n"
+            .into(),
         block("sh", &format!("sh {files}/{script}")),
-    );
-
-    if let Moment::Reply {
-        key,
-        value: Some(value),
-        durable_on,
-        ..
-    } = &state.moment
-    {
-        text += &format!(
-            "\nThen read the key {}. The write of {value} was acknowledged, and was durable on {durable_on} of the disks.\n",
-            code(key)
-        );
+    ]);
+    if !kept.late_nodes.is_empty() {
+        parts.push(format!(
+            "Start {} only after the others serve, as the copy did.\n",
+            cell(&kept.late_nodes.join(" and "))
+        ));
     }
-    if !state.late_nodes.is_empty() {
-        text += &format!(
-            "\nStart {} only after the others serve, as the copy did.\n",
-            state.late_nodes.join(" and ")
-        );
-    }
-    text
+    paragraphs(parts)
 }

@@ -10,6 +10,7 @@ mod tests;
 use checker::terminal;
 
 use crate::account::words;
+use crate::crash_state::{FailedCopy, has_cause};
 use crate::{cause, story};
 use console::markdown::{block, cell, code};
 use records::PLOTS;
@@ -48,28 +49,49 @@ pub fn bug_report(finding: &Finding, state: Option<&CrashState>) -> String {
         ),
     };
 
+    let told = account.and_then(|account| account.incident.crash_state.as_deref());
+    let state_cause = told
+        .filter(|state| has_cause(state))
+        .map(crash_state::cause);
+    let calls = told.map(crash_state::calls).unwrap_or_default();
+
     // Until a cause is proven, the controls are the best answer.
     let controls = controls(finding.examination.claims());
     let mut experiments = cause::markdown(finding);
-    let answer = if finding.has_cause() {
+    let answer = if finding.has_cause() || state_cause.is_some() {
         experiments = paragraphs([experiments, controls]);
-        section("Cause", &(cause::short_markdown(finding) + "\n"))
+        let proven = finding
+            .has_cause()
+            .then(|| cause::short_markdown(finding) + "\n");
+        section(
+            "Cause",
+            &paragraphs(state_cause.into_iter().chain(proven).chain([calls])),
+        )
     } else {
-        let so_far = paragraphs([controls, std::mem::take(&mut experiments)]);
+        let so_far = paragraphs([
+            told.map(crash_state::cause).unwrap_or_default(),
+            calls,
+            controls,
+            std::mem::take(&mut experiments),
+        ]);
         paragraphs([
             section("Cause, as far as known", &so_far),
             section(SUSPECTED, &of_account(observed::suspects)),
         ])
     };
 
+    let repeat = paragraphs([command(finding), other_errors(finding)]);
+    // A crash state has its cause at once, and its files are the quickest way to see the failure.
+    let body = match told {
+        Some(_) => [answer, files(state, told), repeat],
+        None => [repeat, answer, files(state, told)],
+    };
+
     paragraphs([
         opening,
         format!("**Expected:** {}\n", expectation(failure)),
         unsurvivable(failure),
-        saved_state(state),
-        command(finding),
-        other_errors(finding),
-        answer,
+        paragraphs(body),
         details(&[
             ("Experiments", experiments),
             ("Steps", setup::steps(finding)),
@@ -81,9 +103,9 @@ pub fn bug_report(finding: &Finding, state: Option<&CrashState>) -> String {
     ])
 }
 
-fn saved_state(state: Option<&CrashState>) -> String {
-    let body = state.map(crash_state::markdown).unwrap_or_default();
-    section("The files that show it", &body)
+fn files(kept: Option<&CrashState>, told: Option<&CrashState>) -> String {
+    let body = kept.map(|kept| crash_state::files(kept, told));
+    section("The files that show it", &body.unwrap_or_default())
 }
 
 /// Says that the counts of a finding include other errors. Empty if they cannot.
@@ -103,12 +125,25 @@ pub(super) fn of_run(
 ) -> String {
     let symptom = failure.map(|failure| &failure.symptom);
     let state = failure.and_then(|failure| failure.circumstances.crash_state.as_deref());
+    let told = account.incident.crash_state.as_deref();
+    let command = block("sh", command);
+
+    let body = match told {
+        Some(told) => {
+            let cause = paragraphs([crash_state::cause(told), crash_state::calls(told)]);
+            let repeat = format!("This repeats the whole test:\n\n{command}");
+            vec![section("Cause", &cause), files(state, Some(told)), repeat]
+        }
+        None => vec![
+            command,
+            files(state, None),
+            section(SUSPECTED, &observed::suspects(account)),
+        ],
+    };
 
     paragraphs([
         opening(system, account, symptom, &format!("{PLOTS}/{PICTURE}")),
-        block("sh", command),
-        saved_state(state),
-        section(SUSPECTED, &observed::suspects(account)),
+        paragraphs(body),
         details(&[
             ("Steps", setup::steps_of_run(account)),
             ("Evidence", observed::evidence(account)),
@@ -125,12 +160,24 @@ fn opening(system: &str, account: &Account, symptom: Option<&Symptom>, picture: 
     );
     let room = story::LONGEST_HEADLINE - system.chars().count() - ": ".len();
 
+    let title = format!(
+        "# {}: {}\n",
+        cell(&system),
+        cell(&story::headline(account, symptom, room))
+    );
+    let picture = format!("![The failure over time, with a lane for each node]({picture})\n");
+    if let Some(copy) = FailedCopy::of(&account.incident) {
+        // The table of the last calls says more than the picture.
+        let picture = copy.state.calls().is_empty().then_some(picture);
+        return paragraphs([
+            title,
+            crash_state::opening(copy),
+            picture.unwrap_or_default(),
+        ]);
+    }
+
     paragraphs([
-        format!(
-            "# {}: {}\n",
-            cell(&system),
-            cell(&story::headline(account, symptom, room))
-        ),
+        title,
         format!("**Found:** {}\n", cell(&story::sentence(account))),
         story::quotation(&account.incident)
             .as_deref()
@@ -140,7 +187,7 @@ fn opening(system: &str, account: &Account, symptom: Option<&Symptom>, picture: 
             .as_deref()
             .map(quotation)
             .unwrap_or_default(),
-        format!("![The failure over time, with a lane for each node]({picture})\n"),
+        picture,
     ])
 }
 
@@ -183,6 +230,11 @@ fn expectation(failure: &RunFailure) -> &'static str {
         (failure.account.as_ref()).is_some_and(|account| !account.setup.reads.is_linearizable());
 
     match failure.symptom.class {
+        Class::Crash | Class::Stuck | Class::NoRecovery
+            if failure.circumstances.crash_state.is_some() =>
+        {
+            "After a crash, the database starts on its files and serves clients again."
+        }
         Class::LostWrite => "A write that the database has acknowledged stays.",
         Class::Anomaly if is_old_value && is_read_after_write => {
             "Once a write is acknowledged, every later read finds it or a newer one (read-after-write)."

@@ -34,6 +34,9 @@ pub(super) fn evidence(account: &Account) -> String {
 /// Returns the words of the check or the command, unless the first screen has them all.
 fn explanation(account: &Account) -> String {
     let incident = &account.incident;
+    if incident.crash_state.is_some() {
+        return String::new();
+    }
     if let Some(output) = incident.output() {
         if story::quotation(incident).as_deref() == Some(output.trim()) {
             return String::new();

@@ -16,7 +16,7 @@ use verdict::findings::Finding;
 const MOST_FAULTS: usize = 20;
 
 const POWER_LOSS: &str = "A power loss kills the node with SIGKILL, and takes some or all of what it had not synced to its disk. \
-What a sync has really saved always stays.\n";
+What a successful fsync has written always stays.\n";
 
 /// Returns the steps of the finding's example.
 pub(super) fn steps(finding: &Finding) -> String {
@@ -33,6 +33,10 @@ pub(super) fn steps(finding: &Finding) -> String {
         .circumstances
         .faults
         .contains(Harm::PowerLoss.word());
+    // Unless a fault did so too, nobody has killed a node.
+    let is_only_simulated = failure.circumstances.crash_state.is_some()
+        && (failure.account.as_ref()).is_some_and(|account| account.losses.is_empty());
+    let has_power_loss = has_power_loss && !is_only_simulated;
     paragraphs([steps, if has_power_loss { POWER_LOSS } else { "" }.into()])
 }
 
@@ -42,7 +46,7 @@ pub(super) fn steps_of_run(account: &Account) -> String {
 
     let mut caption = match account.faults.len() + account.earlier_faults {
         0 if account.incident.crash_state.is_some() => {
-            "No fault came before the crash of the saved state.".to_owned()
+            "No fault came before the simulated crash.".to_owned()
         }
         0 => "No fault came before the failure.".to_owned(),
         _ => "These steps came before the failure.".to_owned(),

@@ -9,7 +9,7 @@ use crate::account::html::{self as account, list};
 use crate::campaign::CampaignPage;
 use crate::html::Table;
 use crate::story::{self, LONGEST_HEADLINE, to_copy};
-use crate::{cause, stacks};
+use crate::{cause, crash_state, stacks};
 use console::counts::counted;
 use records::series::campaign::BUG_REPORT;
 use verdict::findings::{Claim, Counts, Finding, State, Summary};
@@ -74,6 +74,9 @@ fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> Markup
         .iter()
         .filter(|run| run.system == finding.system)
         .count();
+    let directory = page.out.join(finding.directory());
+    let state = failure.circumstances.crash_state.as_deref();
+    let replay = state.and_then(|state| crash_state::replay_command(state, &directory));
 
     html! {
         details class={ "finding " (tone) } id=(finding.id) open[is_unfolded] {
@@ -86,7 +89,8 @@ fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> Markup
             }
             @if let Some(account) = &cleared {
                 (story::opening(account, &headline, proven(finding)))
-                (story::figure(account))
+                (story::illustration(account))
+                (crash_state::html::replay(replay.as_deref()))
             } @else {
                 // The journal of an earlier release has only the words of its check.
                 blockquote { pre tabindex="0" { (failure.evidence()) } }

@@ -1,21 +1,23 @@
 //! Nodes that crashed or did not come back, each with the line of its log that says why and the files that power losses
-//! changed.
+//! changed. Also the failed crash states that the first screen has no room for.
 
 use maud::{Markup, html};
 
 use crate::account::{html, words};
+use crate::crash_state::{self, FailedCopy};
 use crate::data::Data;
-use crate::units;
+use crate::{story, units};
 use records::result::account::{Incident, Kind};
 use verdict::accounts::losses;
 
 /// Returns an article for each node that is down or has reported a bug, or for a cluster that did not recover.
 pub fn articles(data: &Data<'_>) -> Markup {
     let is_down = |incident: &&Incident| {
-        matches!(
-            incident.kind,
-            Kind::Crash | Kind::Logged | Kind::FailedStart | Kind::NoRecovery
-        )
+        incident.crash_state.is_none()
+            && matches!(
+                incident.kind,
+                Kind::Crash | Kind::Logged | Kind::FailedStart | Kind::NoRecovery
+            )
     };
 
     html! {
@@ -26,7 +28,20 @@ pub fn articles(data: &Data<'_>) -> Markup {
                 (power_losses(data, incident))
             }
         }
+        @for copy in further_copies(data) {
+            article.violation.down {
+                h3 { (story::capitalized(&copy.clause())) }
+                (crash_state::html::opening(copy, None))
+                (crash_state::html::calls(copy.state))
+                (crash_state::html::replay(crash_state::replay_command(copy.state, &data.run.directory).as_deref()))
+            }
+        }
     }
+}
+
+/// Returns the failures of crash states, apart from the incident of the headline.
+fn further_copies<'a>(data: &Data<'a>) -> impl Iterator<Item = FailedCopy<'a>> {
+    data.incidents.iter().skip(1).filter_map(FailedCopy::of)
 }
 
 /// Returns the files of each power loss that may explain an incident. Only the likeliest is unfolded.

@@ -8,14 +8,14 @@ use crate::account::html;
 use crate::data::Data;
 use crate::sections::explanation::answers;
 use crate::sections::tiles::tiles;
-use crate::{bug_report, plots, stacks, story, units};
+use crate::{bug_report, crash_state, plots, stacks, story, units};
 use console::exit::{self, RunVerdict};
 use records::built_in::BUGS;
 use records::plan::Plan;
 use records::result::account::Account;
 use records::result::liveness::Liveness;
 use records::run::host_facts;
-use verdict::checks::plain;
+use verdict::checks::{catalogue, plain};
 
 const MAY_DIFFER: &str =
     "This command repeats the plan. Real processes are not deterministic, so it can end otherwise.";
@@ -58,6 +58,8 @@ fn of_failure(data: &Data<'_>, account: &Account) -> Markup {
     let symptom = failure.map(|failure| &failure.symptom);
     let room = story::LONGEST_HEADLINE - headline(data).len() - ": ".len();
     let what = story::headline(account, symptom, room);
+    let state = account.incident.crash_state.as_deref();
+    let replay = state.and_then(|state| crash_state::replay_command(state, &data.run.directory));
 
     html! {
         div.verdict {
@@ -68,7 +70,8 @@ fn of_failure(data: &Data<'_>, account: &Account) -> Markup {
             h1 { strong { (headline(data)) ":" } " " (what) }
             (story::opening(account, &what, None))
         }
-        (story::figure(account))
+        (story::illustration(account))
+        (crash_state::html::replay(replay.as_deref()))
         (story::to_copy(&command))
         p.note { (MAY_DIFFER) }
         details.more {
@@ -96,6 +99,9 @@ fn without_failure(data: &Data<'_>) -> Markup {
 
     // The lead has the words of the check, so a headline without room for them must not begin to repeat them.
     let fits = whole.chars().count() <= room;
+    let is_in_remarks = data.worst().is_some_and(|check| {
+        check.checker == catalogue::CRASH_STATES.name && check.valid == Valid::Yes
+    });
     let what = if fits {
         whole.clone()
     } else {
@@ -106,7 +112,7 @@ fn without_failure(data: &Data<'_>) -> Markup {
         div.verdict {
             p.run { (facts(data).join(" · ")) }
             h1 { strong { (headline(data)) ":" } " " (what) }
-            @if !fits { p.lead { (story::capitalized(&whole)) "." } }
+            @if !fits && !is_in_remarks { p.lead { (story::capitalized(&whole)) "." } }
             @if let Some(warning) = beyond(data.run.verdict) { p.warning { (warning) } }
             (remarks(data))
         }
@@ -129,6 +135,9 @@ fn remarks(data: &Data<'_>) -> Markup {
         .verdicts
         .iter()
         .filter(|verdict| verdict.valid == Valid::Yes);
+    let with_states = passed
+        .clone()
+        .filter(|verdict| verdict.checker == catalogue::CRASH_STATES.name);
     let unpromised =
         passed.filter(|verdict| Liveness::of([*verdict]).unpromised().next().is_some());
 
@@ -143,6 +152,7 @@ fn remarks(data: &Data<'_>) -> Markup {
         @if !run.plan.target.bugs.is_empty() { p.planted { (planted(&run.plan, data.run.valid)) } }
         @for note in &run.notes { p class=(class) { (note) } }
         @for verdict in unpromised { p.note { "Seen: " (verdict.summary) "." } }
+        @for verdict in with_states { div.coverage { "Crash states:" (crash_state::html::coverage(plain(&verdict.summary))) } }
         @for untested in &run.not_tested { p.note { "Not tested: " (untested) "." } }
     }
 }

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::account::{request_words, words};
+use crate::crash_state::has_cause;
 use crate::fault_styles;
 use crate::story::text::clipped;
 use crate::story::wording;
@@ -12,7 +13,6 @@ use records::faults::Family;
 use records::result::account::{
     Account, Cut, Fault, Kind, NodeState, Outcome, Request, Role, State,
 };
-use records::run::crash_states::Moment;
 
 /// Most faults that are drawn.
 const MOST_FAULTS: usize = 4;
@@ -319,27 +319,27 @@ impl<'a> Lanes<'a> {
         }
     }
 
-    /// Marks the moment at which a state was saved, and what its power loss took from each node.
+    /// Marks the simulated crash of a state, and what it has discarded on each node.
     fn add_crash_state(&mut self) {
         let Some(state) = self.account.incident.crash_state.as_deref() else {
             return;
         };
         let instant_ns = [state.at_ns; 2];
 
-        let label = match &state.moment {
-            Moment::Step { call, path, .. } => format!("{call} {path}"),
-            Moment::Reply {
-                key,
-                value: Some(value),
-                ..
-            } => format!("write {value} to {key}: acknowledged"),
-            Moment::Reply { key, .. } => format!("delete {key}: acknowledged"),
-        };
-        self.mark(state.node(), MarkKind::Proof, instant_ns, &label);
+        for (position, crash) in state.crashes().enumerate() {
+            let order = if position == 0 {
+                ""
+            } else {
+                "after a restart, "
+            };
+            let label = format!("{order}{} {}", crash.crash, crash.point_in_words());
+            self.mark(crash.node(), MarkKind::Proof, instant_ns, &label);
 
-        for (node, lost) in &state.lost {
-            let label = format!("a power loss would take {lost}");
-            self.mark(Some(node), MarkKind::Suspect, instant_ns, &label);
+            // The proved cause names the few changes that matter.
+            for (node, lost) in crash.lost.iter().filter(|_| !has_cause(state)) {
+                let label = format!("the power loss would discard {lost}");
+                self.mark(Some(node), MarkKind::Suspect, instant_ns, &label);
+            }
         }
     }
 
@@ -354,11 +354,7 @@ impl<'a> Lanes<'a> {
         let from_ns = incident.at_ns.unwrap_or(end_ns);
         let node = incident.node.as_deref();
         let (node, from_ns, label) = match &incident.kind {
-            _ if incident.crash_state.is_some() => (
-                None,
-                from_ns,
-                "a copy fails on the files of this instant".into(),
-            ),
+            _ if incident.crash_state.is_some() => (None, from_ns, words::clause(incident)),
             Kind::Gone { .. } | Kind::Undone(_) => {
                 (None, end_ns, "at the end, the write is missing".into())
             }

@@ -17,6 +17,7 @@ mod wording;
 use maud::{Markup, html};
 
 use crate::account::words;
+use crate::crash_state::{self, FailedCopy};
 use crate::pictures;
 use records::result::account::Account;
 
@@ -32,6 +33,10 @@ const IN_FILE: i32 = 880;
 
 /// Returns all that follows the headline. `proven` has a result of experiments, with its label.
 pub(super) fn opening(account: &Account, headline: &str, proven: Option<(&str, Markup)>) -> Markup {
+    if let Some(copy) = FailedCopy::of(&account.incident) {
+        return crash_state::html::opening(copy, proven);
+    }
+
     html! {
         p.lead { (sentence(account)) }
         @if let Some(quotation) = quotation(&account.incident).filter(|text| !headline.contains(text)) {
@@ -54,6 +59,14 @@ pub(super) fn opening(account: &Account, headline: &str, proven: Option<(&str, M
                 dd { (capitalized(&other)) "." }
             }
         }
+    }
+}
+
+/// Returns what shows the failure best: the last calls before a simulated crash, or else the picture.
+pub(super) fn illustration(account: &Account) -> Markup {
+    match &account.incident.crash_state {
+        Some(state) if !state.calls().is_empty() => crash_state::html::calls(state),
+        _ => figure(account),
     }
 }
 

@@ -3,11 +3,13 @@
 use checker::AnomalyKind;
 
 use crate::account::words;
+use crate::crash_state::FailedCopy;
 use crate::story::text::clipped;
 use crate::units::{count, counted, duration, moment, shortened};
 use records::result::account::{
     Account, Blame, FaultList, Incident, Kind, Operation, Outcome, OwnWords, PowerLoss, Role,
 };
+use records::run::crash_states::CrashState;
 use verdict::failures::{self, Class, Symptom};
 
 /// Most characters of a headline.
@@ -20,6 +22,9 @@ const LONGEST_OPERATION: usize = 70;
 /// Says what broke and where, in at most `most` characters.
 pub fn headline(account: &Account, symptom: Option<&Symptom>, most: usize) -> String {
     let incident = &account.incident;
+    if let Some(state) = &incident.crash_state {
+        return clipped(&after_crash(incident, state, symptom, most), most);
+    }
     let name = words::name(incident);
     let node = incident.node.as_deref();
     let on_node = node.map_or(String::new(), |node| format!(" on {node}"));
@@ -57,16 +62,35 @@ pub fn headline(account: &Account, symptom: Option<&Symptom>, most: usize) -> St
         Kind::OwnTest(_) => reason(incident).unwrap_or_else(|| name + &on_node),
         Kind::Crash | Kind::Logged | Kind::FailedStart => with_line(name),
         Kind::NoRecovery => with_line(format!("{} did not recover", node.unwrap_or("the cluster"))),
-        Kind::Other if incident.blame == Blame::CrashState => match symptom {
-            Some(symptom) if symptom.class == Class::LostWrite => {
-                "a crash loses an acknowledged write".into()
-            }
-            Some(symptom) => format!("after a crash, {}", symptom.key),
-            None => "a copy fails after a crash".into(),
-        },
         Kind::Other => from_summary(incident, symptom, most),
     };
     clipped(&headline, most)
+}
+
+/// Returns the headline of a failed crash state. The lines below it have the whole error, so it need not break off.
+fn after_crash(
+    incident: &Incident,
+    state: &CrashState,
+    symptom: Option<&Symptom>,
+    most: usize,
+) -> String {
+    let after = match state.crashes().count() {
+        1 => format!("after {}", state.crash),
+        _ => "after two crashes".into(),
+    };
+    let flaw = incident.copy_flaw.as_ref().map(|flaw| flaw.kind.words());
+    let plain = format!("{after}, the database {}", flaw.unwrap_or("fails"));
+
+    let whole = match (&incident.line, symptom) {
+        (Some(line), _) => format!("{plain}: {}", line.message),
+        (None, Some(symptom)) => format!("{after}, {}", symptom.title()),
+        (None, None) => return plain,
+    };
+    if whole.chars().count() <= most {
+        whole
+    } else {
+        plain
+    }
 }
 
 /// Drops the context before an error until it fits, as in `Server - cannot start: page 7 is torn`.
@@ -146,6 +170,9 @@ fn reason(incident: &Incident) -> Option<String> {
 /// Says how the failure showed.
 pub fn sentence(account: &Account) -> String {
     let incident = &account.incident;
+    if let Some(copy) = FailedCopy::of(incident) {
+        return capitalized(&copy.clause()) + ".";
+    }
     let explanation = words::explanation(incident)
         .or_else(|| incident.explanation.clone())
         .unwrap_or_default();
@@ -218,7 +245,11 @@ pub(crate) fn quotation(incident: &Incident) -> Option<String> {
 /// Begins a clause with a capital, unless it begins with the name of a node.
 pub(crate) fn capitalized(clause: &str) -> String {
     let first_word = clause.split(' ').next().unwrap_or_default();
-    if ["a", "after", "all", "an", "another", "no", "none", "the"].contains(&first_word) {
+    if [
+        "a", "after", "all", "an", "another", "no", "none", "the", "two",
+    ]
+    .contains(&first_word)
+    {
         clause[..1].to_uppercase() + &clause[1..]
     } else {
         clause.into()
@@ -231,9 +262,8 @@ pub(crate) fn suspect(account: &Account) -> Option<String> {
     let fault = match &incident.blame {
         Blame::Fault { fault, .. } => fault,
         Blame::NoFaults => return Some("None: no fault acted in this run.".into()),
-        Blame::CrashState => {
-            return incident.crash_state.as_ref()?.cause_in_words();
-        }
+        // The cause of a crash state has a place of its own.
+        Blame::CrashState => return None,
         Blame::Cleared => return Some("None: it also happens without faults.".into()),
         Blame::BeforeAnyFault => return Some("None: it happened before any fault.".into()),
         Blame::Several(_) => return Some(format!("Unknown: {}.", words::no_suspect(incident)?)),

@@ -137,6 +137,9 @@ fn of_incident(data: &Data<'_>, incident: &Incident) -> Vec<Event> {
     };
     let violation = match (data.run.violation_of(incident), &incident.kind) {
         (Some(violation), _) => violation,
+        _ if incident.crash_state.is_some() => {
+            return Vec::from_iter(itself(&words::headline(incident)));
+        }
         // The end of the process has a row already.
         (None, account::Kind::Crash) => return Vec::new(),
         (None, account::Kind::Other) => return Vec::from_iter(itself(&words::headline(incident))),

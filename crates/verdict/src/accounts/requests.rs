@@ -19,6 +19,10 @@ const MOST: usize = 2;
 
 /// Returns the failed requests before an incident was certain, the likeliest suspect first.
 pub(super) fn suspects(run: &Run, incident: &Incident) -> Vec<FailedRequest> {
+    // The suspect of a copy's failure is its crash.
+    if incident.crash_state.is_some() {
+        return Vec::new();
+    }
     let names = run.names();
     let name = |node: NodeId| names.of(&node.to_string()).to_owned();
     rank(

@@ -1,6 +1,6 @@
 //! Input of accounts and reports, collected from a run's folder.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use checker::whitebox::Judgement;
 use checker::{History, Valid, Verdict, Violation};
@@ -26,6 +26,8 @@ use records::run::stacks::{self, Dump};
 /// Input of a report. All of it comes from the run's folder, so the report can be drawn again
 /// later.
 pub struct Run {
+    /// Its directory, for the commands that a report offers.
+    pub directory: PathBuf,
     /// Plan of the run.
     pub plan: Plan,
     /// History of the clients' operations.
@@ -99,6 +101,7 @@ impl Run {
         });
         let judgement = inside.map(|judged| judged.judgement);
         Run {
+            directory: real_path(folder),
             failures: file.failures,
             lost_writes,
             incidents: file.incidents,
@@ -138,6 +141,7 @@ impl Run {
         let plan = load::plan(folder)?;
 
         Ok(Run {
+            directory: real_path(folder),
             failures: file.failures,
             lost_writes: Vec::new(),
             incidents: file.incidents,
@@ -222,6 +226,11 @@ impl Run {
     }
 }
 
+/// A command on a page must work from any directory, and a link such as `latest` soon leads to another run.
+fn real_path(folder: &Path) -> PathBuf {
+    folder.canonicalize().unwrap_or_else(|_| folder.into())
+}
+
 /// Returns the notes that a reader needs in addition to the verdict.
 fn notes(recorded: &StoredRun, folder: &Path, evidence: &Evidence) -> Vec<String> {
     let mut notes: Vec<String> = repeats::verdicts_of_plan(folder, &recorded.plan)
@@ -231,7 +240,7 @@ fn notes(recorded: &StoredRun, folder: &Path, evidence: &Evidence) -> Vec<String
         None => notes
             .push("The run stopped before its end. The checks cover what it had recorded.".into()),
         Some(ending) if ending.replays_state => notes.push(
-            "Only `crash-states` was tested again. All other results are those of the run that saved the state.".into(),
+            "Only `crash-states` was tested again. All other results are those of the run that the state is from.".into(),
         ),
         Some(ending) if ending.interrupted => notes.push(format!(
             "The run was interrupted after {:.1} s of {} s. The checks cover that part.",

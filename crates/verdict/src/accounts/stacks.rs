@@ -20,6 +20,10 @@ pub fn of_run(run: &Run) -> Vec<Dump> {
 pub fn of_incident(run: &Run, incident: &Incident) -> Vec<Dump> {
     use account::Kind::{Crash, FailedStart, NoRecovery, Other, OwnTest};
 
+    // The stacks are of the run's own nodes, and not of the copy.
+    if incident.crash_state.is_some() {
+        return Vec::new();
+    }
     chosen(run, |occasion, node| match occasion {
         Occasion::Crash(_) => {
             matches!(incident.kind, Crash | FailedStart | NoRecovery)

@@ -53,7 +53,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     }
     if has_wrong_clocks(&input.run.plan) {
         for failure in &mut failures {
-            failure.explanation += ". The run had wrong clocks, and a copy has the true time.";
+            failure.add_remark_on_copy("The run had wrong clocks, and a copy has the true time.");
         }
     }
 

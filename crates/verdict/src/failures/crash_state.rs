@@ -6,6 +6,7 @@ use sandbox_types::disk::pattern;
 
 use crate::failures::evidence::Evidence;
 use crate::failures::{Alias, Class, Failure, Interval, RunFailure, Symptom, output, wording};
+use records::result::account::CopyFlaw;
 use records::result::failure::Occasion;
 use records::result::failure::keys::with_cause;
 use records::result::failure::wording::Host;
@@ -14,7 +15,7 @@ use records::run::crash_states::{Crash, CrashState};
 use records::run::observation::Harm;
 
 impl Failure {
-    /// Turns a failure of a copy into a failure of the run that saved the state. The symptom stays.
+    /// Turns a failure of a copy into a failure of the run that has the state. The symptom stays.
     #[must_use]
     pub(crate) fn in_copy(mut self, state: &CrashState, explanation: &str) -> Failure {
         // The times of a copy count from its own start.
@@ -36,6 +37,24 @@ impl Failure {
         self.explanation = explanation.into();
         self.crash_state = Some(Box::new(state.clone()));
         self
+    }
+
+    /// Adds what was wrong with its copy, which reports show apart from the crash and the cause.
+    #[must_use]
+    pub(crate) fn with_flaw(mut self, kind: FlawKind, evidence: &str) -> Failure {
+        self.copy_flaw = Some(CopyFlaw {
+            kind,
+            evidence: evidence.trim_end_matches('.').into(),
+        });
+        self
+    }
+
+    /// Adds a sentence to the explanation and the evidence of a copy's failure.
+    pub(crate) fn add_remark_on_copy(&mut self, sentence: &str) {
+        let evidence = self.copy_flaw.as_mut().map(|flaw| &mut flaw.evidence);
+        for text in evidence.into_iter().chain([&mut self.explanation]) {
+            *text += &format!(". {sentence}");
+        }
     }
 
     /// Lets the entries of earlier releases match, which had keys of their own for copies. `said` has the database's own words.

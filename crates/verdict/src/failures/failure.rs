@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use crate::failures::evidence::{Contradiction, Evidence, NodeFailure, Proof};
 use crate::failures::{Alias, Class, Symptom};
+use records::result::account::CopyFlaw;
 use records::result::excuse::{Excuse, Excused};
 use records::run::cause::Kind;
 use records::run::crash_states::CrashState;
@@ -25,8 +26,10 @@ pub struct Failure {
     /// The evidence in words, for readers and for the patterns of known entries.
     pub(crate) explanation: String,
     pub(crate) evidence: Evidence,
-    /// The saved state on which a copy has shown it. Its evidence then refers to the copy's history.
+    /// The crash state on which a copy has shown it. Its evidence then refers to the copy's history.
     pub(crate) crash_state: Option<Box<CrashState>>,
+    /// What was wrong with that copy.
+    pub(crate) copy_flaw: Option<CopyFlaw>,
     /// Why it does not count.
     pub(crate) excuse: Option<Excuse>,
     /// True if it is only a consequence of another failure, such as a read that misses a lost write.
@@ -67,6 +70,7 @@ impl Failure {
             explanation: explanation.into(),
             evidence: Evidence::Summary,
             crash_state: None,
+            copy_flaw: None,
             excuse: None,
             follows: false,
             is_repeat: false,

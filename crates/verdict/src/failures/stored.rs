@@ -122,6 +122,7 @@ impl Failure {
                 incident.explanation = Some(self.explanation.clone());
                 incident.blame = Blame::CrashState;
                 incident.crash_state.clone_from(&self.crash_state);
+                incident.copy_flaw.clone_from(&self.copy_flaw);
             }
         }
 

@@ -32,6 +32,9 @@ impl Finding {
         let cleared = self.cleared_files();
         let is_suspect = |change: &LostChange| !cleared.contains(&pattern(change.path.as_ref()));
 
+        if needs_no_loss && let Some(state) = &mut account.incident.crash_state {
+            state.lost.clear();
+        }
         for loss in &mut account.losses {
             loss.is_suspect &= !needs_no_loss && loss.changes.iter().any(is_suspect);
             if loss.is_suspect {

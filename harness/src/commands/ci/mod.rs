@@ -234,6 +234,9 @@ impl<'a> Ci<'a> {
                 .details
                 .iter()
                 .for_each(|line| complain_in_paragraph(&format!("    {line}")));
+            for line in finding.crash_state.iter().filter(|_| !job.is_single) {
+                complain(&format!("    {line}"));
+            }
 
             if let Some(command) = finding.command.as_ref().filter(|_| !job.is_single) {
                 complain(&format!("    repeat: {command}"));

@@ -204,8 +204,8 @@ impl Morning {
         directory::attach_proof(finding, &self.out, &directory)?;
 
         let positions = finding.records();
-        let mut records = positions.iter().map(|at| &summary.night.records[*at]);
-        let with_state = records.find_map(|record| {
+        let records = positions.iter().map(|at| &summary.night.records[*at]);
+        let with_state = records.filter_map(|record| {
             let mut own = record
                 .failures
                 .iter()
@@ -213,7 +213,9 @@ impl Morning {
             let state = own.find_map(|failure| failure.circumstances.crash_state.as_deref());
             record.run.as_ref().zip(state)
         });
-        if let Some((run, state)) = with_state {
+        // The reports describe the state of the example.
+        let told = finding.example().circumstances.crash_state.as_deref();
+        if let Some((run, state)) = with_state.min_by_key(|(_, state)| Some(*state) != told) {
             directory::attach_state(&self.out.join(run), state, &directory)?;
         }
 

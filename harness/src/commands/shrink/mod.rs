@@ -282,7 +282,7 @@ fn print(finding: &Finding, plan: &Plan, out: &Path) {
 
     print_line!("smallest: {}", words::size(plan));
     if plan.stimulus.schedule.is_empty() && plan.stimulus.crash_states {
-        print_line!("  it needs the crash of a saved state, and no other fault");
+        print_line!("  it needs a simulated crash, and no other fault");
     } else if plan.stimulus.schedule.is_empty() {
         print_line!("  it needs no fault");
     } else if plan.stimulus.schedule.len() <= MOST_LISTED {

@@ -120,11 +120,23 @@ pub struct Incident {
     /// The last good and the first bad observation. Only an account knows them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval_ns: Option<[u64; 2]>,
-    /// The saved state on which a copy has shown it.
+    /// The crash state on which a copy has shown it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash_state: Option<Box<crate::run::crash_states::CrashState>>,
+    /// What was wrong with that copy. Earlier releases stored only the `explanation`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_flaw: Option<CopyFlaw>,
     /// Its suspect, or why it has none. Only an account knows that.
     pub blame: Blame,
+}
+
+/// What a copy on a crash state has shown.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopyFlaw {
+    /// The way in which it has failed.
+    pub kind: crate::run::copies::FlawKind,
+    /// The words of the check that has found it.
+    pub evidence: String,
 }
 
 /// The words of a user's test that has failed.
@@ -186,7 +198,7 @@ pub enum Blame {
     BeforeAnyFault,
     /// An experiment has failed without them. No file has this.
     Cleared,
-    /// It showed in a copy, so the crash of that saved state comes before any fault.
+    /// It showed in a copy, so the simulated crash comes before any fault.
     CrashState,
     /// Nothing tells when the incident happened.
     #[default]

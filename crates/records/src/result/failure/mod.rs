@@ -116,7 +116,7 @@ pub struct Circumstances {
     /// For single lost writes, the files that were damaged between the write and its loss, if these differ from `damaged_files`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub damaged_since_writes: BTreeSet<Vec<String>>,
-    /// The saved state on which a copy has shown the failure.
+    /// The crash state on which a copy has shown the failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crash_state: Option<Box<CrashState>>,
     /// If copies have shown the failure: the share of each, and of the run's own cluster, in `faults` and `damaged_files`.

@@ -303,6 +303,7 @@ impl Judgement {
                 cause.unwrap_or_default(),
                 state.files()
             );
+            let failure = failure.with_flaw(problem.kind, &problem.words);
             Some(failure.in_copy(state, &explanation))
         };
         self.problems.iter().filter_map(in_run).collect()

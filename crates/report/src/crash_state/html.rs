@@ -1,0 +1,62 @@
+//! A failed crash state in HTML. The report of a run and the card of a finding share these parts.
+
+use maud::{Markup, html};
+
+use super::{Coverage, FailedCopy, LAST_CALLS, SIMULATED, call_rows, cause, crashes, has_cause};
+use crate::html::Table;
+use crate::story::{capitalized, to_copy};
+use records::run::crash_states::CrashState;
+
+/// Returns the crash, the result and the cause. `proven` has a result of a finding's experiments, with its label.
+pub(crate) fn opening(copy: FailedCopy<'_>, proven: Option<(&str, Markup)>) -> Markup {
+    let is_proven = has_cause(copy.state);
+
+    html! {
+        dl.why {
+            dt { "Simulated crash" }
+            dd { (capitalized(&crashes(copy.state))) "." }
+            dt { "Result" }
+            dd { (copy.result()) }
+            @if is_proven || proven.is_none() {
+                dt.proven[is_proven] { "Cause" }
+                dd { (capitalized(&cause(copy.state))) }
+            }
+            @if let Some((label, answer)) = proven {
+                dt.proven { @if is_proven { "Experiments" } @else { (label) } }
+                dd { (answer) }
+            }
+        }
+        p.note { (SIMULATED) }
+    }
+}
+
+/// Returns the table of the last calls. Empty for a state without calls.
+pub(crate) fn calls(state: &CrashState) -> Markup {
+    let mut table = Table::new(LAST_CALLS, &["#Time", "Node", "In the files", "Call"]);
+    for row in call_rows(state) {
+        let class = if row.is_harmed { "wrong" } else { "" };
+        table.push_with_class(class, &[&row.time, &row.node, &row.fate, &row.call]);
+    }
+
+    html! { @if !table.is_empty() { div.account.calls { (table) } } }
+}
+
+/// Offers the command that replays a state, if its files are kept.
+pub(crate) fn replay(command: Option<&str>) -> Markup {
+    html! {
+        @if let Some(command) = command {
+            (to_copy(command))
+            p.note { "This command starts a copy on the files of this very crash state." }
+        }
+    }
+}
+
+/// Says what the states of a run without a failure cover.
+pub(crate) fn coverage(summary: &str) -> Markup {
+    let coverage = Coverage::of(summary);
+
+    html! {
+        ul { @for clause in coverage.clauses { li { (clause) } } }
+        @if let Some(note) = coverage.first_start { p.warning { (note) } }
+    }
+}

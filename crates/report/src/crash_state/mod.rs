@@ -1,0 +1,185 @@
+//! A failure that a copy has shown on a crash state. The terminal, the pages and `report.md` tell it in one order: the
+//! simulated crash, what the copy showed, the cause, the last calls, and the command that replays the state.
+
+pub(crate) mod html;
+pub(crate) mod terminal;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+
+use sandbox_types::disk::crash::{CallKind, CrashCall, CrashCause, Fate};
+
+use crate::story::capitalized;
+use crate::units::moment;
+use console::program;
+use records::result::account::Incident;
+use records::run::crash_states::{Crash, CrashState, CrashStatesFile, RECORDS};
+
+/// Says to readers who do not know Ordeal that no node has really crashed.
+pub(crate) const SIMULATED: &str = "Ordeal built the files that this crash would have left, and started a copy of the cluster on them. \
+The nodes of the run itself did not have this crash.";
+
+/// Caption of the list of calls.
+pub(crate) const LAST_CALLS: &str = "The last calls before the crash, and what it left of each";
+
+/// The beginning of the note that may end the summary of a check `crash-states` that has passed.
+const FIRST_START: &str = "A note on the first start";
+
+/// An incident of a copy, with its state.
+#[derive(Clone, Copy)]
+pub(crate) struct FailedCopy<'a> {
+    incident: &'a Incident,
+    pub(crate) state: &'a CrashState,
+}
+
+impl<'a> FailedCopy<'a> {
+    /// Returns `None` for an incident of the run's own cluster.
+    pub(crate) fn of(incident: &'a Incident) -> Option<FailedCopy<'a>> {
+        let state = incident.crash_state.as_deref()?;
+        Some(FailedCopy { incident, state })
+    }
+
+    /// Returns `after a simulated kill, a copy does not start`.
+    pub(crate) fn clause(self) -> String {
+        let flaw = self.incident.copy_flaw.as_ref();
+        format!(
+            "after {}, a copy {}",
+            simulated(self.state),
+            flaw.map_or("fails", |flaw| flaw.kind.words())
+        )
+    }
+
+    /// Returns the evidence of the copy's checks, without a full stop.
+    pub(crate) fn evidence(self) -> &'a str {
+        // The verdicts of earlier releases have one text for the crash and the evidence.
+        let text = match &self.incident.copy_flaw {
+            Some(flaw) => &flaw.evidence,
+            None => self.incident.explanation.as_deref().unwrap_or_default(),
+        };
+        text.trim_end_matches('.')
+    }
+
+    /// Says in a sentence what the copy showed, for a reader who has just read about the crash.
+    pub(crate) fn result(self) -> String {
+        match &self.incident.copy_flaw {
+            Some(flaw) => format!("The copy {}: {}.", flaw.kind.words(), self.evidence()),
+            None => format!("{}.", capitalized(self.evidence())),
+        }
+    }
+}
+
+/// Returns `a simulated kill`, or `two simulated crashes`.
+pub(crate) fn simulated(state: &CrashState) -> &'static str {
+    match state.crash {
+        _ if state.crashes().count() > 1 => "two simulated crashes",
+        Crash::Kill => "a simulated kill",
+        Crash::PowerLoss => "a simulated power loss",
+    }
+}
+
+/// Describes each crash of a state with its crash point: `a kill at 1.204 s, right after the fsync of log on n1`.
+pub(crate) fn crashes(state: &CrashState) -> String {
+    let mut words = String::new();
+    for (position, crash) in state.crashes().enumerate() {
+        let kind = crash.crash;
+        let point = crash.point_in_words();
+        words += &if position == 0 {
+            format!("{kind} at {}, {point}", moment(crash.at_ns))
+        } else {
+            format!("; then a restart on those files, and {kind} {point}")
+        };
+    }
+    words
+}
+
+/// Returns true if copies on similar states have proved why the state fails.
+pub(crate) fn has_cause(state: &CrashState) -> bool {
+    state
+        .cause()
+        .is_some_and(|cause| *cause != CrashCause::NotFound)
+}
+
+/// Returns sentences that can follow `The cause: `. Without a proof they say so, and name what the crash has discarded.
+pub(crate) fn cause(state: &CrashState) -> String {
+    let mut words = match state.cause() {
+        Some(cause) => cause.to_string(),
+        None => "Ordeal has not searched for it.".into(),
+    };
+    if let Some(discarded) = state.discarded().filter(|_| !has_cause(state)) {
+        words += &format!(" In this state, {discarded}.");
+    }
+    words
+}
+
+/// A row of the list of calls.
+pub(crate) struct CallRow {
+    /// Its time from the crash: `-1.5 ms`.
+    pub(crate) time: String,
+    pub(crate) node: String,
+    /// `kept`, `lost` or the like. Empty for a reply, which no crash takes back.
+    pub(crate) fate: &'static str,
+    pub(crate) call: String,
+    /// True unless the call has had its whole effect.
+    pub(crate) is_harmed: bool,
+}
+
+/// Returns the last calls before the crash. States of earlier releases have none.
+pub(crate) fn call_rows(state: &CrashState) -> Vec<CallRow> {
+    state.calls().iter().map(call_row).collect()
+}
+
+fn call_row(call: &CrashCall) -> CallRow {
+    let before_ms = call.before_us as f64 / 1e3;
+    let sign = if before_ms < 0.05 { "" } else { "-" };
+    let is_on_disk = !matches!(call.call, CallKind::Reply | CallKind::Output);
+
+    CallRow {
+        time: format!("{sign}{before_ms:.1} ms"),
+        node: call.node.clone().unwrap_or_default(),
+        fate: if is_on_disk { call.fate.words() } else { "" },
+        call: call.to_string(),
+        is_harmed: call.fate != Fate::Kept,
+    }
+}
+
+/// Returns the command that starts a copy on a state, if the `directory` of a run or a finding still has that state.
+pub(crate) fn replay_command(state: &CrashState, directory: &Path) -> Option<String> {
+    let files = directory.join(state.files());
+    let record = files.join(RECORDS).join(records::CRASH_STATES);
+    let file: CrashStatesFile = records::read_json(&record).ok()?;
+
+    // A finding may keep the state of another run under the same number.
+    let is_same = file.copies.first()?.state.at_ns == state.at_ns;
+    is_same.then(|| command_for(&files))
+}
+
+/// Returns the command that replays the state in the directory `files`.
+pub(crate) fn command_for(files: &Path) -> String {
+    format!(
+        "{} --replay {}",
+        program::name(),
+        program::quoted_path(files)
+    )
+}
+
+/// What the states of a run without a failure cover.
+pub(crate) struct Coverage<'a> {
+    /// The clauses of the check's summary. There is at least one.
+    pub(crate) clauses: Vec<&'a str>,
+    /// The sentences about a failure before any write was acknowledged.
+    pub(crate) first_start: Option<&'a str>,
+}
+
+impl<'a> Coverage<'a> {
+    /// Breaks up the summary of a check `crash-states` that has passed, which is too long for one line.
+    pub(crate) fn of(summary: &'a str) -> Coverage<'a> {
+        let note_at = summary.find(FIRST_START);
+        let (covered, note) = summary.split_at(note_at.unwrap_or(summary.len()));
+
+        Coverage {
+            clauses: covered.trim_end_matches(['.', ' ']).split("; ").collect(),
+            first_start: note_at.map(|_| note),
+        }
+    }
+}

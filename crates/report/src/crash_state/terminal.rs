@@ -1,0 +1,38 @@
+//! A failed crash state as lines for the terminal.
+
+use super::{FailedCopy, call_rows, cause, crashes};
+use records::run::crash_states::CrashState;
+
+/// Returns the first line: what has failed, and why.
+pub(crate) fn heading(copy: FailedCopy<'_>) -> String {
+    format!("{}. The cause: {}", copy.clause(), cause(copy.state))
+}
+
+/// Returns the lines below the heading.
+pub(crate) fn facts(copy: FailedCopy<'_>) -> [String; 2] {
+    [
+        format!("crash: {}", crashes(copy.state)),
+        format!("copy: {}", copy.evidence()),
+    ]
+}
+
+/// Returns the last calls in columns, below a caption. Empty for a state without calls.
+pub(crate) fn calls(state: &CrashState) -> Vec<String> {
+    let rows = call_rows(state);
+    if rows.is_empty() {
+        return Vec::new();
+    }
+    let time_width = rows.iter().map(|row| row.time.len()).max().unwrap_or(0);
+    let node_width = rows.iter().map(|row| row.node.len()).max().unwrap_or(0);
+    let fate_width = rows.iter().map(|row| row.fate.len()).max().unwrap_or(0);
+
+    let mut lines = vec!["the last calls before the crash:".to_owned()];
+    for row in rows {
+        let mark = if row.is_harmed { '!' } else { ' ' };
+        lines.push(format!(
+            "{mark} {:>time_width$}  {:node_width$}  {:fate_width$}  {}",
+            row.time, row.node, row.fate, row.call
+        ));
+    }
+    lines
+}
