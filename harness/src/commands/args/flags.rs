@@ -143,7 +143,7 @@ pub struct RunArgs {
     /// is durable only after an fsync of its directory).
     #[arg(long, value_name = "FS", default_value = "journaled", hide_short_help = true, help_heading = FAULTS)]
     pub disk_model: String,
-    /// Save what a kill or a power loss would leave at rare disk steps and at early replies, and start copies on that.
+    /// Record the disks, and after the run restart the database on the files that a kill or a power loss could have left.
     #[arg(long, help_heading = FAULTS)]
     pub crash_states: bool,
     /// Leave crash states out of a swarm.
