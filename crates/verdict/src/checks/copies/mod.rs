@@ -171,7 +171,7 @@ impl<'a> FirstRun<'a> {
     ) -> Judgement {
         let mut judgement = Judgement::default();
         match &result.outcome {
-            Outcome::Undecided(why) => judgement.doubt = Some(excerpt(why, QUOTED).into()),
+            Outcome::Undecided(why) => judgement.doubt = Some(excerpt(why, QUOTED)),
             Outcome::Refused { status, output } => judgement.problems.push(Problem {
                 kind: FlawKind::Refused,
                 cause: Some(output.clone()),
@@ -398,7 +398,7 @@ pub fn contents(events: &[Event]) -> Contents {
 fn evidence(failure: &Failure) -> String {
     let line = failure.explanation.replace('\n', " ");
     let line = line.replace("After the last heal it is gone", "In the copy it is gone");
-    excerpt(&line, 2 * QUOTED).into()
+    excerpt(&line, 2 * QUOTED)
 }
 
 /// Describes the failed call of a copy with the end of its output. The ordinary explanation names the first run's log.
