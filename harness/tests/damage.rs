@@ -56,7 +56,7 @@ fn live_a_small_file_is_cut_off_and_restored() {
 
 #[test]
 #[ignore = "a live run"]
-fn live_crash_states_are_saved_after_damage_but_not_during_it() {
+fn live_crash_points_come_after_damage_but_not_during_it() {
     let promises = "\n[promises]\ndetects_damage_in.cut = ['vote']";
     let Some(folder) = store(START_AGAIN, promises) else {
         return;
@@ -66,6 +66,6 @@ fn live_crash_states_are_saved_after_damage_but_not_during_it() {
     run(folder.path(), flags).expect(0, &[]);
 
     let states = fs::read_to_string(folder.path().join(LATEST).join("crash-states.json")).unwrap();
-    assert!(states.contains("\"create mended"), "{states}");
+    assert!(states.contains("create mended"), "{states}");
     assert!(!states.contains("refused"), "{states}");
 }

@@ -1,4 +1,4 @@
-//! Copies on saved crash states show flaws that need a crash, in runs without any fault.
+//! Copies on crash states show flaws that need a crash, in runs without any fault.
 
 use std::fs;
 
@@ -116,7 +116,7 @@ fn live_shrink_tests_what_a_failed_state_needs_and_keeps_its_files() {
 
 #[test]
 #[ignore = "a live run"]
-fn live_a_single_node_is_read_although_no_time_is_left_for_whole_copies() {
+fn live_a_slow_check_leaves_time_for_the_other_states() {
     let store = store(
         "moves-away",
         "checks.slow = { on = 'any', command = ['sleep', '6'] }",
@@ -133,7 +133,7 @@ fn live_a_store_without_leaders_is_read_before_the_one_node_with_the_write_start
 
     for (switches, code, text) in [
         ("leaderless", 0, "crash-states:"),
-        ("leaderless,lazy-peers", 1, "a copy at n"),
+        ("leaderless,lazy-peers", 1, "a copy lacks"),
     ] {
         let store = store(switches, "node.environment.STORES = '{clients}'");
         run(store.path(), flags).expect(code, &[text]);
