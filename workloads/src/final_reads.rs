@@ -15,7 +15,7 @@ use std::time::Duration;
 use checker::{Event, Kind};
 
 use crate::generator::{Context, Generator, Next, Open, Request};
-use crate::ledger::{Audit, Ledger, bit};
+use crate::ledger::{Ledger, bit};
 use crate::native_queue::Drain;
 
 /// Time without a new answer after which reads are no longer repeated.
@@ -210,11 +210,6 @@ impl FinalReads {
                 .clone()
                 .filter(|_| self.nodes.iter().all(|node| node.answered.is_none()))
         })
-    }
-
-    /// Returns what the reads so far show about the acknowledged writes.
-    pub fn audit(&self) -> Audit {
-        self.ledger.audit()
     }
 
     fn errors_of_unreadable(&self) -> impl Iterator<Item = &String> {

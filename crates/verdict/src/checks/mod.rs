@@ -350,11 +350,24 @@ fn run_all(
     let mut coverage = obligations::Coverage::of(run).with_conditions(run);
     coverage.not_tested.extend(backup::not_tested(&input));
     coverage.not_tested.extend(status::not_tested(&input));
+    let answers = [obligations::answers(&input), coverage.obligations].concat();
+    let work = obligations::details(&input);
+
+    // A replay may test a fixed program, which has had no part in the failures of the run that left the state.
+    let mut outputs = input.outputs;
+    if run
+        .ending
+        .as_ref()
+        .is_some_and(|ending| ending.replays_state)
+    {
+        let own = catalogue::name_beside(catalogue::CRASH_STATES.name, &plan.contract.checks);
+        outputs.retain(|output| output.check == own || output.valid() == checker::Valid::Yes);
+    }
     Ok(Checked {
-        answers: [obligations::answers(&input), coverage.obligations].concat(),
+        answers,
         not_tested: coverage.not_tested,
-        work: obligations::details(&input),
-        outputs: input.outputs,
+        work,
+        outputs,
     })
 }
 

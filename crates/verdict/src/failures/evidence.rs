@@ -129,7 +129,7 @@ impl Contradiction {
     }
 
     /// Returns true if it shows a lost write by itself.
-    pub(super) fn is_loss(&self) -> bool {
+    pub(crate) fn is_loss(&self) -> bool {
         self.loss().is_certain()
     }
 

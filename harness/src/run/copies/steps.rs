@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use checker::{Event, Kind};
+use serde_json::Value;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -77,7 +78,6 @@ struct Progress<'a> {
     /// `None` until some node serves.
     clients: Option<Clients>,
     ending: RunEnd,
-    is_volatile: bool,
 }
 
 impl Steps<'_> {
@@ -94,7 +94,6 @@ impl Steps<'_> {
             supervisor: JoinSet::new(),
             clients: None,
             ending: RunEnd::default(),
-            is_volatile: false,
         };
 
         let end = self.take_all(&mut so_far).await.err();
@@ -170,26 +169,35 @@ impl Steps<'_> {
             let reason = "its cluster did not answer in time, but the machine was overloaded";
             return Ok(Outcome::Undecided(reason.into()).into());
         }
-        Ok(CopyResult {
-            is_volatile: so_far.is_volatile,
-            ..result_of(run, key)
-        })
+        let has_written = run
+            .events
+            .iter()
+            .any(|event| event.kind == Kind::Ok && !event.is_final);
+        let mut result = result_of(run, key);
+        // A store that keeps nothing through a restart does not owe that to its backup. Only kills can test it.
+        result.is_volatile = has_written
+            && matches!(cluster.addresses().origin(), Some(Origin::Backup(_)))
+            && matches!(&result.outcome, Outcome::Read(contents) if contents.values().all(Value::is_null));
+        Ok(result)
     }
 
     async fn take_all(&self, so_far: &mut Progress<'_>) -> Step {
         let Testbed { plan, cluster, .. } = self.testbed;
         self.start(so_far).await?;
         debug!("the copy is ready after {:.1?}", cluster.began().elapsed());
-        self.read(so_far).await?;
+        let read = self.read(so_far).await;
         debug!(
             "the copy has answered after {:.1?}",
             cluster.began().elapsed()
         );
 
-        // The user's checks compare the nodes or their files, and know nothing of the new writes.
-        if let Some((checks, first)) = self.checks() {
+        // The user's checks know nothing of the new writes. They also run after a lost write, which may be a known one.
+        let serves = matches!(read, Ok(()) | Err(End::Decided))
+            && cluster.diagnosis().first_crash().is_none();
+        if let Some((checks, first)) = self.checks().filter(|_| serves) {
             so_far.ending.checks = tokio::task::block_in_place(|| checks.run_in_copy(first));
         }
+        read?;
 
         let Some(load) = self.order.load else {
             return Ok(());
@@ -203,14 +211,7 @@ impl Steps<'_> {
             return Ok(());
         }
 
-        let read = self.read(so_far).await;
-        // A store that keeps nothing through a restart does not owe that to its backup. Only kills can test it.
-        if matches!(cluster.addresses().origin(), Some(Origin::Backup(_)))
-            && matches!(read, Err(End::Decided))
-        {
-            so_far.is_volatile = self.is_empty(so_far).await;
-        }
-        read
+        self.read(so_far).await
     }
 
     /// Returns the user's checks, and their results in the first run. `None` if the copy gets none.
@@ -457,7 +458,8 @@ impl Steps<'_> {
             let may_be_late = self.order.patience == Patience::Full && reads.unanswered().is_none();
             let is_late = !may_be_late && Instant::now() > deadline;
             let is_done = reads.has_found_all() && !all_must_answer && !compares_replicas;
-            is_late || is_done || cluster.diagnosis().first_crash().is_some()
+            let is_certain = wait.is_zero() && !compares_replicas && reads.unanswered().is_none();
+            is_late || is_done || is_certain || cluster.diagnosis().first_crash().is_some()
         };
         let work = async |reads| clients.run_final_reads(reads).await;
         let done = final_reads::run(reads, (cluster, None, stop), work, is_enough).await;
@@ -489,25 +491,6 @@ impl Steps<'_> {
         } else {
             Err(End::Decided)
         }
-    }
-
-    /// Returns true if the newest keys are all absent.
-    async fn is_empty(&self, so_far: &Progress<'_>) -> bool {
-        let (Some(clients), plan) = (&so_far.clients, self.testbed.plan) else {
-            return false;
-        };
-        let ledger = so_far.sample.ledger(plan);
-        let named = Box::new(Once::new(Vec::new()));
-        let reads = Arc::new(Mutex::new(FinalReads::new(
-            ledger,
-            named,
-            1,
-            Duration::ZERO,
-        )));
-        clients
-            .run_final_reads(Box::new(Shared(reads.clone())))
-            .await;
-        lock(&reads).audit().found == 0
     }
 
     /// Sends the new writes. A write that fails is skipped, unless all fail for too long.

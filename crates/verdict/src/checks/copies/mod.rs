@@ -59,8 +59,9 @@ const OF_PROGRAMS: [Check; 6] = [
 pub struct FirstRun<'a> {
     directory: &'a Path,
     run: &'a StoredRun,
-    /// True if its own cluster has lost writes or given wrong answers. A true copy of that is no second failure.
-    has_wrong_data: bool,
+    /// The names of the failures in its own cluster's data. A true copy of those is no second failure.
+    own_failures: HashSet<String>,
+    has_lost_writes: bool,
     survivors: OnceLock<HashSet<(String, i64)>>,
 }
 
@@ -92,34 +93,52 @@ pub(super) struct Problem {
 impl<'a> FirstRun<'a> {
     /// Takes a run that was read from `directory`, and checks its data.
     pub fn of(directory: &'a Path, run: &'a StoredRun) -> FirstRun<'a> {
-        let mut first = FirstRun {
-            directory,
-            run,
-            has_wrong_data: false,
-            survivors: OnceLock::new(),
-        };
-        let outputs = super::run_rows(directory, run, &OF_DATA);
-        first.has_wrong_data = outputs.is_ok_and(|outputs| first.shows_wrong_data(&outputs));
-        first
+        let outputs = super::run_rows(directory, run, &OF_DATA).unwrap_or_default();
+        FirstRun::with(directory, run, &outputs)
     }
 
     /// Does the same after the checks of the run's own cluster.
     pub(super) fn after_checks(input: &'a Input<'_>) -> FirstRun<'a> {
-        let mut first = FirstRun {
-            directory: input.records.directory,
-            run: input.stored,
-            has_wrong_data: false,
-            survivors: OnceLock::new(),
-        };
-        first.has_wrong_data = first.shows_wrong_data(&input.outputs);
-        first
+        FirstRun::with(input.records.directory, input.stored, &input.outputs)
     }
 
-    fn shows_wrong_data(&self, outputs: &[Output]) -> bool {
-        outputs.iter().any(|output| {
-            let row = catalogue::of(&output.check, &self.run.plan.contract.checks);
+    fn with(directory: &'a Path, run: &'a StoredRun, outputs: &[Output]) -> FirstRun<'a> {
+        let is_about_data = |output: &&Output| {
+            let row = catalogue::of(&output.check, &run.plan.contract.checks);
             output.valid() == Valid::No && OF_DATA.iter().any(|data| data.name == row.name)
-        })
+        };
+        let mut failures = outputs
+            .iter()
+            .filter(is_about_data)
+            .flat_map(Output::failures);
+        FirstRun {
+            directory,
+            run,
+            own_failures: failures
+                .clone()
+                .map(|failure| failure.name.clone())
+                .collect(),
+            has_lost_writes: failures.any(|failure| {
+                failure.class() == Class::LostWrite
+                    || failure.contradiction().is_some_and(|it| it.is_loss())
+            }),
+            survivors: OnceLock::new(),
+        }
+    }
+
+    fn has_wrong_data(&self) -> bool {
+        !self.own_failures.is_empty()
+    }
+
+    /// Returns true if a check of the workload may have found in a copy only what the first cluster had done wrong.
+    fn may_have_inherited(&self, failure: &Failure) -> bool {
+        let row = catalogue::of(&failure.check, &self.run.plan.contract.checks);
+        let is_of_workload =
+            [catalogue::WORKLOAD.name, catalogue::CONVERGENCE.name].contains(&row.name);
+        // A lost write leaves all kinds of anomalies, but no value that nobody wrote.
+        let may_follow_loss =
+            self.has_lost_writes && flaw_of_anomaly(&failure.name) != FlawKind::UnwrittenValue;
+        is_of_workload && (may_follow_loss || self.own_failures.contains(&failure.name))
     }
 
     pub fn run(&self) -> &'a StoredRun {
@@ -226,7 +245,8 @@ impl<'a> FirstRun<'a> {
             let run = self.continued(past.clone(), state, events, &copy.ending)?;
             let mut rows = [&OF_DATA[..], &OF_PROGRAMS].concat();
             let has_new_writes = has_load || !copy.earlier_events.is_empty();
-            if !self.trusts_workload(has_new_writes, result) {
+            let is_trusted = self.trusts_workload(has_new_writes, result);
+            if !is_trusted {
                 rows.retain(|row| {
                     ![catalogue::WORKLOAD.name, catalogue::CONVERGENCE.name].contains(&row.name)
                 });
@@ -234,9 +254,10 @@ impl<'a> FirstRun<'a> {
 
             let outputs = self.check(&run, &copy.broken_assertions, &rows, past.time_ns)?;
             if !has_load && matches!(result.outcome, Outcome::Read(_)) {
-                judgement.note_reads(&run, past, rows.len() == OF_DATA.len() + OF_PROGRAMS.len());
+                judgement.note_reads(&run, past, is_trusted && !self.has_wrong_data());
             }
             let mut failures = counted_failures(&outputs);
+            failures.retain(|failure| !self.may_have_inherited(failure));
             failures::join(&mut failures, Records::of(self.directory, &run));
             for failure in failures {
                 judgement.add(failure, result, has_load);
@@ -255,7 +276,7 @@ impl<'a> FirstRun<'a> {
         let lacks_revisions = result.run.is_none() && plan.stimulus.workload == "transactions";
         // Only as lasting writes can the checks tell the new writes from those of the workload.
         let has_foreign_writes = has_new_writes && !plan.stimulus.load.lasting_writes;
-        !self.has_wrong_data && !lacks_revisions && !has_foreign_writes
+        !lacks_revisions && !has_foreign_writes
     }
 
     /// Returns the failures that a state gives its run, in the form that known entries match.

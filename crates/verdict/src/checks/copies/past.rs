@@ -46,12 +46,7 @@ enum Part {
 impl Past {
     /// Appends the history of a copy. Its clients get numbers that no earlier client had.
     pub fn append(&mut self, events: &[Event]) {
-        let processes = self.events.iter().filter_map(|event| match event.process {
-            Process::Client(number) => Some(number + 1),
-            Process::Nemesis => None,
-        });
-        let first_free = processes.max().unwrap_or(0);
-
+        let first_free = first_free(self.events.iter().map(|event| event.process));
         for event in events {
             if let Process::Client(number) = event.process {
                 self.push(Event {
@@ -71,6 +66,15 @@ impl Past {
     }
 }
 
+/// Returns the lowest number above those of all these clients.
+fn first_free(processes: impl Iterator<Item = Process>) -> u64 {
+    let next = processes.filter_map(|process| match process {
+        Process::Client(number) => Some(number + 1),
+        Process::Nemesis => None,
+    });
+    next.max().unwrap_or(0)
+}
+
 /// Returns the events of the chosen operations. Those without their completion end with an unknown outcome at `time_ns`.
 fn events_of(
     history: &History,
@@ -79,6 +83,8 @@ fn events_of(
 ) -> Vec<Event> {
     let mut events = Vec::new();
     let mut unknown = Vec::new();
+    let columns = history.columns();
+    let first_free = first_free((0..columns.len()).map(|event| columns.process(event)));
     for operation in history.operations() {
         let Some(part) = part_of(operation) else {
             continue;
@@ -95,8 +101,7 @@ fn events_of(
             }),
             None => {
                 // Its client may have gone on, and no client may do that after an unknown outcome.
-                invocation.process =
-                    Process::Client(u64::from(u32::MAX / 4) + unknown.len() as u64);
+                invocation.process = Process::Client(first_free + unknown.len() as u64);
                 unknown.push(Event {
                     kind: Kind::Info,
                     time: Duration::from_nanos(time_ns),
@@ -273,7 +278,7 @@ impl FirstRun<'_> {
         part_of: impl Fn(&Operation) -> Option<Part>,
     ) -> Past {
         let history = &self.run.history;
-        let survivors = (only_survivors || self.has_wrong_data).then(|| self.survivors());
+        let survivors = (only_survivors || self.has_wrong_data()).then(|| self.survivors());
         let has_survived = |operation: &Operation| {
             survivors.is_none_or(|survivors| {
                 let invocation = history.invocation(operation);
@@ -286,7 +291,11 @@ impl FirstRun<'_> {
                         .value()
                         .is_some_and(|value| survivors.contains(&((*key).into(), value)))
                 };
-                !writes.is_empty() && writes.iter().all(is_shown)
+                // What the first cluster has read may be wrong.
+                let has_read = end.f == "cas" || !ledger::reads(&invocation, &end).is_empty();
+                !writes.is_empty()
+                    && writes.iter().all(is_shown)
+                    && !(has_read && self.has_wrong_data())
             })
         };
 

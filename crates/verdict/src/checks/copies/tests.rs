@@ -44,12 +44,7 @@ fn run_of(workload: &str, events: Vec<Event>) -> StoredRun {
 }
 
 fn first(run: &StoredRun) -> FirstRun<'_> {
-    FirstRun {
-        directory: Path::new(""),
-        run,
-        has_wrong_data: false,
-        survivors: OnceLock::new(),
-    }
+    FirstRun::with(Path::new(""), run, &[])
 }
 
 /// Returns a copy with one final read, which comes after a crash during the operation with this number.
@@ -222,10 +217,16 @@ fn a_copy_does_not_owe_a_write_that_the_first_cluster_has_lost() {
     assert!(first(&run).judge_state(&state(1), &absent).has_failed());
 
     let broken = FirstRun {
-        has_wrong_data: true,
+        own_failures: ["lost write".into()].into(),
+        has_lost_writes: true,
         ..first(&run)
     };
     assert_eq!(flaws(&broken.judge_state(&state(1), &absent)), []);
+    let torn = copy(1, "read", Some("k0"), [Value::Null, json!(protocol::TORN)]);
+    assert_eq!(
+        flaws(&broken.judge_state(&state(1), &torn)),
+        [FlawKind::UnwrittenValue]
+    );
 }
 
 #[test]

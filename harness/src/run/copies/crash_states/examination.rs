@@ -567,7 +567,19 @@ impl<'a> Examination<'a> {
     }
 
     fn is_kept(&self, signature: &Signature) -> bool {
-        self.kept.iter().any(|(kept, _)| kept == signature)
+        let is_alike = |kept: &Signature| {
+            kept.crash == signature.crash && (signature.is_known || !kept.is_known)
+        };
+        let kept = self
+            .kept
+            .iter()
+            .map(|(kept, _)| kept)
+            .filter(|kept| is_alike(kept));
+        let symptoms = Vec::from_iter(kept.flat_map(|kept| &kept.symptoms));
+        signature
+            .symptoms
+            .iter()
+            .all(|symptom| symptoms.contains(&symptom))
     }
 
     /// Finds the cause of a failure that no kept state has, and keeps the simplest state that shows it.
@@ -619,6 +631,21 @@ impl<'a> Examination<'a> {
         Ok(())
     }
 
+    /// Returns the gravest symptom of a failed copy, if possible one that is neither known nor kept.
+    fn newest_symptom(&self, failed: &Trial) -> Option<Symptom> {
+        let known = &self.bench.copies.options.known;
+        let failures = self.bench.first.events_of(&failed.state, &failed.judgement);
+        let is_kept = |symptom| {
+            self.kept
+                .iter()
+                .any(|(kept, _)| kept.symptoms.contains(symptom))
+        };
+        let newest = failures
+            .iter()
+            .min_by_key(|failure| (known.entry(failure).is_some(), is_kept(&failure.symptom)));
+        Some(newest?.symptom.clone())
+    }
+
     /// Returns the simplest state that fails like `failed`, which then has the result of that state.
     async fn search_cause(
         &mut self,
@@ -632,7 +659,7 @@ impl<'a> Examination<'a> {
         ));
         let deadline = Instant::now() + self.budget.cause;
         let patience = self.short_patience();
-        let symptom = failed.judgement.symptoms().into_iter().next();
+        let symptom = self.newest_symptom(failed);
         let number = failed.state.number;
         let run = self.bench.first.run();
         let source = attempt.source;
