@@ -4,6 +4,7 @@
 //! works on a node's files ends when that node loses power.
 
 mod log;
+mod marks;
 mod output;
 #[cfg(test)]
 mod tests;
@@ -24,8 +25,9 @@ use stdx::sync::lock;
 use log::ToolLog;
 use log_search::Patterns;
 
-use crate::disks::recording::{Marks, RecordedCommand};
 pub(crate) use log::Report;
+pub(crate) use marks::Marks;
+use marks::RecordedCommand;
 pub use output::{Output, Printed};
 
 /// One call of a command.

@@ -11,6 +11,7 @@ use recording::{Limits, Mark, Recorder, Rules, Spares};
 use sandbox::disk::{DiskModel, pattern};
 
 use crate::Cluster;
+use crate::tools::Marks;
 use records::node::NodeId;
 use records::plan::{CrashModel, Plan, Spared};
 use records::run::crash_states::{self, Place, Replies};
@@ -38,35 +39,8 @@ pub struct DiskRecording {
     early_end: OnceLock<Option<(u64, &'static str)>>,
 }
 
-/// Appends marks to a recording.
-#[derive(Debug)]
-pub(crate) struct Marks {
-    recorder: Arc<Recorder>,
-    is_ready: AtomicBool,
-}
-
-/// A command runs while this exists.
-#[derive(Debug)]
-pub(crate) struct RecordedCommand(Arc<Marks>);
-
 /// No call is a crash point while this exists.
 pub struct Suspension<'a>(Option<&'a DiskRecording>);
-
-impl Marks {
-    pub(crate) fn command(self: &Arc<Marks>) -> RecordedCommand {
-        self.recorder.mark(Mark::CommandBegins);
-        RecordedCommand(self.clone())
-    }
-}
-
-impl Drop for RecordedCommand {
-    fn drop(&mut self) {
-        self.0.recorder.mark(Mark::CommandEnds);
-        if !self.0.is_ready.load(SeqCst) {
-            self.0.recorder.mark(Mark::SetupStep);
-        }
-    }
-}
 
 impl Drop for Suspension<'_> {
     fn drop(&mut self) {

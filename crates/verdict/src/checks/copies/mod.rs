@@ -21,6 +21,7 @@ use workloads::ledger::Ledger;
 use crate::checks::catalogue::{self, Check};
 use crate::checks::{Input, Output, counted_failures};
 use crate::failures::{self, Class, Failure, Records, RunFailure};
+use console::counts::{count, counted};
 use console::excerpt::excerpt;
 use records::result::failure::output::{is_error, message_in_output};
 use records::run::backups::Backup;
@@ -415,11 +416,29 @@ pub fn contents(events: &[Event]) -> Contents {
         .collect()
 }
 
-/// Returns the explanation of an ordinary check as one line about a copy.
+/// Returns the evidence of an ordinary check as one line about a copy.
 fn evidence(failure: &Failure) -> String {
-    let line = failure.explanation.replace('\n', " ");
-    let line = line.replace("After the last heal it is gone", "In the copy it is gone");
-    excerpt(&line, 2 * QUOTED)
+    let missing = failure
+        .contradiction()
+        .and_then(|found| found.missing.zip(found.lost_writes.first()));
+    let Some((counts, first)) = missing else {
+        return excerpt(
+            &Vec::from_iter(failure.explanation.lines()).join(" "),
+            2 * QUOTED,
+        );
+    };
+
+    let write = match first.value.as_i64().or(first.value[1].as_i64()) {
+        Some(value) if first.f == "append" => format!("the append of {value} to"),
+        Some(value) => format!("the write of {value} to"),
+        None => "the delete of".into(),
+    };
+    format!(
+        "its reads miss {} of {}, first {write} {}",
+        count(counts.lost),
+        counted(counts.acknowledged, "write"),
+        first.key
+    )
 }
 
 /// Describes the failed call of a copy with the end of its output. The ordinary explanation names the first run's log.
