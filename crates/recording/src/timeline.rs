@@ -190,6 +190,14 @@ impl Timeline {
         cut
     }
 
+    /// Returns true if any program has changed a file on the disk of a node, before the last crash point.
+    pub fn has_changes(&self) -> bool {
+        let events = self.events().map(|(_, event)| &event.body);
+        let mut events =
+            events.take_while(|body| !matches!(body, Body::Mark(Mark::LastCrashPoint)));
+        events.any(|body| matches!(body, Body::Disk { disk, event: DiskEvent::Change(_) } if *disk < self.store().nodes))
+    }
+
     /// Returns true if a command of the test has written to its own disk, which is how a command acknowledges its work.
     pub(crate) fn is_output(&self, event: &Event) -> bool {
         matches!(

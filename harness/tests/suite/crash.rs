@@ -56,6 +56,8 @@ fn live_no_crash_is_blamed_for_a_check_that_always_fails_and_a_hang_proves_nothi
         &["the program itself failed"],
     );
 
+    suite.harness("crash --check true -- true", 2, &["changed no file"]);
+
     suite.script("verify", "[ -e value ] || sleep 60");
     let flags = "crash --command-timeout 1 --check ./verify -- ./load";
     suite.harness(flags, 2, &["did not end within 1s"]);

@@ -14,10 +14,14 @@ const MOST_PROCESSES: usize = 1000;
 ///
 /// Processes in containers are left out, because their paths belong to an image.
 pub fn below_this_process() -> BTreeSet<PathBuf> {
+    let harness = std::env::current_exe().ok();
     let mut files = BTreeSet::new();
     for process in descendants() {
         files.extend(mapped_code(&process));
-        files.extend(arguments(&process));
+        // A fork of the harness has the harness's arguments, such as the file of `--junit`.
+        if fs::read_link(process.join("exe")).ok() != harness {
+            files.extend(arguments(&process));
+        }
         files.extend(open_jars(&process));
     }
     files

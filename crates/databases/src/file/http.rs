@@ -106,7 +106,12 @@ impl Filled {
 }
 
 /// Returns the call of `curl` that does a read, and prints the reply with its status. `None` for any other operation.
-pub(super) fn curl(config: &Config, address: std::net::SocketAddr, op: &Op) -> Option<Command> {
+pub(super) fn curl(
+    config: &Config,
+    addresses: &RunAddresses,
+    node: NodeId,
+    op: &Op,
+) -> Option<Command> {
     let request = config
         .client
         .read
@@ -118,7 +123,7 @@ pub(super) fn curl(config: &Config, address: std::net::SocketAddr, op: &Op) -> O
         headers,
     } = Filled::of(config, request, op, 0).ok()?;
 
-    let mut curl = Command::new("curl");
+    let mut curl = addresses.command("curl");
     curl.args([
         "-sSgL",
         "--noproxy",
@@ -138,7 +143,7 @@ pub(super) fn curl(config: &Config, address: std::net::SocketAddr, op: &Op) -> O
             &format!("{name}: {}", String::from_utf8_lossy(value.as_bytes())),
         ]);
     }
-    curl.arg(format!("http://{address}{path}"));
+    curl.arg(format!("http://{}{path}", addresses.client(node)));
     Some(curl)
 }
 

@@ -154,6 +154,8 @@ pub(super) fn of_run(
 }
 
 fn opening(system: &str, account: &Account, symptom: Option<&Symptom>, picture: &str) -> String {
+    let command = records::plan::CrashCommand::of_system(system);
+    let system = command.as_ref().map_or(system, |command| &command.program);
     let system = story::clipped(
         system.rsplit('/').next().unwrap_or(system),
         story::LONGEST_HEADLINE / 3,

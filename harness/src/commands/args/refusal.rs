@@ -45,6 +45,9 @@ pub fn sentence(error: &clap::Error, command: &str) -> String {
             let meant = meant(ContextKind::SuggestedArg);
             format!("there is no flag {flag}: {meant}`ordeal {command} --help` lists all flags")
         }
+        (ErrorKind::UnknownArgument, _) if command == "crash" => format!(
+            "'{flag}' is no flag: write -- before the program, and put quotes around the commands of --setup and --check"
+        ),
         (ErrorKind::UnknownArgument, _) => {
             format!("'{flag}' is no flag and no command: see `ordeal --help`")
         }

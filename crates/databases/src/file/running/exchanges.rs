@@ -27,10 +27,9 @@ impl Cluster {
             return vec![exchange];
         }
 
-        let address = self.commands.addresses.client(node);
         let commands = operations
             .iter()
-            .filter_map(|op| http::curl(&self.commands.config, address, op));
+            .filter_map(|op| http::curl(&self.commands.config, &self.commands.addresses, node, op));
         commands.map(without_input).collect()
     }
 

@@ -190,6 +190,11 @@ impl<'a> Examination<'a> {
     /// Returns a clause if the results of the copies say nothing about crashes.
     fn why_nothing_is_proven(&self) -> Option<&'static str> {
         let plan = self.bench.copies.first.plan;
+        if plan.runs_one_program() && !self.timeline.has_changes() && self.kept.is_empty() {
+            return Some(
+                "the program changed no file in its working directory: give it relative paths for its data",
+            );
+        }
         if self.bench.judges.has_failed_after_kill && self.file.tested == self.coverage.failed {
             return Some(
                 "the check has passed on no files at all: correct the check, or let the program end within --time",
