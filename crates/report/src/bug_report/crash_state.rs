@@ -68,8 +68,8 @@ pub(super) fn files(kept: &CrashState, told: Option<&CrashState>) -> String {
     parts.extend([
         "In the directory of this report, Ordeal starts a copy on these files and checks it again:\n".into(),
         block("sh", &format!("ordeal --replay {files} --out ../replays")),
-        "This starts one node on a copy of its files, at 127.0.0.1 and without Ordeal. Set `BINARY` to the whole path of your own \
-         build. Each other node has such a script too.\n"
+        "Without Ordeal, this script starts the store on a copy of its files, and repeats the read or the check that failed. Set `BINARY` \
+         to your own build. A cluster has such a script for each node, and `start-all.sh` runs them together.\n"
             .into(),
         block("sh", &format!("sh {files}/{script}")),
     ]);

@@ -199,7 +199,7 @@ impl Steps<'_> {
         }
         read?;
 
-        let Some(load) = self.order.load else {
+        let Some(load) = self.order.load.filter(|_| plan.has_clients()) else {
             return Ok(());
         };
         self.write(so_far, load).await?;
