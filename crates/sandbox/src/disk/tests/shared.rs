@@ -10,10 +10,10 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::*;
 
 struct Pair {
-    shared: Disk,
+    _shared: Disk,
     disks: [Disk; 2],
     volume: PathBuf,
-    directory: tempfile::TempDir,
+    _directory: tempfile::TempDir,
 }
 
 impl Pair {
@@ -27,10 +27,10 @@ impl Pair {
         let disks = [first, Disk::mount(&path("n2"), model).unwrap()];
         let shared = Disk::mount_shared(&path("volumes"), model, &disks.each_ref()).unwrap();
         Some(Pair {
-            shared,
+            _shared: shared,
             disks,
             volume: path("volumes/v"),
-            directory,
+            _directory: directory,
         })
     }
 
