@@ -38,7 +38,12 @@ fn live_a_client_of_a_user_has_all_workloads_of_revisions_and_leases() {
 fn a_lacking_verb_is_named_and_a_missing_client_is_no_lacking_verb() {
     let few = r#"program = ['sh', '-c', '''read _; echo '{"protocol":1,"verbs":["read","write","txn"]}' ''']"#;
     for (client, flags, expected, words) in [
-        (few, "--workload watch", 64, "the verb conditional-txn"),
+        (
+            few,
+            "--workload watch",
+            64,
+            "the verbs conditional-txn and watch",
+        ),
         (few, "--value-size 9", 64, "--value-size"),
         ("program = ['./none']", "--workload watch", 66, "'./none'"),
         ("program = ['./none']", "--value-size 9", 66, "'./none'"),

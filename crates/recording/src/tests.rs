@@ -279,6 +279,7 @@ fn each_state_lies_between_the_synced_and_the_present_files_of_a_naive_disk() {
         let mut recorded = random_program(seed);
         let mut choice = recorded.choice();
         while let Some(candidate) = choice.next(false) {
+            choice.report(&candidate, Outcome::Opened);
             let files = recorded.files(&candidate.crashed);
             let naive = &recorded.before[candidate.crashed.state.position];
             let present = NaiveDisk::files(&naive.names, &naive.data);

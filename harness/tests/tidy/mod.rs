@@ -328,7 +328,7 @@ fn only_the_interpreter_appends_to_a_history() {
 #[test]
 fn programs_of_a_run_begin_with_its_environment() {
     // These files build programs, check what works on this machine, ask a program for its verbs or version, start
-    // another harness, build or pull images, or run the commands of the tour.
+    // another harness, build or pull images, run the commands of the tour, or write a call of curl into a script.
     let others = [
         "bin/ordeal.rs",
         "os/build.rs",
@@ -337,6 +337,7 @@ fn programs_of_a_run_begin_with_its_environment() {
         "doctor/mod.rs",
         "doctor/steps.rs",
         "databases/src/hosts.rs",
+        "databases/src/file/http.rs",
         "databases/src/file/image_builds.rs",
         "databases/src/file/images.rs",
         "databases/src/file/mod.rs",

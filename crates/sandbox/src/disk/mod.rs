@@ -138,6 +138,7 @@ impl Disk {
     }
 
     fn serve(files: Files, folder: PathBuf, source: &str) -> io::Result<Disk> {
+        map_large_buffers();
         let files = Arc::new(files);
         let mut config = Config::default();
         config.mount_options = vec![
@@ -422,6 +423,19 @@ impl Disk {
         let (_no_writes, mut names) = self.files.stop();
         names.clear();
         self.files.copies.end();
+    }
+}
+
+/// Lets each large allocation get a memory map of its own, whose pages cost nothing until they are used.
+///
+/// Each thread of a disk has a buffer of 16 MB. Once such a buffer has been freed, glibc takes the next one from the heap and
+/// clears it, which was a quarter of the work for a crash state. A fixed threshold turns that adjustment off (mallopt(3)).
+#[allow(unsafe_code, reason = "no crate wraps mallopt")]
+fn map_large_buffers() {
+    #[cfg(target_env = "gnu")]
+    for parameter in [libc::M_MMAP_THRESHOLD, libc::M_TRIM_THRESHOLD] {
+        // SAFETY: the call takes the allocator's lock, and only changes a limit.
+        unsafe { libc::mallopt(parameter, 8 << 20) };
     }
 }
 

@@ -1,3 +1,5 @@
+//! Tests of the scripts that start a node without Ordeal.
+
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;

@@ -267,7 +267,11 @@ impl FirstRun<'_> {
                 }
             }
         }
-        horizon_ns
+        if unseen < UNSEEN_WRITES {
+            u64::MAX
+        } else {
+            horizon_ns
+        }
     }
 
     /// With `only_survivors`, the copy owes only the writes that the first cluster still had at its end.

@@ -31,11 +31,11 @@ const MOST_SEARCHES: u32 = 3;
 const MOST_FALSE_HINTS: usize = 2;
 
 /// Share of the time for copies with a load, and for whole copies of a cluster where one node would give a hint.
-const SHARE_OF_LOADS: f64 = 0.3;
+const SHARE_OF_LOADS: f64 = 0.25;
 const SHARE_OF_WHOLE_COPIES: f64 = 0.6;
 
 /// Share of the time for copies that get the user's checks, if clients can judge the others.
-const SHARE_WITH_CHECKS: f64 = 0.4;
+const SHARE_WITH_CHECKS: f64 = 0.35;
 
 /// One copy in this many gets a load even if nothing is special about its state.
 const LOAD_EVERY: usize = 16;
