@@ -86,7 +86,12 @@ impl<F: AsyncFnMut(&Crashed) -> Option<bool>> Search<'_, F> {
         // Whole files first, because a file may have thousands of unsynced writes.
         self.restore(self.groups(true)).await?;
         self.restore(self.groups(false)).await?;
+        let position = self.failed.position;
         self.crash_earlier().await?;
+        // Some losses may only have mattered at the later position.
+        if self.failed.position < position {
+            self.restore(self.groups(false)).await?;
+        }
 
         // If the last call is lost as a whole, the files are those of the position before it.
         let last = self.failed.position - 1;

@@ -165,8 +165,18 @@ fn lose_power(
     };
     let mut files = BTreeMap::new();
     for (file, changes) in &unsynced.files {
-        let content = &mut model.image.file_mut(*file, &store.first).content;
-        let damage = changes.lose(content, &chosen);
+        let image = model.image.file_mut(*file, &store.first);
+        let damage = changes.lose(&mut image.content, &chosen);
+
+        // A file must not have the time of a change that it has lost.
+        let newest_lost = changes.changes.iter().rev().take_while(|change| {
+            damage.writes.contains_key(&change.position)
+                || damage.lengths.contains(&change.position)
+        });
+        if let Some(change) = newest_lost.last() {
+            image.modified = change.modified_before;
+        }
+
         if !damage.writes.is_empty() || !damage.lengths.is_empty() {
             files.insert(*file, damage);
         }

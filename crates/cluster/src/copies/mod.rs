@@ -102,7 +102,14 @@ impl Copier<'_> {
         let (disks, hidden) = match files {
             Files::Backup(_, fill) | Files::Saved(fill) => (Disks::default(), self.prepare(fill)?),
             Files::Recorded(recorder) => {
-                let disks = Disks::mount(&addresses, &self.plan)?;
+                let mut disks = Disks::mount(&addresses, &self.plan)?;
+                disks.seen_in = self
+                    .first
+                    .addresses()
+                    .folder()
+                    .join("nodes")
+                    .canonicalize()
+                    .ok();
                 sandbox::disk::record(&disks.recorded(), |_| Ok(recorder.clone()))
                     .map_err(|error| cannot_write(&self.directory(), &error))?;
                 (disks, self.prepare(|_| Ok(()))?)

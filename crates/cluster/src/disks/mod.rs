@@ -40,6 +40,8 @@ pub struct Disks {
     shared: Option<Disk>,
     /// Disk of the working directory of the user's commands. No fault reaches it, but a recording needs its changes.
     work: Option<Disk>,
+    /// For a copy: the directory in which its nodes find their disks, which is that of the first cluster.
+    pub(crate) seen_in: Option<std::path::PathBuf>,
     model: DiskModel,
     /// Places that each container can write.
     storage: BTreeMap<NodeId, Storage>,
@@ -135,7 +137,11 @@ impl Disks {
 
     /// Returns the handle for the syncs of a node that the harness catches as system calls. `None` without disks.
     pub fn syncs(&self, node: NodeId) -> Option<Syncs> {
-        self.of.get(&node).map(Disk::syncs)
+        let syncs = self.of.get(&node)?.syncs();
+        Some(match &self.seen_in {
+            Some(directory) => syncs.seen_at(directory.join(node.to_string())),
+            None => syncs,
+        })
     }
 
     /// Lets all disks sort the steps of their nodes into kinds.

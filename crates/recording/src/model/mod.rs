@@ -10,7 +10,7 @@ pub(crate) mod unsynced;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use sandbox_types::disk::DiskModel;
 
@@ -197,7 +197,9 @@ impl Model {
         source: Option<crate::content::Source>,
     ) {
         let image = self.image.file_mut(file, &self.store.first);
-        image.modified = Some(self.store.began + Duration::from_nanos(self.now_ns));
+        let modified = image
+            .modified
+            .replace(self.store.began + Duration::from_nanos(self.now_ns));
         let old_length = image.content.length();
         let before = Arc::new(image.content.slice(bytes));
         image.content.write(bytes.clone(), source);
@@ -207,25 +209,27 @@ impl Model {
             before,
             old_length,
         };
-        self.add_unsynced(disk, file, write);
+        self.add_unsynced(disk, file, modified, write);
         if bytes.end > old_length {
             let growth = Effect::Growth {
                 from: old_length,
                 to: bytes.end,
             };
-            self.add_unsynced(disk, file, growth);
+            self.add_unsynced(disk, file, modified, growth);
         }
     }
 
     fn resize(&mut self, disk: usize, file: FileId, to: u64) {
         let image = self.image.file_mut(file, &self.store.first);
-        image.modified = Some(self.store.began + Duration::from_nanos(self.now_ns));
+        let modified = image
+            .modified
+            .replace(self.store.began + Duration::from_nanos(self.now_ns));
         let from = image.content.length();
         let before = Arc::new(image.content.slice(&(to..from)));
         image.content.resize(to);
 
         if from != to {
-            self.add_unsynced(disk, file, Effect::Resize { from, to, before });
+            self.add_unsynced(disk, file, modified, Effect::Resize { from, to, before });
         }
         if let Some(state) = self.disks.get_mut(disk) {
             let mut entry = Entry::new(self.position, self.now_ns);
@@ -234,9 +238,16 @@ impl Model {
         }
     }
 
-    fn add_unsynced(&mut self, disk: usize, file: FileId, effect: Effect) {
+    fn add_unsynced(
+        &mut self,
+        disk: usize,
+        file: FileId,
+        modified_before: Option<SystemTime>,
+        effect: Effect,
+    ) {
         if let Some(state) = self.disks.get_mut(disk) {
             Arc::make_mut(state.files.entry(file).or_default()).push(Pending {
+                modified_before,
                 position: self.position,
                 at_ns: self.now_ns,
                 effect,

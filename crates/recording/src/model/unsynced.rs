@@ -27,6 +27,8 @@ pub(crate) struct Pending {
     pub(crate) position: Position,
     pub(crate) at_ns: u64,
     pub(crate) effect: Effect,
+    /// The file's time of modification before this change.
+    pub(crate) modified_before: Option<std::time::SystemTime>,
 }
 
 #[derive(Clone, Debug)]

@@ -43,7 +43,7 @@ pub struct CrashStatesFile {
     pub place: Place,
     /// The states that have failed or are undecided, and the first ones that have passed.
     pub copies: Vec<StartedState>,
-    /// Seconds spent on the states, without the search for causes.
+    /// Seconds spent on the states, without the searches for causes and the waits for slow copies.
     #[serde(default)]
     pub examination_s: f64,
     /// `None` for a replay, and in files of earlier releases.

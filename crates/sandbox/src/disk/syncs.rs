@@ -51,6 +51,12 @@ impl Stall {
 }
 
 impl Syncs {
+    /// Says that programs find the disk at another path than that of its mount.
+    #[must_use]
+    pub fn seen_at(self, folder: PathBuf) -> Syncs {
+        Syncs { folder, ..self }
+    }
+
     /// Returns the path in the data folder of a thread's descriptor. `None` if it is on another disk.
     fn path(&self, thread: u32, descriptor: i32) -> Option<PathBuf> {
         let path = std::fs::read_link(format!("/proc/{thread}/fd/{descriptor}")).ok()?;

@@ -37,13 +37,13 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let first = FirstRun::after_checks(input);
     let mut failures = Vec::new();
     let mut doubt = None;
-    // The headline and the suspect are both about the earliest state.
+    // The headline and the suspect are both about the earliest state, if possible one with a single crash.
     let mut copies: Vec<_> = file
         .copies
         .iter()
         .filter(|started| has_evidence(started))
         .collect();
-    copies.sort_by_key(|started| started.state.at_ns);
+    copies.sort_by_key(|started| (started.state.crashes().count(), started.state.at_ns));
     for StartedState { state, result } in copies {
         let judgement = first.judge_state(state, result);
         failures.extend(judgement.failures_in(state, input.records));

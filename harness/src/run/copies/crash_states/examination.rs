@@ -44,6 +44,9 @@ const LOAD_EVERY: usize = 16;
 const PATIENCE: u32 = 3;
 const MORE_PATIENCE: Duration = Duration::from_millis(700);
 
+/// A longer wait for one copy is announced, and comes last if possible.
+const LONG_WAIT: Duration = Duration::from_secs(10);
+
 /// Kind of the power loss that ends the load of a copy.
 const AFTER_LOAD: &str = "after a crash: the last reply of a load";
 
@@ -72,6 +75,10 @@ pub(super) struct Examination<'a> {
     loaded_kinds: HashSet<(Arc<str>, recording::Survivors)>,
     false_hints: usize,
     has_skipped: bool,
+    /// One state for each set of symptoms that a longer wait must confirm. `None` once they have their turn.
+    postponed: Option<BTreeMap<Vec<Symptom>, Postponed>>,
+    /// Number of the states with such symptoms.
+    late: usize,
     /// True if a command has used up its whole time limit. Each further state might take as long.
     has_hung: bool,
     searches: BTreeMap<Signature, u32>,
@@ -80,12 +87,20 @@ pub(super) struct Examination<'a> {
     coverage: Coverage,
 }
 
+struct Postponed {
+    source: Source,
+    crashed: Crashed,
+    kind: String,
+    load: Option<Load>,
+}
+
 #[derive(Default)]
 struct Spent {
     loads: Duration,
     whole_copies: Duration,
     with_checks: Duration,
-    causes: Duration,
+    /// Searches for causes, and waits for copies that may only be slow.
+    beside_budget: Duration,
 }
 
 impl<'a> Examination<'a> {
@@ -119,6 +134,8 @@ impl<'a> Examination<'a> {
             loaded_kinds: HashSet::new(),
             false_hints: 0,
             has_skipped: false,
+            postponed: Some(BTreeMap::new()),
+            late: 0,
             has_hung: false,
             searches: BTreeMap::new(),
             kept: Vec::new(),
@@ -145,7 +162,10 @@ impl<'a> Examination<'a> {
             "testing crash states at {points}, for up to about {seconds:.0} s"
         ));
 
-        let halt = self.take_turns().await.err();
+        let halt = match self.take_turns().await {
+            Ok(()) => self.test_postponed().await.err(),
+            Err(halt) => Some(halt),
+        };
         let mut limits = self.limits();
         if let Some(Halt::Unwritable(error)) = &halt {
             limits.insert(0, format!("Ordeal could not write its own files: {error}"));
@@ -250,9 +270,11 @@ impl<'a> Examination<'a> {
         limits
     }
 
-    /// Returns the time so far, without the searches for causes.
+    /// Returns the time so far, without the searches for causes and the long waits.
     fn elapsed(&self) -> Duration {
-        self.began.elapsed().saturating_sub(self.spent.causes)
+        self.began
+            .elapsed()
+            .saturating_sub(self.spent.beside_budget)
     }
 
     async fn take_turns(&mut self) -> Result<(), Halt> {
@@ -468,7 +490,7 @@ impl<'a> Examination<'a> {
         kind: &str,
         load: Option<Load>,
     ) -> Result<(Outcome, Option<Source>), Halt> {
-        let began = Instant::now();
+        let mut began = Instant::now();
         let mut attempt = Attempt {
             source,
             crashed,
@@ -489,8 +511,12 @@ impl<'a> Examination<'a> {
         let is_doubtful =
             trial.judgement.doubt.is_some() || self.may_be_only_slow(&trial) && !is_repeat(&trial);
         if is_doubtful && !trial.has_nothing_at_stake {
+            if self.postpone(attempt, &trial) {
+                return Ok((Outcome::Undecided, None));
+            }
+            trial = self.confirm(attempt).await?;
             attempt.patience = Patience::Full;
-            trial = self.bench.test(attempt).await?;
+            began = Instant::now();
         }
         self.spent.whole_copies += began.elapsed();
         if trial.judged_by().next().is_some() {
@@ -535,6 +561,65 @@ impl<'a> Examination<'a> {
             });
         }
         Ok((Outcome::Passed, trial.into_source()))
+    }
+
+    /// Returns true if the long wait for a copy can come after the other states, which may decide the run sooner.
+    fn postpone(&mut self, attempt: Attempt<'_>, trial: &Trial) -> bool {
+        let limit = self.bench.copies.first.cluster.profile().recovers_within;
+        // If most copies are late, then the short time is too short for this database.
+        let is_exception = self.slowest.is_some() && self.late < self.file.tested / 2;
+        let postponed = self
+            .postponed
+            .as_mut()
+            .filter(|_| limit > LONG_WAIT && is_exception);
+        let Some(postponed) = postponed.filter(|_| trial.judgement.has_failed()) else {
+            return false;
+        };
+
+        self.late += 1;
+        self.has_skipped = true;
+        postponed
+            .entry(trial.judgement.symptoms())
+            .or_insert_with(|| Postponed {
+                source: attempt.source.clone(),
+                crashed: attempt.crashed.clone(),
+                kind: attempt.kind.into(),
+                load: attempt.load,
+            });
+        true
+    }
+
+    /// Tests the postponed states, unless the run has failed anyway.
+    async fn test_postponed(&mut self) -> Result<(), Halt> {
+        for state in self.postponed.take().unwrap_or_default().into_values() {
+            if self.kept.iter().all(|(signature, _)| signature.is_known) {
+                self.test(&state.source, &state.crashed, &state.kind, state.load)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Tests a state again with the whole time of a recovery, which the other states do not pay for.
+    async fn confirm(&mut self, attempt: Attempt<'_>) -> Result<Trial, Halt> {
+        let first = self.bench.copies.first;
+        let limit = first.cluster.profile().recovers_within;
+        if limit > LONG_WAIT {
+            first.progress.say(&format!(
+                "a copy may only be slow, so it starts again and gets up to {} s (cluster.recovers_within)",
+                limit.as_secs()
+            ));
+        }
+
+        let trial = self
+            .bench
+            .test(Attempt {
+                patience: Patience::Full,
+                ..attempt
+            })
+            .await?;
+        self.spent.beside_budget += trial.took;
+        Ok(trial)
     }
 
     /// Returns true if more time might have let a failed copy pass. Where reads may be stale, a missing write may be late.
@@ -617,7 +702,7 @@ impl<'a> Examination<'a> {
             let (crashed, cause) = self.search_cause(attempt, &mut trial).await;
             (crashed, Some(cause))
         };
-        self.spent.causes += began.elapsed();
+        self.spent.beside_budget += began.elapsed();
 
         let run = self.bench.first.run();
         let mut state = attempt.source.describe(run, &crashed, number, attempt.kind);

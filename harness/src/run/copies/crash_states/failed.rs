@@ -222,7 +222,7 @@ impl Copies<'_> {
         let run = self.read_run()?;
         let first = FirstRun::of(directory, &run);
         self.first.progress.say(&format!(
-            "starting on the files of {state}; to test a fixed program, add --repeat 1, and for another setting use the `repeat:` line of the first run"
+            "starting on the files of {state}; a fix cannot repair these files, so test a fixed program or another setting with the `repeat:` line of the first run"
         ));
         let stored = earlier.file.copies[0].result.run.as_deref();
         let start = CopyRun {
