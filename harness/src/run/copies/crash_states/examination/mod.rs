@@ -1,10 +1,14 @@
 //! Takes the crash states of a run in turn, decides how much each copy does, and keeps the states that fail in a new way.
 
+mod effort;
+mod failures;
+mod waiting;
+
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use recording::{Candidate, Choice, Crashed, End, Outcome, Timeline, find_cause};
+use recording::{Candidate, Choice, Crashed, End, Outcome, Timeline};
 use tracing::debug;
 
 use super::budget::Budget;
@@ -18,34 +22,14 @@ use records::run::crash_states::{
     self, Coverage, Crash, CrashState, CrashStatesFile, Moment, StartedState,
 };
 use verdict::checks::copies::FirstRun;
-use verdict::failures::{Class, Symptom};
+use verdict::failures::Symptom;
 
 /// Most failed states that a run keeps, and most passed states that its file lists.
 const MOST_FAILED: usize = 16;
 const MOST_LISTED: usize = 500;
 
-/// Most searches for the cause of one signature. A search may end at a state that is kept already, and hide another bug.
-const MOST_SEARCHES: u32 = 3;
-
 /// A node that has ended alone this many times although its copy worked needs its peers.
 const MOST_FALSE_HINTS: usize = 2;
-
-/// Share of the time for copies with a load, and for whole copies of a cluster where one node would give a hint.
-const SHARE_OF_LOADS: f64 = 0.25;
-const SHARE_OF_WHOLE_COPIES: f64 = 0.6;
-
-/// Share of the time for copies that get the user's checks, if clients can judge the others.
-const SHARE_WITH_CHECKS: f64 = 0.35;
-
-/// One copy in this many gets a load even if nothing is special about its state.
-const LOAD_EVERY: usize = 16;
-
-/// A copy first gets this multiple of the longest time that a copy has needed, and some more.
-const PATIENCE: u32 = 3;
-const MORE_PATIENCE: Duration = Duration::from_millis(700);
-
-/// A longer wait for one copy is announced, and comes last if possible.
-const LONG_WAIT: Duration = Duration::from_secs(10);
 
 /// Kind of the power loss that ends the load of a copy.
 const AFTER_LOAD: &str = "after a crash: the last reply of a load";
@@ -396,92 +380,6 @@ impl<'a> Examination<'a> {
         Ok(outcome)
     }
 
-    /// Describes a state of a cluster if whole copies, which take seconds, have had their share of the time.
-    fn state_for_one_node(
-        &self,
-        source: &Source,
-        candidate: &Candidate<Context>,
-    ) -> Option<CrashState> {
-        if self.bench.copies.first.cluster.size() == 1 {
-            return None;
-        }
-        let state = source.describe(
-            self.bench.first.run(),
-            &candidate.crashed,
-            0,
-            &candidate.kind,
-        );
-
-        // A copy for each new kind of reply is the quickest way to a missing sync.
-        let is_urgent = candidate.is_new && source.copy.is_none() && candidate.is_suspicious;
-        let share = self
-            .elapsed()
-            .min(self.budget.states)
-            .mul_f64(SHARE_OF_WHOLE_COPIES);
-        (!is_urgent && self.spent.whole_copies > share).then_some(state)
-    }
-
-    /// Gives a load to the copies whose recovery may leave something behind that only later writes meet.
-    fn load_for(&mut self, source: &Source, candidate: &Candidate<Context>) -> Option<Load> {
-        let crashed = &candidate.crashed;
-        let has_time = self.spent.loads
-            <= self
-                .elapsed()
-                .max(self.budget.states / 3)
-                .mul_f64(SHARE_OF_LOADS);
-        let has_clients = self.bench.copies.first.plan.has_clients();
-        if source.copy.is_some()
-            || !has_time
-            || !has_clients
-            || Bench::has_nothing_at_stake(source, crashed)
-        {
-            return None;
-        }
-
-        // The leftovers of a rare step, such as a checkpoint, may only disturb its next time.
-        if self.loaded_files.insert(crashed.kinds_of_files()) {
-            return Some(Load {
-                within: self.budget.load,
-                ..Load::of(self.writes_until_rare_steps())
-            });
-        }
-        let is_special =
-            candidate.survivors.is_partial_write() || crashed.leaves_unsynced_changes();
-        let is_first = is_special
-            && self
-                .loaded_kinds
-                .insert((candidate.kind.clone(), candidate.survivors));
-        (is_first || self.file.tested.is_multiple_of(LOAD_EVERY)).then_some(Load::SHORT)
-    }
-
-    /// Returns the number of writes within which the run has taken each kind of step.
-    fn writes_until_rare_steps(&self) -> usize {
-        let history = &self.bench.first.run().history;
-        let operations = history.operations().iter();
-        let writes = operations
-            .filter(|it| it.outcome == checker::Outcome::Ok && history.verb(it) != "read")
-            .count();
-        // The step may have come just before the crash, and a recovery may begin its count anew.
-        self.choice
-            .fewest_points()
-            .map_or(0, |points| 3 * writes / (2 * points))
-    }
-
-    /// Returns true if a copy gets the user's checks. A check may take many times as long as the rest of a copy.
-    fn has_time_for_checks(&self, load: Option<Load>) -> bool {
-        let plan = self.bench.copies.first.plan;
-        load.is_some()
-            || !plan.has_clients()
-            || self.spent.with_checks <= self.elapsed().mul_f64(SHARE_WITH_CHECKS)
-    }
-
-    fn short_patience(&self) -> Patience {
-        let first = self.bench.copies.first;
-        let first_start = Duration::from_secs_f64(first.cluster.seen().start_s);
-        let limit = self.slowest.unwrap_or(first_start) * PATIENCE + MORE_PATIENCE;
-        Patience::Short(limit + first.plan.limits().failover())
-    }
-
     /// Runs a whole copy on a state. Also returns the timeline of a copy that has passed.
     async fn test(
         &mut self,
@@ -563,71 +461,6 @@ impl<'a> Examination<'a> {
         Ok((Outcome::Passed, trial.into_source()))
     }
 
-    /// Returns true if the long wait for a copy can come after the other states, which may decide the run sooner.
-    fn postpone(&mut self, attempt: Attempt<'_>, trial: &Trial) -> bool {
-        let limit = self.bench.copies.first.cluster.profile().recovers_within;
-        // If most copies are late, then the short time is too short for this database.
-        let is_exception = self.slowest.is_some() && self.late < self.file.tested / 2;
-        let postponed = self
-            .postponed
-            .as_mut()
-            .filter(|_| limit > LONG_WAIT && is_exception);
-        let Some(postponed) = postponed.filter(|_| trial.judgement.has_failed()) else {
-            return false;
-        };
-
-        self.late += 1;
-        self.has_skipped = true;
-        postponed
-            .entry(trial.judgement.symptoms())
-            .or_insert_with(|| Postponed {
-                source: attempt.source.clone(),
-                crashed: attempt.crashed.clone(),
-                kind: attempt.kind.into(),
-                load: attempt.load,
-            });
-        true
-    }
-
-    /// Tests the postponed states, unless the run has failed anyway.
-    async fn test_postponed(&mut self) -> Result<(), Halt> {
-        for state in self.postponed.take().unwrap_or_default().into_values() {
-            if self.kept.iter().all(|(signature, _)| signature.is_known) {
-                self.test(&state.source, &state.crashed, &state.kind, state.load)
-                    .await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Tests a state again with the whole time of a recovery, which the other states do not pay for.
-    async fn confirm(&mut self, attempt: Attempt<'_>) -> Result<Trial, Halt> {
-        let first = self.bench.copies.first;
-        let limit = first.cluster.profile().recovers_within;
-        if limit > LONG_WAIT {
-            first.progress.say(&format!(
-                "a copy may only be slow, so it starts again and gets up to {} s (cluster.recovers_within)",
-                limit.as_secs()
-            ));
-        }
-
-        let trial = self
-            .bench
-            .test(Attempt {
-                patience: Patience::Full,
-                ..attempt
-            })
-            .await?;
-        self.spent.beside_budget += trial.took;
-        Ok(trial)
-    }
-
-    /// Returns true if more time might have let a failed copy pass. Where reads may be stale, a missing write may be late.
-    fn may_be_only_slow(&self, trial: &Trial) -> bool {
-        let may_be_late = crate::run::final_reads::may_be_stale(self.bench.copies.first.plan);
-        trial.has_missed_deadline() || may_be_late && trial.judgement.has_failed()
-    }
-
     fn note_tested(&mut self, state: &CrashState) {
         let kind = state
             .recorded
@@ -643,157 +476,5 @@ impl<'a> Examination<'a> {
         self.bench.copies.first.cluster.behaviour().note(|seen| {
             *seen.kinds.states.entry(kind.into()).or_default() += 1;
         });
-    }
-
-    fn signature(&self, trial: &Trial) -> Signature {
-        let known = &self.bench.copies.options.known;
-        let is_known = !known.entries.is_empty()
-            && known.excuses(&self.bench.first.events_of(&trial.state, &trial.judgement));
-        Signature {
-            symptoms: trial.judgement.symptoms(),
-            crash: trial.state.crash,
-            is_known,
-        }
-    }
-
-    fn is_kept(&self, signature: &Signature) -> bool {
-        let is_alike = |kept: &Signature| {
-            kept.crash == signature.crash && (signature.is_known || !kept.is_known)
-        };
-        let kept = self
-            .kept
-            .iter()
-            .map(|(kept, _)| kept)
-            .filter(|kept| is_alike(kept));
-        let symptoms = Vec::from_iter(kept.flat_map(|kept| &kept.symptoms));
-        signature
-            .symptoms
-            .iter()
-            .all(|symptom| symptoms.contains(&symptom))
-    }
-
-    /// Finds the cause of a failure that no kept state has, and keeps the simplest state that shows it.
-    async fn note_failure(&mut self, attempt: Attempt<'_>, mut trial: Trial) -> Result<(), Halt> {
-        if trial.has_nothing_at_stake {
-            let words = trial.judgement.words().unwrap_or_default();
-            self.file.first_start.get_or_insert(format!(
-                "after {}, {}",
-                trial.state,
-                Bench::without_logs(&words)
-            ));
-            return Ok(());
-        }
-
-        self.coverage.failed += 1;
-        let signature = self.signature(&trial);
-        let is_kept = self.is_kept(&signature);
-        let searches = self.searches.entry(signature.clone()).or_default();
-        if is_kept || *searches >= MOST_SEARCHES {
-            return Ok(());
-        }
-        *searches += 1;
-        let number = trial.state.number;
-        self.bench.keep_logs(&mut trial, number)?;
-
-        let began = Instant::now();
-        let (crashed, cause) = if signature.is_known && self.bench.copies.first.plan.is_aimed() {
-            (attempt.crashed.clone(), None)
-        } else {
-            let (crashed, cause) = self.search_cause(attempt, &mut trial).await;
-            (crashed, Some(cause))
-        };
-        self.spent.beside_budget += began.elapsed();
-
-        let run = self.bench.first.run();
-        let mut state = attempt.source.describe(run, &crashed, number, attempt.kind);
-        attempt.source.explain(run, &crashed, &mut state, cause);
-        state.late_nodes = trial.state.late_nodes;
-        trial.state = state.clone();
-        let signature = self.signature(&trial);
-        if !self.is_kept(&signature) {
-            self.bench.keep_files(&crashed, &state)?;
-            self.kept.push((signature, state.clone()));
-            self.file.copies.push(StartedState {
-                state,
-                result: trial.result,
-            });
-        }
-        Ok(())
-    }
-
-    /// Returns the gravest symptom of a failed copy, if possible one that is neither known nor kept.
-    fn newest_symptom(&self, failed: &Trial) -> Option<Symptom> {
-        let known = &self.bench.copies.options.known;
-        let failures = self.bench.first.events_of(&failed.state, &failed.judgement);
-        let is_kept = |symptom| {
-            self.kept
-                .iter()
-                .any(|(kept, _)| kept.symptoms.contains(symptom))
-        };
-        let newest = failures
-            .iter()
-            .min_by_key(|failure| (known.entry(failure).is_some(), is_kept(&failure.symptom)));
-        Some(newest?.symptom.clone())
-    }
-
-    /// Returns the simplest state that fails like `failed`, which then has the result of that state.
-    async fn search_cause(
-        &mut self,
-        attempt: Attempt<'_>,
-        failed: &mut Trial,
-    ) -> (Crashed, sandbox_types::disk::crash::CrashCause) {
-        let first = self.bench.copies.first;
-        first.progress.say(&format!(
-            "a copy has failed after {}; searching for the cause",
-            failed.state
-        ));
-        let deadline = Instant::now() + self.budget.cause;
-        let patience = self.short_patience();
-        let symptom = self.newest_symptom(failed);
-        let number = failed.state.number;
-        let run = self.bench.first.run();
-        let source = attempt.source;
-
-        // A load only costs time if the first reads have failed already.
-        let mut events = failed.result.run.iter().flat_map(|run| &run.events);
-        let load = attempt.load.filter(|_| events.any(|event| !event.is_final));
-
-        let runs_checks = symptom.as_ref().is_some_and(|it| {
-            matches!(it.class, Class::Assertion | Class::Command | Class::Logged)
-        });
-
-        let fails = async |crashed: &Crashed| {
-            if Instant::now() > deadline {
-                return None;
-            }
-            let mut trial = self
-                .bench
-                .test(Attempt {
-                    crashed,
-                    patience,
-                    load,
-                    runs_checks,
-                    ..attempt
-                })
-                .await
-                .ok()?;
-            let has_failed = !trial.has_nothing_at_stake
-                && symptom
-                    .as_ref()
-                    .is_some_and(|symptom| trial.judgement.symptoms().contains(symptom));
-            if has_failed {
-                self.bench.keep_logs(&mut trial, number).ok()?;
-                *failed = trial;
-            }
-            Some(has_failed)
-        };
-        let operations = |index| source.operation(run, index);
-        find_cause(
-            &source.timeline,
-            attempt.crashed.state(),
-            &operations,
-            fails,
-        )
-        .await
     }
 }

@@ -1,0 +1,171 @@
+//! Finds the cause of each new failure, and keeps the simplest state that shows it.
+
+use std::time::Instant;
+
+use recording::{Crashed, find_cause};
+
+use super::{Examination, Signature};
+use crate::run::copies::crash_states::trial::{Attempt, Bench, Halt, Trial};
+use records::run::crash_states::StartedState;
+use verdict::failures::{Class, Symptom};
+
+/// Most searches for the cause of one signature. A search may end at a state that is kept already, and hide another bug.
+const MOST_SEARCHES: u32 = 3;
+
+impl Examination<'_> {
+    fn signature(&self, trial: &Trial) -> Signature {
+        let known = &self.bench.copies.options.known;
+        let is_known = !known.entries.is_empty()
+            && known.excuses(&self.bench.first.events_of(&trial.state, &trial.judgement));
+        Signature {
+            symptoms: trial.judgement.symptoms(),
+            crash: trial.state.crash,
+            is_known,
+        }
+    }
+
+    fn is_kept(&self, signature: &Signature) -> bool {
+        let is_alike = |kept: &Signature| {
+            kept.crash == signature.crash && (signature.is_known || !kept.is_known)
+        };
+        let kept = self
+            .kept
+            .iter()
+            .map(|(kept, _)| kept)
+            .filter(|kept| is_alike(kept));
+        let symptoms = Vec::from_iter(kept.flat_map(|kept| &kept.symptoms));
+        signature
+            .symptoms
+            .iter()
+            .all(|symptom| symptoms.contains(&symptom))
+    }
+
+    /// Finds the cause of a failure that no kept state has, and keeps the simplest state that shows it.
+    pub(super) async fn note_failure(
+        &mut self,
+        attempt: Attempt<'_>,
+        mut trial: Trial,
+    ) -> Result<(), Halt> {
+        if trial.has_nothing_at_stake {
+            let words = trial.judgement.words().unwrap_or_default();
+            self.file.first_start.get_or_insert(format!(
+                "after {}, {}",
+                trial.state,
+                Bench::without_logs(&words)
+            ));
+            return Ok(());
+        }
+
+        self.coverage.failed += 1;
+        let signature = self.signature(&trial);
+        let is_kept = self.is_kept(&signature);
+        let searches = self.searches.entry(signature.clone()).or_default();
+        if is_kept || *searches >= MOST_SEARCHES {
+            return Ok(());
+        }
+        *searches += 1;
+        let number = trial.state.number;
+        self.bench.keep_logs(&mut trial, number)?;
+
+        let began = Instant::now();
+        let (crashed, cause) = if signature.is_known && self.bench.copies.first.plan.is_aimed() {
+            (attempt.crashed.clone(), None)
+        } else {
+            let (crashed, cause) = self.search_cause(attempt, &mut trial).await;
+            (crashed, Some(cause))
+        };
+        self.spent.beside_budget += began.elapsed();
+
+        let run = self.bench.first.run();
+        let mut state = attempt.source.describe(run, &crashed, number, attempt.kind);
+        attempt.source.explain(run, &crashed, &mut state, cause);
+        state.late_nodes = trial.state.late_nodes;
+        trial.state = state.clone();
+        let signature = self.signature(&trial);
+        if !self.is_kept(&signature) {
+            self.bench.keep_files(&crashed, &state)?;
+            self.kept.push((signature, state.clone()));
+            self.file.copies.push(StartedState {
+                state,
+                result: trial.result,
+            });
+        }
+        Ok(())
+    }
+
+    /// Returns the gravest symptom of a failed copy, if possible one that is neither known nor kept.
+    fn newest_symptom(&self, failed: &Trial) -> Option<Symptom> {
+        let known = &self.bench.copies.options.known;
+        let failures = self.bench.first.events_of(&failed.state, &failed.judgement);
+        let is_kept = |symptom| {
+            self.kept
+                .iter()
+                .any(|(kept, _)| kept.symptoms.contains(symptom))
+        };
+        let newest = failures
+            .iter()
+            .min_by_key(|failure| (known.entry(failure).is_some(), is_kept(&failure.symptom)));
+        Some(newest?.symptom.clone())
+    }
+
+    /// Returns the simplest state that fails like `failed`, which then has the result of that state.
+    async fn search_cause(
+        &mut self,
+        attempt: Attempt<'_>,
+        failed: &mut Trial,
+    ) -> (Crashed, sandbox_types::disk::crash::CrashCause) {
+        let first = self.bench.copies.first;
+        first.progress.say(&format!(
+            "a copy has failed after {}; searching for the cause",
+            failed.state
+        ));
+        let deadline = Instant::now() + self.budget.cause;
+        let patience = self.short_patience();
+        let symptom = self.newest_symptom(failed);
+        let number = failed.state.number;
+        let run = self.bench.first.run();
+        let source = attempt.source;
+
+        // A load only costs time if the first reads have failed already.
+        let mut events = failed.result.run.iter().flat_map(|run| &run.events);
+        let load = attempt.load.filter(|_| events.any(|event| !event.is_final));
+
+        let runs_checks = symptom.as_ref().is_some_and(|it| {
+            matches!(it.class, Class::Assertion | Class::Command | Class::Logged)
+        });
+
+        let fails = async |crashed: &Crashed| {
+            if Instant::now() > deadline {
+                return None;
+            }
+            let mut trial = self
+                .bench
+                .test(Attempt {
+                    crashed,
+                    patience,
+                    load,
+                    runs_checks,
+                    ..attempt
+                })
+                .await
+                .ok()?;
+            let has_failed = !trial.has_nothing_at_stake
+                && symptom
+                    .as_ref()
+                    .is_some_and(|symptom| trial.judgement.symptoms().contains(symptom));
+            if has_failed {
+                self.bench.keep_logs(&mut trial, number).ok()?;
+                *failed = trial;
+            }
+            Some(has_failed)
+        };
+        let operations = |index| source.operation(run, index);
+        find_cause(
+            &source.timeline,
+            attempt.crashed.state(),
+            &operations,
+            fails,
+        )
+        .await
+    }
+}
