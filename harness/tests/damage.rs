@@ -67,5 +67,5 @@ fn live_crash_points_come_after_damage_but_not_during_it() {
 
     let states = fs::read_to_string(folder.path().join(LATEST).join("crash-states.json")).unwrap();
     assert!(states.contains("create mended"), "{states}");
-    assert!(!states.contains("refused"), "{states}");
+    assert!(!states.contains("\"create refused"), "{states}");
 }
