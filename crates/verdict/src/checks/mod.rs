@@ -160,6 +160,7 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
         );
     }
 
+    let inherited = take_inherited(&mut checked.outputs, &recorded);
     let mut failures = counted_failures(&checked.outputs);
     failures::join(&mut failures, records);
     kept::admit_loss(&mut checked.outputs, &mut failures);
@@ -167,7 +168,7 @@ pub fn judge_folder(folder: &Path, budget: u32) -> Result<JudgedRun, Error> {
     let mut answers = std::mem::take(&mut checked.answers);
     answers.extend(obligations::of_checks(
         &recorded,
-        &checked.outputs,
+        &[&checked.outputs[..], &inherited].concat(),
         &checked.excused(),
     ));
     let decision = obligations::decide(&recorded, &failures, answers);
@@ -205,6 +206,20 @@ pub fn check_run(directory: &Path, run: &StoredRun, budget: u32) -> Result<Vec<O
 fn run_rows(directory: &Path, run: &StoredRun, rows: &[Check]) -> Result<Vec<Output>, Error> {
     let gaps = Gaps::find(directory, run, None);
     Ok(run_all(directory, run, rows, &gaps, USUAL_BUDGET, &|| None)?.outputs)
+}
+
+/// Removes the failed checks that the replay of a crash state has from the run that left the state. The replay may test a
+/// fixed program, which has had no part in those failures.
+fn take_inherited(outputs: &mut Vec<Output>, run: &StoredRun) -> Vec<Output> {
+    let is_replay = run
+        .ending
+        .as_ref()
+        .is_some_and(|ending| ending.replays_state);
+    let own = catalogue::name_beside(catalogue::CRASH_STATES.name, &run.plan.contract.checks);
+    let is_inherited = |output: &mut Output| {
+        is_replay && output.check != own && output.valid() == checker::Valid::No
+    };
+    outputs.extract_if(.., is_inherited).collect()
 }
 
 /// Returns the failures that have no excuse.
@@ -350,24 +365,11 @@ fn run_all(
     let mut coverage = obligations::Coverage::of(run).with_conditions(run);
     coverage.not_tested.extend(backup::not_tested(&input));
     coverage.not_tested.extend(status::not_tested(&input));
-    let answers = [obligations::answers(&input), coverage.obligations].concat();
-    let work = obligations::details(&input);
-
-    // A replay may test a fixed program, which has had no part in the failures of the run that left the state.
-    let mut outputs = input.outputs;
-    if run
-        .ending
-        .as_ref()
-        .is_some_and(|ending| ending.replays_state)
-    {
-        let own = catalogue::name_beside(catalogue::CRASH_STATES.name, &plan.contract.checks);
-        outputs.retain(|output| output.check == own || output.valid() == checker::Valid::Yes);
-    }
     Ok(Checked {
-        answers,
+        answers: [obligations::answers(&input), coverage.obligations].concat(),
         not_tested: coverage.not_tested,
-        work,
-        outputs,
+        work: obligations::details(&input),
+        outputs: input.outputs,
     })
 }
 
