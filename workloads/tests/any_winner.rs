@@ -74,9 +74,13 @@ impl Script {
         History::new(self.events).expect("the events fit together")
     }
 
-    fn audit(self, conflicts: Conflicts) -> Audit {
+    fn ledger(self, conflicts: Conflicts) -> Ledger {
         let ledger = Ledger::default().with_conflicts(conflicts);
-        ledger.with(&self.history()).audit()
+        ledger.with(&self.history())
+    }
+
+    fn audit(self, conflicts: Conflicts) -> Audit {
+        self.ledger(conflicts).audit()
     }
 }
 
@@ -98,12 +102,13 @@ fn an_earlier_write_may_win_only_with_the_promise() {
         [(Conflicts::Never, 2, 0), (Conflicts::AnyWinner, 0, 2)]
     {
         let script = Script::on("k").write(1).write(2).write(3);
-        let audit = script
+        let ledger = script
             .final_reads("read", &[json!(1), json!(1)])
-            .audit(conflicts);
+            .ledger(conflicts);
+        let audit = ledger.audit();
 
         assert_eq!(audit.lost.len(), lost);
-        assert_eq!(audit.lost_conflicts, lost_conflicts);
+        assert_eq!(ledger.lost_conflicts(), lost_conflicts);
         assert!(audit.differences.is_empty());
     }
 }

@@ -137,8 +137,7 @@ pub struct Audit {
     pub found: usize,
     /// Number of writes that may have been overwritten or deleted, or whose lease may have ended.
     pub replaced: usize,
-    /// Number of replaced writes whose key holds an earlier write. Only [`Conflicts::AnyWinner`] allows that.
-    pub lost_conflicts: usize,
+
     /// Number of found or replaced writes that another final read lacked.
     pub stale: usize,
     /// Number of writes whose key no final read got an answer for.
@@ -393,10 +392,7 @@ impl Ledger {
                 match key.reads {
                     None => audit.unread += 1,
                     Some(reads) if seen.is_gone() => audit.lost.push(self.lost(key, write, reads)),
-                    Some(_) if seen.has_lost_conflict => {
-                        audit.replaced += 1;
-                        audit.lost_conflicts += 1;
-                    }
+                    Some(_) if seen.has_lost_conflict => audit.replaced += 1,
                     Some(_) if seen.was_found => audit.found += 1,
                     Some(_) => audit.replaced += 1,
                 }
@@ -404,6 +400,17 @@ impl Ledger {
         }
         audit.lost.sort_by_key(|lost| lost.invoked);
         audit
+    }
+
+    /// Returns the number of replaced writes whose key holds an earlier write. Only [`Conflicts::AnyWinner`] allows that.
+    pub fn lost_conflicts(&self) -> usize {
+        let read = self.keys.iter().filter(|key| key.reads.is_some());
+        let writes = read.flat_map(|key| &key.writes);
+        writes
+            .filter(|write| {
+                write.is_acknowledged && write.seen.has_lost_conflict && !write.seen.is_gone()
+            })
+            .count()
     }
 
     fn lost(&self, key: &Key, write: &Write, reads: Reads) -> Lost {

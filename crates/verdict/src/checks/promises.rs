@@ -53,7 +53,12 @@ pub(super) fn count(input: &Input<'_>) -> Option<Output> {
     if run.plan.promised().conflicts.are_allowed() {
         allowed.push(Allowed {
             what: "writes that lost to an earlier write of their key".into(),
-            count: input.audit().lost_conflicts,
+            count: run
+                .plan
+                .promised()
+                .ledger()
+                .with(&run.history)
+                .lost_conflicts(),
             promise: "conflicts = \"any-winner\"".into(),
         });
     }
