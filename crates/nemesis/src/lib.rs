@@ -39,6 +39,7 @@ use crate::lane::Lane;
 use crate::moments::Came;
 use crate::pacing::Pacing;
 use cluster::Cluster;
+use cluster::deployment::Reports;
 use cluster::deployment::actions::Actions;
 use console::exit::Error;
 use records::Lines;
@@ -367,6 +368,7 @@ impl Nemesis {
         }
         View {
             hides_writes: !self.has_clients,
+            lacks_roles: self.cluster.reports() == Reports::Nothing,
             leader_aware: self.leader_aware,
             follower_aware: self.is_aimed,
             kill_is_power_loss: self.kill_is_power_loss,

@@ -331,7 +331,7 @@ impl Notation {
                 "The program does sync {own}, but its recovery cannot cope with a torn write, which a power loss may always leave."
             )),
             Flaw::WriteBeforeSync => Some(format!(
-                "The program does sync {own}, but no sync had made its last write durable yet. \
+                "The program does sync {own}, but no fsync had made its last write durable yet. \
                  Either it relies on that write too early, or its recovery cannot cope with what a power loss may always leave."
             )),
             Flaw::UnsyncedData | Flaw::Unknown => None,

@@ -23,6 +23,7 @@ mod page;
 mod palette;
 mod pictures;
 mod plots;
+mod program;
 mod sections;
 mod small_page;
 pub mod stacks;

@@ -5,7 +5,8 @@ use maud::{Markup, PreEscaped, html};
 
 use crate::data::Data;
 use crate::small_page::frame;
-use crate::{embed, plots, sections, timeline};
+use crate::{embed, plots, program, sections, timeline};
+use records::plan::CrashCommand;
 
 /// Size that the page stays below, in bytes. The logs get what the other parts leave.
 const LIMIT: usize = 8_000_000;
@@ -30,6 +31,10 @@ const SCRIPT: [&str; 10] = [
 
 /// Returns the whole page.
 pub fn page(data: &Data<'_>) -> String {
+    if let Some(command) = CrashCommand::of_system(&data.run.plan.target.system) {
+        return program::page(data, &command);
+    }
+
     std::thread::scope(|scope| {
         // Packing the data takes about as long as drawing the plots.
         let embedded = scope.spawn(|| embed::embed(data));

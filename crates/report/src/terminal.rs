@@ -69,10 +69,12 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         .iter()
         .filter(|injection| injection.shape != LEFT_OUT)
         .count();
-    writeln!(
-        out,
-        "  faults: {injected} injected, {acted} with a measured effect"
-    )?;
+    if !run.plan.runs_one_program() {
+        writeln!(
+            out,
+            "  faults: {injected} injected, {acted} with a measured effect"
+        )?;
+    }
     for untested in &run.not_tested {
         line(out, &format!("  not tested: {untested}"))?;
     }
@@ -124,6 +126,9 @@ fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Resu
             shown_by(verdict).is_empty()
                 && events.iter().any(|(failure, _)| has_seen(verdict, failure))
         });
+    if run.plan.runs_one_program() {
+        verdicts.retain(|verdict| crate::program::concerns_user(verdict));
+    }
     verdicts.sort_by_key(|verdict| !first.is_some_and(|first| first.is_of(verdict)));
 
     for verdict in verdicts {
@@ -140,7 +145,7 @@ fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Resu
                 continue;
             }
             lines.extend(in_short(run, incident));
-            if first == Some(*incident) {
+            if first == Some(*incident) && !run.plan.runs_one_program() {
                 lines.extend(details(&accounts::of(run, incident)));
             }
         }
@@ -223,6 +228,11 @@ fn mark(verdict: &Verdict) -> &'static str {
 
 /// Returns the lines that each failure gets: when and where, the likeliest power loss, and why it is wrong.
 fn in_short(run: &Run, incident: &Incident) -> Vec<String> {
+    if run.plan.runs_one_program() {
+        let output = incident.output().unwrap_or_default();
+        return output.lines().map(String::from).collect();
+    }
+
     let mut lines = Vec::from_iter(incident.at_ns.map(|_| words::clause(incident)));
 
     if let Some(loss) = losses::suspects(run, incident).first() {

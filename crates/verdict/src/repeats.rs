@@ -6,6 +6,7 @@ use std::path::Path;
 use console::exit::RunVerdict;
 use records::plan::Plan;
 use records::result::verdict::VerdictFile;
+use records::run::build::Build;
 
 /// Returns the name of a run's folder. Follows links such as `latest`.
 pub fn name(run: &Path) -> Option<String> {
@@ -14,13 +15,23 @@ pub fn name(run: &Path) -> Option<String> {
 }
 
 /// Returns a sentence with the verdicts of all runs that have the same plan and program as the run in `folder`.
-/// It looks for them in the same parent folder.
+/// It looks for them in the same parent folder. If the program has changed since the first run, it compares the two verdicts.
 ///
-/// `None` if fewer than two of these runs have a verdict.
+/// `None` if there is nothing to compare.
 pub fn verdicts_of_plan(folder: &Path, plan: &Plan) -> Option<String> {
     let own = name(folder)?;
     let first = plan.origin.repeats.clone().unwrap_or_else(|| own.clone());
     let folders = folder.canonicalize().ok()?;
+    let first_folder = folders.with_file_name(&first);
+    if builds_differ(folder, &first_folder) {
+        return after_change(
+            plan,
+            &first,
+            verdict_in(&first_folder)?,
+            verdict_in(folder)?,
+        );
+    }
+
     let mut verdicts = Vec::new();
     for entry in std::fs::read_dir(folders.parent()?).ok()?.flatten() {
         // Skip links such as `latest`, because the loop also finds the folders they point to.
@@ -33,17 +44,52 @@ pub fn verdicts_of_plan(folder: &Path, plan: &Plan) -> Option<String> {
         // A control run on a fixed release says nothing about how often a failure repeats.
         if (is_first || other.origin.repeats.as_ref() == Some(&first))
             && other.target.binary == plan.target.binary
+            && !builds_differ(folder, &entry.path())
         {
-            let verdict = records::read_json::<VerdictFile>(&entry.path().join(records::VERDICT));
-            verdicts.extend(verdict.map(|file| file.verdict));
+            verdicts.extend(verdict_in(&entry.path()));
         }
     }
-    (verdicts.len() > 1).then(|| {
-        format!(
-            "The plan of {first} ran {}. The faults repeat; the timing of real processes does not.",
-            counted(&verdicts)
+    let remark = if plan.runs_one_program() {
+        ""
+    } else {
+        " The faults repeat; the timing of real processes does not."
+    };
+    (verdicts.len() > 1).then(|| format!("The plan of {first} ran {}.{remark}", counted(&verdicts)))
+}
+
+fn verdict_in(folder: &Path) -> Option<RunVerdict> {
+    let file: VerdictFile = records::read_json(&folder.join(records::VERDICT)).ok()?;
+    Some(file.verdict)
+}
+
+/// Returns true if the records of two runs show that they tested different code.
+fn builds_differ(run: &Path, other: &Path) -> bool {
+    let builds = Build::of_run(run).zip(Build::of_run(other));
+    builds.is_some_and(|(own, other)| !own.has_same_files_as(&other))
+}
+
+/// Says what a change of the program has done to the failure of the run `first`. `None` if that run did not fail, or this one is
+/// undecided.
+fn after_change(plan: &Plan, first: &str, before: RunVerdict, now: RunVerdict) -> Option<String> {
+    if !before.blames_database() {
+        return None;
+    }
+
+    let (changed, caveat) = if plan.runs_one_program() {
+        ("The program, the check or the setup", "")
+    } else {
+        (
+            "The code under test",
+            " A failure need not show in every run, so confirm the fix with --repeat.",
         )
-    })
+    };
+    let changed = format!("{changed} has changed since the failed run {first}");
+
+    if now == RunVerdict::Valid {
+        Some(format!("The test now passes. {changed}.{caveat}"))
+    } else {
+        (now.blames_database()).then(|| format!("{changed}, but the test fails again."))
+    }
 }
 
 /// Counts verdicts in words: `5 times: 4 valid, 1 invalid`.

@@ -25,7 +25,18 @@ const CRASH: &str = "crash --seed 1 --setup ./create --check ./verify -- ./load"
 #[ignore = "a live run"]
 fn live_a_missing_sync_fails_the_check_and_its_fix_passes_in_every_state() {
     let suite = store("");
-    suite.harness(CRASH, 1, &["XX crash-states", "the value is lost"]);
+    suite.harness(CRASH, 1, &["the check fails", "the value is lost"]);
+    let page = suite.read("report.html");
+    let (_, body) = page.split_once("<body").unwrap();
+    for word in [
+        "cluster",
+        "eventually_",
+        "singleton_",
+        " on n1",
+        "a copy fails",
+    ] {
+        assert!(!body.contains(word), "{word}");
+    }
 
     let mut states = std::fs::read_dir(suite.path("results/latest/crash-states")).unwrap();
     let script = states.next().unwrap().unwrap().path().join("start-n1.sh");
@@ -36,6 +47,24 @@ fn live_a_missing_sync_fails_the_check_and_its_fix_passes_in_every_state() {
         "--replay results/latest",
         1,
         &["starting on the files of", "the value is lost"],
+    );
+
+    suite.script(
+        "load",
+        "echo new >next; sync next; mv next value; sync .; echo saved",
+    );
+    let first = std::fs::read_dir(suite.path("results")).unwrap().flatten();
+    let mut runs = Vec::from_iter(
+        first
+            .map(|run| run.path())
+            .filter(|run| run.join("crash-states.json").exists()),
+    );
+    runs.retain(|run| !run.is_symlink());
+    runs.sort();
+    suite.harness(
+        &format!("--replay {}", runs[0].display()),
+        0,
+        &["The test now passes"],
     );
 
     store("sync .;").harness(CRASH, 0, &["tested all states"]);
@@ -57,6 +86,10 @@ fn live_no_crash_is_blamed_for_a_check_that_always_fails_and_a_hang_proves_nothi
     );
 
     suite.harness("crash --check true -- true", 2, &["changed no file"]);
+
+    suite.script("hang", "sleep 60; true");
+    let flags = "crash --command-timeout 1 --setup ./hang --check true -- true";
+    suite.harness(flags, 66, &["the setup did not end within 1s"]);
 
     suite.script("verify", "[ -e value ] || sleep 60");
     let flags = "crash --command-timeout 1 --check ./verify -- ./load";

@@ -110,6 +110,8 @@ mod real {
             0,
             &["2 assertions, and none failed"],
         );
+        assert!(suite.path("example/tests/finally_read_back.sh").is_file());
+        assert!(!suite.read("history.jsonl").contains("finally_"));
         suite.harness(
             &format!("{flags} --time 20 --setting sync=off"),
             1,

@@ -59,12 +59,19 @@ impl Host<'_> {
         let is_directory = |path: &PathBuf| self.files.names(path).is_ok();
         let (mut directories, files): (Vec<_>, Vec<_>) =
             entries.into_iter().partition(is_directory);
-        if directories.is_empty() || files.iter().any(|path| Prefix::of(&name(path)).is_some()) {
+        if directories.is_empty()
+            || files
+                .iter()
+                .any(|path| Prefix::of_file(&name(path)).is_some())
+        {
             directories = vec![directory.into()];
         }
         for directory in directories {
             let mut commands = Vec::new();
             for path in self.entries(&directory)? {
+                if self.is_former_name(&path) {
+                    continue;
+                }
                 let found = self.command(&path);
                 commands.extend(found.map_err(|problem| format!("{} {problem}", path.display()))?);
             }
@@ -76,6 +83,18 @@ impl Host<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns true for a link from `finally_NAME` to `eventually_NAME` beside it. Only the second name judges crash states, and the
+    /// link keeps the first path working. Both names would run the same check twice in a row.
+    fn is_former_name(&self, path: &Path) -> bool {
+        let name = name(path);
+        let Some(rest) = name.strip_prefix(Prefix::Finally.word()) else {
+            return false;
+        };
+
+        let renamed = format!("{}{rest}", Prefix::Eventually.word());
+        fs::read_link(self.files.locate(path)).is_ok_and(|target| target == Path::new(&renamed))
     }
 
     fn entries(&self, directory: &Path) -> Result<Vec<PathBuf>, String> {
@@ -102,7 +121,7 @@ impl Host<'_> {
         }
         let read = File::open(&real).and_then(|file| file.take(HEAD).read_to_end(&mut head));
         let is_program = head.starts_with(b"#!") || head.starts_with(b"\x7fELF");
-        let Some(prefix) = Prefix::of(&name) else {
+        let Some(prefix) = Prefix::of_file(&name) else {
             let known = Prefix::WORDS.join(", ");
             return match is_program && is_executable(&real) {
                 true => Err(format!(

@@ -638,6 +638,7 @@ impl Deployer for Described {
             plan.node_flags(),
         )?;
         commands.redraw = redraw::Redraw::new(&commands.config.vary, &plan.stimulus);
+        commands.command_limit = plan.limits().command;
         commands.try_kernel_settings()?;
         let commands = Arc::new(commands);
         let suite = suite::OwnSuite::new(&self.file, commands.clone(), &templates)?;

@@ -78,7 +78,7 @@ pub use handover::HANDOVER;
 pub use healthy_core::HEALTHY_CORE;
 pub use injector::Active;
 pub use kill::{KILL, POWER_LOSS, TERM};
-pub use link_scenario::LINK_SCENARIO;
+pub use link_scenario::{LINK_SCENARIO, scenario_fits};
 pub use membership::{MEMBERSHIP, Move};
 pub use on_program::PROGRAM;
 pub use partition::PARTITION;
@@ -143,6 +143,8 @@ pub struct View {
     /// The other nodes that replied lately, the one with the longest log first. It is likely to lead
     /// next, and the last one is the furthest behind. Empty if their logs cannot be compared.
     pub followers: Vec<NodeId>,
+    /// Whether the nodes report no roles, as in a database without a leader.
+    pub lacks_roles: bool,
     /// Whether faults should target leaders more often.
     pub leader_aware: bool,
     /// Whether faults on one node should prefer the first and the last of the followers.

@@ -67,6 +67,18 @@ pub(super) fn main_fault(theme: Theme) -> Option<&'static Fault> {
     }
 }
 
+/// Lets a fault on the leader hit a random node, as it would anyway in a database without a leader.
+fn aim_at_any_node(spec: &mut FaultSpec) {
+    if spec.text("targets") == Some("leader") {
+        spec.settings
+            .insert("targets".into(), Chosen::shape(Shape::One));
+    }
+    if spec.text("shape") == Some("isolate-leader") {
+        spec.settings
+            .insert("shape".into(), Chosen::word("isolate-one"));
+    }
+}
+
 impl Swarm {
     pub(super) fn has(&self, fault: &Fault) -> bool {
         !fault.is_hidden() && self.faults.iter().any(|name| name == fault.name)
@@ -347,9 +359,17 @@ impl Swarm {
         let scale = ((factor * 100.0).round() / 100.0).clamp(0.05, 600.0);
         let is_free = ["interval", "cadence", "max-down"].map(|flag| !self.given.contains(flag));
         let fitted = |named: &schedule::Named| {
-            let faults = named
+            let mut faults = named
                 .faults(&self.view_of(plan), plan.stimulus.time, scale)
                 .ok()?;
+            if self.profile.lacks_roles {
+                if named.name.contains("leader") {
+                    return None;
+                }
+                faults
+                    .iter_mut()
+                    .for_each(|fault| aim_at_any_node(&mut fault.spec));
+            }
             let acts = is_free == [true; 3] && faults.iter().all(|one| self.has(one.spec.row()));
             acts.then_some((named.name, faults))
         };

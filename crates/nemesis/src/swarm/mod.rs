@@ -193,6 +193,7 @@ impl Swarm {
                 fault
                     .scenarios
                     .iter()
+                    .filter(|name| faults::scenario_fits(name, self.profile.lacks_roles))
                     .map(move |name| format!("{}:{name}", fault.name))
             });
         let plain = self

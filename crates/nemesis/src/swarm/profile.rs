@@ -58,7 +58,7 @@ pub struct Profile {
     /// The first failover that was measured. That of the survey is the one without drawn flags.
     failover_s: Option<f64>,
     /// True if the database shows no leader. Its failover is then only the time until it serves without a node.
-    lacks_roles: bool,
+    pub(super) lacks_roles: bool,
     /// Failovers by the name and the value of each drawn flag or setting.
     by_value: BTreeMap<String, BTreeMap<String, Vec<f64>>>,
     /// Times that episodes took beyond their plan: to start, to recover and to be checked.

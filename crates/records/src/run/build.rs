@@ -59,11 +59,16 @@ impl Build {
     }
 
     /// Returns true if nothing shows that the two runs tested different things.
+    pub fn is_same_as(&self, other: &Build) -> bool {
+        self.choices == other.choices && self.has_same_files_as(other)
+    }
+
+    /// Does the same for their programs and scripts alone.
     ///
     /// It is chance whether a run sees a short process, so only files that both have seen count.
-    pub fn is_same_as(&self, other: &Build) -> bool {
+    pub fn has_same_files_as(&self, other: &Build) -> bool {
         let agrees = |(name, digest)| other.seen.get(name).is_none_or(|theirs| theirs == digest);
-        self.choices == other.choices && self.named == other.named && self.seen.iter().all(agrees)
+        self.named == other.named && self.seen.iter().all(agrees)
     }
 }
 

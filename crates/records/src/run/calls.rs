@@ -6,6 +6,7 @@ use checker::Valid;
 use serde::{Deserialize, Serialize};
 
 use console::program::quoted;
+pub use sandbox_types::disk::crash::OUTPUT;
 use stdx::word::{Word as _, word_enum};
 
 /// Workload of a run in which no client works beside the commands.
@@ -16,6 +17,10 @@ pub const LOG: &str = "nodes/commands.log";
 pub const SCRIPTS: &str = "scripts";
 /// Host of the calls that run on no node.
 pub const HOST: &str = "commands";
+/// Names of the two commands of `ordeal crash`. They have no files, so they are named as sentences need them.
+pub const PROGRAM: &str = "the program";
+/// See [`PROGRAM`].
+pub const CHECK: &str = "the check";
 /// Largest number of parallel drivers.
 pub const MOST_AT_ONCE: u8 = 64;
 /// Time limit of a command or a check, unless the file sets one. Final checks often retry for three minutes before they fail.
@@ -42,8 +47,17 @@ word_enum! {
 }
 
 impl Prefix {
-    /// Returns the prefix of a command's name, which is also the verb of its calls.
+    /// Returns the prefix of a command's name, which is also the verb of its calls. The end of a call may follow the name.
     pub fn of(name: &str) -> Option<Prefix> {
+        match command_in(name) {
+            PROGRAM => Some(Prefix::Singleton),
+            CHECK => Some(Prefix::Eventually),
+            name => Prefix::of_file(name),
+        }
+    }
+
+    /// Returns the prefix with which the name of a file begins.
+    pub fn of_file(name: &str) -> Option<Prefix> {
         (Prefix::ALL.iter().copied()).find(|prefix| name.starts_with(prefix.word()))
     }
 
@@ -71,6 +85,22 @@ impl Prefix {
 /// Returns true if an operation with this verb is the call of a command.
 pub fn is_call(verb: &str) -> bool {
     Prefix::of(verb).is_some()
+}
+
+/// Returns the name of the command in the words for the end of a call, such as `the check exited with 1`.
+pub fn command_in(ending: &str) -> &str {
+    let mut marks = [" exited with ", " killed by "].into_iter();
+    let name = marks.find_map(|mark| ending.split_once(mark));
+    name.map_or(ending, |(name, _)| name)
+}
+
+/// Names a command in a sentence: `the command first_create.sh`, or `the check`.
+pub fn in_words(name: &str) -> String {
+    if [PROGRAM, CHECK].contains(&name) {
+        name.into()
+    } else {
+        format!("the command {name}")
+    }
 }
 
 /// Choices of the user or the swarm among the commands. The seed decides the rest.

@@ -147,6 +147,9 @@ pub struct Recorded {
     /// For a crash of a copy: the state on which that copy had started. Both have the same `at_ns`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_crash: Option<Box<CrashState>>,
+    /// True for a state of `ordeal crash`, whose user knows neither nodes nor copies.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_program: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -201,6 +204,11 @@ impl CrashState {
         first.into_iter().chain([self])
     }
 
+    /// Returns true for a state of `ordeal crash`.
+    pub fn is_of_program(&self) -> bool {
+        self.recorded.as_ref().is_some_and(|it| it.is_of_program)
+    }
+
     /// Returns the last calls before the crash.
     pub fn calls(&self) -> &[CrashCall] {
         self.recorded.as_ref().map_or(&[], |it| &it.calls)
@@ -236,7 +244,8 @@ impl CrashState {
                 } else {
                     "right after"
                 };
-                let node = point.node.iter().map(|node| format!(" on {node}"));
+                let node = point.node.iter().filter(|_| !self.is_of_program());
+                let node = node.map(|node| format!(" on {node}"));
                 format!("{when} {point}{}", String::from_iter(node))
             }
             (None, Moment::Step { node, call, path }) => {
@@ -249,7 +258,7 @@ impl CrashState {
         }
     }
 
-    /// Says what the crash has discarded, as a clause. `None` if it took nothing.
+    /// Says what the crash has discarded, as a clause. `None` if it discarded nothing.
     pub fn discarded(&self) -> Option<String> {
         // Only in the states of earlier releases is `unsynced` the file with the value.
         if let Moment::Reply {
@@ -261,9 +270,9 @@ impl CrashState {
             && let Some(lost) = self.lost.get(node)
         {
             let missing = if lost.pages == 0 {
-                "no sync of the directory had made that file durable"
+                "no fsync of the directory had made that file durable"
             } else {
-                "no sync had made it durable"
+                "no fsync had made it durable"
             };
             let file = file.escape_debug();
             return Some(format!(
@@ -275,9 +284,14 @@ impl CrashState {
         let (node, lost) = own.or_else(|| self.lost.iter().next())?;
         let needs_directory = |change: &LostChange| !matches!(change.lost, Change::Data { .. });
         let sync = if lost.files.iter().all(needs_directory) {
-            "no sync of the directory"
+            "no fsync of the directory"
         } else {
-            "no sync"
+            "no fsync"
+        };
+        let node = if self.is_of_program() {
+            "the disk"
+        } else {
+            node
         };
         Some(format!("{node} lost {lost}, which {sync} had made durable"))
     }

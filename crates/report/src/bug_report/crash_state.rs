@@ -1,7 +1,7 @@
 //! Tells the maintainers of a database about a failed crash state, and how to see the failure on its files.
 
 use crate::bug_report::paragraphs;
-use crate::crash_state::{FailedCopy, LAST_CALLS, SIMULATED, call_rows, crashes, has_cause};
+use crate::crash_state::{FailedCopy, LAST_CALLS, call_rows, crashes, has_cause};
 use crate::story::capitalized;
 use console::markdown::{block, cell, code};
 use records::run::crash_states::{self, CrashState};
@@ -9,8 +9,9 @@ use records::run::crash_states::{self, CrashState};
 /// Returns the crash, and what the copy showed.
 pub(super) fn opening(copy: FailedCopy<'_>) -> String {
     format!(
-        "**Simulated crash:** {}. {SIMULATED}\n\n**Found:** {}\n",
+        "**Simulated crash:** {}. {}\n\n**Found:** {}\n",
         cell(&capitalized(&crashes(copy.state))),
+        copy.method(),
         cell(&copy.result())
     )
 }
@@ -27,14 +28,23 @@ pub(super) fn calls(state: &CrashState) -> String {
         return String::new();
     }
 
-    let mut table =
-        format!("{LAST_CALLS}:\n\n| time | node | in the files | call |\n|--:|---|---|---|\n");
+    let head = if state.is_of_program() {
+        "| time | in the files | call |\n|--:|---|---|"
+    } else {
+        "| time | node | in the files | call |\n|--:|---|---|---|"
+    };
+
+    let mut table = format!("{LAST_CALLS}:\n\n{head}\n");
     for row in rows {
         let bold = if row.is_harmed { "**" } else { "" };
+        let node = if state.is_of_program() {
+            String::new()
+        } else {
+            format!(" {} |", cell(&row.node))
+        };
         table += &format!(
-            "| {} | {} | {bold}{}{bold} | {} |\n",
+            "| {} |{node} {bold}{}{bold} | {} |\n",
             row.time,
-            cell(&row.node),
             row.fate,
             cell(&row.call)
         );
@@ -50,7 +60,7 @@ pub(super) fn files(kept: &CrashState, told: Option<&CrashState>) -> String {
     let mut parts = Vec::new();
     if told.is_some_and(|told| told.number == kept.number && told.at_ns == kept.at_ns) {
         parts.push(format!(
-            "The directory {} has the files of each node after this crash.\n",
+            "The directory {} has the files that this crash would have left.\n",
             code(&files)
         ));
     } else {
@@ -65,12 +75,22 @@ pub(super) fn files(kept: &CrashState, told: Option<&CrashState>) -> String {
         }
     }
 
+    let (with_ordeal, without_ordeal) = if kept.is_of_program() {
+        (
+            "In the directory of this report, Ordeal runs the check on these files again:\n",
+            "Without Ordeal, this script runs the check on a copy of these files.\n",
+        )
+    } else {
+        (
+            "In the directory of this report, Ordeal starts a copy on these files and checks it again:\n",
+            "Without Ordeal, this script starts the store on a copy of its files, and repeats the read or the check that failed. Set `BINARY` \
+             to your own build. A cluster has such a script for each node, and `start-all.sh` runs them together.\n",
+        )
+    };
     parts.extend([
-        "In the directory of this report, Ordeal starts a copy on these files and checks it again:\n".into(),
+        with_ordeal.into(),
         block("sh", &format!("ordeal --replay {files} --out ../replays")),
-        "Without Ordeal, this script starts the store on a copy of its files, and repeats the read or the check that failed. Set `BINARY` \
-         to your own build. A cluster has such a script for each node, and `start-all.sh` runs them together.\n"
-            .into(),
+        without_ordeal.into(),
         block("sh", &format!("sh {files}/{script}")),
     ]);
     if !kept.late_nodes.is_empty() {

@@ -1,4 +1,4 @@
-//! A finding as a bug report in Markdown, for the makers of the database. They need not know Ordeal.
+//! A finding as a bug report in Markdown, for the maintainers of the database. They need not know Ordeal.
 
 mod commands;
 mod crash_state;
@@ -15,7 +15,7 @@ use crate::{cause, story};
 use console::markdown::{block, cell, code};
 use records::PLOTS;
 use records::faults;
-use records::plan::Spared;
+use records::plan::{CrashCommand, Spared};
 use records::result::account::Account;
 use records::run::crash_states::CrashState;
 use records::series::campaign::PICTURE;
@@ -27,6 +27,9 @@ const SUSPECTED: &str = "Suspected, but not proven";
 
 const INTRODUCTION: &str = "Ordeal, a fault-injection tester, ran this database on one machine, recorded every request and reply, \
 and checked them. Nodes have names such as n1, and times count from the start of the nodes.\n";
+
+const OF_PROGRAM: &str = "Ordeal, a crash tester, ran the program once in a new directory, and recorded its writes and fsyncs. \
+The check gets the files that a crash could have left, and the file `$ORDEAL_OUTPUT` holds what the program had printed by then.\n";
 
 /// Returns the report of a finding. It needs nothing but the journal, and the crash state whose files lie beside it.
 pub fn bug_report(finding: &Finding, state: Option<&CrashState>) -> String {
@@ -87,6 +90,14 @@ pub fn bug_report(finding: &Finding, state: Option<&CrashState>) -> String {
         None => [repeat, answer, files(state, told)],
     };
 
+    if let Some(command) = CrashCommand::of_system(&finding.system) {
+        return paragraphs([
+            opening,
+            paragraphs(body),
+            test_of_program(&command, account),
+        ]);
+    }
+
     paragraphs([
         opening,
         format!("**Expected:** {}\n", expectation(failure)),
@@ -141,8 +152,17 @@ pub(super) fn of_run(
         ],
     };
 
+    let opening = opening(system, account, symptom, &format!("{PLOTS}/{PICTURE}"));
+    if let Some(command) = CrashCommand::of_system(system) {
+        return paragraphs([
+            opening,
+            paragraphs(body),
+            test_of_program(&command, Some(account)),
+        ]);
+    }
+
     paragraphs([
-        opening(system, account, symptom, &format!("{PLOTS}/{PICTURE}")),
+        opening,
         paragraphs(body),
         details(&[
             ("Steps", setup::steps_of_run(account)),
@@ -153,8 +173,21 @@ pub(super) fn of_run(
     ])
 }
 
+/// Returns the details of `ordeal crash`.
+fn test_of_program(command: &CrashCommand, account: Option<&Account>) -> String {
+    let mut facts = String::new();
+    for (label, text) in crate::program::commands(command) {
+        facts += &format!("- {label}: {}\n", code(&text));
+    }
+    if let Some(kernel) = account.and_then(|account| account.setup.kernel.as_ref()) {
+        facts += &format!("- Kernel: {}\n", cell(kernel));
+    }
+
+    section("The test", &paragraphs([OF_PROGRAM.into(), facts]))
+}
+
 fn opening(system: &str, account: &Account, symptom: Option<&Symptom>, picture: &str) -> String {
-    let command = records::plan::CrashCommand::of_system(system);
+    let command = CrashCommand::of_system(system);
     let system = command.as_ref().map_or(system, |command| &command.program);
     let system = story::clipped(
         system.rsplit('/').next().unwrap_or(system),
@@ -167,7 +200,11 @@ fn opening(system: &str, account: &Account, symptom: Option<&Symptom>, picture: 
         cell(&system),
         cell(&story::headline(account, symptom, room))
     );
-    let picture = format!("![The failure over time, with a lane for each node]({picture})\n");
+    let picture = if account.is_of_program() {
+        String::new()
+    } else {
+        format!("![The failure over time, with a lane for each node]({picture})\n")
+    };
     if let Some(copy) = FailedCopy::of(&account.incident) {
         // The table of the last calls says more than the picture.
         let picture = copy.state.calls().is_empty().then_some(picture);

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::{Coverage, FailedCopy, LAST_CALLS, SIMULATED, call_rows, cause, crashes, has_cause};
+use super::{Coverage, FailedCopy, LAST_CALLS, call_rows, cause, crashes, has_cause};
 use crate::html::Table;
 use crate::story::{capitalized, to_copy};
 use records::run::crash_states::CrashState;
@@ -26,16 +26,26 @@ pub(crate) fn opening(copy: FailedCopy<'_>, proven: Option<(&str, Markup)>) -> M
                 dd { (answer) }
             }
         }
-        p.note { (SIMULATED) }
+        p.note { (copy.method()) }
     }
 }
 
 /// Returns the table of the last calls. Empty for a state without calls.
 pub(crate) fn calls(state: &CrashState) -> Markup {
-    let mut table = Table::new(LAST_CALLS, &["#Time", "Node", "In the files", "Call"]);
+    let columns: &[&str] = if state.is_of_program() {
+        &["#Time", "In the files", "Call"]
+    } else {
+        &["#Time", "Node", "In the files", "Call"]
+    };
+
+    let mut table = Table::new(LAST_CALLS, columns);
     for row in call_rows(state) {
         let class = if row.is_harmed { "wrong" } else { "" };
-        table.push_with_class(class, &[&row.time, &row.node, &row.fate, &row.call]);
+        if state.is_of_program() {
+            table.push_with_class(class, &[&row.time, &row.fate, &row.call]);
+        } else {
+            table.push_with_class(class, &[&row.time, &row.node, &row.fate, &row.call]);
+        }
     }
 
     html! { @if !table.is_empty() { div.account.calls { (table) } } }
@@ -46,7 +56,7 @@ pub(crate) fn replay(command: Option<&str>) -> Markup {
     html! {
         @if let Some(command) = command {
             (to_copy(command))
-            p.note { "This command starts a copy on the files of this very crash state." }
+            p.note { "This command repeats the failure on the saved files of this crash state." }
         }
     }
 }

@@ -16,12 +16,9 @@ use console::program;
 use records::result::account::Incident;
 use records::run::crash_states::{Crash, CrashState, CrashStatesFile, RECORDS};
 
-/// Says to readers who do not know Ordeal that no node has really crashed.
-pub(crate) const SIMULATED: &str = "Ordeal built the files that this crash would have left, and started a copy of the cluster on them. \
-The nodes of the run itself did not have this crash.";
-
 /// Caption of the list of calls.
-pub(crate) const LAST_CALLS: &str = "The last calls before the crash, and what it left of each";
+pub(crate) const LAST_CALLS: &str =
+    "The last calls before the crash, and whether each call survived the crash";
 
 /// The beginning of the note that may end the summary of a check `crash-states` that has passed.
 const FIRST_START: &str = "A note on the first start";
@@ -42,6 +39,10 @@ impl<'a> FailedCopy<'a> {
 
     /// Returns `after a simulated kill, a copy does not start`.
     pub(crate) fn clause(self) -> String {
+        if self.state.is_of_program() {
+            return format!("after {}, the check fails", simulated(self.state));
+        }
+
         let flaw = self.incident.copy_flaw.as_ref();
         format!(
             "after {}, a copy {}",
@@ -63,8 +64,20 @@ impl<'a> FailedCopy<'a> {
     /// Says in a sentence what the copy showed, for a reader who has just read about the crash.
     pub(crate) fn result(self) -> String {
         match &self.incident.copy_flaw {
-            Some(flaw) => format!("The copy {}: {}.", flaw.kind.words(), self.evidence()),
-            None => format!("{}.", capitalized(self.evidence())),
+            Some(flaw) if !self.state.is_of_program() => {
+                format!("The copy {}: {}.", flaw.kind.words(), self.evidence())
+            }
+            _ => format!("{}.", capitalized(self.evidence())),
+        }
+    }
+
+    /// Says to readers who do not know Ordeal that nothing has really crashed.
+    pub(crate) fn method(self) -> &'static str {
+        if self.state.is_of_program() {
+            "The program ran once, without a crash. Ordeal built the files that this crash would have left, and ran the check on them."
+        } else {
+            "Ordeal built the files that this crash would have left, and started a copy of the cluster on them. \
+             The nodes of the run itself did not have this crash."
         }
     }
 }
@@ -116,6 +129,7 @@ pub(crate) fn cause(state: &CrashState) -> String {
 pub(crate) struct CallRow {
     /// Its time from the crash: `-1.5 ms`.
     pub(crate) time: String,
+    /// Empty for a reply, and for all calls of `ordeal crash`.
     pub(crate) node: String,
     /// `kept`, `lost` or the like. Empty for a reply, which no crash takes back.
     pub(crate) fate: &'static str,
@@ -126,7 +140,11 @@ pub(crate) struct CallRow {
 
 /// Returns the last calls before the crash. States of earlier releases have none.
 pub(crate) fn call_rows(state: &CrashState) -> Vec<CallRow> {
-    state.calls().iter().map(call_row).collect()
+    let mut rows: Vec<CallRow> = state.calls().iter().map(call_row).collect();
+    if state.is_of_program() {
+        rows.iter_mut().for_each(|row| row.node.clear());
+    }
+    rows
 }
 
 fn call_row(call: &CrashCall) -> CallRow {

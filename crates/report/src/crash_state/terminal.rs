@@ -10,9 +10,14 @@ pub(crate) fn heading(copy: FailedCopy<'_>) -> String {
 
 /// Returns the lines below the heading.
 pub(crate) fn facts(copy: FailedCopy<'_>) -> [String; 2] {
+    let label = if copy.state.is_of_program() {
+        "result"
+    } else {
+        "copy"
+    };
     [
         format!("crash: {}", crashes(copy.state)),
-        format!("copy: {}", copy.evidence()),
+        format!("{label}: {}", copy.evidence()),
     ]
 }
 
@@ -24,13 +29,14 @@ pub(crate) fn calls(state: &CrashState) -> Vec<String> {
     }
     let time_width = rows.iter().map(|row| row.time.len()).max().unwrap_or(0);
     let node_width = rows.iter().map(|row| row.node.len()).max().unwrap_or(0);
+    let node_width = if node_width == 0 { 0 } else { node_width + 2 };
     let fate_width = rows.iter().map(|row| row.fate.len()).max().unwrap_or(0);
 
     let mut lines = vec!["the last calls before the crash:".to_owned()];
     for row in rows {
         let mark = if row.is_harmed { '!' } else { ' ' };
         lines.push(format!(
-            "{mark} {:>time_width$}  {:node_width$}  {:fate_width$}  {}",
+            "{mark} {:>time_width$}  {:node_width$}{:fate_width$}  {}",
             row.time, row.node, row.fate, row.call
         ));
     }

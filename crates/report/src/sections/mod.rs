@@ -24,7 +24,7 @@ pub use crate::sections::lost::table as lost_writes;
 pub use crate::sections::over_time::over_time;
 pub use crate::sections::setup::{left_out, setup};
 pub use crate::sections::suite::{assertions, commands};
-pub use crate::sections::verdict::{headline, planted, verdict, word};
+pub use crate::sections::verdict::{headline, planted, to_repeat, verdict, word};
 pub use crate::sections::whitebox::{sometimes, whitebox};
 
 use crate::units;

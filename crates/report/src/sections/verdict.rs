@@ -189,7 +189,7 @@ fn facts(data: &Data<'_>) -> Vec<String> {
 
 /// Returns the command of the plan without flags that are not needed to repeat the run. These are
 /// `--out`, and `--binary` if the run has planted bugs, because the harness then builds the binary.
-fn to_repeat(plan: &Plan) -> String {
+pub fn to_repeat(plan: &Plan) -> String {
     let mut command = plan.origin.command.clone();
     let needless = [
         (" --out '", true),

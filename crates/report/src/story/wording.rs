@@ -22,6 +22,9 @@ const LONGEST_OPERATION: usize = 70;
 /// Says what broke and where, in at most `most` characters.
 pub fn headline(account: &Account, symptom: Option<&Symptom>, most: usize) -> String {
     let incident = &account.incident;
+    if account.is_of_program() {
+        return clipped(&crate::program::headline(incident), most);
+    }
     if let Some(state) = &incident.crash_state {
         return clipped(&after_crash(incident, state, symptom, most), most);
     }
@@ -172,6 +175,9 @@ pub fn sentence(account: &Account) -> String {
     let incident = &account.incident;
     if let Some(copy) = FailedCopy::of(incident) {
         return capitalized(&copy.clause()) + ".";
+    }
+    if account.is_of_program() {
+        return capitalized(&crate::program::headline(incident)) + ".";
     }
     let explanation = words::explanation(incident)
         .or_else(|| incident.explanation.clone())

@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 
 /// Most lost calls that a sentence names.
 const MOST_NAMED: usize = 3;
+/// Name of the file in the working directory that gets the standard output of the program of `ordeal crash`.
+pub const OUTPUT: &str = "output";
 
 /// Kind of a call in a recording.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -238,6 +240,7 @@ impl fmt::Display for CrashCall {
             CallKind::Fdatasync => write!(f, "the fdatasync of {path}"),
             CallKind::Syncfs => f.write_str("the syncfs of the whole disk"),
             CallKind::Reply => write!(f, "the reply to {}", self.subject.escape_debug()),
+            CallKind::Output if self.subject == OUTPUT => f.write_str("the program's output"),
             CallKind::Output => write!(f, "the test's write to {path}"),
         }
     }

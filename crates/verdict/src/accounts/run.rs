@@ -239,6 +239,8 @@ fn notes(recorded: &StoredRun, folder: &Path, evidence: &Evidence) -> Vec<String
     match &recorded.ending {
         None => notes
             .push("The run stopped before its end. The checks cover what it had recorded.".into()),
+        Some(ending) if ending.replays_state && recorded.plan.runs_one_program() => notes
+            .push("Only the check ran again, on the saved files of one crash state.".into()),
         Some(ending) if ending.replays_state => notes.push(
             "Only `crash-states` was tested again. All other results are those of the run that the state is from.".into(),
         ),

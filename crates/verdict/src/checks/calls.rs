@@ -50,6 +50,9 @@ pub(super) fn commands(on: &Input<'_>) -> Option<Output> {
 
     let calls = counted(all.len(), "call");
     let output = match (failures.first(), &on.gap) {
+        (Some(first), _) if run.plan.runs_one_program() => {
+            Output::failed(format!("{}, without any crash", first.name), failures)
+        }
         (Some(first), _) => {
             let summary = format!("{failed} of {calls} failed: {}", first.name);
             Output::failed(summary, failures)

@@ -49,7 +49,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         failures.extend(judgement.failures_in(state, input.records));
         doubt = doubt.or(judgement
             .doubt
-            .map(|why| format!("after {state}, a copy was not checked: {why}")));
+            .map(|why| format!("after {state}, there was no result: {why}")));
     }
     if has_wrong_clocks(&input.run.plan) {
         for failure in &mut failures {

@@ -39,15 +39,25 @@ const OWN: [&str; 2] = ["setup", "check"];
 /// Longest text of all commands together. A shell gets each command as one argument, whose length Linux limits.
 const LONGEST_BYTES: usize = 32 << 10;
 
+const AFTER_HELP: &str = "\
+The setup and then the program run in a new, empty directory. Ordeal records the program's writes and fsyncs there, and builds the
+crash states: the files that a kill or a power loss could have left at each point. The check runs once on each crash state.
+A path such as ./load starts at the directory in which you call Ordeal.
+
+Example:
+  ordeal crash --setup ./create --check ./verify -- ./load 100
+
+Exit code 0: the check passed on every tested state. 1: the check or the program failed. 2: the result is unknown.";
+
 /// Arguments of `ordeal crash`.
 #[derive(Debug, Args)]
-#[command(mut_args = for_help)]
+#[command(mut_args = for_help, after_help = AFTER_HELP)]
 pub struct CrashArgs {
-    /// Shell command that creates the first files. No crash loses them.
+    /// Shell command that prepares the directory before the program starts. Its files survive every crash.
     #[arg(long, value_name = "COMMAND", conflicts_with = "replay")]
     setup: Option<String>,
-    /// Shell command that judges the files after a crash: exit code 0 passes, and any other fails. The file $ORDEAL_OUTPUT holds
-    /// what the program had printed by then.
+    /// Shell command that checks the files of one crash state. Exit code 0 passes, and any other fails. The file $ORDEAL_OUTPUT
+    /// holds what the program had printed before that crash.
     #[arg(
         long,
         value_name = "COMMAND",
@@ -55,7 +65,7 @@ pub struct CrashArgs {
         conflicts_with = "replay"
     )]
     check: Option<String>,
-    /// The program under test and its arguments. It runs once, in a new directory.
+    /// The program under test and its arguments. The program runs once.
     #[arg(
         value_name = "PROGRAM",
         last = true,
@@ -72,14 +82,14 @@ fn for_help(argument: Arg) -> Arg {
     match argument.get_long() {
         None => argument,
         Some("time") => argument
-            .help("Time after which the program is killed, if it has not ended: seconds, or a time such as 90s or 5m")
+            .help("Kill the program if it still runs after this time: seconds, or a time such as 90s or 5m")
             .help_heading(None),
         Some("command-timeout") => argument
-            .help("Time limit of the check [default: 30s]")
+            .help("Time limit of the setup, and of each call of the check [default: 30s]")
             .hide_short_help(false)
             .help_heading(None),
         Some("seed") => argument
-            .help("Seed of the sample of crash states [default: random]")
+            .help("Seed that picks the crash states, if there are too many to test all [default: random]")
             .help_heading(None),
         Some("crash-model" | "disk-model") => argument.hide_short_help(false).help_heading(None),
         Some(flag) if OF_RUN.contains(&flag) || OWN.contains(&flag) => argument,

@@ -83,7 +83,7 @@ pub(super) fn plan(
     })
 }
 
-/// Returns the saved state on which to start. A fix cannot mend files that the old program has left, so another program
+/// Returns the saved state on which to start. A fix cannot repair files that the old program has left, so another program
 /// gets the whole test, unless the user has named the state itself. No digest sees every fix, so a finding also gets the
 /// whole test if that test is known to reproduce it.
 fn failed_state(
@@ -112,12 +112,17 @@ fn failed_state(
         .or(earlier.target.binary.filter(|binary| binary.exists()));
 
     if !is_named && !state.is_of(&target) {
-        notes.push("the program, its system file or a script beside it has changed, so the test runs again, and not only its saved crash state".into());
+        let changed = if state.state().is_of_program() {
+            "the program, the check or the setup"
+        } else {
+            "the program, its system file or a script beside it"
+        };
+        notes.push(format!("{changed} has changed, so the whole test runs again, and not only its saved crash state"));
         return Ok(None);
     }
     if !is_named && let Some(file) = build_watch::changed_file(directory) {
         notes.push(format!(
-            "{file} has changed, so the test runs again, and not only its saved crash state"
+            "{file} has changed, so the whole test runs again, and not only its saved crash state"
         ));
         return Ok(None);
     }

@@ -15,6 +15,7 @@ use cluster::os::environment::ask_for_backtraces;
 use cluster::sdk::{InboxId, Sdk, Writer};
 use cluster::tools::Tool;
 use records::node::NodeId;
+use records::run::calls;
 
 /// Time in which a node ends if a call has died of its end. The kernel kills the guests of a container first.
 const HOST_FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
@@ -98,7 +99,7 @@ impl Call {
     ) -> io::Result<Option<Call>> {
         let (label, _) = writer.call.unwrap_or_default();
         let tool = Tool {
-            name: format!("the command {name}"),
+            name: calls::in_words(name),
             node: writer.node,
         };
         let output = Output::create(cluster.addresses(), tool, label)?;

@@ -6,6 +6,7 @@ mod paths;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde_json::json;
 
@@ -16,14 +17,13 @@ use cluster::os::servers;
 use console::exit::{self, Error};
 use paths::{HERE, PROGRAM, Resolver};
 use records::plan::CrashCommand;
-use records::run::calls::Prefix;
-use stdx::word::Word as _;
+use records::run::calls::{self, Prefix};
 
 const SHELL: &str = "/bin/sh";
 /// Variable with the path of the file that gets the program's standard output.
 const OUTPUT: &str = "ORDEAL_OUTPUT";
-/// Time limit of the check. It runs on hundreds of states, so the usual four minutes would look like a hang of Ordeal.
-const CHECK_WITHIN: &str = "30s";
+/// Time limit of the setup and of the check. The check runs on hundreds of states, so the usual four minutes would look like a hang of Ordeal.
+pub(super) const ENDS_WITHIN: Duration = Duration::from_secs(30);
 
 /// The parts of the translation that no field of a system file can state.
 #[derive(Clone, Debug)]
@@ -84,10 +84,10 @@ pub(super) fn translate(command: &CrashCommand) -> Result<Config, Error> {
         // Nothing is read from there: `Translation::template` gives the commands.
         ("commands.directory", json!(".")),
         ("commands.service", json!("node")),
-        ("commands.timeout", json!(CHECK_WITHIN)),
+        ("commands.timeout", json!(ENDS_WITHIN.as_secs())),
         (
             &format!("commands.environment.{OUTPUT}"),
-            json!("{work}/output"),
+            json!(format!("{{work}}/{}", calls::OUTPUT)),
         ),
     ];
     let mut config = reader::read_translated("ordeal crash", &tables)?;
@@ -128,11 +128,11 @@ impl Translation {
     /// Returns the program and the check as commands that run on a service.
     pub(super) fn template(&self, service: &str) -> Template {
         let commands = [
-            (Prefix::Singleton, "program", &self.program),
-            (Prefix::Eventually, "check", &self.check),
+            (Prefix::Singleton, calls::PROGRAM, &self.program),
+            (Prefix::Eventually, calls::CHECK, &self.check),
         ];
         let commands = commands.map(|(prefix, name, text)| TestCommand {
-            name: format!("{}{name}", prefix.word()),
+            name: name.into(),
             prefix,
             path: SHELL.into(),
             services: vec![service.into()],

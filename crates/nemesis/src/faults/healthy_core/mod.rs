@@ -180,6 +180,8 @@ impl Injector for HealthyCore {
 
         let leader = view.leader_in_words();
         let who = match (outside, moves) {
+            (_, false) if view.lacks_roles => "one node".into(),
+            (_, true) if view.lacks_roles => "one node, and then another node,".into(),
             (Who::Leader, false) => leader.into(),
             (Who::Leader, true) => format!("{leader}, and then its successor,"),
             (Who::Follower, false) => "a follower".into(),

@@ -46,14 +46,43 @@ word_enum! {
         CatchUp = "catch-up",
         DamagedCopy = "damaged-copy",
         DeafLeader = "deaf-leader",
+        DeafNode = "deaf-node",
         Failover = "failover",
         LateMessages = "late-messages",
+        LostNode = "lost-node",
         Majorities = "majorities",
         NewMembers = "new-members",
         PausedLeader = "paused-leader",
+        PausedNode = "paused-node",
         Quiet = "quiet",
         Rollback = "rollback",
     }
+}
+
+/// The scenarios that are named after the leader, each with the name under which it hits a database without one.
+const TWINS: [(Script, Script); 3] = [
+    (Script::DeafLeader, Script::DeafNode),
+    (Script::Failover, Script::LostNode),
+    (Script::PausedLeader, Script::PausedNode),
+];
+
+impl Script {
+    /// Returns the name that fits a database with or without roles. The steps are the same.
+    fn named_for(self, lacks_roles: bool) -> Script {
+        match TWINS
+            .iter()
+            .find(|twins| self == twins.0 || self == twins.1)
+        {
+            Some((_, of_node)) if lacks_roles => *of_node,
+            Some((of_leader, _)) => *of_leader,
+            None => self,
+        }
+    }
+}
+
+/// Returns false if such a database gets the scenario under another name.
+pub fn scenario_fits(name: &str, lacks_roles: bool) -> bool {
+    Script::named(name).is_none_or(|script| script.named_for(lacks_roles) == script)
 }
 
 /// Each scenario with its weight in the random choice, and its description, in which `{leader}` names the victim. Those with more
@@ -103,23 +132,23 @@ const SCRIPTS: [(Script, u32, &str); 13] = [
     (
         Script::LateMessages,
         5,
-        "{leader} was replaced, and its old messages arrived late",
+        "the others went on without {leader}, whose old messages then arrived late",
     ),
     (
         Script::Majorities,
         5,
-        "one majority followed the other, often in the middle of an election",
+        "the connected majority changed several times",
     ),
     (
         Script::PausedLeader,
         4,
-        "{leader} stood still until long after it was replaced",
+        "{leader} was paused until long after the others served again",
     ),
     (Script::Quiet, 2, "a node came back while no client wrote"),
     (
         Script::Rollback,
         4,
-        "{leader} was replaced, rolled its writes back, restarted, and was needed",
+        "{leader} got writes while it was cut off, restarted, and was then needed for a majority",
     ),
 ];
 
@@ -190,10 +219,13 @@ impl Injector for LinkScenario {
         };
         let drawn = weighted(&SCRIPTS.map(weight), rng);
         let name = settings.word("name").unwrap_or(drawn);
+        let name = name.named_for(view.lacks_roles);
         let failover = stage::failover(view, settings, rng);
         let outage = (!view.needs_all_nodes && !view.hides_writes)
             .then(|| view.limits.outage_after(failover));
-        let row = SCRIPTS.iter().find(|(script, ..)| *script == name);
+        let row = SCRIPTS
+            .iter()
+            .find(|(script, ..)| *script == name.named_for(false));
         let happened = row
             .map_or("", |(.., words)| words)
             .replace("{leader}", view.leader_in_words());
@@ -246,12 +278,12 @@ impl Injector for LinkScenario {
                 Some(rot) => disks::damaged_copy(&mut stage, rot).await,
                 None => disks::flipped_copy(&mut stage, &self.files).await,
             },
-            Script::DeafLeader => leaders::deaf_leader(&mut stage).await,
-            Script::Failover => leaders::failover(&mut stage).await,
+            Script::DeafLeader | Script::DeafNode => leaders::deaf_leader(&mut stage).await,
+            Script::Failover | Script::LostNode => leaders::failover(&mut stage).await,
             Script::LateMessages => leaders::late_messages(&mut stage).await,
             Script::Majorities => leaders::majorities(&mut stage).await,
             Script::NewMembers => members::new_members(&mut stage).await,
-            Script::PausedLeader => leaders::paused_leader(&mut stage).await,
+            Script::PausedLeader | Script::PausedNode => leaders::paused_leader(&mut stage).await,
             Script::Quiet => followers::quiet(&mut stage).await,
             Script::Rollback => followers::rollback(&mut stage).await,
         }
@@ -372,4 +404,31 @@ fn the_effect_of_a_scenario_has_its_pauses_and_kills() {
         describe_effect(&harms, &links),
         "killed n2 and n3, paused n1, 70 bytes held"
     );
+}
+
+#[test]
+fn a_database_without_roles_gets_all_scenarios_but_hears_of_no_leader() {
+    let view = View {
+        nodes: (1..=3).map(NodeId).collect(),
+        lacks_roles: true,
+        ..View::default()
+    };
+    let rng = &mut StdRng::seed_from_u64(1);
+
+    let mut shapes = Vec::new();
+    for _ in 0..300 {
+        let planned = LinkScenario::plan(&view, &parsed("link-scenario"), rng);
+        for word in ["leader", "failover", "election"] {
+            assert!(
+                !planned.description.contains(word),
+                "{}",
+                planned.description
+            );
+        }
+        assert!(scenario_fits(planned.shape, true));
+        shapes.push(planned.shape);
+    }
+    for (_, of_node) in TWINS {
+        assert!(shapes.contains(&of_node.word()) && !scenario_fits(of_node.word(), false));
+    }
 }

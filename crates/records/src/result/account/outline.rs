@@ -17,6 +17,12 @@ const LEAD_IN_NS: u64 = 200_000_000;
 const RECENT_NS: u64 = 2_000_000_000;
 
 impl Account {
+    /// Returns true for a failure of `ordeal crash`.
+    pub fn is_of_program(&self) -> bool {
+        let mut names = self.setup.commands.iter().flat_map(|setup| &setup.names);
+        names.any(|name| name == crate::run::calls::PROGRAM)
+    }
+
     /// Returns the operations that prove the failure, in the order of their starts.
     pub fn proof(&self) -> Vec<&Operation> {
         let incident = &self.incident;

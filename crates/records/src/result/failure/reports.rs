@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{Alias, Circumstances, Class, Report, RunFailure, Symptom};
 use crate::run::assertions::Assertion;
-use crate::run::calls::Prefix;
+use crate::run::calls::{self, Prefix};
 use crate::run::cause::Site;
 
 /// The part of a test that has revealed a failure.
@@ -78,11 +78,10 @@ impl RunFailure {
     /// Returns what has revealed the failure. A run in which that did not decide says nothing about it.
     pub fn witness(&self) -> Option<Witness<'_>> {
         let report = self.reports.first()?;
-        let command = report
-            .what
-            .split(' ')
-            .next()
-            .filter(|name| Prefix::of(name).is_some());
+        let command = match calls::command_in(&report.what) {
+            name @ (calls::PROGRAM | calls::CHECK) => Some(name),
+            words => (words.split(' ').next()).filter(|name| Prefix::of(name).is_some()),
+        };
 
         match self.symptom.class {
             Class::Assertion => Assertion::message_in(&report.what).map(Witness::Assertion),

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::result::verdict::LOST_WRITE;
+use crate::run::calls;
 use console::exit::RunVerdict;
 use stdx::word::word_enum;
 
@@ -124,6 +125,9 @@ impl Symptom {
             Class::LostWrite => "an acknowledged write is lost".into(),
             Class::Anomaly => format!("clients see an anomaly: {key}"),
             Class::Assertion => format!("an assertion fails{place}: {key}"),
+            Class::Command if [calls::PROGRAM, calls::CHECK].contains(&calls::command_in(key)) => {
+                key.clone()
+            }
             Class::Command => format!("a command fails{place}: {key}"),
             Class::Invariant => format!("an invariant is broken: {key}"),
             Class::Damage => format!("files are damaged: {key}"),

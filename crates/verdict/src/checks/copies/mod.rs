@@ -400,6 +400,10 @@ impl Judgement {
 
 impl Problem {
     fn sentence(&self) -> String {
+        // The check of `ordeal crash` is all that its user knows of a copy.
+        if calls::command_in(&self.words) == calls::CHECK {
+            return self.words.clone();
+        }
         format!(
             "a copy {}: {}",
             self.kind.words(),

@@ -65,7 +65,7 @@ impl Source {
                 others.len() + 1
             ),
             ([], Some(key)) => format!("the {verb} of {key}"),
-            ([], None) if calls::is_call(verb) => format!("the command {verb}"),
+            ([], None) if calls::is_call(verb) => calls::in_words(verb),
             ([], None) if verb == "txn" => "a transaction that only reads".into(),
             ([], None) => format!("a {verb}"),
         }
@@ -115,6 +115,7 @@ impl Source {
                 calls: Vec::new(),
                 cause: None,
                 first_crash,
+                is_of_program: run.plan.runs_one_program(),
             }),
         }
     }

@@ -116,7 +116,7 @@ impl Examination<'_> {
     ) -> (Crashed, sandbox_types::disk::crash::CrashCause) {
         let first = self.bench.copies.first;
         first.progress.say(&format!(
-            "a copy has failed after {}; searching for the cause",
+            "found a failure after {}; searching for the cause",
             failed.state
         ));
         let deadline = Instant::now() + self.budget.cause;

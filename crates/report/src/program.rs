@@ -1,0 +1,149 @@
+//! The page of `ordeal crash`. Its user has written a setup, a program and a check, and knows no nodes, clients or faults.
+
+use checker::{Valid, Verdict};
+use maud::{Markup, PreEscaped, html};
+
+use crate::data::Data;
+use crate::html::Table;
+use crate::small_page::frame;
+use crate::{Run, bug_report, crash_state, sections, story};
+use records::plan::CrashCommand;
+use records::result::account::{Account, Incident};
+use records::run::calls;
+use verdict::checks::{catalogue, plain};
+
+/// Lets the buttons copy their commands.
+const SCRIPT: &str = "for (const button of document.querySelectorAll('button.copy')) {
+  button.hidden = !navigator.clipboard;
+  button.onclick = () => navigator.clipboard.writeText(button.previousElementSibling.textContent).then(() => button.textContent = 'Copied');
+}";
+
+/// Returns false for a check that has passed only because it is about the node that holds the program's disk.
+pub(crate) fn concerns_user(check: &Verdict) -> bool {
+    check.valid != Valid::Yes || check.checker == catalogue::CRASH_STATES.name
+}
+
+/// Returns the user's commands, each with its label.
+pub(crate) fn commands(command: &CrashCommand) -> Vec<(&'static str, String)> {
+    let mut commands = Vec::from_iter(command.setup.clone().map(|setup| ("The setup", setup)));
+    commands.push(("The program", command.program_line()));
+    commands.push(("The check", command.check.clone()));
+    commands
+}
+
+/// Says in a clause what has failed.
+pub(crate) fn headline(incident: &Incident) -> String {
+    match crash_state::FailedCopy::of(incident) {
+        Some(copy) => copy.clause(),
+        None => format!(
+            "{}, without any crash",
+            crate::account::words::name(incident)
+        ),
+    }
+}
+
+/// Returns the whole page.
+pub(crate) fn page(data: &Data<'_>, command: &CrashCommand) -> String {
+    let run = data.run;
+    let word = sections::word(run.valid);
+    let what = match (&data.account, run.valid) {
+        (Some(account), _) => headline(&account.incident),
+        (None, Valid::Yes) => "the check passed on every tested crash state".into(),
+        (None, _) => "the test has not shown that the program survives crashes".into(),
+    };
+    let repeat = sections::to_repeat(&run.plan);
+
+    let body = html! {
+        body class=(word.to_lowercase()) {
+            main {
+                header {
+                    div.verdict {
+                        p.run { "ordeal crash · " (command.program_line()) }
+                        h1 { strong { (word) ":" } " " (what) }
+                        @match &data.account {
+                            Some(account) => (failure(run, account)),
+                            None => (results(run)),
+                        }
+                        @for note in &run.notes { p.note { (note) } }
+                        @for untested in &run.not_tested { p.note { "Not tested: " (untested) "." } }
+                    }
+                    (failed_states(data))
+                    (story::to_copy(&repeat))
+                    p.note { "This command repeats the whole test, also after a fix." }
+                    @if let Some(account) = &data.account {
+                        @let failure = run.failures.iter().find(|failure| failure.incident == Some(0));
+                        details.more {
+                            summary { "Bug report as Markdown" }
+                            (story::to_copy(&bug_report::of_run(&run.plan.target.system, account, failure, &repeat)))
+                        }
+                    }
+                }
+                section { h2 { "The test" } (test(run, command)) }
+            }
+            footer { "Made by Ordeal " (run.plan.origin.version) " from the files of this run's directory." }
+            script { (PreEscaped(SCRIPT)) }
+        }
+    };
+    frame(&format!("{word}: {}", command.program_line()), "", body)
+}
+
+fn failure(run: &Run, account: &Account) -> Markup {
+    let incident = &account.incident;
+    if let Some(copy) = crash_state::FailedCopy::of(incident) {
+        return crash_state::html::opening(copy, None);
+    }
+
+    match incident.output() {
+        Some(output) => html! { blockquote { pre { (output) } } },
+        None => results(run),
+    }
+}
+
+fn results(run: &Run) -> Markup {
+    html! {
+        @for check in run.verdicts.iter().filter(|check| concerns_user(check)) {
+            @if check.valid == Valid::Yes {
+                div.coverage { "Crash states:" (crash_state::html::coverage(plain(&check.summary))) }
+            } @else {
+                p.lead { (story::capitalized(plain(&check.summary))) "." }
+            }
+        }
+    }
+}
+
+/// Returns the last calls and the replay of each failed state. The headline has told the rest of the first state.
+fn failed_states(data: &Data<'_>) -> Markup {
+    let incidents = data.incidents.iter().enumerate();
+    let copies =
+        incidents.filter_map(|(at, incident)| Some((at, crash_state::FailedCopy::of(incident)?)));
+
+    html! {
+        @for (at, copy) in copies {
+            @if at > 0 {
+                h2 { "Another failure" }
+                (crash_state::html::opening(copy, None))
+            }
+            (crash_state::html::calls(copy.state))
+            (crash_state::html::replay(crash_state::replay_command(copy.state, &data.run.directory).as_deref()))
+        }
+    }
+}
+
+fn test(run: &Run, command: &CrashCommand) -> Markup {
+    let plan = &run.plan;
+    let mut table = Table::new("Commands and settings", &["Part", "Value"]);
+    for (label, text) in commands(command) {
+        table.push(&[&label, &html! { code { (text) } }]);
+    }
+    table.push(&[&"Crash model", &plan.crash_model().to_string()]);
+    table.push(&[&"Disk model", &plan.disk_model().to_string()]);
+    table.push(&[&"Seed", &plan.stimulus.seed.to_string()]);
+
+    html! {
+        (table)
+        ul.files {
+            li { a href=(calls::LOG) { code { (calls::LOG) } } " the program's standard error, and what the check printed" }
+            li { a href=(records::VERDICT) { code { (records::VERDICT) } } " this result as JSON" }
+        }
+    }
+}

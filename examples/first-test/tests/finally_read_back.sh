@@ -1,0 +1,1 @@
+eventually_read_back.sh
