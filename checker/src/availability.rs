@@ -311,7 +311,7 @@ impl Checker for Availability {
         let seconds = |ns: u64| ns as f64 / 1e9;
         let summary = match (service.fraction(), service.longest_gap) {
             (Some(fraction), Some(gap)) if service.served > 0 => format!(
-                "{:.2} % of {} operations were served; the longest time without any was {:.3} s, from {:.3} s.",
+                "{:.2} % of {} operations were served; the longest gap in service was {:.3} s, from {:.3} s.",
                 fraction * 100.0,
                 service.invoked,
                 seconds(gap.length_ns),

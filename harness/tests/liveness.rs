@@ -14,7 +14,7 @@ fn stored_a_core_replaces_a_leader_that_cannot_receive() {
         "deaf-leader-replaced",
         DEAF_LEADER,
     )
-    .expect(0, &["no healthy core stood still"]);
+    .expect(0, &["a healthy quorum was never unavailable for too long"]);
 }
 
 #[test]

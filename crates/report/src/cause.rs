@@ -244,7 +244,7 @@ impl Statements {
         };
 
         said.gaps.extend(inquiry.gap().map(|gap| match gap {
-            Gap::NoDisks => "No file is named, because no disk of Ordeal took a write. That needs FUSE, the sandbox and the fault power-loss.".to_owned(),
+            Gap::NoDisks => "No file is named, because Ordeal's disks received no write. That needs FUSE, the sandbox and the fault power-loss.".to_owned(),
             Gap::Undecided => "No file is named, because sparing files has proven nothing.".to_owned(),
         }));
         if let Some(cause) = inquiry.cause() {
@@ -448,7 +448,7 @@ impl Notation {
         {
             let from = (self.code)(from);
             return Some(format!(
-                "{from} was written and renamed to {name} without a sync."
+                "{from} was written and renamed to {name} without an fsync."
             ));
         }
 
@@ -642,7 +642,7 @@ mod tests {
         for (calls, expected) in [
             (
                 "write t, rename t m, sync wal",
-                "`t` was written and renamed to `m` without a sync.",
+                "`t` was written and renamed to `m` without an fsync.",
             ),
             (
                 "write t, sync t, rename t m",

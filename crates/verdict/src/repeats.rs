@@ -52,7 +52,7 @@ pub fn verdicts_of_plan(folder: &Path, plan: &Plan) -> Option<String> {
     let remark = if plan.runs_one_program() {
         ""
     } else {
-        " The faults repeat; the timing of real processes does not."
+        " Each run injects the same faults, but the timing of real processes varies, so verdicts can differ."
     };
     (verdicts.len() > 1).then(|| format!("The plan of {first} ran {}.{remark}", counted(&verdicts)))
 }

@@ -137,13 +137,13 @@ fn announce(episodes: &Episodes<Results<'_>>, swarm: &Swarm) {
     let seed = episodes.draws.options.plan.stimulus.seed;
     episodes.observer.note(&match episodes.split {
         Some((count, length)) => format!(
-            "{} of {:.0} s each, {} at a time, drawn from seed {seed}",
+            "{} of {:.0} s each, {} at a time, picked at random from seed {seed}",
             counted(count, "episode"),
             length.as_secs_f64(),
             swarm.at_once()
         ),
         None => format!(
-            "the first episode measures the database; the others are drawn from seed {seed}"
+            "the first episode measures the database; the others are picked at random from seed {seed}"
         ),
     });
 

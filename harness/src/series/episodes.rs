@@ -160,7 +160,7 @@ impl<O: Observer> Source for Episodes<O> {
         let rate_limit = self.draws.rate_limit().unwrap_or(f64::INFINITY);
         let Some(mut record) = self.draws.learn(job, record, outcome) else {
             self.observer.note(&format!(
-                "{}: a single node did not start, so no more are drawn (cluster.min_nodes says that beforehand)",
+                "{}: a single node did not start, so no more episodes have one node (cluster.min_nodes says that beforehand)",
                 job.name
             ));
             return Ok(Some(()));

@@ -156,7 +156,7 @@ fn excuse_deadlines(record: &mut Record, starved_s: u32) {
 
     if record.failures.is_empty() {
         record.sentence = format!(
-            "the machine was starved for {starved_s} s, which explains this: {}",
+            "the machine was overloaded for {starved_s} s, which explains this: {}",
             record.sentence
         );
     }

@@ -39,7 +39,7 @@ volumes = ["./read:/opt/antithesis/test/v1/main/finally_read"]"#;
         1,
         &["was false in finally_read", "on reader", "ok commands"],
     );
-    assert!(!said.contains("the end of the run killed"), "{said}");
+    assert!(!said.contains("killed by faults"), "{said}");
     assert!(suite.read("nodes/commands.log").contains("1234 in /tmp"));
     suite.script("writer/serial_driver_write", "sleep 2");
     suite.run(

@@ -105,7 +105,7 @@ fn live_a_kill_ends_the_node_or_the_call_that_has_sent_the_request() {
         suite.run(
             &format!("{fault}=direct/*"),
             0,
-            &["faults or the end of the run killed"],
+            &["killed by faults or at the end of the run"],
         );
         assert!(
             suite

@@ -172,7 +172,7 @@ impl OfDisk for Lies {
     const BEFELL: &str = "without effect";
 
     fn draw(_: &Settings, _: &mut StdRng) -> (Self, String) {
-        let words = "reported syncs that it had not done, and then lost power";
+        let words = "acknowledged fsyncs without writing the data, and then lost power";
         (Lies {}, words.into())
     }
 

@@ -425,7 +425,7 @@ mod tests {
         assert_eq!(
             NotTested::lines(&gaps),
             [
-                "a cut-off end of wal-* (not in detects_damage_in)",
+                "a truncation of wal-* (not in detects_damage_in)",
                 "damage to vote (no fault hit such a file)",
                 "damage to typo (no file matched this pattern at the end of a run)",
                 "damage to pid (not in detects_damage_in)",

@@ -48,7 +48,7 @@ impl Injector for SyncError {
         Planned {
             shape,
             description: format!(
-                "a sync of {} failed{}",
+                "an fsync on {} failed{}",
                 list(&targets),
                 process_faults::restarted(restart)
             ),

@@ -62,17 +62,17 @@ impl fmt::Display for Excuse {
 
         match self {
             Excuse::NotPromised => f.write_str("serves_through in [promises] does not cover it"),
-            Excuse::TimeToRecover { until_ns } => write!(f, "it was still within its time to recover, up to {}", seconds(until_ns)),
+            Excuse::TimeToRecover { until_ns } => write!(f, "the cluster was still within its time limit for recovery, up to {}", seconds(until_ns)),
             Excuse::LeaderChanged { mode } => write!(f, "the leader changed, after which {mode} does not promise linearizability"),
-            Excuse::StoppedByAction { action } => write!(f, "it stopped for the operator's action {action}"),
+            Excuse::StoppedByAction { action } => write!(f, "the cluster paused for the operator's action {action}"),
             Excuse::ReportedDamage { fault, file } => write!(f, "{fault} had damaged the file {file} of that node"),
-            Excuse::Starved { duration_ns } => write!(f, "the machine was starved for {} of that time", seconds(duration_ns)),
+            Excuse::Starved { duration_ns } => write!(f, "the machine was overloaded for {} of that time", seconds(duration_ns)),
             Excuse::DuringAction { duration_ns } => write!(f, "an operator's action ran for {} of that time", seconds(duration_ns)),
-            Excuse::SlowTransfer => f.write_str("latency may have stretched a transfer of data"),
-            Excuse::SlowProgress { .. } => f.write_str("it showed progress, and may have been only slow"),
+            Excuse::SlowTransfer => f.write_str("injected latency may have slowed a transfer of data"),
+            Excuse::SlowProgress { .. } => f.write_str("the cluster made progress, and may only have been slow"),
             Excuse::SlowWrites { .. } => f.write_str("its writes timed out, and without a position in its status they may have been only slow"),
             Excuse::SlowErrors { .. } => f.write_str("the errors came late, so it may have been only slow"),
-            Excuse::Contention => f.write_str("these operations may have lost to those of other clients"),
+            Excuse::Contention => f.write_str("these operations may have conflicted with those of other clients"),
             Excuse::CatchingUp { node } => write!(f, "{node} was catching up"),
             Excuse::LateNodes { elections } => write!(f, "the machine or a late node may explain {elections} of them"),
             Excuse::TooFewClients { needed } => write!(f, "too few clients ran to be sure: give --concurrency {needed} or more"),
@@ -81,7 +81,7 @@ impl fmt::Display for Excuse {
             Excuse::FullOfOldData { error } => write!(f, "the old data may have filled the database ({error}): load fewer keys with --preload"),
             Excuse::FullResultsDisk { since_ns } => write!(f, "the results disk was full at {}: free some space, or choose another --out", seconds(since_ns)),
             Excuse::FailedKill { error } => write!(f, "the machine is overloaded or its disk hangs: {error}"),
-            Excuse::OutOfDescriptors { limit } => write!(f, "the harness itself had too many open files (its limit is {limit})"),
+            Excuse::OutOfDescriptors { limit } => write!(f, "Ordeal itself had too many open files (its limit is {limit})"),
         }
     }
 }

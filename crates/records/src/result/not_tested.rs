@@ -207,7 +207,7 @@ impl NotTested {
                     None => "damage to ",
                     Some(Damage::Flip) => "a flipped bit in ",
                     Some(Damage::Zero) => "a zeroed block in ",
-                    Some(Damage::Cut) => "a cut-off end of ",
+                    Some(Damage::Cut) => "a truncation of ",
                 };
                 (what, files.clone(), "not in detects_damage_in")
             }
@@ -272,14 +272,14 @@ impl NotTested {
                         "a crash kills the drivers: if the command copes with that, name it eventually_"
                     }
                     _ => {
-                        "it did not pass in the run itself, it reads the records of a whole run, or no copy came so far"
+                        "it did not pass in the run itself, it reads the records of a whole run, or no copy got as far as running it"
                     }
                 };
                 ("on crash states, ", name.clone(), reason)
             }
             NotTested::Command { name, reason } => {
                 let reason = match reason {
-                    Omission::NoTurn => "never got a turn",
+                    Omission::NoTurn => "the run ended before its first call",
                     Omission::Killed => "no call had a result",
                     Omission::NotChosen => "not chosen",
                 };

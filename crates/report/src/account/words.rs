@@ -152,7 +152,7 @@ pub(crate) fn no_suspect(incident: &Incident) -> Option<String> {
 
     match &incident.blame {
         Blame::Several(list) => Some(format!(
-            "{when}, several faults reached its nodes or data: {}",
+            "{when}, several faults affected the nodes or the data of this failure: {}",
             listed(list)
         )),
         Blame::Unlinked(list) if list.faults.is_empty() => {
@@ -199,7 +199,7 @@ pub(crate) fn other_suspects(account: &Account) -> impl Iterator<Item = String> 
             .as_ref()
             .map_or(String::new(), |key| format!(" (key {key})"));
         format!(
-            "another {what}{key} has a suspect of its own, {name} at {}: {words}",
+            "another {what}{key} has a different suspect, {name} at {}: {words}",
             moment(*from_ns)
         )
     })
@@ -245,7 +245,7 @@ pub fn explanation(incident: &Incident) -> Option<String> {
 fn had(operation: &Operation) -> &'static str {
     match operation.outcome {
         Outcome::Acknowledged => "had acknowledged",
-        _ => "had still shown",
+        _ => "had still returned",
     }
 }
 
@@ -415,7 +415,7 @@ fn of_loss(loss: &PowerLoss) -> Row {
         time: moment(loss.at_ns),
         node: loss.node.clone(),
         words: format!(
-            "lost power, and with it {}{}",
+            "lost power, which discarded {}{}",
             Vec::from_iter(named).join(", "),
             further_changes(loss)
         ),
@@ -455,7 +455,7 @@ pub fn changes(loss: &PowerLoss) -> String {
 /// Describes a power loss in a clause.
 pub fn loss(loss: &PowerLoss) -> String {
     format!(
-        "the power loss of {} at {} took {}",
+        "the power loss of {} at {} discarded {}",
         loss.node,
         moment(loss.at_ns),
         changes(loss)

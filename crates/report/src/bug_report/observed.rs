@@ -93,7 +93,7 @@ pub(super) fn suspects(account: &Account) -> String {
     items.extend(words::other_suspects(account).map(|other| format!("Also, {}.", cell(&other))));
     if let Some(loss) = account.suspect_losses().next() {
         items.push(format!(
-            "The power loss of {} took {}.",
+            "The power loss of {} discarded {}.",
             cell(&loss.node),
             cell(&story::taken(&account.incident, loss))
         ));

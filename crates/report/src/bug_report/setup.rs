@@ -15,7 +15,7 @@ use verdict::findings::Finding;
 /// Most faults of a plan that the report lists.
 const MOST_FAULTS: usize = 20;
 
-const POWER_LOSS: &str = "A power loss kills the node with SIGKILL, and takes some or all of what it had not synced to its disk. \
+const POWER_LOSS: &str = "A power loss kills the node with SIGKILL, and discards some or all of the writes that no fsync had made durable. \
 What a successful fsync has written always stays.\n";
 
 /// Returns the steps of the finding's example.

@@ -57,7 +57,7 @@ fn valid(page: &CampaignPage<'_>) -> Markup {
     let mut runs = page.summary.runs.clone();
     runs.retain(|run| run.verdict() == RunVerdict::Valid);
 
-    let mut caption = "A command has all that was drawn for its run.".to_owned();
+    let mut caption = "Each command includes all random choices of its run.".to_owned();
     if runs.len() > MOST_LISTED {
         caption += &format!(" These are the first {MOST_LISTED}.");
     }

@@ -247,7 +247,7 @@ impl<'a> Lanes<'a> {
             .filter(|loss| period.contains(&loss.at_ns))
         {
             let label = format!(
-                "power loss took {}",
+                "power loss discarded {}",
                 wording::taken(&account.incident, loss)
             );
             let kind = if blamed.is_some() {

@@ -332,7 +332,7 @@ fn the_first_screen_lists_the_faults_of_the_interval_if_it_names_none() {
     let account = account_of(&fixture::judged(run));
     assert_eq!(
         suspect(&account).unwrap(),
-        "Unknown: from 20.500 s to 21.010 s, several faults reached its nodes or data: pause at 20.000 s, kill at 20.600 s."
+        "Unknown: from 20.500 s to 21.010 s, several faults affected the nodes or the data of this failure: pause at 20.000 s, kill at 20.600 s."
     );
     assert!(!picture(&account).contains(">suspect<"));
 }

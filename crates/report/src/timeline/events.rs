@@ -85,7 +85,7 @@ pub fn all(data: &Data<'_>) -> Vec<Event> {
         }
     }
     for (node, loss) in losses::all(data.run) {
-        let words = format!("lost power, and with it {}", words::changes(&loss));
+        let words = format!("lost power, which discarded {}", words::changes(&loss));
         all.push(event(loss.at_ns, Kind::Fault, &[node.into()], &words));
     }
     all.extend(data.run.observations.iter().filter_map(process));

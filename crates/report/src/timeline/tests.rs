@@ -157,7 +157,7 @@ fn failed(folder: &Path, checker: &str, kind: &str, summary: &str) -> Run {
 
 #[test]
 fn the_files_of_a_power_loss_stand_beside_the_failure_that_followed() {
-    let loss = "the power loss of n2 at 21.050 s took all data of meta/state.db (disk models: journaled, posix), all data of wal/1.wal";
+    let loss = "the power loss of n2 at 21.050 s discarded all data of meta/state.db (disk models: journaled, posix), all data of wal/1.wal";
     for (checker, kind, summary, headline) in [
         ("nodes", "crash", "n2 exited", "n2 crashed at 21.100 s"),
         (

@@ -298,15 +298,15 @@ impl fmt::Display for CrashCause {
                 } else if let Some(before) = before {
                     write!(f, " before {before}")?;
                 }
-                write!(f, ". It is enough to lose {}.", listed(lost))?;
+                write!(f, ". Losing {} is enough to cause the failure.", listed(lost))?;
                 match next_sync_us {
-                    Some(us) => write!(f, " The next such sync ended {:.1} ms later.", *us as f64 / 1e3),
+                    Some(us) => write!(f, " The next such fsync ended {:.1} ms later.", *us as f64 / 1e3),
                     None => Ok(()),
                 }
             }
             CrashCause::Order { lost, kept } => write!(
                 f,
-                "two changes need an order. The state fails if it has {kept} but lacks {}. An {} must come before the change that survived.",
+                "two changes must reach the disk in order. The state fails if it has {kept} but lacks {}. An {} must come before the change that survived.",
                 listed(lost),
                 needed_syncs(lost)
             ),

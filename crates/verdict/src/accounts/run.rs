@@ -255,7 +255,7 @@ fn notes(recorded: &StoredRun, folder: &Path, evidence: &Evidence) -> Vec<String
                     < recorded.plan.stimulus.time.as_nanos() =>
         {
             notes.push(format!(
-                "The run ended after {:.1} s of {} s, as soon as a violation was certain or a node had crashed.",
+                "The run ended after {:.1} s of {} s, because a violation was certain or a node had crashed.",
                 ending.main_phase_ended_ns as f64 / 1e9,
                 recorded.plan.stimulus.time.as_secs_f64()
             ));

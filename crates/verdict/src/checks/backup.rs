@@ -83,9 +83,11 @@ pub(super) fn not_tested(input: &Input<'_>) -> Option<NotTested> {
 
     let reason = match verdict {
         None if copies::has_file(input, records::BACKUPS) => {
-            "they started, but owed no write that a read could show"
+            "the restored clusters started, but no acknowledged write that they had to contain could be read back"
         }
-        Some(verdict) if verdict.valid() == Valid::Unknown => "their check could not decide",
+        Some(verdict) if verdict.valid() == Valid::Unknown => {
+            "the check of the restored data was inconclusive"
+        }
         _ => return None,
     };
     Some(NotTested::Backups {
@@ -164,12 +166,12 @@ impl Tally {
 
     fn evidence(&self, taken: usize) -> String {
         let writes = if self.owed == 0 {
-            "no write was due".into()
+            "no write was acknowledged before a backup began".into()
         } else {
             format!("none of {} is missing", counted(self.owed, "earlier write"))
         };
         let transactions = if self.has_transactions {
-            "transactions are whole"
+            "no transaction is partly restored"
         } else {
             "no transaction was compared"
         };
@@ -179,7 +181,7 @@ impl Tally {
             .map(|name| format!("; {name} passed"))
             .collect();
         let restart = if self.is_volatile {
-            "; whether a restore outlasts a restart was not tested, because a kill took new writes too"
+            "; whether the restored data survives a restart was not tested, because a kill also discarded new writes"
         } else {
             ""
         };

@@ -60,7 +60,7 @@ pub(super) fn commands(on: &Input<'_>) -> Option<Output> {
         (None, Some(gap)) => Output::undecided(gap),
         (None, None) if killed == 0 => Output::passed(format!("{calls}, and none failed")),
         (None, None) => Output::passed(format!(
-            "{calls}, and none failed; faults or the end of the run killed {killed}"
+            "{calls}, and none failed; {killed} were killed by faults or at the end of the run"
         )),
     };
     Some(output.with_details(Details::Commands { ok, failed, killed }))
@@ -94,9 +94,9 @@ pub(super) fn checks(on: &Input<'_>) -> Vec<Output> {
                 .as_ref()
                 .is_some_and(|end| !end.has_all_calls())
             {
-                "it did not run, because it may need the files of a command that did not finish"
+                "the check did not run, because it may need the files of a command that did not finish"
             } else {
-                "the run stopped before this check had decided"
+                "the run stopped before this check had a result"
             };
             return Output::undecided(summary);
         };

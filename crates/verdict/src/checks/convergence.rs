@@ -65,7 +65,7 @@ fn failure(history: &History, difference: &Difference) -> Failure {
         )
     });
     let explanation = format!(
-        "{first}, and {second}. Both had given these answers before, and nobody wrote any more. Reads may be stale, but not for ever."
+        "{first}, and {second}. Both nodes kept giving these answers after all writes had stopped. Stale reads are allowed, but the replicas must converge."
     );
 
     let last_event = reads[1].complete.unwrap_or(reads[1].invoke);

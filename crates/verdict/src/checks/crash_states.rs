@@ -53,7 +53,9 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     }
     if has_wrong_clocks(&input.run.plan) {
         for failure in &mut failures {
-            failure.add_remark_on_copy("The run had wrong clocks, and a copy has the true time.");
+            failure.add_remark_on_copy(
+                "The run had clock faults, but a copy starts with the correct time.",
+            );
         }
     }
 
@@ -170,7 +172,7 @@ fn covered(coverage: &Coverage, states: &str, plan: &Plan) -> Vec<String> {
     // The program of `ordeal crash` does not run again in a copy.
     if !plan.runs_one_program() {
         clauses.push(format!(
-            "{} followed an earlier crash, and {} got new writes",
+            "{} came from a second crash during or after a recovery, and {} accepted new writes after the recovery",
             counted(coverage.second_crashes, "state"),
             match coverage.loaded_copies {
                 1 => "1 copy".into(),
@@ -184,7 +186,7 @@ fn covered(coverage: &Coverage, states: &str, plan: &Plan) -> Vec<String> {
 
 fn replies(replies: Option<Replies>, plan: &Plan) -> Option<String> {
     match replies {
-        None => Some("the promises allow a crash to take acknowledged writes".into()),
+        None => Some("the promises allow a crash to lose acknowledged writes".into()),
         Some(Replies { measured: 0, .. }) => None,
         Some(Replies { measured, early: 0 }) => Some(format!(
             "each of {} was {} before its reply",
@@ -196,7 +198,7 @@ fn replies(replies: Option<Replies>, plan: &Plan) -> Option<String> {
             }
         )),
         Some(Replies { measured, early }) => Some(format!(
-            "{} of {} seemed to come before a majority of disks had synced, but no copy has confirmed that",
+            "{} of {} seemed to come before an fsync on a majority of nodes, but no tested crash state lost such a write",
             count(early),
             counted(measured, "acknowledgement")
         )),

@@ -36,7 +36,7 @@ pub(super) fn check(plan: &Plan, injections: &[Injection]) -> Option<Output> {
     (!clauses.is_empty()).then(|| Output::passed(clauses.join(". ")))
 }
 
-const NOT_MEASURED: &str = "the harness measured none at its targets";
+const NOT_MEASURED: &str = "Ordeal measured no effect on its targets";
 
 /// Returns why a fault had no effect. `None` if its type gives no reason.
 pub(super) fn why_no_effect(injection: &Injection) -> Option<&str> {

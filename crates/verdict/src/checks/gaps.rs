@@ -64,7 +64,7 @@ impl Gaps {
         // names, and each one is healed.
         if run.torn || final_reads(&run.history) < ending.final_reads_expected {
             let what = || match ending.stopped_by_violation {
-                true => "ends where a violation stopped the run".to_string(),
+                true => "ends at the violation that stopped the run".to_string(),
                 false => "ends before the run did".to_string(),
             };
             gaps.entry(records::HISTORY).or_insert_with(what);
@@ -78,7 +78,7 @@ impl Gaps {
         let healed: BTreeSet<u64> = healed.map(|injection| injection.id).collect();
         let all_healed = run.injections.len() == healed.len();
         if !all_healed || !named(&run.history).is_subset(&healed) {
-            let what = || "lacks faults, or their heals".to_string();
+            let what = || "lacks the start or the end of some faults".to_string();
             gaps.entry(records::INJECTIONS).or_insert_with(what);
         }
         Gaps(gaps)

@@ -136,7 +136,7 @@ fn stalls(observations: &[Observation]) -> Option<String> {
     let longest = durations.iter().max()?;
     (all >= WORTH_NAMING).then(|| {
         format!(
-            "this machine was busy: the harness itself did not run for {:.1} s, {:.1} s at a stretch",
+            "this machine was overloaded: Ordeal itself got no CPU for {:.1} s, {:.1} s at a stretch",
             all.as_secs_f64(),
             longest.as_secs_f64()
         )
@@ -222,7 +222,7 @@ mod tests {
         name_stalls(&mut all, &[stall(100), stall(900), stall(500)]);
         assert_eq!(
             all[3].summary,
-            "said; this machine was busy: the harness itself did not run for 1.5 s, 0.9 s at a stretch"
+            "said; this machine was overloaded: Ordeal itself got no CPU for 1.5 s, 0.9 s at a stretch"
         );
         assert_eq!(all[0].summary, "said");
     }

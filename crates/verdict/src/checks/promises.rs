@@ -39,7 +39,7 @@ fn clients_ns(run: &StoredRun) -> [u64; 2] {
 pub(super) fn count(input: &Input<'_>) -> Option<Output> {
     let (run, allowances, excuses) = (input.run, input.allowances, input.excuses?);
     if let Some(gap) = &input.gap {
-        let summary = format!("what the promises have allowed is not known: {gap}");
+        let summary = format!("the anomalies that the promises allow could not be counted: {gap}");
         return Some(Output::undecided(summary));
     }
     let lost = input.outputs.iter().flat_map(Output::lost_writes);
@@ -77,7 +77,7 @@ pub(super) fn count(input: &Input<'_>) -> Option<Output> {
         ));
     }
     if clauses.is_empty() {
-        clauses.push("no anomaly was counted as allowed".into());
+        clauses.push("no anomaly needed an exception from [promises]".into());
     }
     let [first_ns, last_ns] = clients_ns(run);
 

@@ -110,8 +110,8 @@ fn rolled_back(
             "{dropped} entries were rolled back, {allowed} of them acknowledged, which {} allows",
             losses.allowed_by()
         ),
-        1 => "1 entry was rolled back, and no acknowledged one was lost".into(),
-        _ => format!("{dropped} entries were rolled back, and no acknowledged one was lost"),
+        1 => "1 entry was rolled back, and no acknowledged entry was lost".into(),
+        _ => format!("{dropped} entries were rolled back, and no acknowledged entry was lost"),
     };
     Some(Output::passed(summary).with_details(details))
 }

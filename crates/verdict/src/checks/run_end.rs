@@ -25,7 +25,7 @@ pub(super) fn recovery(run: Records<'_>) -> Option<Output> {
         return Some(Output::undecided(cause::explained(summary, &causes)));
     }
 
-    let summary = format!("the cluster did not recover after everything was healed: {problem}");
+    let summary = format!("the cluster did not recover after all faults had ended: {problem}");
     let summary = cause::explained(summary, &causes);
     let failures = Failure::failed_recovery(&causes, &summary, run);
     let obstacles = legacy::obstacles(Some(ending), &summary);
@@ -50,18 +50,18 @@ pub(super) fn recovery_observed(
     } else if ending.recovery_cut_short {
         subject.unmet(
             Shortfall::Interrupted,
-            "the run was interrupted before the cluster had its time to recover",
+            "the run was interrupted before the time limit of the recovery",
         )
     } else if ending.recovered_after_ns.is_none() {
         subject.unmet(Shortfall::Missing, "recovery was not checked")
     } else if ending.wrote_again == Some(false) {
         let reason = format!(
-            "{}, but no write succeeded or failed after the last heal",
+            "{}, but no write had a definite result after the last fault had ended",
             state_of_nodes(run, ending)
         );
         subject.unmet(Shortfall::Chance, reason)
     } else if ending.asked.as_ref().is_some_and(Vec::is_empty) && !load_follows {
-        subject.unmet(Shortfall::Missing, "nobody asked the servers after the last heal: add a health check (`ready`) or an eventually_ command")
+        subject.unmet(Shortfall::Missing, "no request reached the servers after the last fault had ended: add a health check (`ready`) or an eventually_ command")
     } else {
         subject.met(signs_of_recovery(run, ending))
     }
@@ -69,10 +69,10 @@ pub(super) fn recovery_observed(
 
 fn signs_of_recovery(run: Records<'_>, ending: &RunEnd) -> String {
     format!(
-        "{} {:.2} s after the last heal, without new writes{}",
+        "{} {:.2} s after the last fault had ended, without new writes{}",
         state_of_nodes(run, ending),
         ending.recovered_after_ns.unwrap_or_default() as f64 / 1e9,
-        ending.wrote_again.map_or("", |_| "; writes work")
+        ending.wrote_again.map_or("", |_| "; writes succeed again")
     )
 }
 

@@ -116,7 +116,7 @@ pub fn judge(
     let late = take_liveness(&mut judgement);
     let progress = (!late.is_valid()).then(|| {
         let summary = format!(
-            "nodes broke rules without which a cluster can get stuck: {}",
+            "nodes broke liveness rules, so the cluster can get stuck: {}",
             counts(&late)
         );
         let failures = source.failures(Class::Stuck, &late);
@@ -267,7 +267,7 @@ fn safety(judgement: &Judgement, gaps: Vec<String>, source: &Source) -> Output {
     } else if gaps.is_empty() && judgement.events > 0 {
         let tested: u64 = judgement.checks.values().sum();
         Output::passed(format!(
-            "{} events of the nodes kept {} invariants ({tested} tests); {} rare situations never occurred",
+            "{} events of the nodes satisfied {} invariants ({tested} tests); {} rare situations never occurred",
             judgement.events,
             judgement.checks.len(),
             never.len(),

@@ -147,7 +147,9 @@ impl Finding {
                 format!("Not replayed, because its plan no longer fits: {misfit}.")
             }
             _ if self.state() == State::Gone => {
-                format!("Gone after {passes}; chance explains that in under 5 %.")
+                format!(
+                    "Gone after {passes}; an unfixed bug would pass that often with a probability below 5 %."
+                )
             }
             (None, Some(_)) if self.is_unchanged => format!(
                 "Not seen in {passes}, but it cannot be gone: the programs, the system file, the commands and the flags are those with which it last failed. If you have changed something else, add --assume-changed."
@@ -174,7 +176,7 @@ impl Finding {
         let rate = Some(self.examination.reproduced()).filter(|rate| rate.tries > 0)?;
         if rate.failed == 0 {
             return Some(format!(
-                "It did not come again in {}. It still counts: the run that failed is its evidence.",
+                "The failure did not recur in {}. It still counts, because the failed run is evidence enough.",
                 counted(rate.tries, "replay")
             ));
         }
@@ -182,8 +184,9 @@ impl Finding {
         let mut sentence = format!("Smallest run: {}; fails in {rate}.", size(plan));
         if let Spared::Only(files) = &plan.stimulus.milder.spared {
             let files = files_in_words(files);
-            sentence +=
-                &format!(" It syncs {files} before each power loss, to keep another bug out.");
+            sentence += &format!(
+                " This run fsyncs {files} before each power loss, so that another bug does not interfere."
+            );
         }
         if (1..=MOST_LISTED).contains(&plan.stimulus.schedule.len()) {
             // A schedule has roles, such as the leader, even where the database has none.
@@ -225,7 +228,7 @@ impl Finding {
         let has_begun = self.examination.reproduced().tries > 0;
         let is_open = has_begun && !self.examination.experiments().is_empty();
 
-        is_open.then(|| "Its examination is not finished. `ordeal shrink` goes on with it. So does the next night, unless you accept it as a known failure.".into())
+        is_open.then(|| "The experiments on this failure are not finished. `ordeal shrink` continues them, and so does the campaign's next night, unless you accept it as a known failure.".into())
     }
 
     /// Names the suspected files, and gives the counts of each experiment that has begun and has no answer yet.
@@ -261,7 +264,8 @@ impl Finding {
 
     /// Says which words of its key are data. `None` unless repeats have shown that.
     pub fn variation(&self) -> Option<String> {
-        let sentence = "The words at … differ from run to run, so they make no other finding.";
+        let sentence =
+            "The text at … differs between runs, so Ordeal ignores it when it groups failures.";
         self.varying.as_ref().map(|_| sentence.into())
     }
 

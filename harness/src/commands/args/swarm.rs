@@ -30,7 +30,7 @@ pub fn is_wanted(nemesis: &str) -> Result<bool, Error> {
     let mut names = nemesis.split(',').map(str::trim);
     match names.any(|name| name == swarm::NAME) {
         true if nemesis.contains(',') => Err(usage(
-            "--nemesis swarm draws its faults itself: drop the others",
+            "--nemesis swarm picks its faults itself: drop the others",
         )),
         wanted => Ok(wanted),
     }
@@ -53,11 +53,11 @@ pub fn of(
     }
     if in_all_modes {
         let text =
-            "`ordeal modes` repeats one plan, and --nemesis swarm draws many: name the faults";
+            "`ordeal modes` repeats one plan, and --nemesis swarm runs many: name the faults";
         return Err(usage(text));
     }
     if args.repeat > 1 {
-        let text = "--repeat repeats one plan, and --nemesis swarm draws many: give more --time in its place";
+        let text = "--repeat repeats one plan, and --nemesis swarm runs many: give more --time in its place";
         return Err(usage(text));
     }
     if args.live.is_some() {

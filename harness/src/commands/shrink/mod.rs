@@ -266,7 +266,7 @@ fn announce(night: &Night, known: &Known) {
     for other in others.filter(|other| other.entry(known).is_none()) {
         let title = other.title();
         stdout::complain(&format!(
-            "not shrunk, unless --known lists the graver failures: {title}"
+            "not shrunk, unless --known lists the more severe failures: {title}"
         ));
     }
 }

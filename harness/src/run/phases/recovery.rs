@@ -156,7 +156,7 @@ async fn wait(
         }
         if !has_worked {
             has_worked = true;
-            let text = "clients go on until writes work again";
+            let text = "clients keep running until a write succeeds again";
             testbed.progress.say(text);
         }
 

@@ -307,7 +307,7 @@ impl Outside {
             Trouble::SlowCpu => (stops > 0).then(|| counted(stops, "stop")),
             // The preloaded library does not count the syncs that it holds.
             Trouble::StalledDisk if !cluster.disks().are_mounted() => {
-                Some("its syncs were held".into())
+                Some("its fsyncs were blocked".into())
             }
             Trouble::StalledDisk | Trouble::SlowDisk | Trouble::FullDisk => {
                 (calls > 0).then(|| format!("{} hit", counted(calls, "disk call")))

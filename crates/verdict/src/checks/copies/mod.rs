@@ -438,7 +438,7 @@ fn evidence(failure: &Failure) -> String {
         None => "the delete of".into(),
     };
     format!(
-        "its reads miss {} of {}, first {write} {}",
+        "the reads after the restart miss {} of {}, first {write} {}",
         count(counts.lost),
         counted(counts.acknowledged, "write"),
         first.key

@@ -154,7 +154,7 @@ impl Search {
                 (Some(log), Some(entry)) => !log.has_later_term(entry),
                 _ => losses.had_one_leader(),
             };
-            let stayed = stayed.then(|| "no leader of a later term has come since".into());
+            let stayed = stayed.then(|| "no leader was elected in a later term".into());
             lost.beyond = losses.forbids(lost.event as usize).or(stayed);
         }
     }

@@ -138,7 +138,7 @@ fn describe(evidence: &Evidence<'_>, span: &Span, burst: &[Loss]) -> Found {
 
     let breach = evidence.breach(Rule::LeaderStays, time_ns.clone(), &span.core, |under| {
         format!(
-            "the core lost its leader {} times {}{under}, {}",
+            "the healthy quorum lost its leader {} times {}{under}, {}",
             burst.len(),
             from_to(&time_ns),
             although(&span.core)

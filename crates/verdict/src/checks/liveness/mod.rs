@@ -123,9 +123,9 @@ pub(super) fn outages(run: &StoredRun, records: Records<'_>) -> Option<Output> {
     if let Some(failover) = evidence.failover {
         let seconds = failover.as_secs_f64();
         allowed += &if run.has_leader() {
-            format!(", and its failovers took {seconds:.2} s")
+            format!(", and failovers took {seconds:.2} s")
         } else {
-            format!(", and it went on without a node after {seconds:.2} s")
+            format!(", and service resumed {seconds:.2} s after the loss of a node")
         };
     }
 
@@ -133,10 +133,11 @@ pub(super) fn outages(run: &StoredRun, records: Records<'_>) -> Option<Output> {
         Some(judged) => judged,
         None if served_through.is_empty() && run.plan.limits().outage.is_none() => return None,
         None => {
-            let mut summary = format!("no healthy core stood still; {allowed}");
+            let mut summary =
+                format!("a healthy quorum was never unavailable for too long; {allowed}");
             let kinds = Vec::from_iter(served_through.keys().map(ToString::to_string));
             if !kinds.is_empty() {
-                summary += &format!("; it served through {}", kinds.join(", "));
+                summary += &format!("; the cluster stayed available under {}", kinds.join(", "));
             }
             (Output::passed(summary), LivenessDetails::default())
         }

@@ -291,7 +291,7 @@ fn describe(
     let stayed = leader_outside(evidence, span, &gap_ns)
         .filter(|leader| kept_answering(evidence, leader, &gap_ns));
     let deed = match service {
-        Service::Anything => "served nobody",
+        Service::Anything => "served no request",
         Service::Writes => "acknowledged no write",
     };
 

@@ -261,7 +261,7 @@ impl Story {
 fn the_promise_decides_whether_a_standstill_is_an_outage() {
     Story::calm().expect("");
     Story::stuck_under(OneWayCut).expect(
-        "XX: the cluster stood still for 19.9 s under one-way-cut: it served nobody from 20.0 s to 39.9 s, although n2, n3 \
+        "XX: the cluster stood still for 19.9 s under one-way-cut: it served no request from 20.0 s to 39.9 s, although n2, n3 \
          were up and connected, and n1 still claimed to lead",
     );
     Story::stuck_under(SlowDisk).expect("ok: the cluster stood still for 19.9 s under slow-disk");
@@ -272,7 +272,7 @@ fn the_promise_decides_whether_a_standstill_is_an_outage() {
 
     story.outcome = Story::calm().outcome;
     story.expect(
-        "ok: no healthy core stood still; the limit is 10.0 s; it served through one-way-cut",
+        "ok: a healthy quorum was never unavailable for too long; the limit is 10.0 s; the cluster stayed available under one-way-cut",
     );
 }
 
@@ -498,10 +498,10 @@ fn a_leader_must_stay_unless_the_machine_is_to_blame() {
     story.expect("");
 
     story.leader = |at| (NODES[(at / 50 % 3) as usize], at / 50 + 1);
-    story.expect("XX: the core lost its leader 11 times from 4.9 s to 55.0 s, although n1, n2, n3 were up and connected");
+    story.expect("XX: the healthy quorum lost its leader 11 times from 4.9 s to 55.0 s, although n1, n2, n3 were up and connected");
 
     story.serves_through = None;
-    story.expect("ok: the core lost its leader 11 times");
+    story.expect("ok: the healthy quorum lost its leader 11 times");
 
     story.serves_through = Some(Vec::new());
     story.others.extend((1..12).map(|loss| Observation::Stall {
@@ -531,12 +531,14 @@ fn a_starting_node_that_is_cut_off_again_and_again_flaps() {
     let mut story = Story::calm();
     story.periods = (0..END).step_by(25).map(without_n1).collect();
     story.leader = |at| ("n2", at / 50 + 1);
-    story.expect("XX: the core lost its leader 11 times from 4.9 s to 55.0 s, although n2, n3");
+    story.expect(
+        "XX: the healthy quorum lost its leader 11 times from 4.9 s to 55.0 s, although n2, n3",
+    );
 
     for period in &mut story.periods {
         period.starting = period.down.clone();
     }
-    let breach = "the core lost its leader 10 times from 9.9 s to 55.0 s under flapping";
+    let breach = "the healthy quorum lost its leader 10 times from 9.9 s to 55.0 s under flapping";
     assert!(story.said().contains(&format!("ok: {breach}")));
 
     story.serves_through = Some(vec![HalfWorking::Flapping]);
@@ -677,7 +679,7 @@ fn a_node_may_refuse_while_it_recovers_lacks_a_vote_or_misses_the_leader() {
 
     let mut cut = refusing();
     cut.periods = Story::stuck_under(OneWayCut).periods;
-    cut.expect("ok: no healthy core stood still");
+    cut.expect("ok: a healthy quorum was never unavailable for too long");
     cut.leader = |_| ("n2", 1);
     cut.expect("XX: a part");
 }

@@ -85,7 +85,7 @@ impl Coverage {
 
         if accepted == 0 || refused == 0 {
             self.obligations.push(unmet(format!(
-                "{counts}, and a valid run needs one of each"
+                "{counts}, and a valid run needs at least one accepted and one refused condition"
             )));
             return;
         }

@@ -28,7 +28,7 @@ pub(super) fn met_faults(input: &Input<'_>) -> Option<Obligation> {
     }
     let unmet = |reason| Some(Subject::LoadMetFaults.unmet(Shortfall::Chance, reason));
     let Some(since_ns) = first_effect_ns(run) else {
-        return unmet("the load met no fault");
+        return unmet("no fault acted during the load");
     };
 
     if run.plan.has_clients() {

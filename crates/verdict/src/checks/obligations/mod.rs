@@ -111,7 +111,7 @@ fn records(input: &Input<'_>) -> Obligation {
     match gap {
         Some(gap) => Subject::Records.unmet(
             Shortfall::Missing,
-            format!("{gap}: the checks cover only what is left"),
+            format!("{gap}: the checks cover only the recorded part of the run"),
         ),
         None => Subject::Records.met("the run reached its end, and its files are complete"),
     }

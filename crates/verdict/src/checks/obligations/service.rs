@@ -15,7 +15,7 @@ pub(super) fn examine(run: &StoredRun, coverage: &mut Coverage) {
     // Whoever asks for this fault wants the promise tested. A swarm draws it for the other checks too.
     let mut names = plan.stimulus.nemesis.iter();
     if names.any(|name| faults::of(name).tests_service) && !plan.is_aimed() {
-        let reason = "nothing has judged the promise serves_through, because commands do not show who was served: run a workload with a [client]";
+        let reason = "the promise serves_through was not checked, because commands do not show which requests were served: run a workload with a [client]";
         coverage
             .obligations
             .push(Subject::Service.unmet(Shortfall::Chance, reason));

@@ -86,7 +86,7 @@ pub(super) fn check_allowing(losses: Losses<'_>, history: &History) -> Option<Ou
 
     let output = if wrong.is_empty() {
         Output::passed(format!(
-            "the revisions of {count} operations contradict neither their order nor each other"
+            "the revisions of {count} operations are consistent with each other and with real-time order"
         ))
     } else {
         Output::failed(

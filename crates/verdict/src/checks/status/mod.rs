@@ -34,7 +34,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let Some((first_rule, first)) = broken.first() else {
         let names: Vec<String> = results.tested.iter().map(ToString::to_string).collect();
         let summary = format!(
-            "{} statuses of the nodes kept {}",
+            "{} status reports of the nodes satisfied {}",
             results.statuses,
             names.join(", ")
         );

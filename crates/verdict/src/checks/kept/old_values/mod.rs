@@ -239,7 +239,7 @@ impl<'a> Case<'a> {
             Sign::BuiltUpon => "a later compare-and-set replaced the old value".into(),
             Sign::Everywhere => "every node answered with the old value".into(),
             Sign::Successor(node) => {
-                format!("{node} took over, acknowledged writes, and still had the old value")
+                format!("{node} became leader, acknowledged writes, and still had the old value")
             }
         };
         let value = self.write.wrote.as_ref().unwrap_or(&Value::Null);
@@ -250,7 +250,9 @@ impl<'a> Case<'a> {
             return line;
         }
         let written_s = failovers.time_ns(self.write.complete) as f64 / 1e9;
-        format!("{line} That write was at {written_s:.3} s, and the later ones went with it.")
+        format!(
+            "{line} That write was at {written_s:.3} s, and the later writes were lost with it."
+        )
     }
 }
 

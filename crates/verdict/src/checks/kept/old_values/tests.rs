@@ -68,7 +68,10 @@ fn a_rollback_of_several_writes_says_that_it_took_the_later_ones() {
         let words = violation.explanation;
 
         assert!(words.contains("write of 2 was rolled back"), "{words}");
-        assert_eq!(words.ends_with("the later ones went with it."), are_several);
+        assert_eq!(
+            words.ends_with("the later writes were lost with it."),
+            are_several
+        );
     }
 }
 

@@ -201,7 +201,7 @@ fn failure(history: &History, Dated { lost, last_shown }: Dated<'_>) -> Failure 
     });
 
     let explanation = format!(
-        "{} acknowledged the {what} at {}. After the last heal it is gone: {reads}. {instead}.{until}",
+        "{} acknowledged the {what} at {}. After all faults had ended, the write is missing: {reads}. {instead}.{until}",
         write.node.as_deref().unwrap_or("The database"),
         moment(write.end_ns.unwrap_or(write.start_ns)),
     );
