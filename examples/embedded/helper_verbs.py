@@ -4,7 +4,7 @@ import hashlib
 import json
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any, Protocol
@@ -95,22 +95,35 @@ def answer(begin: Callable[[bool], Transaction], request: dict[str, Any]) -> dic
         return {"type": outcome, "error": str(error)}
 
 
-def greet() -> dict[str, Any]:
-    """Answers the handshake, and returns [client.settings]."""
+def maintain(task: Callable[[], object]) -> dict[str, Any]:
+    try:
+        task()
+        return {"type": "ok"}
+    except Exception as error:
+        sys.stderr.write(f"ERROR: {error}\n")
+        return {"type": "info", "error": str(error)}
+
+
+def greet(*maintenance: str) -> dict[str, Any]:
+    """Answers the handshake with the names of the maintenance tasks, and returns [client.settings]."""
     greeting = json.loads(input())
-    print(json.dumps({"protocol": 1, "verbs": VERBS, "pads_values": True}), flush=True)
+    print(json.dumps({"protocol": 1, "verbs": VERBS, "pads_values": True, "maintenance": maintenance}), flush=True)
     return greeting["settings"]
 
 
-def serve(begin: Callable[[bool], Transaction]) -> None:
+def serve(
+    begin: Callable[[bool], Transaction],
+    tasks: Mapping[str, Callable[[], object]] | None = None,
+    threads: int = THREADS,
+) -> None:
     """Answers requests on several threads. `begin` is told whether the transaction only reads."""
     printing = threading.Lock()
 
     def reply(request: dict[str, Any]) -> None:
-        line = json.dumps({"id": request["id"], **answer(begin, request)})
+        result = maintain(tasks[request["task"]]) if tasks and request["f"] == "maintain" else answer(begin, request)
         with printing:
-            print(line, flush=True)
+            print(json.dumps({"id": request["id"], **result}), flush=True)
 
-    with ThreadPoolExecutor(THREADS) as threads:
+    with ThreadPoolExecutor(threads) as pool:
         for line in sys.stdin:
-            threads.submit(reply, json.loads(line))
+            pool.submit(reply, json.loads(line))
