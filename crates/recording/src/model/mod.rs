@@ -176,7 +176,10 @@ impl Model {
                 entry.provides.push(Dependency::ContentOf(name.directory));
                 entry.provides.extend(file.map(Dependency::NameOf));
                 entry.needs.push(Dependency::Name((*name).clone()));
-                entry.needs.extend(before.map(Dependency::ContentOf));
+                // A directory that is only renamed has not been emptied, so its entries may still be lost.
+                let is_moved = assignments.iter().any(|(_, file)| file == before);
+                let removed = before.filter(|_| !is_moved);
+                entry.needs.extend(removed.map(Dependency::ContentOf));
                 if is_move {
                     let above = self.image.ancestors(name.directory, first).into_iter();
                     entry.needs.extend(above.map(Dependency::NameOf));

@@ -78,9 +78,8 @@ fn choice(timeline: &Arc<Timeline>) -> Choice<()> {
 #[ignore = "takes seconds"]
 fn slow_a_state_that_loses_everything_has_the_files_that_a_real_power_loss_leaves() {
     for seed in 0..seeds(60) {
-        // The other models can differ. With ext4, the recording also keeps overwrites that come before a flush. With posix,
-        // it can keep a new file that the disk loses, as with seed 3.
-        let model = DiskModel::Journaled;
+        // With ext4 the two can differ, because the recording also keeps overwrites that come before a flush.
+        let model = [DiskModel::Journaled, DiskModel::Posix][seed as usize % 2];
         let Some((directory, disk)) = mounted_as(model) else {
             return;
         };
