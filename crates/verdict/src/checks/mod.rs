@@ -57,7 +57,7 @@ use crate::failures::excuse;
 use crate::failures::{self, Failure, Records, RunFailure};
 use console::exit::{self, Error};
 use records::plan::Plan;
-use records::result::excuse::Excused;
+use records::result::excuse::{Excuse, Excused};
 use records::result::obligations::{NotTested, Obligation};
 use records::result::verdict::{Evidence, LostWrite, VerdictFile};
 use records::run::assertions::Assertions;
@@ -348,19 +348,9 @@ fn run_all(
 
     let machine = machine::Trouble::of(run);
     let full = old_data::Full::of(run);
-    for check in rows
-        .iter()
-        .filter(|check| plan.has_clients() || !catalogue::needs_clients(check))
-    {
-        input.gap = gaps.among(check.rests_on);
-        for output in (check.run)(&input) {
-            let name = check.name_of(&output, &plan.contract.checks);
-            let mut output = output.by(&name);
-            failures::date(output.failures_mut(), plan, with_calls);
-            output.excuse(|failure| machine.excuse(failure).or(full.excuse(failure)));
-            input.outputs.push(output);
-        }
-    }
+    input.run_rows(rows, |failure| {
+        machine.excuse(failure).or(full.excuse(failure))
+    });
 
     let mut coverage = obligations::Coverage::of(run).with_conditions(run);
     coverage.not_tested.extend(backup::not_tested(&input));
@@ -371,6 +361,27 @@ fn run_all(
         work: obligations::details(&input),
         outputs: input.outputs,
     })
+}
+
+impl Input<'_> {
+    /// Runs rows of the catalogue in order, and adds their outputs. `excuse` says why a failure does not count.
+    fn run_rows(&mut self, rows: &[Check], excuse: impl Fn(&Failure) -> Option<Excuse>) {
+        let plan = &self.run.plan;
+        for row in rows {
+            if catalogue::needs_clients(row) && !plan.has_clients() {
+                continue;
+            }
+
+            self.gap = self.gaps.among(row.rests_on);
+            for output in (row.run)(self) {
+                let name = row.name_of(&output, &plan.contract.checks);
+                let mut output = output.by(&name);
+                failures::date(output.failures_mut(), plan, self.with_calls);
+                output.excuse(&excuse);
+                self.outputs.push(output);
+            }
+        }
+    }
 }
 
 /// Returns the first excused failures of one check that differ, the doubts first.

@@ -38,6 +38,18 @@ impl Problem {
         }
     }
 
+    /// Returns the problem of a cluster in which every write fails. `error` is the last error, which `node` has sent.
+    pub fn no_writes(node: impl Display, error: &str) -> Problem {
+        let words = format!("no write succeeded any more; the last error, at {node}: {error}");
+        Problem::refused_writes(node, error, words)
+    }
+
+    fn refused_writes(node: impl Display, error: &str, words: String) -> Problem {
+        let mut problem = Problem::new(Unrecovered::NoWrites, node, words);
+        problem.obstacles[0].error = Some(error.into());
+        problem
+    }
+
     fn and(mut self, other: Problem) -> Problem {
         self.obstacles.extend(other.obstacles);
         self.words = format!("{}; {}", self.words, other.words);

@@ -6,7 +6,6 @@ use std::time::Duration;
 use workloads::ledger::Ledger;
 
 use crate::health::recovery::Problem;
-use records::run::cause::{Obstacle, Unrecovered};
 use stdx::sync::lock;
 
 /// Result of the wait.
@@ -59,22 +58,10 @@ fn state(ledger: &Ledger, nodes: u16, since: Duration, round: Duration) -> Write
         _ if writers.is_empty() => Writes::Untried,
         (None, true) => Writes::Work,
         (None, false) => Writes::Undecided,
-        (Some((node, _, error)), _) => {
-            let words = if some_work {
-                format!("{node} takes no writes any more; its last error: {error}")
-            } else {
-                format!("no write succeeded any more; the last error, at {node}: {error}")
-            };
-            let obstacle = Obstacle {
-                state: Unrecovered::NoWrites,
-                node: Some(node.to_string()),
-                error: Some(error.to_string()),
-            };
-
-            Writes::Fail(Problem {
-                obstacles: vec![obstacle],
-                words,
-            })
+        (Some((node, _, error)), false) => Writes::Fail(Problem::no_writes(node, error)),
+        (Some((node, _, error)), true) => {
+            let words = format!("{node} takes no writes any more; its last error: {error}");
+            Writes::Fail(Problem::refused_writes(node, error, words))
         }
     }
 }

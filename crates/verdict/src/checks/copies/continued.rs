@@ -8,11 +8,11 @@ use workloads::allowances::{Excuses, When};
 
 use super::FirstRun;
 use super::past::{Past, final_reads};
-use crate::checks::catalogue::{self, Check};
+use crate::checks::catalogue::Check;
 use crate::checks::gaps::Gaps;
 use crate::checks::losses::Losses;
 use crate::checks::{Input, Output, USUAL_BUDGET, calls, promises};
-use crate::failures::{self, Records, fault_of};
+use crate::failures::{Records, fault_of};
 use records::run::assertions::{Assertion, Assertions};
 use records::run::crash_states::{Crash, CrashState};
 use records::run::injection::Injection;
@@ -119,17 +119,7 @@ impl FirstRun<'_> {
             audit: OnceCell::new(),
             outputs: Vec::new(),
         };
-        for row in rows
-            .iter()
-            .filter(|row| plan.has_clients() || !catalogue::needs_clients(row))
-        {
-            for output in (row.run)(&input) {
-                let name = row.name_of(&output, &plan.contract.checks);
-                let mut output = output.by(&name);
-                failures::date(output.failures_mut(), plan, with_calls);
-                input.outputs.push(output);
-            }
-        }
+        input.run_rows(rows, |_| None);
         Ok(input.outputs)
     }
 }

@@ -16,7 +16,6 @@ use crate::run::pacing::Shared;
 use crate::run::phases::Testbed;
 use crate::run::phases::clients::Clients;
 use cluster::health::recovery::Problem;
-use records::run::cause::{Obstacle, Unrecovered};
 use records::run::copies::Outcome;
 use stdx::sync::lock;
 
@@ -197,14 +196,7 @@ impl Steps<'_> {
 fn refused_writes(last: &Event) -> End {
     let error = last.error.as_deref().unwrap_or("no answer");
     let node = last.node.as_deref().unwrap_or("n1");
-    let problem = Problem {
-        obstacles: vec![Obstacle {
-            state: Unrecovered::NoWrites,
-            node: Some(node.into()),
-            error: Some(error.into()),
-        }],
-        words: format!("no write succeeded any more; the last error, at {node}: {error}"),
-    };
+    let problem = Problem::no_writes(node, error);
     let invocation = Event {
         kind: Kind::Invoke,
         ..last.clone()
