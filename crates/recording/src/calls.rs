@@ -11,6 +11,7 @@ use crate::event::{
     Answer, Body, Change, DiskEvent, FileId, Mark, Position, SyncCall, SyncOutcome,
 };
 use crate::model::EXT4_COMMITS_NS;
+use crate::model::Model;
 use crate::model::unsynced::PAGE;
 use crate::state::{Crashed, DiskDamage};
 use crate::timeline::Timeline;
@@ -407,5 +408,14 @@ impl Crashed {
         let mut hasher = DefaultHasher::new();
         patterns.hash(&mut hasher);
         hasher.finish()
+    }
+
+    /// Returns the names of the files that have lost data, without the numbers in those names.
+    pub fn kinds_of_damaged_files(&self) -> BTreeSet<String> {
+        let Model { image, store, .. } = &self.before;
+        let files = self.damage.iter().flat_map(|disk| disk.files.keys());
+        files
+            .map(|file| pattern(&image.path(*file, &store.first)))
+            .collect()
     }
 }

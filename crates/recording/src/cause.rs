@@ -4,6 +4,8 @@
 //! 2. Otherwise lost changes are restored until a smallest set is left whose loss still fails.
 //! 3. The crash then moves to the earliest position at which that loss fails. The event right before that position is the one
 //!    that relied on the lost changes: a reply, a later change, or the rest of the same write.
+//! 4. If one of the remaining losses fails by itself with another symptom, the cause names only that loss. The other losses
+//!    only decide how the bug shows.
 //!
 //! Each of these states is one that the disk model allows, and the result is a state that has failed.
 
@@ -14,56 +16,74 @@ use sandbox_types::disk::crash::{CrashCause, Fate, Remains};
 
 use crate::calls::{Description, Operations, fate_of};
 use crate::event::{Answer, Body, Change, DiskEvent, FileId, Mark, Position, SyncOutcome};
-use crate::model::unsynced::{Effect, PAGE};
+use crate::model::unsynced::Effect;
 use crate::state::{Crashed, Loss, State};
 use crate::timeline::Timeline;
 
 /// Most events after a crash point in which the search looks for the sync that came too late.
 const MOST_LOOKED_AHEAD: usize = 2000;
 
+/// Most remaining losses that the search tries one by one.
+const MOST_TRIED_ALONE: usize = 6;
+
+/// Result of a copy on a state of the search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retest {
+    /// It has the symptom whose cause is sought.
+    SameFailure,
+    /// It has only other symptoms.
+    OtherFailure,
+    /// It has not failed.
+    Passed,
+}
+
 /// The search has no time for another copy.
 struct OutOfTime;
 
 struct Search<'a, F> {
     timeline: &'a Timeline,
-    fails: F,
+    retest: F,
     /// The simplest state that has failed so far.
     failed: State,
 }
 
-/// Returns the simplest state that fails as `failed` does, and the cause. `fails` starts a copy on a state, and returns whether
-/// the copy fails in the same way, or `None` if no time is left. It has returned true for the resulting state last.
+/// Returns the simplest state that fails as `failed` does, and the cause. `retest` starts a copy on a state, and returns
+/// `None` if no time is left. The resulting state is the last for which it has returned [`Retest::SameFailure`].
 pub async fn find_cause(
     timeline: &Timeline,
     failed: &State,
     operations: Operations<'_>,
-    fails: impl AsyncFnMut(&Crashed) -> Option<bool>,
+    retest: impl AsyncFnMut(&Crashed) -> Option<Retest>,
 ) -> (Crashed, CrashCause) {
     let mut search = Search {
         timeline,
-        fails,
+        retest,
         failed: failed.clone(),
     };
-    let result = search.simplify().await;
+    if search.simplify().await.is_err() {
+        return (timeline.crash(search.failed), CrashCause::NotFound);
+    }
 
-    let crashed = timeline.crash(search.failed);
-    let description = Description {
+    let simplest = search.single_loss_that_fails().await;
+    let cause = classify(&Description {
         timeline,
-        crashed: &crashed,
+        crashed: &timeline.crash(simplest.unwrap_or_else(|| search.failed.clone())),
         operations,
-    };
-    let cause = result.ok().and_then(|()| classify(&description));
-    (crashed, cause.unwrap_or(CrashCause::NotFound))
+    });
+    (
+        timeline.crash(search.failed),
+        cause.unwrap_or(CrashCause::NotFound),
+    )
 }
 
-impl<F: AsyncFnMut(&Crashed) -> Option<bool>> Search<'_, F> {
+impl<F: AsyncFnMut(&Crashed) -> Option<Retest>> Search<'_, F> {
     /// Tests a state, which becomes the simplest one if it fails.
     async fn try_state(&mut self, state: State) -> Result<bool, OutOfTime> {
         if state == self.failed {
             return Ok(true);
         }
         let crashed = self.timeline.crash(state);
-        let has_failed = (self.fails)(&crashed).await.ok_or(OutOfTime)?;
+        let has_failed = (self.retest)(&crashed).await.ok_or(OutOfTime)? == Retest::SameFailure;
         if has_failed {
             self.failed = crashed.state;
         }
@@ -112,6 +132,32 @@ impl<F: AsyncFnMut(&Crashed) -> Option<bool>> Search<'_, F> {
             }
         }
         Ok(())
+    }
+
+    /// Returns a state that loses only one of several needed changes, and fails in any way. The oldest change comes first,
+    /// because later changes tend to rely on it.
+    async fn single_loss_that_fails(&mut self) -> Option<State> {
+        let mut groups = self.groups(false);
+        if !(2..=MOST_TRIED_ALONE).contains(&groups.len()) {
+            return None;
+        }
+
+        groups.sort_by_key(|group| group[0].position());
+        for losses in groups {
+            let state = State {
+                losses: Some(losses),
+                ..self.failed
+            };
+            match (self.retest)(&self.timeline.crash(state.clone())).await? {
+                Retest::Passed => {}
+                Retest::OtherFailure => return Some(state),
+                Retest::SameFailure => {
+                    self.failed = state;
+                    return None;
+                }
+            }
+        }
+        None
     }
 
     /// Tries a kill, and a power loss that discards only what no later sync could have saved.
@@ -332,7 +378,13 @@ fn remains(timeline: &Timeline, crashed: &Crashed, position: Position) -> Option
     let of_file = damage.files.get(file)?;
     let mut losses = crashed.state.chosen_losses().iter();
     let has_old_blocks = losses.any(|loss| {
-        matches!(loss, Loss::Bytes { leaves_old_blocks: true, bytes, .. } if bytes.end > bytes.start.next_multiple_of(PAGE))
+        matches!(
+            loss,
+            Loss::Bytes {
+                leaves_old_blocks: true,
+                ..
+            }
+        )
     });
     Some(if of_file.lengths.contains(&position) {
         Remains::ShortFile

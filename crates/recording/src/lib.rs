@@ -26,7 +26,7 @@ mod workspace;
 
 pub use attributes::Attributes;
 pub use calls::{Description, Operations};
-pub use cause::find_cause;
+pub use cause::{Retest, find_cause};
 pub use choice::{Candidate, Choice, Coverage, Outcome, Rules, Spares, Survivors};
 pub use content::Source;
 pub use event::{

@@ -16,7 +16,7 @@ pub(crate) enum Loss {
     Bytes {
         position: Position,
         bytes: Range<u64>,
-        /// True if newly allocated blocks show their old bytes, and not zeros.
+        /// True if the file has old bytes of the disk in place of appended bytes, and not zeros.
         leaves_old_blocks: bool,
     },
     /// A write extends its file only to this length.

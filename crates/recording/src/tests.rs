@@ -209,25 +209,27 @@ impl Recorded {
         read_files(&self.directory.path().join("copy"))
     }
 
-    /// Returns the cause of the first state whose files are not correct for the number of acknowledged writes.
-    fn cause(mut self, is_correct: impl Fn(&Files, u64) -> bool) -> Option<CrashCause> {
+    /// Returns the cause of the first state that has the sought failure. `judge` gets the files of a state, and the number of
+    /// acknowledged writes.
+    fn cause(mut self, judge: impl Fn(&Files, u64) -> Retest) -> Option<CrashCause> {
         let timeline = self.timeline.clone();
         let mut choice = self.choice();
-        let mut fails = |crashed: &Crashed| {
+        let mut retest = |crashed: &Crashed| {
             let cut = timeline.cut(crashed.state());
-            !is_correct(
+            judge(
                 &self.files(crashed),
                 cut.invoked_before - cut.open.len() as u64,
             )
         };
-        let failed = std::iter::from_fn(|| choice.next(false)).find(|it| fails(&it.crashed))?;
+        let failed = std::iter::from_fn(|| choice.next(false))
+            .find(|candidate| retest(&candidate.crashed) == Retest::SameFailure)?;
 
         let operations = |number| format!("write {number}");
         let search = find_cause(
             &timeline,
             failed.crashed.state(),
             &operations,
-            async |crashed| Some(fails(crashed)),
+            async |crashed| Some(retest(crashed)),
         );
         match pin!(search).poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready((_, cause)) => Some(cause),
@@ -372,11 +374,14 @@ fn replacing_store(steps: impl Fn(&mut Program, &[u8])) -> Option<CrashCause> {
         let has_all = files
             .get("db")
             .is_some_and(|data| is_whole(data) && u64::from(data[0]) > acknowledged);
-        has_all
-            || files
-                .get("db")
-                .is_none_or(|data| data.iter().all(|byte| *byte <= 1))
-                && acknowledged == 0
+        let is_first = files
+            .get("db")
+            .is_none_or(|data| data.iter().all(|byte| *byte <= 1));
+        if has_all || is_first && acknowledged == 0 {
+            Retest::Passed
+        } else {
+            Retest::SameFailure
+        }
     })
 }
 
@@ -443,4 +448,57 @@ fn an_overwrite_in_place_is_not_atomic() {
         matches!(cause, Some(CrashCause::NotAtomic { .. })),
         "{cause:?}"
     );
+}
+
+#[test]
+fn a_loss_that_only_changes_the_symptom_is_not_in_the_cause() {
+    let mut program = Program::start(DiskModel::Journaled, NO_LIMITS);
+    program.create("table");
+    program.write("table", 0, &[1; 100]);
+    program.sync("table");
+    program.sync_directory();
+    program.serve(|program| {
+        program.create("version");
+        program.write("table", 0, &[2; 100]);
+    });
+
+    // Without the version, the old table shows a lost write, and the new table looks corrupted.
+    let cause = program.finish().cause(|files, acknowledged| {
+        if acknowledged == 0 || files.contains_key("version") {
+            Retest::Passed
+        } else if files["table"][0] == 1 {
+            Retest::SameFailure
+        } else {
+            Retest::OtherFailure
+        }
+    });
+    let words = cause.unwrap().to_string();
+    assert!(
+        words.contains("version") && !words.contains("table"),
+        "{words}"
+    );
+}
+
+#[test]
+fn under_posix_a_small_append_may_leave_old_bytes_of_the_disk() {
+    let mut program = Program::start(DiskModel::Posix, NO_LIMITS);
+    program.create("log");
+    program.write("log", 0, &[1; 100]);
+    program.sync("log");
+    program.sync_directory();
+    program.serve(|program| {
+        program.write("log", 100, &[1; 20]);
+        program.sync("log");
+    });
+
+    let cause = program.finish().cause(|files, _| {
+        let log = files.get("log").map_or(&[][..], Vec::as_slice);
+        if log.len() == 120 && log[..100] == [1; 100] && log.iter().any(|byte| *byte > 1) {
+            Retest::SameFailure
+        } else {
+            Retest::Passed
+        }
+    });
+    let words = cause.unwrap().to_string();
+    assert!(words.contains("old bytes of the disk"), "{words}");
 }

@@ -37,7 +37,7 @@ pub enum Survivors {
     Torn,
     /// The new length of one file, with zeros in place of its new data.
     Zeros,
-    /// The same with the old bytes of the newly allocated blocks.
+    /// The same with old bytes of the disk.
     OldBytes,
     /// Of one file, only the unsynced page with the lowest offset.
     FirstPage,
@@ -169,7 +169,7 @@ pub(super) fn possible(model: &Model, point: &Point) -> Vec<Survivors> {
 }
 
 fn partial_writes(model: &Model, point: &Point, floor: Position) -> Vec<Survivors> {
-    let recent = changes_of(model, point.disk, point.file, floor).take(RECENT);
+    let mut recent = changes_of(model, point.disk, point.file, floor).take(RECENT);
     let writes = recent.clone().filter_map(written);
     let mut possible = Vec::new();
 
@@ -182,18 +182,10 @@ fn partial_writes(model: &Model, point: &Point, floor: Position) -> Vec<Survivor
     let is_tearable = writes.clone().any(|bytes| crosses(bytes, SECTOR));
     possible.extend(is_tearable.then_some(Survivors::Torn));
 
-    let mut growths = recent.filter_map(|change| match change.effect {
-        Effect::Growth { from, to } => Some(from..to),
-        Effect::Write { .. } | Effect::Resize { .. } => None,
-    });
-    if growths.clone().next().is_some() {
+    if recent.any(|change| matches!(change.effect, Effect::Growth { .. })) {
         possible.extend(is_tearable.then_some(Survivors::TornShort));
         possible.extend((model.store.model != DiskModel::Ext4).then_some(Survivors::Zeros));
-    }
-    if model.store.model == DiskModel::Posix
-        && growths.any(|growth| growth.end > growth.start.next_multiple_of(PAGE))
-    {
-        possible.push(Survivors::OldBytes);
+        possible.extend((model.store.model == DiskModel::Posix).then_some(Survivors::OldBytes));
     }
     possible
 }

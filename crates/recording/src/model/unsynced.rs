@@ -352,9 +352,8 @@ impl<'a> Spread<'a> {
             let lost = common(lost, bytes);
             self.lose_sectors(&lost);
             if *leaves_old_blocks {
-                let new_blocks = old_length.next_multiple_of(PAGE)..u64::MAX;
-                self.old_blocks
-                    .push(common(&whole_blocks(&lost, PAGE), &new_blocks));
+                // Without an fsync, POSIX promises nothing about any byte behind the old end of the file.
+                self.old_blocks.push(common(&lost, &(old_length..u64::MAX)));
             }
         }
 

@@ -90,7 +90,7 @@ pub enum Remains {
     ShortFile,
     /// The file has its new length, with zeros in place of some or all of the data.
     Zeros,
-    /// The file has its new length, with the old bytes of newly allocated blocks.
+    /// The file has its new length, with old bytes of the disk in place of the data.
     OldBlocks,
     /// Some sectors have the new data, and others the data from before the write.
     Mixture,

@@ -19,6 +19,9 @@ const SHARE_WITH_CHECKS: f64 = 0.35;
 /// One copy in this many gets a load even if nothing is special about its state.
 const LOAD_EVERY: usize = 16;
 
+/// Copies that get a short load on each kind of partial write to each kind of file, even if loads have had their share.
+const LOADS_PER_TEAR: usize = 2;
+
 impl Examination<'_> {
     /// Describes a state of a cluster if whole copies, which take seconds, have had their share of the time.
     pub(super) fn state_for_one_node(
@@ -58,11 +61,20 @@ impl Examination<'_> {
                 .max(self.budget.states / 3)
                 .mul_f64(SHARE_OF_LOADS);
         let has_clients = self.bench.copies.first.plan.has_clients();
-        if source.copy.is_some()
-            || !has_time
-            || !has_clients
-            || Bench::has_nothing_at_stake(source, crashed)
-        {
+        if source.copy.is_some() || !has_clients || Bench::has_nothing_at_stake(source, crashed) {
+            return None;
+        }
+
+        // A recovery that leaves a torn record in its log passes all reads, and loses only the writes behind that record.
+        if candidate.survivors.is_partial_write() {
+            let tear = (crashed.kinds_of_damaged_files(), candidate.survivors);
+            let loads = self.loaded_tears.entry(tear).or_default();
+            if *loads < LOADS_PER_TEAR {
+                *loads += 1;
+                return Some(Load::SHORT);
+            }
+        }
+        if !has_time {
             return None;
         }
 

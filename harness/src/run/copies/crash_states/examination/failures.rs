@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use recording::{Crashed, find_cause};
+use recording::{Crashed, Retest, find_cause};
 
 use super::{Examination, Signature};
 use crate::run::copies::crash_states::trial::{Attempt, Bench, Halt, Trial};
@@ -93,7 +93,7 @@ impl Examination<'_> {
         Ok(())
     }
 
-    /// Returns the gravest symptom of a failed copy, if possible one that is neither known nor kept.
+    /// Returns the most severe symptom of a failed copy, if possible one that is neither known nor kept.
     fn newest_symptom(&self, failed: &Trial) -> Option<Symptom> {
         let known = &self.bench.copies.options.known;
         let failures = self.bench.first.events_of(&failed.state, &failed.judgement);
@@ -134,7 +134,7 @@ impl Examination<'_> {
             matches!(it.class, Class::Assertion | Class::Command | Class::Logged)
         });
 
-        let fails = async |crashed: &Crashed| {
+        let retest = async |crashed: &Crashed| {
             if Instant::now() > deadline {
                 return None;
             }
@@ -149,22 +149,27 @@ impl Examination<'_> {
                 })
                 .await
                 .ok()?;
-            let has_failed = !trial.has_nothing_at_stake
-                && symptom
-                    .as_ref()
-                    .is_some_and(|symptom| trial.judgement.symptoms().contains(symptom));
-            if has_failed {
-                self.bench.keep_logs(&mut trial, number).ok()?;
-                *failed = trial;
+            if trial.has_nothing_at_stake || !trial.judgement.has_failed() {
+                return Some(Retest::Passed);
             }
-            Some(has_failed)
+            if !trial.judgement.symptoms().contains(symptom.as_ref()?) {
+                // A copy of the search has little time, so a missed deadline proves nothing.
+                return Some(if trial.has_missed_deadline() {
+                    Retest::Passed
+                } else {
+                    Retest::OtherFailure
+                });
+            }
+            self.bench.keep_logs(&mut trial, number).ok()?;
+            *failed = trial;
+            Some(Retest::SameFailure)
         };
         let operations = |index| source.operation(run, index);
         find_cause(
             &source.timeline,
             attempt.crashed.state(),
             &operations,
-            fails,
+            retest,
         )
         .await
     }

@@ -4,7 +4,7 @@ mod effort;
 mod failures;
 mod waiting;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -57,6 +57,8 @@ pub(super) struct Examination<'a> {
     /// Hashes of the kinds of files, and the kinds of crashes, on which a copy has had a load.
     loaded_files: HashSet<u64>,
     loaded_kinds: HashSet<(Arc<str>, recording::Survivors)>,
+    /// Number of the loads on each kind of partial write, by the kinds of the damaged files.
+    loaded_tears: BTreeMap<(BTreeSet<String>, recording::Survivors), usize>,
     false_hints: usize,
     has_skipped: bool,
     /// One state for each set of symptoms that a longer wait must confirm. `None` once they have their turn.
@@ -116,6 +118,7 @@ impl<'a> Examination<'a> {
             slowest: None,
             loaded_files: HashSet::new(),
             loaded_kinds: HashSet::new(),
+            loaded_tears: BTreeMap::new(),
             false_hints: 0,
             has_skipped: false,
             postponed: Some(BTreeMap::new()),
