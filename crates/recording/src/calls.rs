@@ -12,7 +12,7 @@ use crate::event::{
 };
 use crate::model::EXT4_COMMITS_NS;
 use crate::model::Model;
-use crate::model::unsynced::PAGE;
+use crate::model::unsynced::{Damage, Effect, PAGE};
 use crate::state::{Crashed, DiskDamage};
 use crate::timeline::Timeline;
 
@@ -24,6 +24,9 @@ const EARLIER_LOSSES: usize = 4;
 
 /// Most calls that the list looks at. Long runs of writes become one line.
 const MOST_LOOKED_AT: usize = 300;
+
+/// Most bytes of a command's output that a call quotes. A longer line is left out, because a cut could expose a part of a secret.
+const LONGEST_QUOTED_LINE: u64 = 80;
 
 /// Names the operation that the history invokes at an index, such as `the write of 1 to k1`.
 pub type Operations<'a> = &'a (dyn Fn(u64) -> String + Sync);
@@ -108,11 +111,22 @@ impl Description<'_> {
                     Body::Mark(_) => false,
                     Body::Disk { .. } => self.disk_at(*position).is_none_or(|other| other == disk),
                 });
+        let chosen = state.chosen_losses().iter().map(|loss| loss.position());
+        let chosen: BTreeSet<Position> = chosen.collect();
+        // A cause may name these calls, so a reader must find them in the list.
+        let named = [Some(state.event), self.last_kept_write(&chosen)];
+
         for position in shown.take(MOST_LOOKED_AT) {
-            let Some(call) = self.call_at(position) else {
+            let Some(call) = self
+                .call_at(position)
+                .filter(|call| !call.is_empty_output())
+            else {
                 continue;
             };
-            if !lines.last_mut().is_some_and(|later| join(later, &call)) {
+            let may_join = !named.contains(&Some(position))
+                && !named.contains(&Some(oldest))
+                && chosen.contains(&position) == chosen.contains(&oldest);
+            if !(may_join && lines.last_mut().is_some_and(|later| join(later, &call))) {
                 if lines.len() == LAST_CALLS {
                     break;
                 }
@@ -121,12 +135,34 @@ impl Description<'_> {
             oldest = position;
         }
 
-        let chosen = state.chosen_losses().iter().map(|loss| loss.position());
-        let earlier: BTreeSet<Position> = chosen.filter(|position| *position < oldest).collect();
+        let earlier: BTreeSet<Position> = chosen.range(..oldest).copied().collect();
         let earlier = self.calls_at(&earlier);
         let mut all = earlier[earlier.len().saturating_sub(EARLIER_LOSSES)..].to_vec();
         all.extend(lines.into_iter().rev());
         all
+    }
+
+    /// Returns the newest unsynced write to the files of the lost changes that has survived. The kernel writes the pages of one
+    /// sync in any order, so that write may have come before the lost ones.
+    pub(crate) fn last_kept_write(&self, lost: &BTreeSet<Position>) -> Option<Position> {
+        let Crashed { before, damage, .. } = self.crashed;
+        let files: BTreeSet<FileId> = lost
+            .iter()
+            .filter_map(|position| self.timeline.change_at(*position)?.file())
+            .collect();
+
+        let mut newest = None;
+        for (disk, damage) in before.disks.iter().zip(damage) {
+            for (file, unsynced) in disk.files.iter().filter(|(file, _)| files.contains(file)) {
+                let lost_writes = damage.files.get(file).map(|damage| &damage.writes);
+                let mut kept = unsynced.changes.iter().rev().filter(|change| {
+                    matches!(change.effect, Effect::Write { .. })
+                        && lost_writes.is_none_or(|lost| !lost.contains_key(&change.position))
+                });
+                newest = newest.max(kept.next().map(|change| change.position));
+            }
+        }
+        newest
     }
 
     /// Returns the calls at some positions, with writes in a row as one.
@@ -153,6 +189,7 @@ impl Description<'_> {
             subject: String::new(),
             to: None,
             bytes: None,
+            printed: None,
             times: 1,
             before_us: crash_ns.saturating_sub(event.at_ns) / 1000,
             fate: Fate::Kept,
@@ -167,6 +204,7 @@ impl Description<'_> {
                 self.describe_change(&mut call, position, change)?;
                 if self.timeline.is_output(event) {
                     call.call = CallKind::Output;
+                    call.printed = self.last_line(position, change);
                 }
             }
             Body::Disk {
@@ -192,9 +230,38 @@ impl Description<'_> {
                     SyncOutcome::Faked => Fate::Faked,
                 };
             }
+            Body::Disk {
+                event: DiskEvent::RangeSynced(file),
+                ..
+            } if call.node.is_some() => {
+                call.call = CallKind::SyncFileRange;
+                call.subject = self.path_at(position, *file);
+                call.fate = Fate::NotDurable;
+            }
             Body::Mark(_) | Body::Disk { .. } => return None,
         }
         Some(call)
+    }
+
+    /// Returns the last line of a write, if that line is short text.
+    fn last_line(&self, position: Position, change: &Change) -> Option<String> {
+        let Change::Written { file, bytes, .. } = change else {
+            return None;
+        };
+        let model = self.timeline.model_at(position + 1);
+        let content = &model.image.file(*file, &model.store.first).content;
+        let start = bytes.end.saturating_sub(LONGEST_QUOTED_LINE);
+        let end = model
+            .store
+            .bytes_of(*file, content, &(start.max(bytes.start)..bytes.end));
+
+        let text = String::from_utf8(end.ok()?).ok()?;
+        let line = match text.trim_end().rsplit_once('\n') {
+            Some((_, line)) => line,
+            None if start <= bytes.start => text.trim_end(),
+            None => return None,
+        };
+        (!line.is_empty()).then(|| line.into())
     }
 
     pub(crate) fn path_at(&self, position: Position, file: FileId) -> String {
@@ -217,9 +284,7 @@ impl Description<'_> {
                 model.image.path_of(name.as_ref()?, first),
                 None,
             ),
-            Change::Linked { name, .. } => {
-                (CallKind::Create, model.image.path_of(name, first), None)
-            }
+            Change::Linked { name, .. } => (CallKind::Link, model.image.path_of(name, first), None),
             Change::Removed { name, .. } => {
                 (CallKind::Delete, model.image.path_of(name, first), None)
             }
@@ -266,6 +331,21 @@ impl Description<'_> {
         disks.map(|damage| self.lost_on(damage)).collect()
     }
 
+    /// Returns false if the file was renamed or resized after its first lost write, because ext4 may then flush the file.
+    fn has_lost_only_overwrites(&self, file: FileId, lost: &Damage) -> bool {
+        let Some(first) = lost.writes.keys().next() else {
+            return false;
+        };
+        let mut later = (*first..self.crashed.state.position)
+            .filter_map(|position| self.timeline.change_at(position));
+        lost.grown.is_empty()
+            && lost.lengths.is_empty()
+            && !later.any(|change| {
+                matches!(change, Change::Renamed { .. } | Change::Resized { .. })
+                    && change.file() == Some(file)
+            })
+    }
+
     fn lost_on(&self, damage: &DiskDamage) -> Lost {
         let Crashed { before, after, .. } = self.crashed;
         let first = &before.store.first;
@@ -282,10 +362,11 @@ impl Description<'_> {
                 .flat_map(|bytes| bytes.start / PAGE..bytes.end.div_ceil(PAGE))
                 .collect();
 
-            // ext4 is named only where no rule of it is in doubt: appends are cut off, and no rename or truncation is near.
-            let is_plain = lost.length_after < lost.length_before
+            // ext4 is named only where no rule of it is in doubt: for appends that are cut off, and for overwrites.
+            let is_cut_off = lost.length_after < lost.length_before
                 && lost.length_after > 0
                 && lost.writes.len() <= lost.lengths.len();
+            let is_plain = is_cut_off || self.has_lost_only_overwrites(*file, lost);
             let change = LostChange {
                 path: text(&after.image.path(*file, first)),
                 lost: LostKind::Data {
@@ -308,7 +389,7 @@ impl Description<'_> {
             };
             let last_name = call.to.clone().unwrap_or_else(|| call.subject.clone());
             let lost = match call.call {
-                CallKind::Create => LostKind::Creation,
+                CallKind::Create | CallKind::Link => LostKind::Creation,
                 CallKind::Delete => LostKind::Removal,
                 CallKind::Exchange => LostKind::Exchange {
                     with: last_name.clone(),

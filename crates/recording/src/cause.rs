@@ -11,12 +11,13 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use sandbox_types::disk::crash::{CrashCause, Fate, Remains};
 
 use crate::calls::{Description, Operations, fate_of};
 use crate::event::{Answer, Body, Change, DiskEvent, FileId, Mark, Position, SyncOutcome};
-use crate::model::unsynced::Effect;
+use crate::model::unsynced::PAGE;
 use crate::state::{Crashed, Loss, State};
 use crate::timeline::Timeline;
 
@@ -187,7 +188,10 @@ impl<F: AsyncFnMut(&Crashed) -> Option<Retest>> Search<'_, F> {
                 of_names.push(vec![loss.clone()]);
                 continue;
             }
-            let file = change_at(self.timeline, loss.position()).and_then(Change::file);
+            let file = self
+                .timeline
+                .change_at(loss.position())
+                .and_then(Change::file);
             let call = if by_file { 0 } else { loss.position() };
             of_data.entry((file, call)).or_default().push(loss.clone());
         }
@@ -279,16 +283,6 @@ impl<F: AsyncFnMut(&Crashed) -> Option<Retest>> Search<'_, F> {
     }
 }
 
-fn change_at(timeline: &Timeline, position: Position) -> Option<&Change> {
-    match &timeline.event(position).body {
-        Body::Disk {
-            event: DiskEvent::Change(change),
-            ..
-        } => Some(change),
-        Body::Disk { .. } | Body::Mark(_) => None,
-    }
-}
-
 /// Names the cause that a state shows which cannot be made simpler.
 fn classify(description: &Description<'_>) -> Option<CrashCause> {
     let Description {
@@ -306,31 +300,47 @@ fn classify(description: &Description<'_>) -> Option<CrashCause> {
     let lost = description.calls_at(&positions);
     let last = description.call_at(state.event)?;
 
-    let is_reply = change_at(timeline, state.event).is_none()
+    let is_reply = timeline.change_at(state.event).is_none()
         || timeline.is_output(timeline.event(state.event));
     if let Some(remains) = remains(timeline, crashed, state.event) {
         return Some(CrashCause::NotAtomic {
             write: last,
             remains,
+            is_within_block: losses
+                .iter()
+                .any(|loss| is_torn_within_block(timeline, loss)),
         });
     }
 
+    let first = *positions.first()?;
+    let failed_sync = covering_sync(timeline, first, first..state.position, SyncOutcome::Failed);
+    if let Some(sync) = failed_sync.and_then(|position| description.call_at(position)) {
+        return Some(CrashCause::FailedSync { sync });
+    }
+
+    let has_range_sync = relies_on_range_sync(timeline, state, first);
     if !is_reply {
         let kept = match last.fate {
             Fate::Kept => Some(last),
-            _ => last_kept_write(description, &positions).and_then(|at| description.call_at(at)),
+            _ => description
+                .last_kept_write(&positions)
+                .and_then(|at| description.call_at(at)),
         };
         if let Some(kept) = kept {
-            return Some(CrashCause::Order { lost, kept });
+            return Some(CrashCause::Order {
+                lost,
+                kept,
+                has_range_sync,
+            });
         }
     }
 
-    let first = *positions.first()?;
     Some(CrashCause::MissingSync {
         lost,
         before: description.call_at(state.event).filter(|_| is_reply),
         next_sync_us: next_sync_us(timeline, state, first),
         is_of_first_start: crashed.concerns_first_start(),
+        has_range_sync,
     })
 }
 
@@ -358,6 +368,16 @@ fn without_chosen_losses(description: &Description<'_>) -> CrashCause {
         mapped: mapped
             .map(|file| description.path_at(position, file))
             .collect(),
+    }
+}
+
+/// Returns true if a loss tears its write between two sectors of one 4 KiB block.
+fn is_torn_within_block(timeline: &Timeline, loss: &Loss) -> bool {
+    match (loss, timeline.change_at(loss.position())) {
+        (Loss::Bytes { bytes: lost, .. }, Some(Change::Written { bytes, .. })) => {
+            lost.start > bytes.start && !lost.start.is_multiple_of(PAGE)
+        }
+        _ => false,
     }
 }
 
@@ -397,32 +417,25 @@ fn remains(timeline: &Timeline, crashed: &Crashed, position: Position) -> Option
     })
 }
 
-/// Returns the newest unsynced write to the files of the lost changes that has survived. The kernel writes the pages of one
-/// sync in any order, so that write may have come before the lost ones.
-fn last_kept_write(description: &Description<'_>, lost: &BTreeSet<Position>) -> Option<Position> {
-    let Crashed { before, damage, .. } = description.crashed;
-    let files: Vec<FileId> = lost
-        .iter()
-        .filter_map(|position| change_at(description.timeline, *position)?.file())
-        .collect();
-
-    let mut newest = None;
-    for (disk, damage) in before.disks.iter().zip(damage) {
-        for (file, unsynced) in disk.files.iter().filter(|(file, _)| files.contains(file)) {
-            let lost_writes = damage.files.get(file).map(|damage| &damage.writes);
-            let mut kept = unsynced.changes.iter().rev().filter(|change| {
-                matches!(change.effect, Effect::Write { .. })
-                    && lost_writes.is_none_or(|lost| !lost.contains_key(&change.position))
-            });
-            newest = newest.max(kept.next().map(|change| change.position));
-        }
-    }
-    newest
+/// Returns true if the program has called `sync_file_range` on a file after a lost write to that file.
+fn relies_on_range_sync(timeline: &Timeline, state: &State, lost: Position) -> bool {
+    let file = timeline.change_at(lost).and_then(Change::file);
+    (lost..state.position).any(|position| {
+        matches!(
+            &timeline.event(position).body,
+            Body::Disk { event: DiskEvent::RangeSynced(synced), .. } if Some(*synced) == file
+        )
+    })
 }
 
-/// Returns the time from a crash to the end of the next sync that covers the change at `lost`.
-fn next_sync_us(timeline: &Timeline, state: &State, lost: Position) -> Option<u64> {
-    let needed = match change_at(timeline, lost)? {
+/// Returns the first sync among some positions that covers the change at `lost`, and that has this outcome.
+fn covering_sync(
+    timeline: &Timeline,
+    lost: Position,
+    among: Range<Position>,
+    wanted: SyncOutcome,
+) -> Option<Position> {
+    let needed = match timeline.change_at(lost)? {
         Change::Written { file, .. } | Change::Resized { file, .. } => *file,
         Change::Created { name, .. } => name.as_ref()?.directory,
         Change::Linked { name, .. }
@@ -432,13 +445,27 @@ fn next_sync_us(timeline: &Timeline, state: &State, lost: Position) -> Option<u6
         Change::Attributes { .. } => return None,
     };
 
-    let later = (state.position..timeline.positions().end).take(MOST_LOOKED_AHEAD);
-    let sync = later.map(|position| timeline.event(position)).find(|event| {
-        matches!(
-            &event.body,
-            Body::Disk { event: DiskEvent::Sync { file: Some(file), outcome: SyncOutcome::Done, .. }, .. }
-                if *file == needed
-        )
-    })?;
-    Some(sync.at_ns.saturating_sub(timeline.event(state.event).at_ns) / 1000)
+    for position in among {
+        match &timeline.event(position).body {
+            // Later calls may be those of the user's check, and not of the program.
+            Body::Mark(Mark::LastCrashPoint) => return None,
+            Body::Disk {
+                event: DiskEvent::Sync { file, outcome, .. },
+                ..
+            } if *file == Some(needed) && *outcome == wanted => return Some(position),
+            Body::Mark(_) | Body::Disk { .. } => {}
+        }
+    }
+    None
+}
+
+/// Returns the time from a crash to the end of the next sync that covers the change at `lost`.
+fn next_sync_us(timeline: &Timeline, state: &State, lost: Position) -> Option<u64> {
+    let end = timeline
+        .positions()
+        .end
+        .min(state.position + MOST_LOOKED_AHEAD);
+    let sync = covering_sync(timeline, lost, state.position..end, SyncOutcome::Done)?;
+    let crash_ns = timeline.event(state.event).at_ns;
+    Some(timeline.event(sync).at_ns.saturating_sub(crash_ns) / 1000)
 }

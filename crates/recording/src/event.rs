@@ -71,6 +71,8 @@ pub enum DiskEvent {
         /// Its result.
         outcome: SyncOutcome,
     },
+    /// A program has called `sync_file_range`. That makes nothing durable, but the program may rely on it.
+    RangeSynced(FileId),
     /// The file system's journal has made the changes at these positions durable.
     Committed(Box<[Position]>),
     /// ext4 writes the present data of a file before it commits a change (`auto_da_alloc`).

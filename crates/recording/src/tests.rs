@@ -502,3 +502,68 @@ fn under_posix_a_small_append_may_leave_old_bytes_of_the_disk() {
     let words = cause.unwrap().to_string();
     assert!(words.contains("old bytes of the disk"), "{words}");
 }
+
+#[test]
+fn a_cause_says_that_sync_file_range_is_no_fsync() {
+    let cause = replacing_store(|program, data| {
+        write_new_file(program, data);
+        let inode = program.disk.names["new"];
+        program.push(|writer| writer.file(inode).map(DiskEvent::RangeSynced));
+        program.rename("new", "db");
+        program.sync_directory();
+    });
+    let words = cause.unwrap().to_string();
+    assert!(words.contains("calls sync_file_range"), "{words}");
+}
+
+#[test]
+fn a_torn_write_of_a_frequent_kind_does_not_wait_for_all_rare_kinds() {
+    let mut program = Program::start(DiskModel::Journaled, NO_LIMITS);
+    program.create("log");
+    program.sync_directory();
+    for number in 0..200 {
+        program.serve(|program| {
+            program.write("log", 700 * number, &[1; 700]);
+            program.sync("log");
+        });
+        if number % 20 == 0 {
+            let name = format!("rare-{}", char::from(b'a' + (number / 20) as u8));
+            program.create(&name);
+            program.create("other");
+            program.remove("other");
+        }
+    }
+
+    let mut choice = program.finish().choice();
+    let mut survivors = Vec::new();
+    for _ in 0..12 {
+        let candidate = choice.next(false).unwrap();
+        choice.report(&candidate, Outcome::Opened);
+        survivors.push(candidate.survivors);
+    }
+    assert!(survivors.contains(&Survivors::Torn), "{survivors:?}");
+    let coverage = choice.coverage();
+    assert!(!coverage.untested_kinds.is_empty() && coverage.partly_tested_kinds > 0);
+}
+
+#[test]
+fn a_failed_sync_of_the_directory_is_ignored_and_not_missing() {
+    let cause = replacing_store(|program, data| {
+        write_new_file(program, data);
+        program.sync("new");
+        program.rename("new", "db");
+        let root = program.root;
+        program.push(|writer| {
+            Some(DiskEvent::Sync {
+                call: SyncCall::Fsync,
+                file: writer.file(root),
+                bytes: 0..u64::MAX,
+                outcome: SyncOutcome::Failed,
+            })
+        });
+    });
+    assert!(
+        matches!(cause, Some(CrashCause::FailedSync { .. })),
+        "{cause:?}"
+    );
+}

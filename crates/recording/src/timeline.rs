@@ -190,6 +190,27 @@ impl Timeline {
         cut
     }
 
+    pub(crate) fn change_at(&self, position: Position) -> Option<&Change> {
+        match &self.event(position).body {
+            Body::Disk {
+                event: DiskEvent::Change(change),
+                ..
+            } => Some(change),
+            Body::Disk { .. } | Body::Mark(_) => None,
+        }
+    }
+
+    /// Returns the kill at the position of a power loss. `None` for a kill, and where no kill can be simulated.
+    pub fn kill_instead_of(&self, state: &State) -> Option<Crashed> {
+        let is_possible = state.is_power_loss() && self.can_kill_at(state.position);
+        is_possible.then(|| {
+            self.crash(State {
+                losses: None,
+                ..*state
+            })
+        })
+    }
+
     /// Returns true if any program has changed a file on the disk of a node, before the last crash point.
     pub fn has_changes(&self) -> bool {
         let events = self.events().map(|(_, event)| &event.body);

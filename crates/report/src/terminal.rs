@@ -139,9 +139,15 @@ fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Resu
             &format!("  {} {}: {summary}", mark(verdict), verdict.checker),
         )?;
 
+        let mut copies = Vec::new();
         for (position, (_, incident)) in own.iter().take(MOST_FAILURES).enumerate() {
             if let Some(copy) = FailedCopy::of(incident) {
-                lines.extend(of_copy(copy, position == 0, folder));
+                if copies.iter().any(|earlier| copy.has_cause_of(*earlier)) {
+                    lines.extend(of_copy_with_same_cause(copy, folder));
+                } else {
+                    lines.extend(of_copy(copy, position == 0, folder));
+                }
+                copies.push(copy);
                 continue;
             }
             lines.extend(in_short(run, incident));
@@ -197,6 +203,14 @@ fn of_copy(copy: FailedCopy<'_>, is_first: bool, folder: &Path) -> Vec<String> {
     let heading = format!("also, {}", crash_state::terminal::heading(copy));
     let indented = lines.iter().map(|line| format!("  {line}"));
     [heading].into_iter().chain(indented).collect()
+}
+
+/// Returns the lines of a failed crash state whose cause and calls would only repeat those of an earlier state.
+fn of_copy_with_same_cause(copy: FailedCopy<'_>, folder: &Path) -> Vec<String> {
+    let mut lines = vec![format!("also, with the same cause: {}", copy.result())];
+    let command = crash_state::replay_command(copy.state, folder);
+    lines.extend(command.map(|command| format!("  replay: {command}")));
+    lines
 }
 
 /// Returns the summary of a check. It drops its example if the incident below it is about another key.

@@ -91,9 +91,14 @@ fn live_no_crash_is_blamed_for_a_check_that_always_fails_and_a_hang_proves_nothi
     let flags = "crash --command-timeout 1 --setup ./hang --check true -- true";
     suite.harness(flags, 66, &["the setup did not end within 1s"]);
 
-    suite.script("verify", "[ -e value ] || sleep 60");
+    suite.script("verify", "[ -e value ] || { echo retrying; sleep 60; }");
     let flags = "crash --command-timeout 1 --check ./verify -- ./load";
-    suite.harness(flags, 2, &["did not end within 1s"]);
+    let said = [
+        "did not end within 1s",
+        "retrying",
+        "Its files: crash-states/",
+    ];
+    suite.harness(flags, 2, &said);
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod labels;
 mod points;
 mod survivors;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
@@ -25,6 +26,10 @@ const MOST_SKIPS: usize = 8;
 
 /// Turns that a series waits after it has failed. Its next states would mostly fail in the same way.
 const TURNS_AFTER_FAILURE: u32 = 3;
+
+/// One turn in this many goes to the first tear of a file. The tears of frequent kinds would otherwise come last, and a slow
+/// database would get none.
+const TEAR_EVERY: usize = 4;
 
 /// Most copies whose crash points wait in one series. Each such copy keeps its recording alive.
 const MOST_WAITING_COPIES: usize = 2;
@@ -95,6 +100,8 @@ pub struct Coverage {
     pub tested_kinds: Vec<Arc<str>>,
     /// The other kinds, the rarest first.
     pub untested_kinds: Vec<Arc<str>>,
+    /// Number of the tested kinds for which some list of survivors has had no turn.
+    pub partly_tested_kinds: usize,
     /// Number of crash points.
     pub points: usize,
     /// Number of those with a tested state.
@@ -126,6 +133,8 @@ struct Series<T> {
     /// Turns that it has had, counted twice, so that a less promising series can begin half a turn later.
     rank: u32,
     has_begun: bool,
+    /// True if it begins ahead of its rank, as the one that tears its kind of file in its way.
+    is_first_tear: bool,
     waiting: VecDeque<Spread<T>>,
 }
 
@@ -147,6 +156,8 @@ pub struct Choice<T> {
     series: Vec<Series<T>>,
     numbers: HashMap<(Arc<str>, Survivors), usize>,
     sources: usize,
+    /// Number of the candidates so far.
+    turns: usize,
     /// Number of the states of the run's own timeline.
     own_states: usize,
     tried: HashSet<Identity>,
@@ -173,6 +184,7 @@ impl<T: Clone> Choice<T> {
             series: Vec::new(),
             numbers: HashMap::new(),
             sources: 0,
+            turns: 0,
             own_states: 0,
             tried: HashSet::new(),
             passed: HashMap::new(),
@@ -188,7 +200,9 @@ impl<T: Clone> Choice<T> {
         let source = self.sources;
         self.sources += 1;
 
-        for mut kind in points::kinds(timeline) {
+        let kinds = points::kinds(timeline);
+        let first_tears = first_tears(&kinds);
+        for mut kind in kinds {
             if !timeline.is_of_copy() {
                 self.coverage.points += kind.points;
             }
@@ -204,6 +218,9 @@ impl<T: Clone> Choice<T> {
                 }
 
                 let number = self.series_of(&kind, survivors, timeline.is_of_copy());
+                if first_tears.contains(&(kind.name.clone(), survivors)) && !timeline.is_of_copy() {
+                    self.series[number].is_first_tear = true;
+                }
                 for points in groups {
                     if !timeline.is_of_copy() {
                         self.own_states += points.len();
@@ -263,6 +280,7 @@ impl<T: Clone> Choice<T> {
                 + u32::from(is_minor)
                 + 2 * (earlier_tries + 1).ilog2(),
             has_begun: false,
+            is_first_tear: false,
             waiting: VecDeque::new(),
         });
         self.numbers
@@ -284,9 +302,15 @@ impl<T: Clone> Choice<T> {
             let waiting = (0..self.series.len()).filter(|number| {
                 !self.series[*number].waiting.is_empty() && (!only_new || self.is_new(*number))
             });
+            let is_turn_of_tear = (self.turns + 1).is_multiple_of(TEAR_EVERY);
             let number = waiting.min_by_key(|number| {
                 let series = &self.series[*number];
-                (series.rank, self.kinds[series.kind].rarity)
+                let kind = &self.kinds[series.kind];
+                if is_turn_of_tear && series.is_first_tear && self.is_new(*number) {
+                    // The most frequent kind comes first, because the file that it writes is usually the log.
+                    return (false, 0, usize::MAX - kind.rarity);
+                }
+                (true, series.rank, kind.rarity)
             })?;
 
             let candidate = (0..MOST_SKIPS).find_map(|_| self.take_point(number));
@@ -294,6 +318,7 @@ impl<T: Clone> Choice<T> {
             series.rank += 2;
             series.has_begun = true;
             if candidate.is_some() {
+                self.turns += 1;
                 return candidate;
             }
         }
@@ -449,6 +474,12 @@ impl<T: Clone> Choice<T> {
                 coverage.untested_kinds.push(kind.name.clone());
             }
         }
+        let without_turn = self.series.iter().filter(|series| !series.has_begun);
+        let without_turn: HashSet<usize> = without_turn.map(|series| series.kind).collect();
+        coverage.partly_tested_kinds = without_turn
+            .into_iter()
+            .filter(|kind| self.kinds[*kind].is_tested && !self.kinds[*kind].is_of_copy)
+            .count();
         coverage.tested_points = self.tested_points.len();
         coverage.is_complete = self.is_complete();
 
@@ -469,8 +500,8 @@ impl<T: Clone> Choice<T> {
     pub fn power_loss_after_last_write(&mut self, timeline: &Timeline) -> Option<Crashed> {
         let mut events = timeline.events().rev();
         let (event, _) = events.find(|(_, event)| {
-matches!(&event.body, Body::Mark(Mark::Reply(reply)) if reply.answer == Answer::Write)
-})?;
+            matches!(&event.body, Body::Mark(Mark::Reply(reply)) if reply.answer == Answer::Write)
+        })?;
         let point = Point {
             position: event + 1,
             event,
@@ -498,10 +529,30 @@ fn first_rank(occasion: Occasion, survivors: Survivors) -> u32 {
     match (occasion, survivors) {
         // Before a sync, the loss of everything mostly repeats the state after the previous sync.
         (Occasion::BeforeSync, Survivors::Nothing) => 2,
-        (_, Survivors::Everything | Survivors::Nothing) => 0,
+        // A rename that survives without the data of its file is among the most common bugs.
+        (_, Survivors::Everything | Survivors::Nothing)
+        | (Occasion::AfterName, Survivors::Names) => 0,
         (_, Survivors::AllButFile(number) | Survivors::AllButName(number)) => 1 + u32::from(number),
         _ => 1,
     }
+}
+
+/// Returns one series for each kind of file and each way to tear it: the series of the most frequent kind.
+fn first_tears(kinds: &[Kind]) -> HashSet<(Arc<str>, Survivors)> {
+    let mut by_frequency: Vec<&Kind> = kinds.iter().collect();
+    by_frequency.retain(|kind| !kind.name.starts_with(points::FIRST_START));
+    by_frequency.sort_by_key(|kind| Reverse(kind.points));
+
+    let mut torn = HashSet::new();
+    let mut series = HashSet::new();
+    for kind in by_frequency {
+        for survivors in kind.by_survivors.keys() {
+            if survivors.is_partial_write() && torn.insert((&kind.file, survivors)) {
+                series.insert((kind.name.clone(), *survivors));
+            }
+        }
+    }
+    series
 }
 
 /// Returns a step through `count` points that visits each once, and keeps the points so far evenly spread.

@@ -52,6 +52,8 @@ pub(super) struct Point {
 pub(super) struct Kind {
     pub(super) name: Arc<str>,
     pub(super) occasion: Occasion,
+    /// Label of the file that its first point would tear.
+    pub(super) file: Option<Arc<str>>,
     pub(super) points: usize,
     /// True for replies that seem to come before their write is durable.
     pub(super) is_suspicious: bool,
@@ -401,6 +403,7 @@ impl Search<'_> {
                 self.kinds.push(Kind {
                     name,
                     occasion: found.point.occasion,
+                    file: (found.point.file).map(|file| self.labels.of_file(file, &self.model)),
                     points: 0,
                     is_suspicious: found.is_suspicious,
                     by_survivors: HashMap::new(),

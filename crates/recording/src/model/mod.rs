@@ -108,6 +108,7 @@ impl Model {
                 }
                 (SyncOutcome::Failed | SyncOutcome::Faked, _) => {}
             },
+            DiskEvent::RangeSynced(_) => {}
             DiskEvent::Committed(positions) => self.commit(disk, |entry| {
                 positions.binary_search(&entry.position).is_ok()
             }),

@@ -65,6 +65,9 @@ pub struct Coverage {
     pub tested_kinds: usize,
     /// The other kinds, the rarest first.
     pub untested_kinds: Vec<String>,
+    /// Number of the tested kinds that some sort of loss, such as a torn write, has not reached.
+    #[serde(default)]
+    pub partly_tested_kinds: usize,
     /// Number of crash points, and of those with a tested state.
     pub points: usize,
     pub tested_points: usize,

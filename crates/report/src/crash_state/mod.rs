@@ -51,6 +51,12 @@ impl<'a> FailedCopy<'a> {
         )
     }
 
+    /// Returns true if one fix would make both copies pass.
+    pub(crate) fn has_cause_of(self, other: FailedCopy<'_>) -> bool {
+        let causes = self.state.cause().zip(other.state.cause());
+        causes.is_some_and(|(own, other)| own.has_same_fix(other))
+    }
+
     /// Returns the evidence of the copy's checks, without a full stop.
     pub(crate) fn evidence(self) -> &'a str {
         // The verdicts of earlier releases have one text for the crash and the evidence.

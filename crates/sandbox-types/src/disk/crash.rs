@@ -1,12 +1,18 @@
 //! What a recording says about a failed crash state: the calls before the crash, and the cause of the failure.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::mem::{Discriminant, discriminant};
 use std::ops::Range;
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::pattern;
+
 /// Most lost calls that a sentence names.
 const MOST_NAMED: usize = 3;
+
 /// Name of the file in the working directory that gets the standard output of the program of `ordeal crash`.
 pub const OUTPUT: &str = "output";
 
@@ -14,8 +20,10 @@ pub const OUTPUT: &str = "output";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CallKind {
-    /// A new file, directory or link.
+    /// A new file, directory or symbolic link.
     Create,
+    /// A further name of an existing file.
+    Link,
     /// `unlink` or `rmdir`.
     Delete,
     /// `rename`.
@@ -34,6 +42,8 @@ pub enum CallKind {
     Fdatasync,
     /// `sync` or `syncfs`.
     Syncfs,
+    /// `sync_file_range`.
+    SyncFileRange,
     /// A client has got the reply to an operation.
     Reply,
     /// A command of the test has written its output, or a file in its working directory.
@@ -54,6 +64,8 @@ pub enum Fate {
     Failed,
     /// A sync that a fault answered without writing anything.
     Faked,
+    /// A call that looks like a sync, but makes nothing durable.
+    NotDurable,
     /// A sync during which the crash came.
     Unfinished,
 }
@@ -74,6 +86,9 @@ pub struct CrashCall {
     /// The bytes from the lowest to the highest one that was written. The range of a truncation is empty, and at the new end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<Range<u64>>,
+    /// The last line of a command's output, if that line is short.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub printed: Option<String>,
     /// Number of calls.
     pub times: u32,
     /// Time from the last of them to the crash, in microseconds.
@@ -117,6 +132,9 @@ pub enum CrashCause {
         next_sync_us: Option<u64>,
         /// True if the first start made the changes.
         is_of_first_start: bool,
+        /// True if the program has called `sync_file_range` where it needs an fsync.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        has_range_sync: bool,
     },
     /// The loss of these changes is harmless unless another change survives.
     Order {
@@ -124,6 +142,9 @@ pub enum CrashCause {
         lost: Vec<CrashCall>,
         /// The other change.
         kept: CrashCall,
+        /// True if the program has called `sync_file_range` where it needs an fsync.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        has_range_sync: bool,
     },
     /// The loss of a part of one write is enough.
     NotAtomic {
@@ -131,6 +152,9 @@ pub enum CrashCause {
         write: CrashCall,
         /// What is left of it.
         remains: Remains,
+        /// True if the tear lies within a block of 4 KiB.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_within_block: bool,
     },
     /// The loss of pages whose sync had failed is enough.
     FailedSync {
@@ -146,7 +170,11 @@ impl CallKind {
     pub fn changes_name(self) -> bool {
         matches!(
             self,
-            CallKind::Create | CallKind::Delete | CallKind::Rename | CallKind::Exchange
+            CallKind::Create
+                | CallKind::Link
+                | CallKind::Delete
+                | CallKind::Rename
+                | CallKind::Exchange
         )
     }
 }
@@ -160,6 +188,7 @@ impl Fate {
             Fate::PartlyLost => "partly lost",
             Fate::Failed => "failed",
             Fate::Faked => "faked",
+            Fate::NotDurable => "no effect",
             Fate::Unfinished => "unfinished",
         }
     }
@@ -186,18 +215,11 @@ impl CrashCall {
         }
     }
 
-    /// Returns a line for a list of calls: `lost  write log, 100 bytes at 4096`.
-    pub fn line(&self) -> String {
-        let node = self.node.as_deref().unwrap_or_default();
-        let before_ms = self.before_us as f64 / 1e3;
-        let fate = match self.call {
-            CallKind::Reply | CallKind::Output => "",
-            _ => self.fate.words(),
-        };
-        format!(
-            "{:>10.1} ms  {node:<3} {fate:<11}  {self}",
-            -before_ms.max(0.0) + 0.0
-        )
+    /// Returns true if a command has only created its file of output, which acknowledges nothing.
+    pub fn is_empty_output(&self) -> bool {
+        self.call == CallKind::Output
+            && self.subject == OUTPUT
+            && self.bytes.as_ref().is_none_or(Range::is_empty)
     }
 }
 
@@ -210,6 +232,7 @@ impl fmt::Display for CrashCall {
         let length = bytes.end - bytes.start;
         match self.call {
             CallKind::Create => write!(f, "the creation of {path}"),
+            CallKind::Link => write!(f, "the creation of the hard link {path}"),
             CallKind::Delete => write!(f, "the removal of {path}"),
             CallKind::Rename => write!(f, "the rename of {path} to {to}"),
             CallKind::Exchange => write!(f, "the exchange of {path} and {to}"),
@@ -239,9 +262,19 @@ impl fmt::Display for CrashCall {
             CallKind::Fsync => write!(f, "the fsync of {path}"),
             CallKind::Fdatasync => write!(f, "the fdatasync of {path}"),
             CallKind::Syncfs => f.write_str("the syncfs of the whole disk"),
+            CallKind::SyncFileRange => write!(f, "the sync_file_range of {path}"),
             CallKind::Reply => write!(f, "the reply to {}", self.subject.escape_debug()),
-            CallKind::Output if self.subject == OUTPUT => f.write_str("the program's output"),
-            CallKind::Output => write!(f, "the test's write to {path}"),
+            CallKind::Output => {
+                if self.subject == OUTPUT {
+                    f.write_str("the program's output")?;
+                } else {
+                    write!(f, "the test's write to {path}")?;
+                }
+                match &self.printed {
+                    Some(line) => write!(f, " \"{}\"", line.escape_debug()),
+                    None => Ok(()),
+                }
+            }
         }
     }
 }
@@ -274,6 +307,54 @@ fn needed_syncs(lost: &[CrashCall]) -> String {
 /// Prints sentences that can follow `The cause: `.
 impl fmt::Display for CrashCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write_finding(f)?;
+        match self {
+            CrashCause::MissingSync {
+                has_range_sync: true,
+                ..
+            }
+            | CrashCause::Order {
+                has_range_sync: true,
+                ..
+            } => f.write_str(
+                " The program calls sync_file_range there, but that call makes nothing durable.",
+            ),
+            CrashCause::NotAtomic {
+                is_within_block: true,
+                ..
+            } => f.write_str(
+                " The tear is inside a 4 KiB block, as a disk with 512-byte sectors allows.",
+            ),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl CrashCause {
+    /// Returns true if both causes ask for the same fix: the same fsync, or the same handling of a torn file.
+    pub fn has_same_fix(&self, other: &CrashCause) -> bool {
+        self.fix().is_some_and(|fix| Some(fix) == other.fix())
+    }
+
+    /// Returns the kind of the cause, and the calls that it blames without the numbers in their paths. `None` for a cause that
+    /// names no call, such as a kill, because different bugs can share such a cause.
+    fn fix(&self) -> Option<(Discriminant<CrashCause>, BTreeSet<(bool, String)>)> {
+        let calls = match self {
+            CrashCause::MissingSync { lost, .. } | CrashCause::Order { lost, .. } => {
+                lost.as_slice()
+            }
+            CrashCause::NotAtomic { write: call, .. } | CrashCause::FailedSync { sync: call } => {
+                std::slice::from_ref(call)
+            }
+            CrashCause::Kill | CrashCause::KillOrMap { .. } | CrashCause::NotFound => return None,
+        };
+        let blamed = calls
+            .iter()
+            .map(|call| (call.call.changes_name(), pattern(Path::new(&call.subject))));
+        Some((discriminant(self), blamed.collect()))
+    }
+
+    fn write_finding(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             CrashCause::Kill => f.write_str(
                 "a kill is enough. The state fails although every write survives, so no fsync can fix it.",
@@ -291,6 +372,7 @@ impl fmt::Display for CrashCause {
                 before,
                 next_sync_us,
                 is_of_first_start,
+                ..
             } => {
                 write!(f, "an {} is missing", needed_syncs(lost))?;
                 if *is_of_first_start {
@@ -304,13 +386,13 @@ impl fmt::Display for CrashCause {
                     None => Ok(()),
                 }
             }
-            CrashCause::Order { lost, kept } => write!(
+            CrashCause::Order { lost, kept, .. } => write!(
                 f,
                 "two changes must reach the disk in order. The state fails if it has {kept} but lacks {}. An {} must come before the change that survived.",
                 listed(lost),
                 needed_syncs(lost)
             ),
-            CrashCause::NotAtomic { write, remains } => {
+            CrashCause::NotAtomic { write, remains, .. } => {
                 let remains = match remains {
                     Remains::ShortFile => "the file ends in the middle of the new data",
                     Remains::Zeros => "the file has its new length, but zeros in place of new data",
@@ -326,7 +408,7 @@ impl fmt::Display for CrashCause {
             }
             CrashCause::FailedSync { sync } => write!(
                 f,
-                "a failed fsync was ignored. After {sync} had failed with EIO, the program went on as if the data were durable, but the kernel does not write those pages again."
+                "a failed fsync was ignored. After {sync} had failed with EIO, the program went on as if its changes were durable. Another fsync does not help, because the kernel does not write the failed pages of a file again."
             ),
             CrashCause::NotFound => f.write_str(
                 "Ordeal has not found it, because the failure did not repeat on similar states, or the time ran out.",

@@ -91,6 +91,12 @@ impl Recorded {
         writer.push(event)
     }
 
+    pub(super) fn sync_range(&self, tree: &Tree, id: Id) -> Option<Position> {
+        let mut writer = self.writer()?;
+        let file = writer.file(tree.inode_below(id)?)?;
+        writer.push(DiskEvent::RangeSynced(file))
+    }
+
     /// Records that ext4 writes a file before it commits the entry at `before`.
     pub(super) fn flush(&self, tree: &Tree, id: Id, before: Option<Position>) -> Option<Position> {
         let mut writer = self.writer()?;

@@ -4,6 +4,7 @@
 //! file's lock meanwhile (`fuse_fsync`), so a sync that stalled there would also stop writes to that file.
 
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -78,6 +79,16 @@ impl Syncs {
             path,
             thread,
         })
+    }
+
+    /// Records a `sync_file_range(2)`, so that the cause of a crash state can name the call. By its manual page, the call
+    /// writes no metadata and does not flush the drive's cache, so it makes nothing durable.
+    pub(crate) fn record_range(&self, thread: u32, descriptor: i32) {
+        let file = std::fs::metadata(format!("/proc/{thread}/fd/{descriptor}"));
+        if let Ok(file) = file {
+            let names = self.files.names();
+            names.recorded.sync_range(&names.tree, file.ino());
+        }
     }
 
     /// Makes everything on the disk durable, as `sync(2)` and `syncfs(2)` do. Blocks while faults hold the call up.

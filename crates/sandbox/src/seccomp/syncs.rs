@@ -38,6 +38,7 @@ impl Interceptor for Syncs {
             libc::SYS_syncfs,
             libc::SYS_fsync,
             libc::SYS_fdatasync,
+            libc::SYS_sync_file_range,
         ];
         let pattern = |number| Pattern {
             number,
@@ -51,6 +52,15 @@ impl Interceptor for Syncs {
             return Some(Box::new(move || self.answer_sync(call)));
         }
         let (thread, descriptor) = (call.thread as u32, call.arguments[0] as i32);
+        if call.number == libc::SYS_sync_file_range {
+            if !self.covers(thread, descriptor) {
+                return None;
+            }
+            return Some(Box::new(move || {
+                self.record_range(thread, descriptor);
+                drop(call);
+            }));
+        }
         let stall = self.stall(thread, descriptor)?;
         Some(Box::new(move || {
             stall.wait();

@@ -10,7 +10,9 @@ use records::faults::{self, Capability};
 use records::plan::Plan;
 use records::result::not_tested::NotTested;
 use records::run::copies::Outcome;
-use records::run::crash_states::{Counts, Coverage, CrashStatesFile, Replies, StartedState};
+use records::run::crash_states::{
+    Counts, Coverage, CrashState, CrashStatesFile, Replies, StartedState,
+};
 
 /// Most untested kinds that the summary names.
 const MOST_NAMED: usize = 3;
@@ -47,9 +49,9 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     for StartedState { state, result } in copies {
         let judgement = first.judge_state(state, result);
         failures.extend(judgement.failures_in(state, input.records));
-        doubt = doubt.or(judgement
-            .doubt
-            .map(|why| format!("after {state}, there was no result: {why}")));
+        if let Some(why) = judgement.doubt.filter(|_| doubt.is_none()) {
+            doubt = Some(undecided_state(state, &why, directory));
+        }
     }
     if has_wrong_clocks(&input.run.plan) {
         for failure in &mut failures {
@@ -76,6 +78,18 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         coverage: file.coverage.map(Box::new),
         first_start: file.first_start,
     }))
+}
+
+/// Describes a state without a result. A check may hang because the state is damaged, so the reader needs its losses and files.
+fn undecided_state(state: &CrashState, why: &str, run: &Path) -> String {
+    let mut text = format!("after {state}, there was no result: {why}");
+    if let Some(discarded) = state.discarded() {
+        text += &format!(". In this state, {discarded}");
+    }
+    if run.join(state.files()).is_dir() {
+        text += &format!(". Its files: {}", state.files());
+    }
+    text
 }
 
 /// Returns false for a state that has passed, of which the file keeps no answers.
@@ -168,6 +182,15 @@ fn covered(coverage: &Coverage, states: &str, plan: &Plan) -> Vec<String> {
             ));
         }
         clauses.push(format!("not tested: {}", names.join(", ")));
+    }
+    if coverage.partly_tested_kinds > 0 {
+        clauses.push(format!(
+            "for {}, the time was too short for some sorts of loss, such as a torn write",
+            counted(coverage.partly_tested_kinds, "tested kind")
+        ));
+    }
+    if !coverage.is_complete && coverage.limits.is_empty() && plan.runs_one_program() {
+        clauses.push("a longer --time tests more states".into());
     }
     // The program of `ordeal crash` does not run again in a copy.
     if !plan.runs_one_program() {

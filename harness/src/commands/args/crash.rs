@@ -82,7 +82,7 @@ fn for_help(argument: Arg) -> Arg {
     match argument.get_long() {
         None => argument,
         Some("time") => argument
-            .help("Kill the program if it still runs after this time: seconds, or a time such as 90s or 5m")
+            .help("Time limit of the program, and time for the crash states: seconds, or a time such as 90s or 5m")
             .help_heading(None),
         Some("command-timeout") => argument
             .help("Time limit of the setup, and of each call of the check [default: 30s]")

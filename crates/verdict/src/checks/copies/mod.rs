@@ -220,7 +220,12 @@ impl<'a> FirstRun<'a> {
         let mut calls = copy.events.iter().filter(|event| calls::is_call(&event.f));
         if let Some(killed) = calls.find(|event| event.kind == Kind::Info) {
             let how = killed.error.as_deref().unwrap_or("did not end");
-            judgement.doubt = Some(format!("{} {how}", killed.f));
+            let output = last_output(killed).map(|output| format!(", and had printed {output}"));
+            judgement.doubt = Some(format!(
+                "{} {how}{}",
+                calls::in_words(&killed.f),
+                output.unwrap_or_default()
+            ));
             judgement.has_hung_call = !judgement.has_failed();
         }
         judgement
@@ -426,10 +431,12 @@ fn evidence(failure: &Failure) -> String {
         .contradiction()
         .and_then(|found| found.missing.zip(found.lost_writes.first()));
     let Some((counts, first)) = missing else {
-        return excerpt(
-            &Vec::from_iter(failure.explanation.lines()).join(" "),
-            2 * QUOTED,
-        );
+        let text = Vec::from_iter(failure.explanation.lines()).join(" ");
+        let text = excerpt(&text, 2 * QUOTED);
+        return match failure.data_keys().first() {
+            Some(key) if !text.contains(key) => format!("key {key}: {text}"),
+            _ => text,
+        };
     };
 
     let write = match first.value.as_i64().or(first.value[1].as_i64()) {
@@ -449,26 +456,19 @@ fn evidence(failure: &Failure) -> String {
 fn failed_call(failure: &Failure, result: &CopyResult) -> String {
     let mut events = result.run.iter().flat_map(|run| &run.events);
     let end = events.find(|event| event.kind == Kind::Fail && calls::is_call(&event.f));
-    let output = end
-        .and_then(|end| end.value["output"].as_str())
-        .unwrap_or_default();
-
-    let lines = Vec::from_iter(
-        output
-            .lines()
-            .map(str::trim)
-            .filter(|line| !line.is_empty()),
-    );
-    match &lines[lines.len().saturating_sub(QUOTED_LINES)..] {
-        [] => format!("{}, and printed nothing", failure.name),
-        last => {
-            let last = Vec::from_iter(
-                last.iter()
-                    .map(|line| excerpt(line, QUOTED / 2).to_string()),
-            );
-            format!("{}: \"{}\"", failure.name, last.join(" | "))
-        }
+    match end.and_then(last_output) {
+        Some(output) => format!("{}: {output}", failure.name),
+        None => format!("{}, and printed nothing", failure.name),
     }
+}
+
+/// Quotes the last lines that a call has printed. `None` if it has printed nothing.
+fn last_output(end: &Event) -> Option<String> {
+    let lines = end.value["output"].as_str()?.lines().map(str::trim);
+    let lines = Vec::from_iter(lines.filter(|line| !line.is_empty()));
+    let last = lines[lines.len().saturating_sub(QUOTED_LINES)..].iter();
+    let last = Vec::from_iter(last.map(|line| excerpt(line, QUOTED / 2).to_string()));
+    (!last.is_empty()).then(|| format!("\"{}\"", last.join(" | ")))
 }
 
 fn flaw_of_anomaly(name: &str) -> FlawKind {

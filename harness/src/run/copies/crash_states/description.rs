@@ -147,12 +147,14 @@ impl Source {
             .map(|point| point.to.as_ref().unwrap_or(&point.subject).clone());
 
         let call = match point.map_or(CallKind::Write, |point| point.call) {
-            CallKind::Create => DiskCall::Create,
+            CallKind::Create | CallKind::Link => DiskCall::Create,
             CallKind::Delete => DiskCall::Delete,
             CallKind::Rename | CallKind::Exchange => DiskCall::Rename,
             CallKind::Write | CallKind::MappedWrite | CallKind::Output => DiskCall::Write,
             CallKind::Truncate => DiskCall::Truncate,
-            CallKind::Fsync | CallKind::Fdatasync | CallKind::Syncfs => DiskCall::Sync,
+            CallKind::Fsync | CallKind::Fdatasync | CallKind::Syncfs | CallKind::SyncFileRange => {
+                DiskCall::Sync
+            }
             CallKind::Reply => return self.reply(run, description, node),
         };
         Moment::Step {

@@ -149,9 +149,15 @@ impl Steps<'_> {
             broken_assertions: called.broken,
             ..CopyRun::default()
         };
-        if failed.is_some() && run.ending.node_failures.is_empty() && was_starved(cluster) {
-            let reason = "its cluster did not answer in time, but the machine was overloaded";
-            return Ok(Outcome::Undecided(reason.into()).into());
+        if let Some(failed) = &failed
+            && run.ending.node_failures.is_empty()
+            && was_starved(cluster)
+        {
+            let problem = &failed.problem.words;
+            let reason = format!(
+                "the copy did not recover in time, but the machine was overloaded ({problem})"
+            );
+            return Ok(Outcome::Undecided(reason).into());
         }
         let has_written = run
             .events

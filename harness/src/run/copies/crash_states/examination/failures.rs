@@ -6,7 +6,7 @@ use recording::{Crashed, Retest, find_cause};
 
 use super::{Examination, Signature};
 use crate::run::copies::crash_states::trial::{Attempt, Bench, Halt, Trial};
-use records::run::crash_states::StartedState;
+use records::run::crash_states::{Crash, StartedState};
 use verdict::failures::{Class, Symptom};
 
 /// Most searches for the cause of one signature. A search may end at a state that is kept already, and hide another bug.
@@ -40,6 +40,33 @@ impl Examination<'_> {
             .all(|symptom| symptoms.contains(&symptom))
     }
 
+    /// Returns true if a kill at the point of a failed power loss fails as a kept kill does. Such states must not use up the
+    /// searches, because a missing fsync elsewhere may have the same symptom.
+    async fn repeats_kept_kill(
+        &mut self,
+        attempt: Attempt<'_>,
+        failed: &Signature,
+    ) -> Result<bool, Halt> {
+        let of_kill = Signature {
+            crash: Crash::Kill,
+            ..failed.clone()
+        };
+        let kill = attempt
+            .source
+            .timeline
+            .kill_instead_of(attempt.crashed.state());
+        let Some(kill) = kill.filter(|_| self.is_kept(&of_kill)) else {
+            return Ok(false);
+        };
+
+        let attempt = Attempt {
+            crashed: &kill,
+            patience: self.short_patience(),
+            ..attempt
+        };
+        Ok(self.bench.test(attempt).await?.judgement.symptoms() == failed.symptoms)
+    }
+
     /// Finds the cause of a failure that no kept state has, and keeps the simplest state that shows it.
     pub(super) async fn note_failure(
         &mut self,
@@ -59,13 +86,16 @@ impl Examination<'_> {
         self.coverage.failed += 1;
         let signature = self.signature(&trial);
         let is_kept = self.is_kept(&signature);
-        let searches = self.searches.entry(signature.clone()).or_default();
-        if is_kept || *searches >= MOST_SEARCHES {
+        let searches = *self.searches.entry(signature.clone()).or_default();
+        if is_kept || searches >= MOST_SEARCHES {
             return Ok(());
         }
-        *searches += 1;
         let number = trial.state.number;
         self.bench.keep_logs(&mut trial, number)?;
+        if self.repeats_kept_kill(attempt, &signature).await? {
+            return Ok(());
+        }
+        self.searches.insert(signature.clone(), searches + 1);
 
         let began = Instant::now();
         let (crashed, cause) = if signature.is_known && self.bench.copies.first.plan.is_aimed() {

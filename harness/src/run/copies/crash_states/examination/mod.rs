@@ -65,8 +65,8 @@ pub(super) struct Examination<'a> {
     postponed: Option<BTreeMap<Vec<Symptom>, Postponed>>,
     /// Number of the states with such symptoms.
     late: usize,
-    /// True if a command has used up its whole time limit. Each further state might take as long.
-    has_hung: bool,
+    /// The state on which a command has used up its whole time limit. Each further state might take as long.
+    hung: Option<CrashState>,
     searches: BTreeMap<Signature, u32>,
     kept: Vec<(Signature, CrashState)>,
     file: CrashStatesFile,
@@ -123,7 +123,7 @@ impl<'a> Examination<'a> {
             has_skipped: false,
             postponed: Some(BTreeMap::new()),
             late: 0,
-            has_hung: false,
+            hung: None,
             searches: BTreeMap::new(),
             kept: Vec::new(),
             file: CrashStatesFile {
@@ -140,7 +140,7 @@ impl<'a> Examination<'a> {
         }
     }
 
-    /// Returns the record and the failed states. The error says why no state was tested.
+    /// Returns the record, and the states whose files are kept. The error says why no state was tested.
     pub(super) async fn run(mut self) -> Result<(CrashStatesFile, Vec<CrashState>), String> {
         let points = counted(self.choice.coverage().points, "crash point");
         let seconds = self.budget.states.as_secs_f64();
@@ -179,6 +179,7 @@ impl<'a> Examination<'a> {
                 .iter()
                 .map(ToString::to_string)
                 .collect(),
+            partly_tested_kinds: covered.partly_tested_kinds,
             points: covered.points,
             tested_points: covered.tested_points,
             is_complete: covered.is_complete
@@ -188,10 +189,8 @@ impl<'a> Examination<'a> {
             limits,
             ..self.coverage
         });
-        Ok((
-            self.file,
-            self.kept.into_iter().map(|(_, state)| state).collect(),
-        ))
+        let kept = self.kept.into_iter().map(|(_, state)| state);
+        Ok((self.file, kept.chain(self.hung).collect()))
     }
 
     /// Returns a clause if the results of the copies say nothing about crashes.
@@ -276,7 +275,7 @@ impl<'a> Examination<'a> {
                 return Ok(());
             }
             if self.kept.len() >= MOST_FAILED
-                || self.has_hung
+                || self.hung.is_some()
                 || self.has_its_answer(has_new_failure)
             {
                 self.file.went_on_after_failures = false;
@@ -436,9 +435,14 @@ impl<'a> Examination<'a> {
         }
         if trial.judgement.doubt.is_some() {
             self.has_skipped = true;
-            self.has_hung |= trial.judgement.has_hung_call && !trial.has_nothing_at_stake;
+            if trial.judgement.has_hung_call && !trial.has_nothing_at_stake {
+                let number = trial.state.number;
+                self.bench.keep_logs(&mut trial, number)?;
+                self.bench.keep_files(crashed, &trial.state)?;
+                self.hung = Some(trial.state.clone());
+            }
             if !trial.has_nothing_at_stake
-                && (self.has_hung || self.file.copies.len() < MOST_LISTED)
+                && (self.hung.is_some() || self.file.copies.len() < MOST_LISTED)
             {
                 self.file.copies.push(StartedState {
                     state: trial.state,
