@@ -56,14 +56,14 @@ fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Markup, Vec<String>)) -
     };
     let wrong = match data.incidents.is_empty() {
         false => "What is wrong",
-        true => "What was checked",
+        true => "Lost writes",
     };
     let verdict = sections::verdict(data);
     let mut named: Vec<(&str, &str, Markup)> = [
         (
             "anomaly",
             wrong,
-            Some(sections::anomaly(data, &mut left_out)),
+            Some(sections::anomaly(data, &mut left_out)).filter(|section| !section.0.is_empty()),
         ),
         (
             "assertions",

@@ -181,7 +181,7 @@ fn a_valid_run_shows_faults_plots_logs_and_clients() {
         &page,
         &[
             "<body class=\"valid\">",
-            "<strong>Valid:</strong> all ",
+            "<strong>Valid:</strong> the check linearizable passed",
             "Service for clients, by kind of fault",
             "no measurable effect, not counted",
             "Latency of read",
@@ -206,18 +206,27 @@ fn a_valid_run_shows_faults_plots_logs_and_clients() {
 }
 
 #[test]
-fn a_valid_run_says_its_headline_once() {
+fn a_valid_run_shows_its_evidence_once_and_above_the_plots_without_a_click() {
     let mut run = fixture::calm();
-    run.verdicts[0].summary = format!(
-        "Valid: all keys are linearizable; {}.",
-        "so it goes on ".repeat(9)
-    );
+    run.verdicts.truncate(1);
+    let mut kept = run.verdicts[0].clone();
+    kept.checker = "kept".into();
+    kept.summary = "the final reads found 237 of 237 writes".into();
+    run.verdicts.push(kept);
+    run.not_tested = vec!["backups".into()];
 
     let page = page(&run);
-    let (_, header) = page.split_once("<h1>").unwrap();
-    let (header, _) = header.split_once("</header>").unwrap();
-    assert!(header.starts_with("<strong>Valid:</strong> no check found a failure"));
-    assert_eq!(header.matches("keys are linearizable").count(), 1);
+    let (_, top) = page.split_once("<h1>").unwrap();
+    let (top, _) = top.split_once("<ul class=\"tiles\">").unwrap();
+    assert!(
+        top.starts_with("<strong>Valid:</strong> all 2 checks passed"),
+        "{top}"
+    );
+    assert!(!top.contains("<details"), "{top}");
+    for evidence in ["are linearizable", "found 237 of 237 writes", "Not tested"] {
+        assert!(top.contains(evidence), "{evidence}: {top}");
+        assert_eq!(page.matches(evidence).count(), 1, "{evidence}");
+    }
 }
 
 #[test]

@@ -314,7 +314,16 @@ pub fn print_gaps(summary: &Summary<'_>) {
 
 /// Prints the faults that never had an effect.
 pub(crate) fn print_idle(idle: &[IdleFaults], has_page: bool) {
-    for IdleFaults { why, names } in idle {
+    for IdleFaults {
+        were_injected,
+        names,
+    } in idle
+    {
+        let why = if *were_injected {
+            "although injected"
+        } else {
+            "because never injected"
+        };
         let list = if has_page && !debug_log::is_on() && names.len() > MOST_NAMED + 1 {
             format!(
                 "{}, and {} more on the page",
@@ -350,13 +359,13 @@ pub(crate) fn idle_faults<'a>(
 
     let mut all = Vec::new();
     for (idle, untried) in swarms.into_iter().map(Swarm::without_effect) {
-        for (mut names, why) in [
-            (idle, "although injected"),
-            (untried, "because never injected"),
-        ] {
+        for (mut names, were_injected) in [(idle, true), (untried, false)] {
             names.retain(|name| !effective.contains(&name));
             if !names.is_empty() {
-                all.push(IdleFaults { why, names });
+                all.push(IdleFaults {
+                    were_injected,
+                    names,
+                });
             }
         }
     }

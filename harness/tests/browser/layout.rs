@@ -97,7 +97,7 @@ fn a_drag_in_any_plot_zooms_all_plots() {
 #[ignore = "needs Chromium"]
 fn no_text_of_a_report_or_a_night_is_cut_off_or_overlaps() {
     let mut browser = Chromium::start(1280, 800);
-    for run in [partitions(), fixture::invalid()] {
+    for run in [partitions(), fixture::invalid(), fixture::unknown()] {
         let (_folder, page) = write(&run);
         assert_readable(&mut browser, &page);
     }
@@ -123,6 +123,22 @@ fn no_text_of_a_report_or_a_night_is_cut_off_or_overlaps() {
         assert!(code < 64, "{said}");
         assert_readable(&mut browser, &stored.path().join(page));
     }
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_first_screen_of_a_valid_report_shows_its_checks() {
+    let mut reader = read(&fixture::valid());
+    reader.browser.size(1280, 800);
+
+    let are_in_view = "[...document.querySelectorAll('.checks dd')]
+        .map(sentence => sentence.checkVisibility() && sentence.getBoundingClientRect().bottom < innerHeight)";
+    let are_in_view = reader.browser.value(are_in_view);
+    let are_in_view = are_in_view.as_array().expect("a list");
+    assert!(
+        !are_in_view.is_empty() && !are_in_view.contains(&json!(false)),
+        "{are_in_view:?}"
+    );
 }
 
 #[test]

@@ -1,43 +1,19 @@
-//! What the runs have tested and what not: a grid of faults and workloads, and the gaps that the runs reported.
+//! The section "What was tested": a grid of faults and workloads for each system.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 
-use crate::campaign::{CampaignPage, grouped, list};
+use crate::campaign::{CampaignPage, grouped};
 use crate::html::Table;
-use records::run::assertions::Reach;
 use records::series::record::Record;
 use verdict::failures::{Known, Standing};
 
 /// Row of the runs that had no fault.
 const NO_FAULT: &str = "none";
 
-const LEGEND: &str = "A cell counts the runs with a verdict in which that fault had an effect. \
-    1/4 means that one of four failed, perhaps through another of its faults. ? means tried without an effect or a verdict, \
-    and – not tried.";
-
-/// Faults and scenarios of a swarm that never had an effect, for one reason.
-pub struct IdleFaults {
-    /// The reason, such as `because never injected`.
-    pub why: &'static str,
-    /// Their names.
-    pub names: Vec<String>,
-}
-
-impl IdleFaults {
-    /// Says which of the basic faults have had no effect, as a clause. `None` if each that can act has had one.
-    pub fn missing_basics(all: &[IdleFaults]) -> Option<String> {
-        let is_idle = |name: &&str| {
-            all.iter()
-                .flat_map(|idle| &idle.names)
-                .any(|idle| idle == name)
-        };
-        let names: Vec<&str> = records::faults::BASIC.into_iter().filter(is_idle).collect();
-
-        (!names.is_empty()).then(|| format!("no effect yet of {}", names.join(", ")))
-    }
-}
+const LEGEND: &str = "Each cell counts the runs in which the fault had an effect and that reached a verdict. \
+    1/4: one of four runs failed, possibly because of another fault. ?: tried, but without an effect or a verdict. –: not tried.";
 
 /// Runs of one fault under one workload.
 #[derive(Clone, Copy, Default)]
@@ -51,41 +27,51 @@ struct Cell {
 /// Cells by fault and workload. A pair that no run has tried has none.
 type Cells<'a> = BTreeMap<(&'a str, &'a str), Cell>;
 
+/// The faults and workloads that no run on one system has tried.
+pub(super) struct Untried<'a> {
+    pub(super) system: &'a str,
+    pub(super) faults: Vec<&'a str>,
+    pub(super) workloads: Vec<&'a str>,
+}
+
 pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
+    html! { @for (system, cells) in by_system(page) { (grid(page, system, &cells)) } }
+}
+
+/// Returns the empty rows and columns of each system's grid.
+pub(super) fn untried<'a>(page: &'a CampaignPage<'a>) -> Vec<Untried<'a>> {
+    let mut all = Vec::new();
+    for (system, cells) in by_system(page) {
+        let (faults, workloads): (BTreeSet<&str>, BTreeSet<&str>) = cells.keys().copied().unzip();
+        all.push(Untried {
+            system,
+            faults: missing_from(&faults, page.faults),
+            workloads: missing_from(&workloads, page.workloads),
+        });
+    }
+    all
+}
+
+fn missing_from<'a>(tried: &BTreeSet<&str>, possible: &'a [String]) -> Vec<&'a str> {
+    let possible = BTreeSet::from_iter(possible.iter().map(String::as_str));
+    possible
+        .into_iter()
+        .filter(|name| !tried.contains(name))
+        .collect()
+}
+
+/// Returns the name and the cells of each system.
+fn by_system<'a>(page: &'a CampaignPage<'a>) -> Vec<(&'a str, Cells<'a>)> {
     let summary = page.summary;
 
     // Repeats of one small plan would make its cell look well tested.
     let mut searches = summary.runs.clone();
     searches.retain(|run| !run.purpose.is_about_finding());
 
-    let left_out = page
-        .left_out
-        .iter()
-        .map(|(combination, reason)| format!("{combination}: {reason}"));
-    let mut gaps = vec![
-        ("Not tested".to_owned(), list(summary.not_tested())),
-        ("Left out".to_owned(), list(left_out)),
-    ];
-
-    let reach = Reach::of(summary.night.records.iter().flat_map(|run| &run.assertions));
-    gaps.extend(
-        reach
-            .unreached(summary.runs.len())
-            .map(|unreached| (unreached.heading, list(unreached.all))),
-    );
-
-    html! {
-        @for (system, runs) in grouped(&searches, |run| &run.system) {
-            (grid(page, summary.name_of(system), &count(&runs, summary.known)))
-        }
-        @for idle in page.idle {
-            p { span.badge { "Never had an effect, " (idle.why) ":" } " " (idle.names.join(", ")) "." }
-        }
-        @for (heading, items) in gaps.iter().filter(|(_, items)| !items.0.is_empty()) {
-            h3 { (heading) }
-            (items)
-        }
-    }
+    grouped(&searches, |run| &run.system)
+        .into_iter()
+        .map(|(system, runs)| (summary.name_of(system), count(&runs, summary.known)))
+        .collect()
 }
 
 fn count<'a>(runs: &[&'a Record], known: &Known) -> Cells<'a> {
@@ -124,12 +110,7 @@ fn grid(page: &CampaignPage<'_>, system: &str, cells: &Cells<'_>) -> Markup {
     let (tried_faults, mut workloads): (BTreeSet<&str>, BTreeSet<&str>) =
         cells.keys().copied().unzip();
     workloads.extend(page.workloads.iter().map(String::as_str));
-    let untried_faults: BTreeSet<&str> = page
-        .faults
-        .iter()
-        .map(String::as_str)
-        .filter(|fault| !tried_faults.contains(fault))
-        .collect();
+    let untried_faults = missing_from(&tried_faults, page.faults);
 
     let tested = cells.values().filter(|cell| cell.tested > 0).count();
     let pairs = (tried_faults.len() + untried_faults.len()) * workloads.len();
@@ -138,6 +119,8 @@ fn grid(page: &CampaignPage<'_>, system: &str, cells: &Cells<'_>) -> Markup {
         .into_iter()
         .chain(workloads.iter().copied())
         .collect();
+
+    // Faults that were not tried get no row, because empty rows would take most of the grid in a short campaign.
     let mut table = Table::new(LEGEND, &headings);
     for fault in tried_faults {
         let row = workloads
@@ -146,24 +129,9 @@ fn grid(page: &CampaignPage<'_>, system: &str, cells: &Cells<'_>) -> Markup {
         table.push_series(fault, row);
     }
 
-    // Empty rows would take most of the grid in a short campaign. The idle faults have a list of their own.
-    let is_idle = |fault: &str| {
-        page.idle
-            .iter()
-            .flat_map(|idle| &idle.names)
-            .any(|name| name == fault)
-    };
-    let untried: Vec<&str> = untried_faults
-        .into_iter()
-        .filter(|fault| !is_idle(fault))
-        .collect();
-
     html! {
         p { "Pairs of a fault and a workload that were tested on " (system) ": " b { (tested) " of " (pairs) } "." }
         @if !table.is_empty() { div.coverage { (table) } }
-        @if !untried.is_empty() {
-            p { span.badge { "Not tried as a fault of its own:" } " " (untried.join(", ")) "." }
-        }
     }
 }
 

@@ -4,6 +4,7 @@ mod cards;
 mod code;
 mod coverage;
 mod figures;
+mod gaps;
 mod header;
 mod liveness;
 mod runs;
@@ -22,7 +23,7 @@ use records::series::record::Record;
 use verdict::findings::Summary;
 
 pub use code::{coverage_json, coverage_lines};
-pub use coverage::IdleFaults;
+pub use gaps::IdleFaults;
 pub use header::{TOO_EARLY, why_too_early};
 pub use liveness::unpromised;
 pub use runs::tally;
@@ -71,6 +72,7 @@ pub fn campaign(page: &CampaignPage<'_>) -> String {
         ("findings", "Findings", cards::section(page)),
         ("cores", "Healthy cores", liveness::section(page)),
         ("tested", "What was tested", coverage::section(page)),
+        ("untested", "What was not tested", gaps::section(page)),
         ("code", "Code coverage", code::section(page)),
         ("runs", "Runs", runs::section(page)),
         ("outages", "Worst outages", figures::outages(page.summary)),

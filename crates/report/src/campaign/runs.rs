@@ -17,7 +17,7 @@ const MOST_LISTED: usize = 200;
 
 pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
     let mut table = Table::new(
-        "The failure rate is the share of runs in which the database failed, with its 95 % interval.",
+        "The failure rate is the share of runs in which the database failed, with its 95\u{a0}% confidence interval.",
         &["System, workload and faults", "Results", "#Failure rate"],
     );
     for (combination, runs) in grouped(&page.summary.runs, |run| page.summary.combination(run)) {

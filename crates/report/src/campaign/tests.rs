@@ -2,6 +2,7 @@
 
 use super::*;
 use console::exit::RunVerdict;
+use records::result::not_tested::NotTested;
 use records::result::verdict::{FaultFigures, Figures};
 use verdict::failures::{Class, Known};
 use verdict::findings::Night;
@@ -12,6 +13,15 @@ fn draw(night: &Night, earlier: &[Vec<Record>]) -> String {
 }
 
 fn draw_for_job(night: &Night, earlier: &[Vec<Record>], is_strict: bool) -> String {
+    draw_with_idle(night, earlier, is_strict, &[])
+}
+
+fn draw_with_idle(
+    night: &Night,
+    earlier: &[Vec<Record>],
+    is_strict: bool,
+    idle: &[IdleFaults],
+) -> String {
     campaign(&CampaignPage {
         is_strict,
         name: "nightly",
@@ -21,7 +31,7 @@ fn draw_for_job(night: &Night, earlier: &[Vec<Record>], is_strict: bool) -> Stri
         out: Path::new("out"),
         faults: &["kill", "pause", "wipe"].map(String::from),
         workloads: &["register", "set"].map(String::from),
-        idle: &[],
+        idle,
         earlier,
         left_out: &[("db bank kill".into(), "no such operation".into())],
     })
@@ -101,11 +111,53 @@ fn the_grid_counts_only_faults_with_an_effect_in_runs_with_a_verdict() {
             "<b>1 of 6</b>",
             ">1/2</i>",
             ">?</i>",
-            "Not tried as a fault of its own:</span> wipe.",
+            "not injected on their own into db:</b> <code>wipe</code></li>",
             "33 % (6–79 %)",
             "no such operation",
         ],
     );
+}
+
+#[test]
+fn one_list_has_everything_that_was_not_tested() {
+    let night = Night::default().with([Record {
+        not_tested: vec![NotTested::OldData],
+        ..under("kill", 1, valid())
+    }]);
+    let idle = [
+        IdleFaults {
+            were_injected: true,
+            names: vec!["pause".into()],
+        },
+        IdleFaults {
+            were_injected: false,
+            names: [
+                "pause",
+                "term",
+                "healthy-core:flapping",
+                "healthy-core:restarts",
+            ]
+            .map(String::from)
+            .into(),
+        },
+    ];
+
+    let page = draw_with_idle(&night, &[], false, &idle);
+    let (before, section) = page.split_once("<h2>What was not tested</h2>").unwrap();
+    let (section, _) = section.split_once("</section>").unwrap();
+    let expected = html! {
+        ul {
+            li { b { "Faults that were never injected:" } " " code { "term" } }
+            li { b { "Scenarios of healthy-core that were never injected:" } " " code { "flapping" } " " code { "restarts" } }
+            li { b { "Faults that were injected, but never had an effect:" } " " code { "pause" } }
+            li { b { "Faults that were not injected on their own into db:" } " " code { "wipe" } }
+            li { b { "Workloads that did not run on their own against db:" } " " code { "register" } }
+            li { (NotTested::OldData) }
+            li { b { "Combinations that cannot run:" } ul { li { "db bank kill: no such operation" } } }
+        }
+    };
+    assert_eq!(section, expected.into_string());
+    assert!(!before.contains("wipe"), "{before}");
 }
 
 #[test]
@@ -251,7 +303,7 @@ fn draws_pages_of_campaigns() {
 fn a_night_is_too_short_to_tell_only_if_it_has_no_other_result() {
     let known = Known::default();
     let idle = [IdleFaults {
-        why: "because never injected",
+        were_injected: false,
         names: vec!["pause".into(), "wipe".into()],
     }];
 

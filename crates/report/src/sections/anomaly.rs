@@ -1,13 +1,13 @@
 //! Section about violations. Each violation has an explanation, a drawing, and a table of the
 //! operations involved.
 
-use checker::{AnomalyKind, Valid, Verdict, Violation};
+use checker::{AnomalyKind, Verdict, Violation};
 use maud::{Markup, Render, html};
 
 use crate::account::{html, words};
 use crate::data::Data;
 use crate::html::Table;
-use crate::sections::{self, crashes, lost};
+use crate::sections::{checks, crashes, lost};
 use crate::{operation, story, units};
 use records::result::account::Incident;
 use records::result::verdict::LOST_WRITE;
@@ -18,7 +18,8 @@ const SHOWN: usize = 5;
 /// Maximum number of operations in the table of a violation.
 const ROWS: usize = 40;
 
-/// Returns the section: the violations, the nodes that are down, and the result of every check.
+/// Returns the section: the violations, the nodes that are down, and the result of every check. A run without a failure
+/// shows its checks at the top of the page, so this section then has only the lost writes that a promise allows.
 pub fn anomaly(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
     let mut violations: Vec<(&Incident, &Violation)> = (data.incidents.iter())
         .filter_map(|incident| Some((incident, data.run.violation_of(incident)?)))
@@ -43,50 +44,8 @@ pub fn anomaly(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
         @for (incident, violation) in violations.iter().take(SHOWN) { (article(data, incident, violation, left_out)) }
         (lost::lost(data, left_out))
         (crashes::articles(data))
-        (judged(data))
+        @if data.account.is_some() { (checks::beside_failure(data)) }
     }
-}
-
-/// Returns the result of every check. Checks that passed are folded.
-fn judged(data: &Data<'_>) -> Markup {
-    let is_plain = |verdict: &&Verdict| verdict.checker == AVAILABILITY;
-    let all = data
-        .run
-        .verdicts
-        .iter()
-        .filter(|verdict| !is_plain(verdict));
-    let (passed, others): (Vec<&Verdict>, Vec<&Verdict>) =
-        all.partition(|verdict| verdict.valid == Valid::Yes);
-    let names: Vec<&str> = passed.iter().map(|check| check.checker.as_str()).collect();
-
-    html! {
-        @if data.run.verdicts.is_empty() { p { "No check ran." } }
-        @if !others.is_empty() { (checks("Checks that did not pass", &others)) }
-        @if !passed.is_empty() {
-            details.passed {
-                summary { span.badge.valid { (units::counted(passed.len(), "check")) " passed" } ": " (names.join(", ")) }
-                (checks("Checks that passed", &passed))
-            }
-        }
-    }
-}
-
-/// Name of the check that only reports figures, so it can neither pass nor fail.
-const AVAILABILITY: &str = "availability";
-
-fn checks(caption: &str, verdicts: &[&Verdict]) -> Table {
-    let mut table = Table::new(caption, &["Check", "Result", "In a sentence"]);
-    for verdict in verdicts {
-        let word = sections::word(verdict.valid);
-        let badge = html! { span class={ "badge " (word.to_lowercase()) } { (word) } };
-        let summary = if verdict.valid == Valid::Yes {
-            units::with_separators(&verdict.summary)
-        } else {
-            verdict.summary.clone()
-        };
-        table.push(&[&verdict.checker.as_str(), &badge, &summary]);
-    }
-    table
 }
 
 fn article(

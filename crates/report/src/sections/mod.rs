@@ -4,6 +4,7 @@
 mod explanation;
 
 mod anomaly;
+mod checks;
 mod clients;
 mod crashes;
 mod faults;

@@ -6,6 +6,7 @@ use maud::{Markup, html};
 
 use crate::account::html;
 use crate::data::Data;
+use crate::sections::checks;
 use crate::sections::explanation::answers;
 use crate::sections::tiles::tiles;
 use crate::{bug_report, crash_state, plots, stacks, story, units};
@@ -15,7 +16,7 @@ use records::plan::Plan;
 use records::result::account::Account;
 use records::result::liveness::Liveness;
 use records::run::host_facts;
-use verdict::checks::{catalogue, plain};
+use verdict::checks::plain;
 
 const MAY_DIFFER: &str =
     "This command repeats the plan. Real processes are not deterministic, so it can end otherwise.";
@@ -88,34 +89,22 @@ fn of_failure(data: &Data<'_>, account: &Account) -> Markup {
         h2 { "The whole run" }
         p.note { (facts(data).join(" · ")) }
         (remarks(data))
+        (not_tested(data))
         (tiles(data))
         (plots::overview(data))
     }
 }
 
 fn without_failure(data: &Data<'_>) -> Markup {
-    let whole = sentence(data);
-    let room = story::LONGEST_HEADLINE - headline(data).len() - ": ".len();
-
-    // The lead has the words of the check, so a headline without room for them must not begin to repeat them.
-    let fits = whole.chars().count() <= room;
-    let is_in_remarks = data.worst().is_some_and(|check| {
-        check.checker == catalogue::CRASH_STATES.name && check.valid == Valid::Yes
-    });
-    let what = if fits {
-        whole.clone()
-    } else {
-        story::clipped(&tally(data), room)
-    };
-
     html! {
         div.verdict {
             p.run { (facts(data).join(" · ")) }
-            h1 { strong { (headline(data)) ":" } " " (what) }
-            @if !fits && !is_in_remarks { p.lead { (story::capitalized(&whole)) "." } }
+            h1 { strong { (headline(data)) ":" } " " (reason(data)) }
             @if let Some(warning) = beyond(data.run.verdict) { p.warning { (warning) } }
             (remarks(data))
         }
+        (checks::evidence(data))
+        (not_tested(data))
         (answers(data))
         (stacks::html(&stacks::of_run(data.run)))
         (tiles(data))
@@ -135,9 +124,6 @@ fn remarks(data: &Data<'_>) -> Markup {
         .verdicts
         .iter()
         .filter(|verdict| verdict.valid == Valid::Yes);
-    let with_states = passed
-        .clone()
-        .filter(|verdict| verdict.checker == catalogue::CRASH_STATES.name);
     let unpromised =
         passed.filter(|verdict| Liveness::of([*verdict]).unpromised().next().is_some());
 
@@ -152,8 +138,21 @@ fn remarks(data: &Data<'_>) -> Markup {
         @if !run.plan.target.bugs.is_empty() { p.planted { (planted(&run.plan, data.run.valid)) } }
         @for note in &run.notes { p class=(class) { (note) } }
         @for verdict in unpromised { p.note { "Seen: " (verdict.summary) "." } }
-        @for verdict in with_states { div.coverage { "Crash states:" (crash_state::html::coverage(plain(&verdict.summary))) } }
-        @for untested in &run.not_tested { p.note { "Not tested: " (untested) "." } }
+    }
+}
+
+fn not_tested(data: &Data<'_>) -> Markup {
+    let gaps = &data.run.not_tested;
+
+    html! {
+        @if !gaps.is_empty() {
+            dl.checks.untested {
+                div {
+                    dt { span.badge aria-hidden="true" { "–" } " Not tested" }
+                    dd { ul { @for gap in gaps { li { (gap) } } } }
+                }
+            }
+        }
     }
 }
 
@@ -223,28 +222,20 @@ pub fn planted(plan: &Plan, valid: Valid) -> String {
     }
 }
 
-/// Returns the verdict of a run without a failure in one sentence, without its first word.
-fn sentence(data: &Data<'_>) -> String {
-    let summary = data
-        .worst()
-        .map_or("nothing was checked, because no check ran", |check| {
-            plain(&check.summary)
-        });
-    summary.trim_end_matches('.').into()
-}
+/// Returns the headline of a run without a failure, after its first word.
+fn reason(data: &Data<'_>) -> String {
+    let room = story::LONGEST_HEADLINE - headline(data).len() - ": ".len();
 
-/// Sums up the checks of a run without a failure.
-fn tally(data: &Data<'_>) -> String {
-    let checks = data.run.verdicts.iter();
-    let open: Vec<&str> = checks
-        .filter(|check| check.valid != Valid::Yes)
-        .map(|check| check.checker.as_str())
-        .collect();
+    // One check explains why a run is not valid, but a valid verdict rests on all checks.
+    let deciding = data.worst().filter(|check| check.valid != Valid::Yes);
+    let sentence = deciding.map(|check| plain(&check.summary).trim_end_matches('.'));
+    if let Some(sentence) = sentence.filter(|sentence| sentence.chars().count() <= room) {
+        return sentence.into();
+    }
 
-    match &open[..] {
-        [] => "no check found a failure".into(),
-        [only] => format!("the check {only} did not pass"),
-        _ => format!("the checks {} did not pass", open.join(", ")),
+    match checks::tally(data) {
+        Some(tally) => story::clipped(&tally, room),
+        None => "nothing was checked, because no check ran".into(),
     }
 }
 
