@@ -1,11 +1,13 @@
 //! `ordeal doctor`: shows what works on this machine, what does not, and how to fix it. It tries
 //! each feature instead of looking at the user's privileges.
 
+mod diagnosis;
 mod steps;
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 
 use sandbox::clock::Clock;
 use sandbox::disk;
@@ -16,12 +18,14 @@ use sandbox::process::{Limit, ProcessTree, Surroundings};
 use sandbox::seccomp;
 use sandbox::shim::Library;
 
+use crate::commands::doctor::diagnosis::{Diagnosis, Server};
 use crate::commands::list;
 use crate::run::binaries;
 use cluster::os::build;
 use console::exit::{self, Error, RunVerdict};
 use console::stdout::print_line;
-use nemesis::faults::FAULTS;
+use databases::Database;
+use nemesis::faults::{FAULTS, Fault};
 use nemesis::needs::{Facility, ways};
 use nemesis::support;
 use records::faults::Capability;
@@ -35,7 +39,7 @@ struct Finding {
     problem: Option<String>,
 }
 
-/// Tries everything and prints a table. Returns exit code 0 if a run of `node` has all that it
+/// Tries everything and prints a summary and the details. Returns exit code 0 if a run of `node` has all that it
 /// needs, and 66 or 69 otherwise.
 ///
 /// # Errors
@@ -47,94 +51,111 @@ pub fn examine() -> Result<RunVerdict, Error> {
     let steps = steps::of_a_sandbox();
     let findings = findings(&folder, &steps);
     let _ = std::fs::remove_dir_all(&folder);
-    print_line!("This machine:");
-    for Finding {
-        what,
-        good_for,
-        problem,
-    } in &findings
-    {
-        match problem {
-            None => print_line!("  ok {what} ({good_for})"),
-            Some(problem) => print_line!("  -- {what} ({good_for}): {problem}"),
-        }
-    }
-    print_line!("");
-    print_line!("What the sandbox needs, tried in this order:");
-    for steps::Step { what, problem } in &steps {
-        match problem {
-            None => print_line!("  ok {what}"),
-            Some(problem) => print_line!("  -- {what}: {problem}"),
-        }
-    }
-    let missing = |what: &str| {
-        findings
+
+    let machine = Machine { findings, steps };
+    let systems = databases::all()?;
+    let faults = Vec::from_iter(
+        FAULTS
             .iter()
-            .any(|f| f.what == what && f.problem.is_some())
+            .map(|fault| (fault, machine.support_of(fault, &systems))),
+    );
+    let servers = Vec::from_iter(systems.iter().map(|system| Server {
+        system: system.name(),
+        problem: system.missing_server(),
+    }));
+
+    let diagnosis = Diagnosis {
+        machine,
+        faults,
+        servers,
     };
-    print_line!("");
-    print_line!("Faults:");
-    let all = databases::all()?;
-    for fault in FAULTS {
-        let is_missing = |facility| {
-            missing(match facility {
-                Facility::Signals => SIGNALS,
-                Facility::Prlimit => PRLIMIT,
-                Facility::Loopback => LOOPBACK,
-                Facility::Library => SHIM,
-                Facility::Clocks => CLOCKS,
-                Facility::Disks => DISKS,
-                Facility::Tracing => TRACING,
-            })
-        };
-        let lacks = ways(fault)
+    for line in diagnosis.summary().into_iter().chain(diagnosis.details()) {
+        print_line!("{line}");
+    }
+    Ok(diagnosis
+        .machine
+        .obstacle()
+        .map_or(RunVerdict::Valid, |(_, code)| RunVerdict::Aborted(code)))
+}
+
+/// Results of all trials.
+struct Machine {
+    findings: Vec<Finding>,
+    steps: Vec<steps::Step>,
+}
+
+/// How well a fault works on this machine.
+enum Support {
+    /// The fault works on the systems that this text names.
+    On(String),
+    OnlyWithProxies,
+    Unavailable,
+}
+
+impl Machine {
+    /// Returns the trials that failed.
+    fn missing(&self) -> impl Iterator<Item = &Finding> {
+        self.findings
             .iter()
-            .all(|way| way.machine.is_some_and(is_missing));
-        let acts = |system: &dyn databases::Database| {
-            let can = system.capabilities();
-            let packets = (!missing(PACKETS) && can.links.contains(&LinkBackend::Packets))
-                .then_some(LinkBackend::Packets);
-            let proxies = can
-                .problem_with_proxies
-                .is_none()
-                .then_some(LinkBackend::Proxies);
-            let mut links = [packets, proxies, Some(LinkBackend::None)]
-                .into_iter()
-                .flatten();
-            let nodes = fault.least_nodes.0.max(1).min(can.max_nodes);
-            links.any(|links| support::check(fault, system, nodes, links, Wanted::Auto).is_ok())
-        };
-        let (name, systems) = (fault.name, list::those(&all, acts));
-        if lacks || systems.is_empty() {
-            print_line!("  -- {name}: needs {}, see above", fault.needs);
-        } else if fault.needs == Capability::Requests && missing(DIVERSION) {
-            print_line!(
-                "  -- {name}: only with --links proxies, which miss callers that dial a fixed port"
-            );
+            .filter(|finding| finding.problem.is_some())
+    }
+
+    fn lacks(&self, what: &str) -> bool {
+        self.missing().any(|finding| finding.what == what)
+    }
+
+    /// Returns the failed trial that prevents even a run of `node`, with the exit code for that.
+    fn obstacle(&self) -> Option<(&Finding, u8)> {
+        self.missing().find_map(|finding| match finding.what {
+            LOOPBACK | SIGNALS => Some((finding, exit::UNAVAILABLE)),
+            CARGO | INSTALLED => Some((finding, exit::MISSING)),
+            _ => None,
+        })
+    }
+
+    fn lacks_facility(&self, facility: Facility) -> bool {
+        self.lacks(match facility {
+            Facility::Signals => SIGNALS,
+            Facility::Prlimit => PRLIMIT,
+            Facility::Loopback => LOOPBACK,
+            Facility::Library => SHIM,
+            Facility::Clocks => CLOCKS,
+            Facility::Disks => DISKS,
+            Facility::Tracing => TRACING,
+        })
+    }
+
+    fn support_of(&self, fault: &Fault, all: &[Arc<dyn Database>]) -> Support {
+        let has_no_way = ways(fault).iter().all(|way| {
+            way.machine
+                .is_some_and(|facility| self.lacks_facility(facility))
+        });
+        let systems = list::those(all, |system| self.can_inject(fault, system));
+
+        if has_no_way || systems.is_empty() {
+            Support::Unavailable
+        } else if fault.needs == Capability::Requests && self.lacks(DIVERSION) {
+            Support::OnlyWithProxies
         } else {
-            print_line!("  ok {name}: on {systems}");
+            Support::On(systems)
         }
     }
-    if missing(PACKETS) {
-        print_line!(
-            "  Without {PACKETS}, network faults miss nodes that dial each other's own addresses."
-        );
+
+    fn can_inject(&self, fault: &Fault, system: &dyn Database) -> bool {
+        let can = system.capabilities();
+        let packets = (!self.lacks(PACKETS) && can.links.contains(&LinkBackend::Packets))
+            .then_some(LinkBackend::Packets);
+        let proxies = can
+            .problem_with_proxies
+            .is_none()
+            .then_some(LinkBackend::Proxies);
+
+        let mut links = [packets, proxies, Some(LinkBackend::None)]
+            .into_iter()
+            .flatten();
+        let nodes = fault.least_nodes.0.max(1).min(can.max_nodes);
+        links.any(|links| support::check(fault, system, nodes, links, Wanted::Auto).is_ok())
     }
-    print_line!("");
-    print_line!("Systems:");
-    for system in &all {
-        match system.missing_server() {
-            None => print_line!("  ok {}", system.name()),
-            Some(problem) => print_line!("  -- {}: {problem}", system.name()),
-        }
-    }
-    Ok(if missing(LOOPBACK) || missing(SIGNALS) {
-        RunVerdict::Aborted(exit::UNAVAILABLE)
-    } else if missing(CARGO) || missing(INSTALLED) {
-        RunVerdict::Aborted(exit::MISSING)
-    } else {
-        RunVerdict::Valid
-    })
 }
 
 const LOOPBACK: &str = "addresses in 127.64.0.0/10";
@@ -145,11 +166,11 @@ const CLOCKS: &str = "private clocks";
 const TRACING: &str = "tracing children";
 const SECCOMP: &str = "seccomp";
 const CARGO: &str = "cargo";
-const INSTALLED: &str = "what lies beside the harness";
+const INSTALLED: &str = "the programs that come with Ordeal";
 const SANDBOX: &str = "a sandbox";
 const PACKETS: &str = "links of packets";
 const DIVERSION: &str = "diverting ports";
-const DISKS: &str = "disks of the harness";
+const DISKS: &str = "simulated disks";
 
 fn findings(folder: &Path, steps: &[steps::Step]) -> Vec<Finding> {
     let boxed = isolation::problem().map(|problem| {
@@ -158,19 +179,19 @@ fn findings(folder: &Path, steps: &[steps::Step]) -> Vec<Finding> {
     });
     // Later questions get these answers again, without a fork.
     let or_sandbox = |problem| match boxed {
-        Some(_) => "there is no sandbox for them".into(),
+        Some(_) => "this needs the sandbox".into(),
         None => problem,
     };
     let packets = support::problem_with_packets().map(or_sandbox);
     let diversion = match packets {
         None => isolation::problem_with(&problem_with_diversion),
-        Some(_) => Some(format!("there are no {PACKETS}")),
+        Some(_) => Some(format!("this needs {PACKETS}")),
     };
     let disks = disk::problem_in_sandbox().map(or_sandbox);
     let users = isolation::ids::want_root().map(String::from);
     let containers = match &boxed {
         None => isolation::problem_with(&|| sandbox::container::problem(&folder.join("container"))),
-        Some(_) => Some("there is no sandbox for them, see below".into()),
+        Some(_) => Some("this needs the sandbox".into()),
     };
     let bind = TcpListener::bind((Ipv4Addr::new(127, 64, 0, 254), 0));
     let finding = |what, good_for, problem| Finding {
@@ -197,19 +218,23 @@ fn findings(folder: &Path, steps: &[steps::Step]) -> Vec<Finding> {
         finding(TRACING, "failpoint", Failpoints::problem()),
         finding(
             SECCOMP,
-            "sync and syncfs on disks of the harness",
+            "sync and syncfs on simulated disks",
             seccomp::problem(),
         ),
         match build::programs() {
             None => finding(CARGO, "building node", cargo()),
             Some(folder) => finding(INSTALLED, "node", lacking(&folder)),
         },
-        finding(SANDBOX, "no process outlives a run, however it ends", boxed),
+        finding(
+            SANDBOX,
+            "private namespaces, so that no process outlives a run",
+            boxed,
+        ),
         finding(PACKETS, "--links packets, for any system", packets),
         finding(DIVERSION, "request-point with --links packets", diversion),
         finding(
             DISKS,
-            "faults of disks, and kills that take the power, for any system",
+            "power losses, disk faults and crash states, for any system",
             disks,
         ),
         finding("containers", "images, Compose files", containers),
