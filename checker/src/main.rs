@@ -37,78 +37,82 @@ use command::{first_revision, initial, memory};
 #[global_allocator]
 static ALLOCATOR: memory::OrExit = memory::OrExit;
 
-/// Checks whether histories are linearizable, and explains what is wrong with them.
+/// Checks histories for linearizability or transaction isolation, and explains each violation.
 ///
-/// Exit code: 0 valid, 1 invalid, 2 unknown, 64 wrong usage, 65 damaged input, 66 missing file, 73
-/// a verdict or drawing cannot be written. With several files, 1 comes first, and otherwise the
-/// largest code.
+/// Exit codes: 0 valid, 1 invalid, 2 unknown, 64 wrong usage, 65 malformed input, 66 missing file,
+/// 73 output cannot be written. With several files, the exit code is 1 if any history is invalid,
+/// and otherwise the largest of the files' codes.
 #[derive(Parser)]
 #[command(version)]
 struct Arguments {
-    /// Histories of Ordeal, Jepsen, Porcupine or etcd's robustness tests, as files or as directories of
-    /// runs; - reads standard input.
+    /// History files or run directories from Ordeal, Jepsen, Porcupine or etcd's robustness tests;
+    /// - reads standard input.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
-    /// Object that the clients used: register, kv, set, queue, stack, priority-queue, counter,
-    /// lock, log, txn, fenced-lock or semaphore:N. If left out, it is recognised, except for the
-    /// last two. Objects that need not be linearizable are bank, unique-ids, g-set (or broadcast,
-    /// set-full) and pn-counter (or g-counter).
+    /// The data type to check for linearizability: register, kv, set, queue, stack, priority-queue,
+    /// counter, lock, log, txn, fenced-lock or semaphore:N. These models check weaker invariants
+    /// instead: bank, unique-ids, g-set (or broadcast, set-full) and pn-counter (or g-counter). By
+    /// default the model is inferred from the operations, but fenced-lock and semaphore:N are never
+    /// inferred.
     #[arg(long, value_name = "MODEL")]
     model: Option<Choice>,
-    /// Accept balances below 0 in a bank.
+    /// Allow negative balances in the model bank.
     #[arg(long, alias = "negative-balances")]
     allow_negative_balances: bool,
-    /// Promise that transactions of several reads and writes are checked against, from read-uncommitted
-    /// to strict-serializable. If left out, strict-serializable.
+    /// The consistency model for Elle-style transactions of reads and writes, from read-uncommitted
+    /// to strict-serializable [default: strict-serializable].
     #[arg(long, value_name = "MODEL", conflicts_with = "model")]
     consistency_model: Option<Model>,
-    /// Format of the histories: jsonl, json, edn, log or etcd. If left out, it is recognised.
+    /// Format of the histories: jsonl, json, edn, log or etcd [default: detected].
     #[arg(long, value_name = "FORMAT")]
     format: Option<Format>,
-    /// Order of the events: line, index or time. If left out, the lines decide, and a file whose
-    /// fields `index` or `time` contradict them is refused.
+    /// What determines the order of the events: line (their order in the file), or their field
+    /// index or time. By default the order in the file counts, and a file is refused if its index
+    /// or time fields contradict that order.
     #[arg(long, value_name = "ORDER")]
     order: Option<Order>,
-    /// What each object held before the first event, in JSON or EDN, such as 0 or '"a"'. If left
-    /// out, registers held null, and all other objects were empty. A bank takes its total or its balances.
+    /// Initial value of each key, in JSON or EDN, such as 0 or '"a"'. For the model bank, give the
+    /// total or the balances. By default registers start as null, and all other data types start
+    /// empty.
     #[arg(long, value_name = "VALUE", value_parser = initial_value, allow_hyphen_values = true)]
     initial: Option<String>,
     /// Print one JSON object for each history instead of text.
     #[arg(long)]
     json: bool,
-    /// Say only whether each history is valid. That is the quickest answer, because nothing is
+    /// Print only whether each history is valid. This is faster, because violations are not
     /// explained.
     #[arg(long, conflicts_with = "plots")]
     brief: bool,
-    /// Draw each explained violation into this directory.
+    /// Write an SVG diagram of each explained violation into this directory.
     #[arg(long, value_name = "DIR")]
     plots: Option<PathBuf>,
-    /// Number of operations that must have succeeded for a valid verdict.
+    /// Minimum number of ok operations for a valid verdict. With fewer, the verdict is unknown.
     #[arg(long, value_name = "N", default_value_t = Minimum::default().ok_operations)]
     minimum: u64,
-    /// Time limit for each history in seconds. Keys without a verdict are then unknown, and the
-    /// output has what is proved about them.
+    /// Time limit for each history in seconds. Keys that are undecided by then are reported as
+    /// unknown, with any partial results.
     #[arg(long, value_name = "SECONDS", default_value_t = 60.0, value_parser = seconds)]
     time: f64,
-    /// Time limit in seconds for the explanation of a violation. It begins when the first violation
-    /// is certain, and is part of --time.
+    /// Time limit in seconds for explaining violations. This time starts when the first violation
+    /// is found, and counts towards --time.
     #[arg(long, value_name = "SECONDS", default_value_t = 20.0, value_parser = seconds)]
     explain_time: f64,
     /// Memory limit for the whole process in megabytes, including the history.
     #[arg(long, value_name = "MB", default_value_t = 2048)]
     memory: usize,
-    /// Number of configurations that the search may create for each key. If left out, only time and
-    /// memory limit the search.
+    /// Maximum number of search states (configurations) that the linearizability search may visit
+    /// for each key [default: no limit].
     #[arg(long, value_name = "N", default_value_t = u64::MAX, hide_default_value = true)]
     steps: u64,
-    /// Number of configurations that the search may keep at the same time for each key.
+    /// Maximum number of search states that the linearizability search may hold in memory for each
+    /// key.
     #[arg(long, value_name = "N", default_value_t = Linearizable::default().limits.configurations, value_parser = at_least_one)]
     configurations: usize,
-    /// Number of edges that the search for each kind of cycle among transactions may follow.
+    /// Maximum number of edges of the transactions' dependency graph to follow in the search for
+    /// each kind of cycle.
     #[arg(long, value_name = "N", default_value_t = checker::limits::EDGES)]
     edges: u64,
-    /// Number of threads that check keys in parallel. If left out, as many as the machine runs at
-    /// the same time.
+    /// Number of threads that check keys in parallel. The default is the number of available CPUs.
     #[arg(long, value_name = "N", default_value_t = parallel::available(), value_parser = at_least_one)]
     threads: usize,
 }

@@ -7,7 +7,7 @@ pub mod commands {
         pub use crate::commands::args::Cli;
     }
     pub mod list {
-        pub use crate::commands::list::systems;
+        pub use crate::commands::list::those;
     }
 }
 

@@ -78,8 +78,8 @@ pub fn main(system_files: build::Carried) -> ExitCode {
             Ok(RunVerdict::Valid)
         }
         UserCommand::Runs(command) => stored_runs::act(&command),
-        UserCommand::List { what, name } => {
-            list::print(&what, name.as_deref()).map(|()| RunVerdict::Valid)
+        UserCommand::List { what, name, system } => {
+            list::print(&what, name.as_deref(), system.as_deref()).map(|()| RunVerdict::Valid)
         }
     });
     match done {

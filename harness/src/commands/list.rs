@@ -10,11 +10,16 @@ use console::closest::no_such;
 use console::exit::{self, Error};
 use console::stdout::print_line;
 
-/// Prints the list `what`. `name` selects one entry, if the list supports that.
+/// Prints the list `what`. `name` selects one entry, if the list supports that. `system` is the value of
+/// `--system`.
 ///
 /// # Errors
 /// The list or the entry does not exist: exit code 64.
-pub fn print(what: &str, name: Option<&str>) -> Result<(), Error> {
+pub fn print(what: &str, name: Option<&str>, system: Option<&str>) -> Result<(), Error> {
+    if let Some(system) = system {
+        return for_system(what, name, system);
+    }
+
     let bugs = databases::STORE.planted_bugs();
     match (what, name) {
         ("bug-names", None) => bugs.all.iter().for_each(|bug| print_line!("{}", bug.name)),
@@ -42,11 +47,11 @@ pub fn print(what: &str, name: Option<&str>) -> Result<(), Error> {
                 })?;
             print_line!("--bug {} {}", shown.bugs, shown.flags);
         }
-        ("faults", None) => all_faults()?,
+        ("faults", None) => all_faults(),
         ("faults", Some(name)) => match databases::named(name) {
-            Ok(system) => actions(&[system]),
+            Ok(system) => faults_of(&*system),
             Err(error) if databases::file::is_file(name) => return Err(error),
-            Err(_) => one_fault(name)?,
+            Err(_) => one_fault(name, &databases::all()?)?,
         },
         ("schedules", Some(name)) => {
             let unknown = || no_such("schedule", name, &schedule::names());
@@ -59,11 +64,19 @@ pub fn print(what: &str, name: Option<&str>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Names those of the databases that the fault works with, with any kind of links.
-pub fn systems(fault: &Fault, all: &[Arc<dyn Database>]) -> String {
-    those(all, |system| {
-        needs::way_on(fault, system.capabilities()).is_some()
-    })
+/// Prints the faults of one database, or the settings of the fault `name`.
+fn for_system(what: &str, name: Option<&str>, system: &str) -> Result<(), Error> {
+    if what != "faults" {
+        let text = "--system works only with `ordeal list faults`: drop it";
+        return Err(Error::new(exit::USAGE, text));
+    }
+
+    let system = databases::named(system)?;
+    match name {
+        Some(name) => one_fault(name, &[system])?,
+        None => faults_of(&*system),
+    }
+    Ok(())
 }
 
 /// Names the databases that meet a condition, in few words. Empty if none does.
@@ -79,44 +92,50 @@ pub fn those(all: &[Arc<dyn Database>], meets: impl Fn(&dyn Database) -> bool) -
     }
 }
 
-/// Prints a row for each fault: its name, what it needs, the databases it
-/// works with, and what it does.
-fn all_faults() -> Result<(), Error> {
-    let all = databases::all()?;
-    let row = |cells: [&str; 4]| {
-        let [name, needs, systems, about] = cells;
-        print_line!("{name:16} {needs:32} {systems:22} {about}");
-    };
-    row(["fault", "needs", "acts on", "what it does"]);
-    for fault in faults::FAULTS {
-        let systems = systems(fault, &all);
-        let needs = needs::in_words(fault);
-        row([fault.name, &needs, &systems, fault.about]);
-    }
-    actions(&all);
+/// Prints a row for each fault.
+fn all_faults() {
+    fault_rows(faults::FAULTS.iter());
     print_line!("");
-    print_line!("`ordeal list faults NAME` lists the settings of one fault.");
+    print_line!("`ordeal list faults NAME` shows the settings of one fault.");
     print_line!(
-        "`ordeal list faults SYSTEM` lists the actions of a shipped system or a system file."
+        "`ordeal list faults --system SYSTEM` lists the faults that work with one database, and its operator actions."
     );
-    Ok(())
 }
 
-/// Prints a row for each operator action of these databases, in the columns of the faults.
-fn actions(systems: &[Arc<dyn Database>]) {
-    for system in systems {
-        for name in support::actions(&**system) {
-            let about = system.capabilities().actions[name].about.as_deref();
-            let about = about.unwrap_or(faults::record(name).about);
-            let (needs, system) = ("an action of the system file", system.name());
-            print_line!("{name:16} {needs:32} {system:22} {about}");
-        }
+/// Prints the faults that can act on a database, and then its operator actions.
+fn faults_of(system: &dyn Database) {
+    let can = system.capabilities();
+    let all = faults::FAULTS.iter();
+    fault_rows(all.filter(|fault| needs::way_on(fault, can).is_some()));
+
+    let actions = support::actions(system);
+    if !actions.is_empty() {
+        print_line!("");
+        print_line!(
+            "Operator actions of {}, which --nemesis accepts like faults:",
+            system.name()
+        );
+    }
+    for name in actions {
+        let about = can.actions[name].about.as_deref();
+        print_line!("{name:16} {}", about.unwrap_or(faults::record(name).about));
     }
 }
 
-/// Prints the settings of one fault.
-fn one_fault(name: &str) -> Result<(), Error> {
-    let systems = databases::all()?;
+fn fault_rows<'a>(faults: impl Iterator<Item = &'a Fault>) {
+    print_line!("{:16} {:29} what it does", "fault", "needs");
+    for fault in faults {
+        print_line!(
+            "{:16} {:29} {}",
+            fault.name,
+            needs::in_words(fault),
+            fault.about
+        );
+    }
+}
+
+/// Prints the settings of one fault, or of an action of one of these databases.
+fn one_fault(name: &str, systems: &[Arc<dyn Database>]) -> Result<(), Error> {
     let actions: Vec<&str> = systems
         .iter()
         .flat_map(|system| support::actions(&**system))
@@ -127,7 +146,7 @@ fn one_fault(name: &str) -> Result<(), Error> {
     print_line!("needs {}", fault.needs);
     for setting in fault.all_settings() {
         let default = match setting.default {
-            "" => "drawn".to_string(),
+            "" => "random".to_string(),
             default => default.to_string(),
         };
         print_line!(

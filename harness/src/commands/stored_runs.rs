@@ -12,32 +12,32 @@ use console::values::{address, whole};
 /// Command for stored runs.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show all runs on a page for this machine's browser.
+    /// Serve a web page that lists all stored runs, with links to their reports.
     Serve {
         /// Directory that holds the runs.
         #[arg(default_value = "results", value_name = "DIRECTORY")]
         folder: PathBuf,
-        /// Address to listen on; only addresses of this machine are accepted.
+        /// Address to listen on. Only loopback addresses are accepted.
         #[arg(long, default_value = "127.0.0.1:7373", value_parser = address)]
         address: SocketAddr,
     },
-    /// Write the report of a stored run again, without checking it again.
+    /// Rewrite the HTML report of a stored run, without running the checks again.
     Report {
         /// The run's directory, such as results/latest.
         run: PathBuf,
     },
-    /// Compare runs with the first one: verdict, throughput, latency, and outages by fault.
+    /// Compare stored runs with a baseline run: verdict, throughput, latency, and outages by fault.
     Compare {
-        /// Two or more run directories.
+        /// The directories of two to eight runs. The first run is the baseline.
         #[arg(required = true, num_args = 2..=8)]
         runs: Vec<PathBuf>,
-        /// End with exit code 3 if the outages of a run are clearly longer than those of the first one.
+        /// Exit with code 3 if a run's outages are significantly longer than the baseline's.
         #[arg(long)]
         fail_if_slower: bool,
     },
-    /// Delete old runs. Without --yes it only lists them. Runs that found a violation stay unless --all.
+    /// Delete old valid runs. Without --yes, only list the runs that would be deleted.
     Prune {
-        /// Where run directories are.
+        /// Directory that holds the runs.
         #[arg(default_value = "results", value_name = "DIRECTORY")]
         folder: PathBuf,
         /// Number of newest runs to keep.
@@ -46,7 +46,7 @@ pub enum Command {
         /// Also delete runs that were not valid.
         #[arg(long)]
         all: bool,
-        /// Delete them, instead of listing them.
+        /// Really delete the runs, instead of listing them.
         #[arg(long)]
         yes: bool,
     },

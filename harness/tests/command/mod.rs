@@ -2,6 +2,7 @@
 //! processes or mounts.
 
 mod ends;
+mod lists;
 mod long_run;
 mod machine;
 mod refusals;

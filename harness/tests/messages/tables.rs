@@ -64,7 +64,9 @@ fn faults() {
         [
             format!("[`{0}`](../faults.md#{0})", fault.name),
             needed,
-            list::systems(fault, &systems),
+            list::those(&systems, |system| {
+                needs::way_on(fault, system.capabilities()).is_some()
+            }),
         ]
     });
     let table = table(["fault", "needs", "acts on"], rows);

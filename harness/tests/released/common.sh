@@ -52,6 +52,8 @@ check_command_lines() {
   gone=$(comm -23 <(words <(xz -dc "$here/command-lines.txt.xz")) <(words command-lines.txt) | while read -r line; do
     # shellcheck disable=SC2086
     case $line in
+      # An operator action is listed only with its system, but can be asked for by name.
+      "list faults "*) "$bin/harness" $line > /dev/null 2>&1 || echo "$line" ;;
       list*) echo "$line" ;;
       *) (cd "$bin" && ./$line --help 2>&1) | grep -qE "unexpected argument|unrecognized subcommand|there is no (flag|command)" && echo "$line" ;;
     esac

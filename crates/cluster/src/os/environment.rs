@@ -16,11 +16,10 @@ use log_search::BACKTRACES;
 /// The flags that add variables to the environment of nodes and helper programs.
 #[derive(Clone, Debug, Default, Args)]
 pub struct EnvArgs {
-    /// Set a variable for every node and helper program; may be given several times.
+    /// Set an environment variable for every node and helper program. May be repeated.
     #[arg(long = "env", value_name = "NAME=VALUE")]
     pub set: Vec<OsString>,
-    /// Pass a variable of your own environment on to every node and helper program; may be given
-    /// several times.
+    /// Pass this variable from your own environment to every node and helper program. May be repeated.
     #[arg(long = "pass-env", value_name = "NAME")]
     pub pass: Vec<OsString>,
 }

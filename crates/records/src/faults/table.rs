@@ -113,7 +113,7 @@ pub const BANDWIDTH: Facts = Facts {
 
 pub const BIT_FLIP: Facts = Facts {
     name: "bit-flip",
-    about: "SIGKILL a node, flip a bit of its log or snapshot, and start it: it must refuse; the bit is flipped back to heal",
+    about: "SIGKILL a node and flip a bit in its log or snapshot; the node must refuse to start until the bit is restored",
     style: (Family::Resource, Hatch::Crossed),
     needs: Capability::Checksums,
     ends_nodes: true,
@@ -122,7 +122,7 @@ pub const BIT_FLIP: Facts = Facts {
 
 pub const BIT_ROT: Facts = Facts {
     name: "bit-rot",
-    about: "SIGKILL a node, damage one of its files, and let the cluster need it: it may refuse or repair, but never serve the damage",
+    about: "SIGKILL a node, corrupt one of its files, and force the node into the quorum; it must never serve corrupt data",
     style: (Family::Resource, Hatch::Double),
     needs: Capability::Disk,
     least_nodes: (3, "it needs at least three nodes"),
@@ -134,7 +134,7 @@ pub const BIT_ROT: Facts = Facts {
 
 pub const CLIENT_PARTITION: Facts = Facts {
     name: "client-partition",
-    about: "cut clients off from nodes that still reach each other; if only answers are lost, the node does the work but no client learns of it",
+    about: "cut clients off from nodes that still reach each other, or drop only the replies to clients",
     style: (Family::Cut, Hatch::Tees),
     needs: Capability::Clients,
     ..USUAL
@@ -164,7 +164,7 @@ pub const CLOCK_STROBE: Facts = Facts {
 
 pub const CORRUPT: Facts = Facts {
     name: "corrupt",
-    about: "flip one bit in single messages of one, some or all nodes; their checksum must catch it",
+    about: "flip a bit in individual messages between nodes; the checksum must detect the corruption",
     style: (Family::Disturbed, Hatch::Crossed),
     needs: Capability::Frames,
     ..ON_LINKS
@@ -172,7 +172,7 @@ pub const CORRUPT: Facts = Facts {
 
 pub const CRASH_POINT: Facts = Facts {
     name: "crash-point",
-    about: "take a node's power right before or after one step of its disk, or fail that step; rare steps come first, also those of a recovery",
+    about: "cut a node's power right before or after one disk call, or fail that call; prefers rare calls, also during recovery",
     style: (Family::Down, Hatch::Upright),
     power: Power::Lost,
     needs: Capability::Disk,
@@ -184,7 +184,7 @@ pub const CRASH_POINT: Facts = Facts {
 
 pub const DISK_ERROR: Facts = Facts {
     name: "disk-error",
-    about: "fail one write, sync or read of a node's files with EIO; a node that ends restarts at the heal",
+    about: "fail one write, fsync or read of a node with EIO; a node that exits is restarted when the fault is healed",
     errors: IO_ERRORS,
     style: (Family::Resource, Hatch::Dots),
     ends_nodes: true,
@@ -204,21 +204,21 @@ pub const DISK_FULL: Facts = Facts {
 
 pub const DISK_SLOW: Facts = Facts {
     name: "disk-slow",
-    about: "delay every read, write and sync of one, some or all nodes",
+    about: "delay every read, write and fsync of one, some or all nodes",
     style: (Family::Resource, Hatch::Falling),
     ..ON_DISKS
 };
 
 pub const DISK_STALL: Facts = Facts {
     name: "disk-stall",
-    about: "let no sync of one node return before the heal; reads and writes go on",
+    about: "block every fsync of one node until the fault is healed; reads and writes still work",
     style: (Family::Resource, Hatch::Tees),
     ..ON_DISKS
 };
 
 pub const DUPLICATE: Facts = Facts {
     name: "duplicate",
-    about: "deliver single messages of one, some or all nodes twice",
+    about: "deliver individual messages of one, some or all nodes twice",
     style: (Family::Disturbed, Hatch::Upright),
     needs: Capability::Frames,
     ..ON_LINKS
@@ -226,7 +226,7 @@ pub const DUPLICATE: Facts = Facts {
 
 pub const EVICT: Facts = Facts {
     name: "evict",
-    about: "cut the leader off with some nodes, and ask it to remove all others from the cluster",
+    about: "partition the leader together with some nodes, and ask the leader to remove all other nodes from the cluster",
     style: (Family::Members, Hatch::Crossed),
     power: Power::AsKill,
     needs: Capability::Membership,
@@ -239,7 +239,7 @@ pub const EVICT: Facts = Facts {
 
 pub const FAILPOINT: Facts = Facts {
     name: "failpoint",
-    about: "hold one thread at a function, then let it go on, kill the node, take its power or cut its links; rare functions come first",
+    about: "stop a thread at a function, and then resume it, kill the node, cut its power or partition it; prefers rare functions",
     style: (Family::Down, Hatch::Grid),
     power: Power::AsKill,
     needs: Capability::Tracing,
@@ -250,7 +250,7 @@ pub const FAILPOINT: Facts = Facts {
 
 pub const FD_EXHAUSTION: Facts = Facts {
     name: "fd-exhaustion",
-    about: "give one or some nodes no more file descriptors (soft RLIMIT_NOFILE) while idle clients use up the rest",
+    about: "exhaust the file descriptors of one or some nodes, with a low RLIMIT_NOFILE and idle connections",
     errors: &["emfile", "too many open files"],
     style: (Family::Resource, Hatch::Grid),
     needs: Capability::Limits,
@@ -269,7 +269,7 @@ pub const FLAKY: Facts = Facts {
 
 pub const FSYNC_LIES: Facts = Facts {
     name: "fsync-lies",
-    about: "let syncs of one, some or all nodes succeed without effect, and take their power at the heal; no database can survive that on a majority",
+    about: "make fsync succeed without persisting anything, and then cut the power; no database survives this on a majority",
     style: (Family::Resource, Hatch::Zigzag),
     power: Power::Lost,
     is_survivable: false,
@@ -279,14 +279,14 @@ pub const FSYNC_LIES: Facts = Facts {
 
 pub const HALF_OPEN: Facts = Facts {
     name: "half-open",
-    about: "end connections for the accepting side only, while the other side goes on sending; reset them at the heal",
+    about: "close connections on the accepting side only, while the other side keeps sending; then reset them",
     style: (Family::Cut, Hatch::Level),
     ..ON_LINKS
 };
 
 pub const HANDOVER: Facts = Facts {
     name: "handover",
-    about: "let one majority replace another again and again; the nodes that belong to both restart in between",
+    about: "switch repeatedly between two majorities, and restart the nodes that belong to both at each switch",
     style: (Family::Cut, Hatch::Boxes),
     power: Power::AsKill,
     needs: Capability::Links,
@@ -298,7 +298,7 @@ pub const HANDOVER: Facts = Facts {
 
 pub const HEALTHY_CORE: Facts = Facts {
     name: "healthy-core",
-    about: "leave a quorum healthy, and let the others half work for many failover times; it comes after all other faults",
+    about: "keep a quorum healthy while the other nodes have gray failures for many failover times; runs after all other faults",
     style: (Family::Cut, Hatch::Double),
     power: Power::AsKill,
     needs: Capability::Links,
@@ -313,14 +313,14 @@ pub const HEALTHY_CORE: Facts = Facts {
 
 pub const HOLD: Facts = Facts {
     name: "hold",
-    about: "hold messages back without losing any; at the heal release them gradually, in order on each link",
+    about: "hold messages back without losing any, and then release them gradually and in order",
     style: (Family::Disturbed, Hatch::Falling),
     ..ON_LINKS
 };
 
 pub const KILL: Facts = Facts {
     name: "kill",
-    about: "SIGKILL one, some or all nodes, as a power loss or as a crash of the process; they restart at once, after a while or at the heal",
+    about: "SIGKILL one, some or all nodes, as a power loss or as a process crash (--crash-model), and restart them",
     style: (Family::Down, Hatch::Plain),
     power: Power::AsKill,
     ..ENDING
@@ -335,7 +335,7 @@ pub const LATENCY: Facts = Facts {
 
 pub const LINK_SCENARIO: Facts = Facts {
     name: "link-scenario",
-    about: "lead any cluster step by step into a hard case, such as late messages of a replaced leader; a connected majority must serve",
+    about: "run a scripted sequence of faults on any cluster, such as delayed messages from a deposed leader",
     style: (Family::Cut, Hatch::Grid),
     power: Power::AsKill,
     needs: Capability::Links,
@@ -352,7 +352,7 @@ pub const LINK_SCENARIO: Facts = Facts {
 
 pub const LOSS: Facts = Facts {
     name: "loss",
-    about: "drop single messages of one, some or all nodes without breaking connections",
+    about: "drop individual messages of one, some or all nodes without breaking connections",
     style: (Family::Disturbed, Hatch::Dots),
     needs: Capability::Frames,
     ..ON_LINKS
@@ -360,7 +360,7 @@ pub const LOSS: Facts = Facts {
 
 pub const MEMBERSHIP: Facts = Facts {
     name: "membership",
-    about: "remove voters, demote them to learners, or replace the whole set, often with the leader; all vote again at the heal",
+    about: "remove voters, demote them to learners, or replace all voters, often including the leader; then restore the membership",
     style: (Family::Members, Hatch::Double),
     needs: Capability::Membership,
     changes_members: true,
@@ -372,7 +372,7 @@ pub const MEMBERSHIP: Facts = Facts {
 
 pub const MEMORY: Facts = Facts {
     name: "memory",
-    about: "limit the memory of one or some nodes to what they use and a little (RLIMIT_DATA) while clients send large requests; restart those that stop at the heal",
+    about: "limit the memory of one or some nodes to just above their current use (RLIMIT_DATA) while clients send large requests",
     errors: &[
         "enomem",
         "cannot allocate memory",
@@ -390,7 +390,7 @@ pub const MEMORY: Facts = Facts {
 
 pub const MESSAGES: Facts = Facts {
     name: "messages",
-    about: "drop, delay or double messages of some kinds only, such as votes' answers, appends or a snapshot's last piece",
+    about: "drop, delay or duplicate only some types of Raft messages, such as vote replies, appends or a snapshot's last chunk",
     style: (Family::Disturbed, Hatch::Grid),
     needs: Capability::Frames,
     ..ON_LINKS
@@ -398,7 +398,7 @@ pub const MESSAGES: Facts = Facts {
 
 pub const PARTITION: Facts = Facts {
     name: "partition",
-    about: "cut links, as a black hole or by resets: around the leader, all primaries or one node, halves, a third, a ring of majorities, a bridge, one way, the leader with one follower, between services",
+    about: "partition the network by dropping packets or resetting connections: isolated leader, halves, ring, bridge, one-way and more",
     style: (Family::Cut, Hatch::Plain),
     needs: Capability::Links,
     without_effect: Some("nothing was sent over the links that it cut"),
@@ -419,7 +419,7 @@ pub const PAUSE: Facts = Facts {
 
 pub const POWER_LOSS: Facts = Facts {
     name: "power-loss",
-    about: "SIGKILL one, some or all nodes, and take what they had not synced: all of it, a random part, or all after a torn write",
+    about: "SIGKILL one, some or all nodes, and discard their unsynced writes: all, a random subset, or those after a torn write",
     style: (Family::Down, Hatch::Crossed),
     power: Power::Lost,
     needs: Capability::Disk,
@@ -436,7 +436,7 @@ pub const REORDER: Facts = Facts {
 
 pub const REQUEST_POINT: Facts = Facts {
     name: "request-point",
-    about: "fail one HTTP request: refuse it, hide or lose its reply, apply it late, or let its caller hang up or die; rare kinds of requests come first",
+    about: "fail one HTTP request: refuse it, lose its reply, apply it late, or disconnect or kill its caller; prefers rare requests",
     style: (Family::Disturbed, Hatch::Tees),
     needs: Capability::Requests,
     without_effect: Some("no such request came while it waited"),
@@ -445,7 +445,7 @@ pub const REQUEST_POINT: Facts = Facts {
 
 pub const RESET: Facts = Facts {
     name: "reset",
-    about: "reset all connections of one, some or all nodes again and again; new ones work",
+    about: "repeatedly reset all connections of one, some or all nodes; new connections still work",
     style: (Family::Cut, Hatch::Crossed),
     needs: Capability::Links,
     least_nodes: WITH_LINKS,
@@ -454,7 +454,7 @@ pub const RESET: Facts = Facts {
 
 pub const ROLLING_RESTART: Facts = Facts {
     name: "rolling-restart",
-    about: "restart one node after the other, as an upgrade does, each after the previous one answers; with other flags if asked",
+    about: "restart the nodes one by one, as an upgrade does, optionally with other flags",
     style: (Family::Down, Hatch::Rising),
     needs: Capability::Signals,
     ends_nodes: true,
@@ -463,7 +463,7 @@ pub const ROLLING_RESTART: Facts = Facts {
 
 pub const SCENARIO: Facts = Facts {
     name: "scenario",
-    about: "steer the cluster message by message into a hard case of consensus, such as a split vote",
+    about: "control individual Raft messages to force a hard case, such as a split vote",
     style: (Family::Cut, Hatch::Rising),
     power: Power::AsKill,
     needs: Capability::Frames,
@@ -477,7 +477,7 @@ pub const SCENARIO: Facts = Facts {
 
 pub const SLOW_CPU: Facts = Facts {
     name: "slow-cpu",
-    about: "let one, some or all nodes run for a share of the time only, by stopping them many times a second",
+    about: "throttle one, some or all nodes by pausing them many times a second",
     style: (Family::Halted, Hatch::Dots),
     needs: Capability::Signals,
     without_effect: Some(NOT_RUNNING),
@@ -486,7 +486,7 @@ pub const SLOW_CPU: Facts = Facts {
 
 pub const SWIZZLE: Facts = Facts {
     name: "swizzle",
-    about: "cut off, stop or kill nodes one by one, then bring them back in another order",
+    about: "partition, pause or kill nodes one by one, and then bring them back in another order",
     style: (Family::Cut, Hatch::Zigzag),
     needs: Capability::Links,
     least_nodes: (2, "in a cluster of one node there is no order to change"),
@@ -496,7 +496,7 @@ pub const SWIZZLE: Facts = Facts {
 
 pub const SYNC_ERROR: Facts = Facts {
     name: "sync-error",
-    about: "fail one sync (fsync, fdatasync) of one or some nodes with EIO and lose its data; the nodes must stop, and restart at once, after a while or at the heal",
+    about: "fail one fsync or fdatasync with EIO and discard its data; the node must stop, and is then restarted",
     errors: IO_ERRORS,
     style: (Family::Resource, Hatch::Level),
     power: Power::AsKill,
@@ -507,14 +507,14 @@ pub const SYNC_ERROR: Facts = Facts {
 
 pub const TERM: Facts = Facts {
     name: "term",
-    about: "SIGTERM one, some or all nodes, which must shut down within 5 s; they restart at once, after a while or at the heal",
+    about: "SIGTERM one, some or all nodes, which must shut down within 5 s, and restart them",
     style: (Family::Down, Hatch::Level),
     ..ENDING
 };
 
 pub const WIPE: Facts = Facts {
     name: "wipe",
-    about: "SIGKILL a node and start it with a new disk, as after a repair; a database that lets it vote at once can lose acknowledged writes",
+    about: "SIGKILL a node and restart it with an empty disk; a database that lets the node vote at once can lose writes",
     style: (Family::Resource, Hatch::Boxes),
     needs: Capability::Disk,
     // Without a change of members, the majority that has a write may shrink to a minority.

@@ -25,13 +25,13 @@ pub enum Load {
 /// Flags of `ordeal bench`.
 #[derive(Clone, Debug, Args)]
 pub struct BenchArgs {
-    /// Compare the node with etcd, or with another build of it in this file.
+    /// What to compare the built-in store with: etcd, or the path of another build of the store.
     #[arg(long, default_value = "etcd", value_name = "etcd|FILE")]
     pub against: PathBuf,
-    /// The node's binary [default: built from this workspace for speed, or found next to the harness].
+    /// The built-in store's binary [default: an optimized build from this checkout, or the file beside ordeal].
     #[arg(long, value_name = "FILE")]
     pub binary: Option<PathBuf>,
-    /// Loads to measure, separated by commas.
+    /// Kinds of load to measure, separated by commas.
     #[arg(
         long,
         default_value = "put,read,stale,mix",
@@ -39,19 +39,21 @@ pub struct BenchArgs {
         value_delimiter = ','
     )]
     pub load: Vec<Load>,
-    /// Numbers of clients, separated by commas.
+    /// Numbers of concurrent clients to measure with, separated by commas.
     #[arg(long, default_value = "1,16,64,256", value_name = "NUMBERS", value_delimiter = ',', value_parser = whole::<usize>(1, 1000))]
     pub clients: Vec<usize>,
-    /// Maximum number of etcd clients that share a connection. Each client of node has its own connection.
+    /// Maximum number of etcd clients that share a connection. Each client of the built-in store has its own
+    /// connection.
     #[arg(long, default_value = "8", value_name = "N", value_parser = whole::<usize>(1, 100))]
     pub per_connection: usize,
-    /// Number of times that each load runs on each cluster, in turn.
+    /// Number of times that each measurement is repeated. The two clusters take turns.
     #[arg(long, default_value = "5", value_parser = whole::<usize>(1, 1000))]
     pub rounds: usize,
-    /// Time for which each load runs.
+    /// Duration of each measurement.
     #[arg(long, default_value = "1", value_name = "TIME", value_parser = time(0.1, 3600.0))]
     pub time: Duration,
-    /// Size in MB of the state from which the node then takes a snapshot; 0 leaves this part out.
+    /// Also fill the built-in store with this many megabytes, and measure writes while the store takes a snapshot. 0
+    /// skips this measurement.
     #[arg(long, default_value = "58", value_name = "MB", value_parser = whole::<usize>(0, 1000))]
     pub state: usize,
     /// Directory for the results.

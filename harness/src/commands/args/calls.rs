@@ -16,17 +16,17 @@ const USUAL_AT_ONCE: u8 = 4;
 /// Flags about commands.
 #[derive(Clone, Debug, Default, Args)]
 pub struct CallArgs {
-    /// Set of test commands (template) to run, if the system has several [default: chosen by the seed].
+    /// Which directory of test commands (template) to run, if the system has several [default: picked at random].
     #[arg(long, value_name = "NAME", hide_short_help = true)]
     pub template: Option<String>,
     /// Skip the test command with this file name. May be repeated.
     #[arg(long = "skip-command", value_name = "NAME", hide_short_help = true)]
     pub skipped: Vec<String>,
-    /// Number of parallel_driver_ commands that run at the same time [default: 4, or --concurrency if there is no
+    /// Number of parallel_driver_* commands that run concurrently [default: 4, or --concurrency if the system has no
     /// client].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u8>(1, MOST_AT_ONCE.into()), hide_short_help = true)]
     pub drivers: Option<u8>,
-    /// Allow all faults, including those of a swarm, to kill these services although they run the test commands.
+    /// Allow faults to kill these services. By default, faults do not kill the containers in which test commands run.
     #[arg(
         long,
         value_name = "SERVICES",

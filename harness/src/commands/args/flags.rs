@@ -20,36 +20,33 @@ pub const BUDGET: [f64; 2] = [10.0, 30.0 * 86_400.0];
 
 const TESTED: &str = "What is tested";
 const CLIENTS: &str = "What clients do";
+const COMMANDS: &str = "Your own test commands";
 const FAULTS: &str = "Faults";
 const JUDGED: &str = "Checks";
 const RUNS: &str = "Output and isolation";
-const STORE: &str = "Only for the built-in store";
+pub(super) const BUILT_IN: &str = "Only for the built-in systems, or for developing Ordeal";
 
 /// The flags of a run. `run -h` shows those that most runs need.
 #[derive(Debug, Args)]
 pub struct RunArgs {
-    /// The system under test: a name (`ordeal list systems`), a Compose file or a system file. Append :VARIANT to
-    /// choose a variant.
+    /// The database under test: a name from `ordeal list systems`, a Compose file, or a system file (a TOML file that
+    /// describes your database). Append :VARIANT to choose one of the file's variants.
     #[arg(long, default_value = "node", help_heading = TESTED)]
     pub system: String,
-    /// Size of the cluster, 1 to 9.
+    /// Number of nodes, 1 to 9.
     #[arg(long, default_value = "5", allow_negative_numbers = true, value_parser = whole::<u16>(1, 9), help_heading = TESTED)]
     pub nodes: u16,
-    /// The system's binary or image [default: built from this workspace, or found next to the harness].
+    /// The database's binary or image [default: the program that the system file names; for node, a build from this
+    /// checkout or the file beside ordeal].
     #[arg(long, value_name = "FILE", help_heading = TESTED)]
     pub binary: Option<PathBuf>,
     /// Do a rolling upgrade to this binary or image, while clients work and faults are injected.
     #[arg(long, value_name = "FILE", hide_short_help = true, help_heading = TESTED)]
     pub upgrade_to: Option<PathBuf>,
-    /// Services of a system file to which --nodes, --binary, --upgrade-to and --node-flag apply [default: the service
-    /// that clients talk to].
+    /// If the system file has several services (kinds of nodes), the services to which --nodes, --binary, --upgrade-to
+    /// and --node-flag apply [default: the service that clients talk to].
     #[arg(long, value_name = "NAMES", value_delimiter = ',', hide_short_help = true, help_heading = TESTED)]
     pub service: Vec<String>,
-    /// When the leader acknowledges a write, for the systems node and postgres: majority (after the commit), sync
-    /// (after every node has the write), semi-sync (after one follower has it) or async (immediately). postgres also
-    /// has remote-apply.
-    #[arg(long, default_value = "majority", value_name = "MODE", hide_short_help = true, help_heading = TESTED)]
-    pub replication: String,
     /// Pass a flag to every node, as in --node-flag=--snapshot-every=20. May be repeated.
     #[arg(
         long = "node-flag",
@@ -59,7 +56,7 @@ pub struct RunArgs {
         help_heading = TESTED
     )]
     pub node_flags: Vec<String>,
-    /// Change a value in the table `settings` of the system file. May be repeated.
+    /// Override a value in the system file's [settings] table. May be repeated.
     #[arg(long = "setting", value_name = "NAME=VALUE", hide_short_help = true, help_heading = TESTED)]
     pub settings: Vec<String>,
     #[command(flatten, next_help_heading = TESTED)]
@@ -68,10 +65,10 @@ pub struct RunArgs {
     #[command(flatten, next_help_heading = TESTED)]
     /// Time limits.
     pub limits: LimitArgs,
-    /// Operations of the clients (`ordeal list workloads`).
+    /// The operations that clients perform, and the checks of their history (`ordeal list workloads`).
     #[arg(long, default_value = "register", help_heading = CLIENTS)]
     pub workload: String,
-    /// How long clients work and faults act: seconds, or a time such as 90s, 5m or 1h30m.
+    /// Duration of the workload and the faults: seconds, or a time such as 90s, 5m or 1h30m.
     #[arg(long, default_value = "60", value_name = "TIME", allow_negative_numbers = true, value_parser = time(1.0, 86_400.0), help_heading = CLIENTS)]
     pub time: Duration,
     /// Number of concurrent clients [default: three for each node].
@@ -86,45 +83,47 @@ pub struct RunArgs {
     #[command(flatten, next_help_heading = CLIENTS)]
     /// The load on the database.
     pub load: LoadArgs,
-    /// Flags about commands.
-    #[command(flatten)]
-    pub calls: super::calls::CallArgs,
-    /// Seed of the load and faults [default: random].
+    /// Seed for the random choices of the workload and the nemesis [default: random].
     #[arg(long, allow_negative_numbers = true, value_parser = whole::<u64>(0, u64::MAX), help_heading = CLIENTS)]
     pub seed: Option<u64>,
-    /// Faults to inject, separated by commas, or none. Each is NAME[:SETTING=VALUE…], such as
-    /// kill:leader:restart=5-400ms (`ordeal list faults`). `swarm` does many short runs, each with random faults,
-    /// cluster size and load (docs/reference/swarm.md).
+    /// Flags about commands.
+    #[command(flatten, next_help_heading = COMMANDS)]
+    pub calls: super::calls::CallArgs,
+    /// Faults to inject, separated by commas (`ordeal list faults`), or `none`. A fault can have settings, as in
+    /// kill:leader:restart=5-400ms. The value `swarm` splits --time into many short runs, and picks the faults, cluster
+    /// size and workload of each run at random (docs/reference/swarm.md).
     #[arg(long, default_value = "partition", value_name = "FAULTS", help_heading = FAULTS)]
     pub nemesis: String,
-    /// Time scale of faults: each fault, and each gap between faults, lasts 0.2 to 1.6 times this long [default: 1s;
-    /// with --cadence fast 250ms].
+    /// Time scale of the nemesis: each fault, and each wait before the next fault, lasts 0.2 to 1.6 times this long
+    /// [default: 1s; 250ms with --cadence fast].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(0.05, 600.0), help_heading = FAULTS)]
     pub interval: Option<Duration>,
     /// How aggressive the nemesis is: classic (at most two faults at a time), fast (at most four shorter faults, which
     /// often target the leader) or aimed (like fast, but faults also target the most and least up-to-date followers,
-    /// and follow elections).
+    /// and are injected right after elections).
     #[arg(long, default_value = "classic", value_name = "WHICH", hide_short_help = true, help_heading = FAULTS)]
     pub cadence: String,
-    /// Length of each of the short runs (episodes) into which --nemesis swarm divides --time [default: fitted to the
-    /// database; 8s for node].
+    /// Duration of each short run (episode) of --nemesis swarm [default: chosen from measurements of the database; 8s
+    /// for node].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(1.0, 86_400.0), hide_short_help = true, help_heading = FAULTS)]
     pub episode: Option<Duration>,
     /// Number of concurrent episodes of --nemesis swarm [default: as many as CPU and memory allow].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u16>(1, 64), hide_short_help = true, help_heading = FAULTS)]
     pub jobs: Option<u16>,
-    /// Do not record which functions the episodes of --nemesis swarm reach.
+    /// Do not measure code coverage during --nemesis swarm.
     #[arg(long, hide_short_help = true, help_heading = FAULTS)]
     pub no_coverage: bool,
-    /// Instead of random faults, inject those of a schedule: a TOML file that lists faults with their times, or the
-    /// name of a schedule that comes with Ordeal (`ordeal list schedules`; --interval scales its times).
+    /// Inject faults from a schedule instead of at random. Give a TOML file that lists faults with their times, or a
+    /// name from `ordeal list schedules`. --interval scales the times of a named schedule.
     #[arg(long, value_name = "FILE|NAME", hide_short_help = true, help_heading = FAULTS)]
     pub schedule: Option<PathBuf>,
-    /// Repeat the plan of an earlier run, with the same faults on the same nodes at the same times. Flags that would
-    /// change the plan are refused. The directory of a finding is repeated until it fails or is shown to be gone.
+    /// Repeat the run in this directory, with the same faults on the same nodes at the same times. Flags that would
+    /// change the run are refused. Given the directory of a finding (a bug that a swarm or campaign found), Ordeal
+    /// repeats its run until the bug occurs again, or until enough runs have passed to call the bug gone.
     #[arg(long, value_name = "RUN", help_heading = FAULTS)]
     pub replay: Option<PathBuf>,
-    /// With --replay: the program has changed, even if Ordeal sees no changed file, so a finding can be gone.
+    /// With --replay of a finding: assume that the database was changed. Without this flag, Ordeal reports a bug as
+    /// gone only if it sees that a file of the database or its test has changed.
     #[arg(long, requires = "replay", hide_short_help = true, help_heading = FAULTS)]
     pub assume_changed: bool,
     /// Maximum number of nodes that faults may take down at once [default: a single fault may take down all its
@@ -138,64 +137,64 @@ pub struct RunArgs {
     /// [default: power-loss where the system supports it, as node does].
     #[arg(long, alias = "kill-means", value_name = "WHAT", hide_short_help = true, help_heading = FAULTS)]
     pub crash_model: Option<String>,
-    /// File system whose behaviour at a power loss Ordeal imitates: journaled (creations, renames and removals stay in
-    /// order, and unsynced data may be lost), ext4 (with its default options) or posix (a creation, rename or removal
-    /// is durable only after an fsync of its directory).
+    /// File system that Ordeal imitates at a power loss: journaled (creations, renames and removals stay in order, and
+    /// unsynced data may be lost), ext4 (with its default options) or posix (a creation, rename or removal is durable
+    /// only after an fsync of its directory).
     #[arg(long, value_name = "FS", default_value = "journaled", hide_short_help = true, help_heading = FAULTS)]
     pub disk_model: String,
-    /// Record the disks, and after the run restart the database on the files that a kill or a power loss could have left.
+    /// Also test crash recovery at many points of the run: record all disk I/O, compute the files that a kill or a
+    /// power loss could have left (crash states), and restart the database on those files.
     #[arg(long, help_heading = FAULTS)]
     pub crash_states: bool,
-    /// Leave crash states out of a swarm.
+    /// Do not test crash states during --nemesis swarm.
     #[arg(long, conflicts_with = "crash_states", hide_short_help = true, help_heading = FAULTS)]
     pub no_crash_states: bool,
     /// Restart a node shortly after it crashes, as a service manager does. The crash still fails the run.
     #[arg(long, hide_short_help = true, help_heading = FAULTS)]
     pub restart_crashed: bool,
-    /// At each restart of a node, pick new values for these flags and settings from the system file's `vary`, as in
-    /// --vary-at-restart=--cache,threads.
+    /// At each restart of a node, pick new values for these flags and settings at random from the system file's [vary]
+    /// table, as in --vary-at-restart=--cache,threads.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', hide_short_help = true, help_heading = FAULTS)]
     pub vary_at_restart: Vec<String>,
-    /// Require only one kind of fault to have an effect instead of every kind, as an episode of the swarm does. Needs
-    /// --cadence aimed or a named schedule.
-    #[arg(long, hide_short_help = true, help_heading = FAULTS)]
-    pub any_effect: bool,
-    /// Count every lost acknowledged write as a violation, even if the replication mode or a promise allows the loss.
+    /// Count every lost acknowledged write as a violation, even if the system file's [promises] or --replication allow
+    /// the loss.
     #[arg(long, hide_short_help = true, help_heading = JUDGED)]
     pub strict: bool,
     /// Stop the run as soon as a violation is certain or a node crashes.
     #[arg(long, hide_short_help = true, help_heading = JUDGED)]
     pub stop_on_violation: bool,
-    /// Exit code of an interrupted run: verdict (the code of its verdict so far), or unknown (2, unless the run is
-    /// already invalid).
-    #[arg(long, default_value = "verdict", value_name = "WHAT", hide_short_help = true, help_heading = JUDGED)]
+    /// Exit code of an interrupted run: verdict (the code for the history that was recorded so far) or unknown (2,
+    /// unless the run is already invalid).
+    #[arg(long, default_value = "verdict", value_name = "WHAT", hide_possible_values = true, hide_short_help = true, help_heading = JUDGED)]
     pub interrupted_is: InterruptedIs,
     /// JSON file with service level objectives that the run must meet: longest_outage_ms, outage_percent, p99_ms,
     /// recovery_ms.
     #[arg(long, value_name = "FILE", hide_short_help = true, help_heading = JUDGED)]
     pub slo: Option<PathBuf>,
-    /// Run the plan N times, each with the faults of the first run, and count the verdicts.
+    /// Repeat the test N times, each time with the faults of the first run, and count the verdicts.
     #[arg(long, default_value = "1", value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 10_000), hide_short_help = true, help_heading = RUNS)]
     pub repeat: u32,
-    /// How network faults are injected: proxies, packets (works with any system, but needs the sandbox) or none
-    /// [default: proxies; for a system file packets, where the sandbox works].
+    /// How network faults are injected: proxies (TCP proxies between the nodes), packets (a virtual switch, which works
+    /// with any database but needs the sandbox) or none [default: packets for a system file if the sandbox works;
+    /// otherwise proxies].
     #[arg(long, value_name = "WHAT", hide_short_help = true, help_heading = RUNS)]
     pub links: Option<String>,
-    /// Run in private Linux namespaces, so that no process is left behind: auto (where possible), on (refuse to run
-    /// without them) or off.
+    /// Whether to run the nodes in private Linux namespaces (the sandbox), which disk faults and --links packets need:
+    /// auto (where possible), on (refuse to run without the sandbox) or off.
     #[arg(long, alias = "box", default_value = "auto", value_name = "WHEN", hide_short_help = true, help_heading = RUNS)]
     pub sandbox: String,
-    /// Directory in which each run gets a directory of its own.
+    /// Directory for the results. Each run gets a subdirectory.
     #[arg(long, default_value = "results", value_name = "DIRECTORY", help_heading = RUNS)]
     pub out: PathBuf,
-    /// Which files a run keeps: all; failed (a valid run deletes its nodes' data and event logs); or figures (a valid
-    /// run keeps only its plan, verdict and report) [default: all; failed with --repeat and in `modes`].
-    #[arg(long, value_name = "WHAT", hide_short_help = true, help_heading = RUNS)]
+    /// Which files to keep after a valid run: all, failed (delete the nodes' data and event logs) or figures (keep only
+    /// the plan, the verdict and the report). Other runs keep all files [default: all; failed with --repeat, the swarm
+    /// and `ordeal modes`].
+    #[arg(long, value_name = "WHAT", hide_possible_values = true, hide_short_help = true, help_heading = RUNS)]
     pub keep: Option<Keep>,
     /// Print only the verdict.
     #[arg(long, help_heading = RUNS)]
     pub quiet: bool,
-    /// Print a debug log, and keep it in the run's directory: commands, probes, requests and answers.
+    /// Print a debug log of commands, health probes, requests and replies, and save the log in the run's directory.
     #[arg(short, long, help_heading = RUNS)]
     pub verbose: bool,
     /// Print progress and verdict as JSON, one object per line.
@@ -207,15 +206,31 @@ pub struct RunArgs {
     #[command(flatten, next_help_heading = RUNS)]
     /// Output for a CI system.
     pub ci: CiArgs,
-    /// Also serve a live view of the run, for browsers on this machine.
+    /// Show the run's progress on a web page, which only this machine can open.
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "127.0.0.1:0", require_equals = true, value_parser = address, help_heading = RUNS)]
     pub live: Option<SocketAddr>,
-    /// Plant bugs in the nodes, separated by commas (`ordeal list bugs`).
-    #[arg(long, value_name = "NAMES", help_heading = STORE)]
+    /// Enable these deliberate bugs in the system node, separated by commas (`ordeal list bugs`).
+    #[arg(long, value_name = "NAMES", help_heading = BUILT_IN)]
     pub bug: Option<String>,
-    /// Do not record events inside the nodes; check only what clients saw.
-    #[arg(long, hide_short_help = true, help_heading = STORE)]
+    /// Do not record the internal events of the system node; check only what clients saw.
+    #[arg(long, hide_short_help = true, help_heading = BUILT_IN)]
     pub no_events: bool,
+    /// When the leader of the systems node and postgres acknowledges a write: majority (after a majority has the
+    /// write), sync (after every node has the write), semi-sync (after one follower has the write) or async
+    /// (immediately). postgres also has remote-apply.
+    #[arg(long, default_value = "majority", value_name = "MODE", hide_short_help = true, help_heading = BUILT_IN)]
+    pub replication: String,
+    /// Which nodes of the system postgres serve read-only transactions: primary or any.
+    #[arg(long, default_value = "primary", value_name = "NODES", hide_short_help = true, help_heading = BUILT_IN)]
+    pub read_from: String,
+    /// Allow a valid verdict if at least one kind of fault had an effect. Normally every kind must have an effect. The
+    /// swarm sets this flag for its runs. Needs --cadence aimed or a named schedule.
+    #[arg(long, hide_short_help = true, help_heading = BUILT_IN)]
+    pub any_effect: bool,
+    /// After the cluster has recovered, run the clients for one second without a rate limit, and print the throughput.
+    /// The swarm sets this flag to choose the rates of its runs.
+    #[arg(long, hide_short_help = true, help_heading = BUILT_IN)]
+    pub measure_peak: bool,
 }
 
 /// Exit code of an interrupted run.
@@ -231,7 +246,7 @@ pub enum InterruptedIs {
 /// Flags of `ordeal table`.
 #[derive(Clone, Debug, Args)]
 pub struct TableArgs {
-    /// The systems under test, separated by commas: names, Compose files or system files.
+    /// The databases under test, separated by commas: names, Compose files or system files.
     #[arg(
         long,
         default_value = "node",
@@ -239,25 +254,25 @@ pub struct TableArgs {
         value_delimiter = ','
     )]
     pub system: Vec<String>,
-    /// Only these faults, separated by commas [default: all].
+    /// Test only these faults, separated by commas [default: all].
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     pub nemesis: Vec<String>,
-    /// How long each run lasts: seconds, or a time such as 90s or 5m.
+    /// Duration of each run: seconds, or a time such as 90s or 5m.
     #[arg(long, default_value = "15", value_name = "TIME", allow_negative_numbers = true, value_parser = time(1.0, 86_400.0))]
     pub time: Duration,
-    /// Size of the cluster.
+    /// Number of nodes.
     #[arg(long, default_value = "3", allow_negative_numbers = true, value_parser = whole::<u16>(1, 9))]
     pub nodes: u16,
-    /// Operations a second.
+    /// Maximum operations per second over all clients.
     #[arg(long, default_value = "300", allow_negative_numbers = true, value_parser = rate)]
     pub rate: f64,
     /// How network faults are injected: proxies, packets or none [default: as for a run].
     #[arg(long, value_name = "WAY")]
     pub links: Option<String>,
-    /// Number of runs at the same time.
+    /// Number of concurrent runs.
     #[arg(long, default_value = "1", allow_negative_numbers = true, value_parser = whole::<u16>(1, 64))]
     pub jobs: u16,
-    /// The system's binary.
+    /// The database's binary.
     #[arg(long, value_name = "FILE")]
     pub binary: Option<PathBuf>,
     /// Directory for the runs, which are sorted by system and fault.
@@ -266,7 +281,7 @@ pub struct TableArgs {
     /// Start again from the beginning, instead of resuming an interrupted table.
     #[arg(long)]
     pub fresh: bool,
-    /// Run in private namespaces: auto, on or off.
+    /// Whether to run the nodes in private Linux namespaces: auto, on or off.
     #[arg(long, alias = "box", default_value = "auto", value_name = "WHEN")]
     pub sandbox: String,
 }
@@ -277,26 +292,28 @@ pub struct CampaignArgs {
     /// Campaign file, which says what is tested and for how long (docs/reference/campaigns.md).
     #[arg(required_unless_present = "preset", conflicts_with = "preset")]
     pub file: Option<PathBuf>,
-    /// Instead of a campaign file, use a preset that runs the swarm for ten minutes, two hours or twelve hours.
+    /// Run the swarm with a preset budget, instead of giving a campaign file.
     #[arg(long, value_name = "NAME")]
     pub preset: Option<Preset>,
-    /// Test these systems instead of the campaign's own, separated by commas: names, Compose files or system files.
+    /// Test these databases instead of those in the campaign file, separated by commas: names, Compose files or system
+    /// files.
     #[arg(long, value_name = "SYSTEMS", value_delimiter = ',')]
     pub system: Vec<String>,
-    /// The system's binary or image.
+    /// The database's binary or image.
     #[arg(long, value_name = "FILE")]
     pub binary: Option<String>,
-    /// Time limit of the whole command, such as 90m or 2h [default: as in the file; if it has none, there is no limit].
+    /// Time limit of the whole campaign, such as 90m or 2h [default: the budget of the preset or the campaign file;
+    /// otherwise no limit].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(BUDGET[0], BUDGET[1]))]
     pub budget: Option<Duration>,
-    /// Number of runs at the same time [default: as many as CPU and memory allow].
+    /// Number of concurrent runs [default: as many as CPU and memory allow].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u16>(1, 64))]
     pub jobs: Option<u16>,
     /// Do only one shard of the runs, such as 2/3 on the second of three machines (`ordeal merge` joins the shards).
     #[arg(long, value_name = "I/N", allow_negative_numbers = true)]
     pub shard: Option<Shard>,
-    /// Which files each run keeps: all; failed (a valid run deletes its nodes' data and event logs); or figures (a
-    /// valid run keeps only its plan, verdict and report).
+    /// Which files to keep after a valid run: all, failed (delete the nodes' data and event logs) or figures (keep only
+    /// the plan, the verdict and the report).
     #[arg(
         long,
         value_name = "WHAT",
@@ -304,20 +321,21 @@ pub struct CampaignArgs {
         hide_possible_values = true
     )]
     pub keep: Keep,
-    /// Size limit of the campaign's directory in megabytes. To stay below it, the campaign deletes files of its own
-    /// runs, unless --keep is all.
+    /// Size limit of the campaign's directory in megabytes. To stay below the limit, the campaign deletes files of its
+    /// own runs, unless --keep is all.
     #[arg(long, value_name = "MB", default_value_t = DISK_LIMIT_MB, allow_negative_numbers = true, value_parser = whole::<u64>(1, 100_000_000))]
     pub disk_limit: u64,
     /// Directory for the runs and the page with all results [default: results/campaigns/NAME].
     #[arg(long, value_name = "DIRECTORY")]
     pub out: Option<PathBuf>,
-    /// Do not record which functions the runs reach.
+    /// Do not measure code coverage.
     #[arg(long)]
     pub no_coverage: bool,
     /// Start again from the beginning, instead of resuming an interrupted campaign.
     #[arg(long)]
     pub fresh: bool,
-    /// The program has changed since the last night, even if Ordeal sees no changed file, so open findings can be gone.
+    /// Assume that the database was changed since the campaign last ran. Without this flag, Ordeal reports an earlier
+    /// finding as gone only if it sees that a file of the database or its test has changed.
     #[arg(long)]
     pub assume_changed: bool,
     #[command(flatten)]
@@ -347,22 +365,24 @@ fn label(text: &str) -> Result<(String, String), String> {
 /// Output for a CI system.
 #[derive(Clone, Debug, Default, Args)]
 pub struct CiArgs {
-    /// Write the result of each check to this file, in the XML format of JUnit.
+    /// Write the result of each check to this file, as JUnit XML.
     #[arg(long, value_name = "FILE", hide_short_help = true)]
     pub junit: Option<PathBuf>,
-    /// Print annotations for GitHub Actions, and add a summary to the page of the job.
+    /// Print annotations for GitHub Actions, and write a job summary.
     #[arg(long, hide_short_help = true)]
     pub github: bool,
-    /// File of known failures, which do not fail the job. A campaign NAME.toml reads NAME.known.toml by default.
+    /// TOML file that lists known failures, which then do not affect the exit code. A campaign NAME.toml reads
+    /// NAME.known.toml by default.
     #[arg(long, value_name = "FILE", hide_short_help = true)]
     pub known: Option<PathBuf>,
-    /// Copy the reports of the worst runs into this directory, with a page that lists all runs.
+    /// Copy the reports of the runs with the most severe results into this directory, for upload as a CI artifact, and
+    /// add a page that lists all runs.
     #[arg(long, value_name = "DIRECTORY", hide_short_help = true)]
     pub artifacts: Option<PathBuf>,
     /// Size limit of the --artifacts directory in megabytes.
     #[arg(long, value_name = "MB", default_value = "100", allow_negative_numbers = true, value_parser = whole::<u64>(1, 1_000_000), hide_short_help = true)]
     pub artifacts_limit: u64,
-    /// What an unknown result counts as: unknown (exit code 2), or ok (0) for machines that are often too busy.
+    /// Exit code for the verdict unknown: unknown (2), or ok (0), which suits CI machines that are often overloaded.
     #[arg(
         long,
         value_name = "WHAT",
@@ -371,7 +391,7 @@ pub struct CiArgs {
         hide_short_help = true
     )]
     pub unknown_is: UnknownIs,
-    /// Exit with code 2 if an assertion of the kind sometimes, reachable or always was never satisfied in any run.
+    /// Exit with code 2 if one of your `sometimes`, `reachable` or `always` assertions was not satisfied in any run.
     #[arg(long, hide_short_help = true)]
     pub fail_unreached: bool,
 }
@@ -389,18 +409,18 @@ pub enum UnknownIs {
 /// Campaign that comes with Ordeal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Preset {
-    /// A quick look at a change
+    /// Ten minutes
     PullRequest,
-    /// The swarm for two hours
+    /// Two hours
     Nightly,
-    /// Long runs
+    /// Twelve hours, with longer runs
     Soak,
 }
 
 /// Flags of `ordeal merge`.
 #[derive(Clone, Debug, Args)]
 pub struct MergeArgs {
-    /// Directories of the shards.
+    /// The output directories of the shards.
     #[arg(required = true, value_name = "DIRECTORY")]
     pub parts: Vec<PathBuf>,
     /// New directory for all runs and the page with their results.
@@ -414,33 +434,34 @@ pub struct MergeArgs {
 /// Flags of `ordeal recall`.
 #[derive(Clone, Debug, Args)]
 pub struct RecallArgs {
-    /// Only these bugs, separated by commas (`ordeal list bug-names`); `none` is the healthy node [default: all bugs and
-    /// the healthy node].
+    /// Search only for these bugs, separated by commas (`ordeal list bug-names`). The name `none` tests node without a
+    /// bug, to count false alarms [default: all bugs, and none].
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub bugs: Vec<String>,
-    /// Search for the planted bugs through this system file for node, so that the swarm treats node like any other
-    /// database.
+    /// Start node through this system file, so that the swarm treats node as a black box, like any other database.
     #[arg(long, value_name = "FILE", conflicts_with = "published")]
     pub system: Option<String>,
-    /// Search for the published bugs of real databases that the files in this directory describe, such as `bugs`.
+    /// Instead of the bugs planted in node, search for the published bugs of real databases. The files in this
+    /// directory, such as `bugs`, describe those bugs.
     #[arg(long, value_name = "DIRECTORY")]
     pub published: Option<PathBuf>,
-    /// Time limit of one try to find a bug, including cluster starts and checks [default: 120s; 10m with --published].
+    /// Time limit of one attempt to find a bug, including cluster starts and checks [default: 120s; 10m with
+    /// --published].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(BUDGET[0], 86_400.0))]
     pub budget: Option<Duration>,
-    /// Number of tries at the same time. They share the machine, so each finds less.
+    /// Number of concurrent attempts. Concurrent attempts share the CPU, so each is less likely to find its bug.
     #[arg(long, default_value = "1", value_name = "N", allow_negative_numbers = true, value_parser = whole::<u16>(1, 64))]
     pub together: u16,
-    /// Number of tries for each bug.
+    /// Number of attempts for each bug.
     #[arg(long, default_value = "5", value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 1000))]
     pub tries: u32,
-    /// Number of episodes of a try at the same time [default: as many as CPU and memory allow].
+    /// Number of concurrent runs within one attempt [default: as many as CPU and memory allow].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u16>(1, 64))]
     pub jobs: Option<u16>,
-    /// Directory for the table and the runs that found something.
+    /// Directory for the table of results, and for the runs that found a bug.
     #[arg(long, default_value = "results/recall", value_name = "DIRECTORY")]
     pub out: PathBuf,
-    /// Start again from the beginning, and ignore the stored tries.
+    /// Start again from the beginning, instead of reusing the results of earlier attempts.
     #[arg(long)]
     pub fresh: bool,
 }
@@ -448,18 +469,20 @@ pub struct RecallArgs {
 /// Flags of `ordeal shrink`.
 #[derive(Clone, Debug, Args)]
 pub struct ShrinkArgs {
-    /// Directory of the run that failed, such as results/latest, or of a finding.
+    /// Directory of a failed run, such as results/latest, or of a finding.
     pub run: PathBuf,
-    /// Time for the search, such as 10m or 2h.
+    /// Time limit for shrinking and experiments, such as 10m or 2h.
     #[arg(long, default_value = "30m", value_name = "TIME", allow_negative_numbers = true, value_parser = time(BUDGET[0], BUDGET[1]))]
     pub budget: Duration,
-    /// Another build of the database [default: the build that the run used].
+    /// Use this build of the database [default: the build that the failed run used].
     #[arg(long, value_name = "FILE")]
     pub binary: Option<PathBuf>,
-    /// File of known failures. If the run has several failures, the most severe one that is not known is shrunk.
+    /// TOML file that lists known failures. If the run has several failures, Ordeal shrinks the most severe failure
+    /// that the file does not list.
     #[arg(long, value_name = "FILE")]
     pub known: Option<PathBuf>,
-    /// Directory for the smallest schedule and a run that failed with it [default: results/shrink/RUN].
+    /// Directory for the smallest schedule of faults, and for a run that failed with that schedule [default:
+    /// results/shrink/RUN].
     #[arg(long, value_name = "DIRECTORY")]
     pub out: Option<PathBuf>,
     #[command(flatten)]

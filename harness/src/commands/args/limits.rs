@@ -13,19 +13,19 @@ pub struct LimitArgs {
     /// Time that a client waits for a reply [default: as in the system file, or 1s].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(0.01, 3600.0), hide_short_help = true)]
     operation_timeout: Option<Duration>,
-    /// Time limit for the cluster to become ready [default: as in the system file, or 60s].
+    /// Time limit for the cluster to become ready after its first start [default: as in the system file, or 60s].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(1.0, 3600.0), hide_short_help = true)]
     starts_within: Option<Duration>,
     /// Time that the cluster needs to replace its leader. Half of all partitions, kills and pauses are extended by this
     /// time [default: as in the system file, or 0].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(0.0, 3600.0), hide_short_help = true)]
     fails_over_within: Option<Duration>,
-    /// Longest allowed outage while a majority of the nodes is healthy and connected [default: ten times the failover
-    /// time that the run or the swarm has measured, and at least 10s].
+    /// Fail the run if clients get no service for this long although a majority of the nodes is healthy and connected
+    /// [default: ten times the measured failover time, and at least 10s].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(1.0, 86_400.0), hide_short_help = true)]
     serves_within: Option<Duration>,
-    /// Time limit for each of your own checks, and for each test command while there are no faults [default: as in the
-    /// system file, or 4m].
+    /// Time limit for each command in the system file's [checks] table, and for each test command while no fault is
+    /// active [default: as in the system file, or 4m].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(0.1, 86_400.0), hide_short_help = true)]
     command_timeout: Option<Duration>,
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use checker::isolation::Model;
 use clap::Args;
 
-use crate::commands::args::{plan, usage};
+use crate::commands::args::{RunArgs, plan, usage};
 use console::exit::{self, Error};
 use console::values::{time, whole};
 use databases::Database;
@@ -24,40 +24,32 @@ pub struct LoadArgs {
     /// measured from the intended start, which avoids coordinated omission.
     #[arg(long, hide_short_help = true)]
     pub open_loop: bool,
-    /// How unevenly clients choose keys: the exponent of Zipf's law, 0 to 5.
+    /// Exponent of the Zipf distribution by which clients choose keys, from 0 (uniform) to 5.
     #[arg(long, default_value = "0", value_name = "EXPONENT", allow_negative_numbers = true, value_parser = skew, hide_short_help = true)]
     pub skew: f64,
     /// Percentage of operations that only read [default: depends on the workload].
     #[arg(long, value_name = "PERCENT", allow_negative_numbers = true, value_parser = whole::<u8>(0, 100), hide_short_help = true)]
     pub reads: Option<u8>,
-    /// Isolation level of transactions: read-uncommitted, read-committed, repeatable-read or serializable [default: the
-    /// database's own default; serializable for bank].
+    /// Isolation level that clients request for their transactions: read-uncommitted, read-committed, repeatable-read
+    /// or serializable [default: the database's own default; serializable for the workload bank].
     #[arg(long, value_name = "LEVEL", hide_short_help = true)]
     pub isolation: Option<String>,
     /// Check transactions against this consistency model, from read-uncommitted to strict-serializable
     /// [default: what the database documents for its isolation level].
     #[arg(long, value_name = "MODEL", value_parser = model, hide_short_help = true)]
     pub consistency_model: Option<Model>,
-    /// Nodes that serve read-only transactions, for the system postgres: primary or any.
-    #[arg(
-        long,
-        default_value = "primary",
-        value_name = "NODES",
-        hide_short_help = true
-    )]
-    pub read_from: String,
     /// Pad values and messages to this many bytes, if the client supports padding. Reads then check every byte.
     #[arg(long, value_name = "BYTES", allow_negative_numbers = true, value_parser = whole::<usize>(1, protocol::padding::LARGEST as _), hide_short_help = true)]
     pub value_size: Option<usize>,
-    /// Maximum number of steps in a transaction of the workloads append and wr [default: 4].
+    /// Maximum number of reads and writes in a transaction of the workloads append and wr [default: 4].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 100), hide_short_help = true)]
     pub txn_length: Option<u32>,
     /// Number of writes after which the workloads append and wr move on to a new key [default: 64 for append; wr keeps
     /// its keys].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 10_000), hide_short_help = true)]
     pub writes_per_key: Option<u32>,
-    /// Pause after a quarter of the steps of a transaction, for this long on average. The client must support pauses,
-    /// as the SQL clients do.
+    /// Make transactions overlap more: pause after a quarter of their reads and writes, for this long on average. The
+    /// client must support pauses, as the SQL clients do.
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(0.001, 10.0), hide_short_help = true)]
     pub txn_pause: Option<Duration>,
     /// Spread the keys of the workloads append and wr over this many tables. The client must support tables, as the SQL
@@ -67,17 +59,16 @@ pub struct LoadArgs {
     /// Move on to a new table after this many keys, if the client supports tables.
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 1_000_000), hide_short_help = true)]
     pub keys_per_table: Option<u32>,
-    /// Keep each watch open until it fails, even during faults. The client must support that, as the etcd client does.
+    /// In the workload watch, keep each watch open until it fails, even during faults. The client must support
+    /// long-lived watches, as the etcd client does.
     #[arg(long, hide_short_help = true)]
     pub open_watches: bool,
-    /// Add a light load of writes that nothing overwrites, and read them from every node at the end.
+    /// Add a light load of writes to keys that nothing overwrites, and read those keys from every node at the end, so
+    /// that no later write can hide a lost write.
     #[arg(long, hide_short_help = true)]
     pub lasting_writes: bool,
-    /// After the recovery, let the clients work for one second without a rate limit, and print their rate.
-    #[arg(long, hide_short_help = true)]
-    pub measure_peak: bool,
-    /// Preload this many keys, change some of them during the workload, and check a sample of them at the end [default:
-    /// none; a swarm picks a number].
+    /// Load this many keys before the faults begin, change some of those keys during the workload, and check a sample
+    /// at the end [default: none; the swarm picks a number].
     #[arg(long, value_name = "KEYS", allow_negative_numbers = true, value_parser = whole::<u32>(0, old_data::MOST_KEYS.into()), hide_short_help = true)]
     pub preload: Option<u32>,
     /// Pad the values of preloaded keys to this many bytes [default: 100, if the client supports padding].
@@ -110,13 +101,9 @@ pub fn choose_level(args: &mut LoadArgs, workload: &str, system: &dyn Database) 
 ///
 /// # Errors
 /// Exit code 64 if the database or another flag rules a flag out.
-pub fn of(
-    args: &LoadArgs,
-    rate: f64,
-    seed: u64,
-    system: &dyn Database,
-) -> Result<ClientLoad, Error> {
-    if args.open_loop && rate == 0.0 {
+pub fn of(run: &RunArgs, seed: u64, system: &dyn Database) -> Result<ClientLoad, Error> {
+    let args = &run.load;
+    if args.open_loop && run.rate == 0.0 {
         let text = "--open-loop needs the times at which operations begin: give a --rate above 0";
         return Err(usage(text));
     }
@@ -134,7 +121,7 @@ pub fn of(
         txn_pause_ms: args.txn_pause.map(|time| time.as_micros() as f64 / 1e3),
         open_watches: args.open_watches,
         lasting_writes: args.lasting_writes,
-        measures_peak: args.measure_peak,
+        measures_peak: run.measure_peak,
         preload: preload(args, seed, system)?,
     })
 }
@@ -185,12 +172,13 @@ fn preload(args: &LoadArgs, seed: u64, system: &dyn Database) -> Result<Option<P
 /// # Errors
 /// Exit code 64 for an unknown word, and 69 if the database has no such level.
 pub fn set_isolation(
-    args: &LoadArgs,
+    run: &RunArgs,
     system: &dyn Database,
     contract: &mut Contract,
 ) -> Result<(), Error> {
+    let args = &run.load;
     let nodes = [("primary", false), ("any", true)];
-    contract.reads_anywhere |= plan::named("--read-from", &args.read_from, &nodes)?;
+    contract.reads_anywhere |= plan::named("--read-from", &run.read_from, &nodes)?;
 
     let levels = Isolation::NAMED.map(|level| (level.name(), level));
     let level = args.isolation.as_ref().or(contract.isolation.as_ref());

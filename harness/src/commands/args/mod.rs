@@ -74,44 +74,48 @@ fn with_overview() -> clap::Command {
 /// Command that the user gave.
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
-    /// Run a test. This is the default without a command.
+    /// Run a test: start a cluster, inject faults during a workload, and check the history. This is the default
+    /// command.
     Run(Box<RunArgs>),
     /// Run a program once, and check the files that a crash at any point would have left (docs/guides/crash.md).
     #[command(
         override_usage = "ordeal crash [FLAGS] [--setup COMMAND] --check COMMAND -- PROGRAM [ARGUMENT]..."
     )]
     Crash(Box<crash::CrashArgs>),
-    /// See in a minute how a database loses writes, and how Ordeal finds that.
+    /// Watch a one-minute demonstration in which the built-in store loses writes and Ordeal detects the loss.
     Demo {
         /// Directory for the runs.
         #[arg(long, default_value = "results", value_name = "DIRECTORY")]
         out: PathBuf,
     },
-    /// Try ten commands that show what can go wrong in a database, with explanations.
+    /// Take a guided tour of ten commands, which show what can go wrong in a database.
     Tour {
         /// Directory for the runs.
         #[arg(long, default_value = "results", value_name = "DIRECTORY")]
         out: PathBuf,
     },
-    /// Check a stored run again and write its report again.
+    /// Run the checks again on the files of a stored run, and rewrite its verdict and report.
     Check {
         /// The run's directory, such as results/latest.
         run: PathBuf,
-        /// Multiply the checker's search limits by a whole number from 1 to 1000. Each unit allows 1 GB of memory.
+        /// Multiply the checker's search limits by this factor, from 1 to 1000, if the verdict was unknown because a
+        /// search gave up. The search may use about 1 GB of memory times the factor.
         #[arg(long, value_name = "FACTOR", default_value_t = USUAL_BUDGET, value_parser = search_budget, allow_negative_numbers = true)]
         search_budget: u32,
     },
-    /// Run every fault alone and print a table of the results.
+    /// Test each fault in a run of its own, and print a table of the results.
     Table(TableArgs),
-    /// Measure the speed of the built-in store beside that of etcd.
+    /// Compare the throughput and latency of the built-in store with those of etcd.
     Bench(BenchArgs),
-    /// Do many runs with new seeds, for combinations of systems, workloads and faults (docs/reference/campaigns.md).
+    /// Run many tests within a time budget, group their failures by bug, and track the bugs from one invocation to the
+    /// next. Made for CI (docs/reference/campaigns.md).
     Campaign(CampaignArgs),
-    /// Join the shards of a campaign that ran on several machines.
+    /// Merge the results of a campaign that was split over several machines with --shard.
     Merge(MergeArgs),
-    /// Measure how many planted or published bugs the swarm finds, and how soon (docs/reference/swarm.md).
+    /// Measure Ordeal itself: how many known bugs the swarm finds, and how quickly (docs/reference/swarm.md).
     Recall(RecallArgs),
-    /// Shrink a failed run, and do experiments to find the conditions and the cause of its failure.
+    /// Reduce a failed run to the fewest faults that still cause its failure, and run experiments to find what the
+    /// failure depends on.
     Shrink(ShrinkArgs),
     /// Do a run that another harness planned. It is on standard input.
     #[command(hide = true)]
@@ -120,13 +124,14 @@ pub enum UserCommand {
         #[arg(value_name = "DIRECTORY")]
         folder: PathBuf,
     },
-    /// Test a file that describes your database, step by step (docs/tutorial.md).
+    /// Check step by step that your system file or Compose file works: that the cluster starts, serves clients and
+    /// recovers from faults (docs/tutorial.md).
     CheckSystem(CheckSystemArgs),
-    /// Test what works on this machine, and name what is missing.
+    /// Show which faults and databases work on this machine, and how to enable the others.
     Doctor,
     /// Kill the processes that were left behind when Ordeal itself was killed.
     Heal,
-    /// Print a script that completes commands and flags in your shell.
+    /// Print a completion script for your shell.
     Completions {
         /// The shell.
         shell: Shell,
@@ -134,14 +139,19 @@ pub enum UserCommand {
     #[command(flatten)]
     /// A command for stored runs.
     Runs(stored_runs::Command),
-    /// Run one plan in every replication mode and compare the results in a table.
+    /// Run the same test of node or postgres once for each value of --replication, and compare the results in a table.
     Modes(Box<RunArgs>),
     /// List faults, schedules, workloads, systems or planted bugs.
     List {
-        /// `faults`, `schedules`, `workloads`, `systems` or `bugs`; for scripts `fault-names`, `bug-names`, `bug-commands`, `bugs-by-fault`, `bug-flags NAME`.
+        /// What to list: `faults`, `schedules`, `workloads`, `systems` or `bugs`. These lists are meant for scripts:
+        /// `fault-names`, `bug-names`, `bug-commands`, `bugs-by-fault` and `bug-flags NAME`.
         what: String,
-        /// Row of the list, for `faults`, `schedules` and `bug-flags`.
+        /// Show only this entry: the settings of a fault, the text of a schedule, or the flags that expose a bug.
         name: Option<String>,
+        /// With `faults`: list only the faults that work with this database, and add its operator actions. Give a name,
+        /// a Compose file or a system file.
+        #[arg(long)]
+        system: Option<String>,
     },
 }
 
@@ -433,5 +443,29 @@ mod tests {
             let name = command.get_name();
             assert!(overview.contains(&format!("\n  {name} ")), "{name}");
         }
+    }
+
+    #[test]
+    fn the_help_of_a_run_ends_with_the_flags_that_most_users_never_need() {
+        let mut all = Cli::command();
+        let run = all.find_subcommand_mut("run").expect("a command");
+        let help = run.render_long_help().to_string();
+
+        let (_, last_group) = help.split_once(flags::BUILT_IN).expect("the heading");
+        let words = last_group
+            .lines()
+            .filter_map(|line| line.strip_prefix("      --"));
+        let flags = Vec::from_iter(words.filter_map(|line| line.split(' ').next()));
+        assert_eq!(
+            flags,
+            [
+                "bug",
+                "no-events",
+                "replication",
+                "read-from",
+                "any-effect",
+                "measure-peak"
+            ]
+        );
     }
 }

@@ -117,7 +117,7 @@ fn contract(
         ..Contract::default()
     };
 
-    load::set_isolation(&args.load, system, &mut contract)?;
+    load::set_isolation(args, system, &mut contract)?;
     Ok(contract)
 }
 
@@ -183,7 +183,7 @@ fn stimulus(args: &RunArgs, system: &dyn Database, view: &faults::View) -> Resul
         concurrency: args.concurrency.unwrap_or(usual_clients),
         rate: args.rate,
         keys: args.keys,
-        load: load::of(&args.load, args.rate, seed, system)?,
+        load: load::of(args, seed, system)?,
         commands: calls::of(args, system)?,
 
         needs_each_fault: !nemesis.is_empty() && is_aimed && !args.any_effect,
@@ -603,7 +603,7 @@ fn check_fault(
         } = unsupported;
         let or = match or_flag {
             Some(flag) => format!(" or {flag}"),
-            None => " (`ordeal list faults`)".into(),
+            None => " (`ordeal list faults --system SYSTEM`)".into(),
         };
         Error::new(exit::UNAVAILABLE, format!("{what}: {reason}; {other}{or}"))
     })

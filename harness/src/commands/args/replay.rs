@@ -287,7 +287,7 @@ fn update_contract(
     if given.has("disk-model") {
         contract.disk_model = plan::disk_model(args)?;
     }
-    load::set_isolation(&args.load, system, contract)
+    load::set_isolation(args, system, contract)
 }
 
 /// Says if a replay tests another program than the earlier run did. An upgrade begins with the same program again,

@@ -107,21 +107,22 @@ impl Done {
 /// Flags of `ordeal check-system`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct CheckSystemArgs {
-    /// The Compose file or system file, or the name of one that comes with Ordeal.
+    /// Your system file or Compose file, or a name from `ordeal list systems`.
     file: PathBuf,
-    /// The system's binary [default: the one that the file names].
+    /// The database's binary [default: the program that the file names].
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
-    /// Use this workload in all steps [default: register, and one more for each further verb of the client].
+    /// Use this workload in all steps [default: register, plus workloads that cover the client's other operations].
     #[arg(long)]
     workload: Option<String>,
     /// Directory for the runs.
     #[arg(long, default_value = "results", value_name = "DIRECTORY")]
     out: PathBuf,
-    /// Leave out the half-working faults, which take about 200 failover times.
+    /// Skip the gray failures (such as stalled disks and one-way partitions), which take about 200 times the database's
+    /// failover time.
     #[arg(long)]
     no_liveness: bool,
-    /// Print a debug log: commands, probes, requests and answers.
+    /// Print a debug log of commands, health probes, requests and replies.
     #[arg(short, long)]
     pub verbose: bool,
 }

@@ -33,7 +33,7 @@ use stdx::digest;
 pub fn print(args: &TableArgs) -> Result<RunVerdict, Error> {
     let cells = cells::of(args)?;
     if cells.iter().all(|cell| cell.run.is_err()) {
-        let text = "no fault that was asked for can act here: choose others (`ordeal list faults`), or other --links";
+        let text = "no fault that was asked for can act here: choose others (`ordeal list faults --system SYSTEM`), or other --links";
         return Err(Error::new(exit::UNAVAILABLE, text));
     }
     let series = series(args);
