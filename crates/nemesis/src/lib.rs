@@ -421,6 +421,8 @@ impl Nemesis {
                 let aimed = near.and_then(|node| settings.aimed_at(node, &view));
                 let settings = aimed.as_ref().unwrap_or(settings);
                 match self.within_budget(id, settings, &view, rng) {
+                    // The roles in the swarm's own schedules only tell the nodes apart, unless the database has roles.
+                    Some(planned) if self.is_aimed && view.lacks_roles => (planned, None),
                     Some(planned) => (planned, faults::unknown_target(&view, settings)),
                     None => return false,
                 }

@@ -82,7 +82,12 @@ pub fn run(options: &RunOptions) -> Result<(RunVerdict, PathBuf), Error> {
         Some(folder) => records::Fresh::reserved(folder),
         None => records::Fresh::new(out)?,
     };
-    let say = |text: &str| progress.say(text);
+    // The program of `ordeal crash` is neither built nor installed, so there is nothing to tell.
+    let say = |text: &str| {
+        if !options.plan.runs_one_program() {
+            progress.say(text);
+        }
+    };
     let installed = database.executable();
     let mut binaries = binaries::prepare(
         database

@@ -103,7 +103,7 @@ fn stored_a_skipped_finally_command_is_not_forgiven_and_keeps_checks_from_runnin
         "skipped-finally",
         ONE_KILL,
         2,
-        &["finally_dump did not run", "?? dump: it did not run"],
+        &["finally_dump did not run", "?? dump: the check did not run"],
     );
     assert!(!is_forgivable(&suite));
 }

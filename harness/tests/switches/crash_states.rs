@@ -66,7 +66,7 @@ fn live_a_replay_starts_on_the_failed_state_until_the_program_changes() {
             .replace("no-sync", "healthy"),
     )
     .unwrap();
-    run(directory, &replay).expect(0, &["the test runs again"]);
+    run(directory, &replay).expect(0, &["the whole test runs again"]);
 }
 
 #[test]

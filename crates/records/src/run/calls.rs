@@ -6,7 +6,7 @@ use checker::Valid;
 use serde::{Deserialize, Serialize};
 
 use console::program::quoted;
-pub use sandbox_types::disk::crash::OUTPUT;
+pub use sandbox_types::disk::crash::{OUTPUT, PROGRAM};
 use stdx::word::{Word as _, word_enum};
 
 /// Workload of a run in which no client works beside the commands.
@@ -17,9 +17,7 @@ pub const LOG: &str = "nodes/commands.log";
 pub const SCRIPTS: &str = "scripts";
 /// Host of the calls that run on no node.
 pub const HOST: &str = "commands";
-/// Names of the two commands of `ordeal crash`. They have no files, so they are named as sentences need them.
-pub const PROGRAM: &str = "the program";
-/// See [`PROGRAM`].
+/// Name of the command of `ordeal crash` that judges the files of [`PROGRAM`].
 pub const CHECK: &str = "the check";
 /// Largest number of parallel drivers.
 pub const MOST_AT_ONCE: u8 = 64;

@@ -266,7 +266,7 @@ impl fmt::Display for Cause {
                 .as_ref()
                 .is_some_and(|line| line.sign >= Sign::Error);
         match self.waits_for.as_ref().filter(|_| !has_cause) {
-            Some(step) => write!(f, "; the harness waited for {step}"),
+            Some(step) => write!(f, "; Ordeal waited for {step}"),
             None => Ok(()),
         }
     }

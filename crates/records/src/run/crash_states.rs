@@ -273,9 +273,9 @@ impl CrashState {
             && let Some(lost) = self.lost.get(node)
         {
             let missing = if lost.pages == 0 {
-                "no fsync of the directory had made that file durable"
+                "no sync of the directory had made that file durable"
             } else {
-                "no fsync had made it durable"
+                "no sync had made it durable"
             };
             let file = file.escape_debug();
             return Some(format!(
@@ -287,9 +287,9 @@ impl CrashState {
         let (node, lost) = own.or_else(|| self.lost.iter().next())?;
         let needs_directory = |change: &LostChange| !matches!(change.lost, Change::Data { .. });
         let sync = if lost.files.iter().all(needs_directory) {
-            "no fsync of the directory"
+            "no sync of the directory"
         } else {
-            "no fsync"
+            "no sync"
         };
         let node = if self.is_of_program() {
             "the disk"

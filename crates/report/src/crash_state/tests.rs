@@ -158,7 +158,11 @@ fn the_terminal_has_the_cause_the_crash_the_calls_and_the_replay() {
     let headline = "after a power loss, an acknowledged write is lost</h1>";
     contains(
         &page(&run),
-        &[headline, "/crash-states/7'", "this very crash state"],
+        &[
+            headline,
+            "/crash-states/7'",
+            "the saved files of this crash state",
+        ],
     );
 }
 

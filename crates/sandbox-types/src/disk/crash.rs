@@ -13,6 +13,8 @@ use super::pattern;
 /// Most lost calls that a sentence names.
 const MOST_NAMED: usize = 3;
 
+/// Name of the command of `ordeal crash` that is tested. It has no file, so it is named as sentences need it.
+pub const PROGRAM: &str = "the program";
 /// Name of the file in the working directory that gets the standard output of the program of `ordeal crash`.
 pub const OUTPUT: &str = "output";
 
@@ -263,6 +265,7 @@ impl fmt::Display for CrashCall {
             CallKind::Fdatasync => write!(f, "the fdatasync of {path}"),
             CallKind::Syncfs => f.write_str("the syncfs of the whole disk"),
             CallKind::SyncFileRange => write!(f, "the sync_file_range of {path}"),
+            CallKind::Reply if self.subject == PROGRAM => f.write_str("the end of the program"),
             CallKind::Reply => write!(f, "the reply to {}", self.subject.escape_debug()),
             CallKind::Output => {
                 if self.subject == OUTPUT {

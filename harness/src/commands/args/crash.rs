@@ -40,8 +40,8 @@ const OWN: [&str; 2] = ["setup", "check"];
 const LONGEST_BYTES: usize = 32 << 10;
 
 const AFTER_HELP: &str = "\
-The setup and then the program run in a new, empty directory. Ordeal records the program's writes and fsyncs there, and builds the
-crash states: the files that a kill or a power loss could have left at each point. The check runs once on each crash state.
+The setup and then the program run in a new, empty directory. Ordeal records the program's writes and fsyncs there, and builds the \
+crash states: the files that a kill or a power loss could have left at each point. The check runs once on each crash state. \
 A path such as ./load starts at the directory in which you call Ordeal.
 
 Example:
@@ -91,10 +91,37 @@ fn for_help(argument: Arg) -> Arg {
         Some("seed") => argument
             .help("Seed that picks the crash states, if there are too many to test all [default: random]")
             .help_heading(None),
-        Some("crash-model" | "disk-model") => argument.hide_short_help(false).help_heading(None),
+        Some("crash-model") => reworded(
+            argument,
+            "Crashes to simulate: power-loss (kills and power losses), or process (only kills, which lose no written data) [default: power-loss]",
+        ),
+        Some("disk-model") => argument.hide_short_help(false).help_heading(None),
+        Some("env") => reworded(argument, "Set a variable for the setup, the program and the check. May be repeated"),
+        Some("pass-env") => reworded(
+            argument,
+            "Pass a variable of your environment on to the setup, the program and the check. May be repeated",
+        ),
+        Some("replay") => reworded(
+            argument,
+            "Run the check again on the failed crash state of an earlier run. If the program has changed, run the whole test again",
+        ),
+        Some("repeat") => argument.help("Run the test N times, and count the verdicts"),
+        Some("keep") => argument
+            .help("Files that a valid run keeps: all; failed (not the program's data); or figures (only the plan, the verdict and the report) [default: all; failed with --repeat]")
+            .hide_possible_values(true),
+        Some("verbose") => argument.help("Print a debug log, and keep it in the run's directory"),
+        Some("known") => argument.help("File of known failures, which do not fail the test"),
         Some(flag) if OF_RUN.contains(&flag) || OWN.contains(&flag) => argument,
         Some(_) => argument.hide(true),
     }
+}
+
+/// Gives a flag another help text, and shows it among the first flags.
+fn reworded(argument: Arg, help: &'static str) -> Arg {
+    argument
+        .help(help)
+        .hide_short_help(false)
+        .help_heading(None)
 }
 
 impl CrashArgs {

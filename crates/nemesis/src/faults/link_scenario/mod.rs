@@ -418,12 +418,9 @@ fn a_database_without_roles_gets_all_scenarios_but_hears_of_no_leader() {
     let mut shapes = Vec::new();
     for _ in 0..300 {
         let planned = LinkScenario::plan(&view, &parsed("link-scenario"), rng);
+        let words = planned.description;
         for word in ["leader", "failover", "election"] {
-            assert!(
-                !planned.description.contains(word),
-                "{}",
-                planned.description
-            );
+            assert!(!words.contains(word), "{words}");
         }
         assert!(scenario_fits(planned.shape, true));
         shapes.push(planned.shape);
