@@ -62,7 +62,7 @@ pub struct Crashed {
     pub(crate) before: Model,
     /// After a kill, its changes are still unsynced.
     pub(crate) after: Model,
-    /// What the crash has done to each node's disk.
+    /// The damage to each node's disk.
     pub(crate) damage: Vec<DiskDamage>,
 }
 

@@ -60,7 +60,7 @@ pub struct Candidate<T> {
     pub crashed: Crashed,
     /// The kind of its crash point, such as `sync log after append to log`.
     pub kind: Arc<str>,
-    /// What survives.
+    /// The unsynced changes that survive.
     pub survivors: Survivors,
     /// True for the first state of a series whose kind no earlier run has tested.
     pub is_new: bool,

@@ -25,7 +25,7 @@ const MOST_KINDS: usize = 2000;
 /// Beginning of the kinds of the points during the first start.
 pub(super) const FIRST_START: &str = "first start: ";
 
-/// What makes a position a crash point.
+/// The sort of event that makes a position a crash point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Occasion {
     BeforeSync,

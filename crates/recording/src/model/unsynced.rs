@@ -59,7 +59,7 @@ pub(crate) struct Unsynced {
     bytes: u64,
 }
 
-/// What a power loss has done to one file.
+/// The damage of a power loss to one file.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Damage {
     /// The lost bytes of each write.

@@ -49,7 +49,7 @@ pub struct CrashStatesFile {
     /// `None` for a replay, and in files of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coverage: Option<Coverage>,
-    /// What went wrong after a crash that concerns the first start, before any write was acknowledged.
+    /// The failure after a crash that concerns the first start, before any write was acknowledged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_start: Option<String>,
     /// True if no failed state has ended the examination. Earlier releases stopped at a failure.
@@ -81,7 +81,7 @@ pub struct Coverage {
     pub loaded_copies: usize,
     /// Number of failed states, also those that only repeat a failure.
     pub failed: usize,
-    /// What kept states from being tested, each as a clause.
+    /// The reasons why some states could not be tested, each as a clause.
     pub limits: Vec<String>,
     /// Names of the user's commands and checks that have decided on a copy.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
@@ -129,12 +129,12 @@ pub struct CrashState {
     /// Nodes that start only after the others have had the time to elect a leader.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub late_nodes: Vec<String>,
-    /// What the recording says about it. States of earlier releases lack that.
+    /// Its details from the recording. States of earlier releases lack that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded: Option<Recorded>,
 }
 
-/// What the recording of the disks says about a state.
+/// The details of a state that come from the recording of the disks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recorded {
     /// Kind of its crash point, such as `sync log after append to log`.

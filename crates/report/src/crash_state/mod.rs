@@ -187,7 +187,7 @@ pub(crate) fn command_for(files: &Path) -> String {
     )
 }
 
-/// What the states of a run without a failure cover.
+/// The coverage of the crash states of a run without a failure.
 pub(crate) struct Coverage<'a> {
     /// The clauses of the check's summary. There is at least one.
     pub(crate) clauses: Vec<&'a str>,

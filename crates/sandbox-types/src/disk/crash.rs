@@ -1,4 +1,4 @@
-//! What a recording says about a failed crash state: the calls before the crash, and the cause of the failure.
+//! Describes a failed crash state: the calls before the crash, and the cause of the failure.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -52,7 +52,7 @@ pub enum CallKind {
     Output,
 }
 
-/// What a crash has left of a call.
+/// Says whether the effect of a call has survived a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fate {
@@ -95,11 +95,11 @@ pub struct CrashCall {
     pub times: u32,
     /// Time from the last of them to the crash, in microseconds.
     pub before_us: u64,
-    /// What the crash has left of them.
+    /// Whether their effect has survived.
     pub fate: Fate,
 }
 
-/// What a partly lost write leaves in its file.
+/// The content that a partly lost write leaves in its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Remains {
@@ -152,7 +152,7 @@ pub enum CrashCause {
     NotAtomic {
         /// The write.
         write: CrashCall,
-        /// What is left of it.
+        /// The content that the write has left.
         remains: Remains,
         /// True if the tear lies within a block of 4 KiB.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -18,8 +18,8 @@ use records::run::copies::FlawKind;
 #[derive(Default)]
 struct Tally {
     read: usize,
-    /// Most writes that one backup owed.
-    owed: usize,
+    /// Most writes that the reads of one restored backup have checked.
+    checked_writes: usize,
     has_transactions: bool,
     /// The user's checks that a restored cluster has passed.
     passed: BTreeSet<String>,
@@ -120,9 +120,9 @@ impl Tally {
         if let Some(doubt) = judgement.doubt {
             self.doubt = Some(format!("{backup} was not checked: {doubt}"));
         }
-        if let Some(owed) = judgement.owed {
+        if let Some(writes) = judgement.checked_writes {
             self.read += 1;
-            self.owed = self.owed.max(owed);
+            self.checked_writes = self.checked_writes.max(writes);
         }
         self.has_transactions |= judgement.has_transactions;
 
@@ -151,24 +151,27 @@ impl Tally {
                 Output::failed(format!("{}{places}", first.explanation), failures)
             }
             (None, Some(doubt)) => Output::undecided(doubt),
-            (None, None) if self.owed == 0 && !self.has_transactions => return None,
+            (None, None) if self.checked_writes == 0 && !self.has_transactions => return None,
             (None, None) => Output::passed(self.evidence(taken)),
         };
 
         let details = Details::Backup {
             taken,
             read: self.read,
-            owed: self.owed,
+            owed: self.checked_writes,
             flaws: self.flaws,
         };
         Some(output.with_details(details))
     }
 
     fn evidence(&self, taken: usize) -> String {
-        let writes = if self.owed == 0 {
+        let writes = if self.checked_writes == 0 {
             "no write was acknowledged before a backup began".into()
         } else {
-            format!("none of {} is missing", counted(self.owed, "earlier write"))
+            format!(
+                "none of {} is missing",
+                counted(self.checked_writes, "earlier write")
+            )
         };
         let transactions = if self.has_transactions {
             "no transaction is partly restored"

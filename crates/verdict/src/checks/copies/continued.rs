@@ -93,7 +93,7 @@ impl FirstRun<'_> {
             let start = earlier.map_or(since_ns, |last| last.start.min(since_ns));
             allowances.failovers.push(start..u64::MAX);
         }
-        // The past has only the writes that the copy owes.
+        // The past has only the writes that the copy must have.
         allowances.lost_writes = When::Never;
         let excuses =
             (plan.promised().allow_anomalies()).then(|| Excuses::new(&run.history, &allowances));

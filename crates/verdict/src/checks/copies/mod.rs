@@ -69,14 +69,14 @@ pub struct FirstRun<'a> {
 /// All that one copy shows.
 #[derive(Default)]
 pub struct Judgement {
-    /// One for each symptom, the gravest first.
+    /// One for each symptom, the most severe first.
     pub(super) problems: Vec<Problem>,
     /// Why it cannot decide, as a clause.
     pub doubt: Option<String>,
     /// True if that is because a command did not end.
     pub has_hung_call: bool,
-    /// Number of the writes that it owed and was asked for. `None` if it answered no read.
-    pub(super) owed: Option<usize>,
+    /// Number of the acknowledged writes that the copy's reads have checked. `None` if the copy answered no read.
+    pub(super) checked_writes: Option<usize>,
     pub(super) has_transactions: bool,
 }
 
@@ -300,7 +300,7 @@ impl Judgement {
         !self.problems.is_empty()
     }
 
-    /// Returns the symptoms of its failures, the gravest first.
+    /// Returns the symptoms of its failures, the most severe first.
     pub fn symptoms(&self) -> Vec<failures::Symptom> {
         let failures = self.problems.iter().flat_map(|problem| &problem.failure);
         failures.map(|failure| failure.symptom.clone()).collect()
@@ -346,7 +346,7 @@ impl Judgement {
             Some(records::run::old_data::OldData::Loaded { sample, .. }) => sample.len(),
             _ => 0,
         };
-        self.owed = Some(audit.acknowledged - audit.unread + old_keys);
+        self.checked_writes = Some(audit.acknowledged - audit.unread + old_keys);
         self.has_transactions = has_checked_workload && continued::has_transactions(past);
     }
 

@@ -1,7 +1,7 @@
 //! The part of the first run that a copy continues.
 //!
-//! An operation that was open at the crash has an unknown outcome, as after a real crash. So has a write that the copy does
-//! not owe.
+//! An operation that was open at the crash has an unknown outcome, as after a real crash. So has a write that the copy
+//! is allowed to lose.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
@@ -30,7 +30,7 @@ const UNSEEN_WRITES: usize = 20;
 pub struct Past {
     /// The history so far, without faults and commands. No operation is open, and none is a final read.
     pub events: Vec<Event>,
-    /// Some keys of `--preload` that the copy owes, each with its changes so far.
+    /// Some keys of `--preload` that the copy must have, each with its changes so far.
     pub old_keys: Vec<OldKey>,
     /// The time at which the copy's files were taken.
     pub time_ns: u64,
@@ -182,10 +182,10 @@ impl FirstRun<'_> {
     pub fn before_state(&self, state: &CrashState, copy: &CopyRun) -> Past {
         let cut = copy.cut.clone().unwrap_or_default();
         let keeps_writes = self.run.plan.keeps_writes_through_crash();
-        let owed = |part| if keeps_writes { part } else { Part::Invocation };
 
         let mut past = self.past(state.at_ns, false, |operation| {
-            part_before(&cut, operation).map(owed)
+            let part = part_before(&cut, operation)?;
+            Some(if keeps_writes { part } else { Part::Invocation })
         });
         if keeps_writes {
             past.old_keys = self.old_keys(state.at_ns, state.at_ns);
@@ -274,7 +274,7 @@ impl FirstRun<'_> {
         }
     }
 
-    /// With `only_survivors`, the copy owes only the writes that the first cluster still had at its end.
+    /// With `only_survivors`, the copy must have only the writes that the first cluster still had at its end.
     fn past(
         &self,
         time_ns: u64,
@@ -295,7 +295,7 @@ impl FirstRun<'_> {
                         .value()
                         .is_some_and(|value| survivors.contains(&((*key).into(), value)))
                 };
-                // What the first cluster has read may be wrong.
+                // The reads of the first cluster may be wrong.
                 let has_read = end.f == "cas" || !ledger::reads(&invocation, &end).is_empty();
                 !writes.is_empty()
                     && writes.iter().all(is_shown)
@@ -326,7 +326,7 @@ impl FirstRun<'_> {
         }
     }
 
-    /// Returns the old keys that the first cluster has kept. The copy owes the changes that were acknowledged before `due_ns`,
+    /// Returns the old keys that the first cluster has kept. The copy must have the changes that were acknowledged before `due_ns`,
     /// and cannot have those that began after `until_ns`.
     fn old_keys(&self, due_ns: u64, until_ns: u64) -> Vec<OldKey> {
         let sample = self.old_data().map_or(&[][..], |(_, sample)| sample);

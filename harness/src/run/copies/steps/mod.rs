@@ -55,7 +55,7 @@ enum End {
 
 type Step = Result<(), End>;
 
-/// What the steps have gathered so far.
+/// The results of the steps so far.
 struct Progress<'a> {
     sample: Sample<'a>,
     supervisor: JoinSet<()>,
@@ -164,7 +164,7 @@ impl Steps<'_> {
             .iter()
             .any(|event| event.kind == Kind::Ok && !event.is_final);
         let mut result = result_of(run, key);
-        // A store that keeps nothing through a restart does not owe that to its backup. Only kills can test it.
+        // A store that keeps nothing through a restart cannot blame its backup for that. Only kills can test such a store.
         result.is_volatile = has_written
             && matches!(cluster.addresses().origin(), Some(Origin::Backup(_)))
             && matches!(&result.outcome, Outcome::Read(contents) if contents.values().all(Value::is_null));
