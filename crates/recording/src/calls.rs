@@ -25,7 +25,7 @@ const EARLIER_LOSSES: usize = 4;
 /// Most calls that the list looks at. Long runs of writes become one line.
 const MOST_LOOKED_AT: usize = 300;
 
-/// Most bytes of a command's output that a call quotes. A longer line is left out, because a cut could expose a part of a secret.
+/// Most bytes of a command's output that a call quotes. Only whole lines are quoted, because a part of a secret is not masked.
 const LONGEST_QUOTED_LINE: u64 = 80;
 
 /// Names the operation that the history invokes at an index, such as `the write of 1 to k1`.
@@ -243,7 +243,7 @@ impl Description<'_> {
         Some(call)
     }
 
-    /// Returns the last line of a write, if that line is short text.
+    /// Returns the line that a write has completed, if that line is short text.
     fn last_line(&self, position: Position, change: &Change) -> Option<String> {
         let Change::Written { file, bytes, .. } = change else {
             return None;
@@ -253,14 +253,16 @@ impl Description<'_> {
         let start = bytes.end.saturating_sub(LONGEST_QUOTED_LINE);
         let end = model
             .store
-            .bytes_of(*file, content, &(start.max(bytes.start)..bytes.end));
+            .bytes_of(*file, content, &(start..bytes.end))
+            .ok()?;
 
-        let text = String::from_utf8(end.ok()?).ok()?;
-        let line = match text.trim_end().rsplit_once('\n') {
-            Some((_, line)) => line,
-            None if start <= bytes.start => text.trim_end(),
+        let lines = end.strip_suffix(b"\n")?;
+        let line = match lines.iter().rposition(|byte| *byte == b'\n') {
+            Some(previous_end) => &lines[previous_end + 1..],
+            None if start == 0 => lines,
             None => return None,
         };
+        let line = str::from_utf8(line).ok()?.trim_end();
         (!line.is_empty()).then(|| line.into())
     }
 

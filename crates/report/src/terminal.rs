@@ -139,13 +139,15 @@ fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Resu
             &format!("  {} {}: {summary}", mark(verdict), verdict.checker),
         )?;
 
-        let mut copies = Vec::new();
-        for (position, (_, incident)) in own.iter().take(MOST_FAILURES).enumerate() {
+        let mut shown = Vec::from_iter(own.iter().map(|(_, incident)| *incident));
+        shown.extend(further_states(run, verdict, &shown));
+        let mut copies: Vec<FailedCopy<'_>> = Vec::new();
+        for (position, incident) in shown.iter().take(MOST_FAILURES).enumerate() {
             if let Some(copy) = FailedCopy::of(incident) {
-                if copies.iter().any(|earlier| copy.has_cause_of(*earlier)) {
-                    lines.extend(of_copy_with_same_cause(copy, folder));
-                } else {
-                    lines.extend(of_copy(copy, position == 0, folder));
+                let mut earlier = copies.iter();
+                match earlier.find_map(|earlier| copy.files_with_cause_of(*earlier)) {
+                    Some(files) => lines.extend(of_copy_with_like_cause(copy, &files, folder)),
+                    None => lines.extend(of_copy(copy, position == 0, folder)),
                 }
                 copies.push(copy);
                 continue;
@@ -154,6 +156,10 @@ fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Resu
             if first == Some(*incident) && !run.plan.runs_one_program() {
                 lines.extend(details(&accounts::of(run, incident)));
             }
+        }
+        if !copies.is_empty() && shown.len() > MOST_FAILURES {
+            let more = crate::units::counted(shown.len() - MOST_FAILURES, "more failure");
+            lines.push(format!("the report has {more}"));
         }
         for text in lines {
             line(out, &format!("     {text}"))?;
@@ -173,6 +179,28 @@ fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Resu
         }
     }
     Ok(())
+}
+
+/// Returns an incident for each failed crash state that `shown` lacks. A kill and a power loss can show two bugs with one key.
+fn further_states<'a>(run: &'a Run, verdict: &Verdict, shown: &[&Incident]) -> Vec<&'a Incident> {
+    let states = shown.iter().filter_map(|shown| shown.crash_state.as_ref());
+    let mut numbers = Vec::from_iter(states.map(|state| state.number));
+
+    let mut further = Vec::new();
+    for incident in run
+        .incidents
+        .iter()
+        .filter(|incident| incident.is_of(verdict))
+    {
+        if let Some(state) = &incident.crash_state
+            && !numbers.is_empty()
+            && !numbers.contains(&state.number)
+        {
+            numbers.push(state.number);
+            further.push(incident);
+        }
+    }
+    further
 }
 
 /// Returns the text beside the name of a check, and the lines that continue it.
@@ -206,8 +234,11 @@ fn of_copy(copy: FailedCopy<'_>, is_first: bool, folder: &Path) -> Vec<String> {
 }
 
 /// Returns the lines of a failed crash state whose cause and calls would only repeat those of an earlier state.
-fn of_copy_with_same_cause(copy: FailedCopy<'_>, folder: &Path) -> Vec<String> {
-    let mut lines = vec![format!("also, with the same cause: {}", copy.result())];
+fn of_copy_with_like_cause(copy: FailedCopy<'_>, files: &str, folder: &Path) -> Vec<String> {
+    let mut lines = vec![format!(
+        "also, with the same kind of cause in {files}: {}",
+        copy.result()
+    )];
     let command = crash_state::replay_command(copy.state, folder);
     lines.extend(command.map(|command| format!("  replay: {command}")));
     lines

@@ -72,6 +72,32 @@ fn live_a_missing_sync_fails_the_check_and_its_fix_passes_in_every_state() {
 
 #[test]
 #[ignore = "a live run"]
+fn live_two_bugs_with_one_symptom_are_both_named_and_a_printed_secret_is_masked() {
+    let suite = Suite::new("", &[]);
+    suite.script("create", ": >a; echo old >b");
+    suite.script(
+        "load",
+        r#"echo x >a; echo "saved $TOKEN"; sync a; echo new >b; sync b"#,
+    );
+    suite.script(
+        "verify",
+        r#"[ -s b ] && { [ ! -s "$ORDEAL_OUTPUT" ] || [ -s a ]; }"#,
+    );
+
+    let flags = CRASH.replace("--seed 1", "--seed 1 --env TOKEN=Secret99");
+    let said = [
+        "an fsync of a is missing",
+        "saved ********",
+        "a kill is enough",
+    ];
+    suite.harness(&flags, 1, &said);
+    for file in ["verdict.json", "crash-states.json", "report.html"] {
+        assert!(!suite.read(file).contains("Secret99"), "{file}");
+    }
+}
+
+#[test]
+#[ignore = "a live run"]
 fn live_no_crash_is_blamed_for_a_check_that_always_fails_and_a_hang_proves_nothing() {
     let suite = store("");
     suite.harness(

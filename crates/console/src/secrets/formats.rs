@@ -25,7 +25,7 @@ const IDENTITIES: [&str; 9] = [
 ];
 
 /// Fields of JSON that quote a program. In any other, a single lowercase word is one of Ordeal's own, such as `leader`.
-const QUOTES: [&str; 15] = [
+const QUOTES: [&str; 16] = [
     "detail",
     "details",
     "error",
@@ -35,6 +35,7 @@ const QUOTES: [&str; 15] = [
     "log_end",
     "message",
     "output",
+    "printed",
     "shown",
     "summary",
     "text",

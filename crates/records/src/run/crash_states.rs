@@ -83,7 +83,7 @@ pub struct Coverage {
     pub failed: usize,
     /// The reasons why some states could not be tested, each as a clause.
     pub limits: Vec<String>,
-    /// Names of the user's commands and checks that have decided on a copy.
+    /// Names of the user's commands and checks that have decided on a copy, or have hung on one.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub judged_by: BTreeSet<String>,
 }

@@ -51,10 +51,10 @@ impl<'a> FailedCopy<'a> {
         )
     }
 
-    /// Returns true if one fix would make both copies pass.
-    pub(crate) fn has_cause_of(self, other: FailedCopy<'_>) -> bool {
-        let causes = self.state.cause().zip(other.state.cause());
-        causes.is_some_and(|(own, other)| own.has_same_fix(other))
+    /// Names the files of its cause, if the cause of another copy differs at most in the numbers in those names.
+    pub(crate) fn files_with_cause_of(self, other: FailedCopy<'_>) -> Option<String> {
+        let cause = self.state.cause()?;
+        cause.is_like(other.state.cause()?).then(|| cause.files())
     }
 
     /// Returns the evidence of the copy's checks, without a full stop.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::mem::{Discriminant, discriminant};
+use std::mem::discriminant;
 use std::ops::Range;
 use std::path::Path;
 
@@ -334,27 +334,39 @@ impl fmt::Display for CrashCause {
 }
 
 impl CrashCause {
-    /// Returns true if both causes ask for the same fix: the same fsync, or the same handling of a torn file.
-    pub fn has_same_fix(&self, other: &CrashCause) -> bool {
-        self.fix().is_some_and(|fix| Some(fix) == other.fix())
+    /// Returns true if both causes are of one kind, and blame files whose names differ at most in numbers. A cause that blames
+    /// no call, such as a kill, is like no other, because different bugs can share it.
+    pub fn is_like(&self, other: &CrashCause) -> bool {
+        discriminant(self) == discriminant(other)
+            && !self.blamed_calls().is_empty()
+            && self.blamed_patterns() == other.blamed_patterns()
     }
 
-    /// Returns the kind of the cause, and the calls that it blames without the numbers in their paths. `None` for a cause that
-    /// names no call, such as a kill, because different bugs can share such a cause.
-    fn fix(&self) -> Option<(Discriminant<CrashCause>, BTreeSet<(bool, String)>)> {
-        let calls = match self {
-            CrashCause::MissingSync { lost, .. } | CrashCause::Order { lost, .. } => {
-                lost.as_slice()
-            }
+    /// Names the files of the calls that it blames.
+    pub fn files(&self) -> String {
+        let paths = self
+            .blamed_calls()
+            .iter()
+            .map(|call| call.path().to_string());
+        Vec::from_iter(BTreeSet::from_iter(paths)).join(" and ")
+    }
+
+    fn blamed_calls(&self) -> &[CrashCall] {
+        match self {
+            CrashCause::MissingSync { lost, .. } | CrashCause::Order { lost, .. } => lost,
             CrashCause::NotAtomic { write: call, .. } | CrashCause::FailedSync { sync: call } => {
                 std::slice::from_ref(call)
             }
-            CrashCause::Kill | CrashCause::KillOrMap { .. } | CrashCause::NotFound => return None,
-        };
-        let blamed = calls
-            .iter()
-            .map(|call| (call.call.changes_name(), pattern(Path::new(&call.subject))));
-        Some((discriminant(self), blamed.collect()))
+            CrashCause::Kill | CrashCause::KillOrMap { .. } | CrashCause::NotFound => &[],
+        }
+    }
+
+    /// The name of a file and its data need different syncs, so the flag tells them apart.
+    fn blamed_patterns(&self) -> BTreeSet<(bool, String)> {
+        let calls = self.blamed_calls().iter();
+        calls
+            .map(|call| (call.call.changes_name(), pattern(Path::new(&call.subject))))
+            .collect()
     }
 
     fn write_finding(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

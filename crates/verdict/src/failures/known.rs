@@ -88,10 +88,21 @@ impl Known {
         first.filter(|_| self.explains_each_write(failure) && self.explains_each_occasion(failure))
     }
 
-    /// Returns true if entries describe a loss, but their files were not damaged between one of the writes and its loss.
-    pub(crate) fn lacks_files_of(&self, failure: &RunFailure) -> bool {
-        let is_described = self.entries.iter().any(|entry| entry.matches(failure));
-        is_described && !(self.explains_each_write(failure) && self.explains_each_occasion(failure))
+    /// Returns a sentence if entries describe a failure, but do not cover all of its occurrences.
+    pub(crate) fn why_not_covered(&self, failure: &RunFailure) -> Option<&'static str> {
+        if !self.entries.iter().any(|entry| entry.matches(failure)) {
+            None
+        } else if !self.explains_each_write(failure) {
+            Some(
+                "An entry names this loss, but no power loss damaged its files between one of the writes and its loss.",
+            )
+        } else if !self.explains_each_occasion(failure) {
+            Some(
+                "An entry names this failure, but not for each kind of crash and each file with which it occurred. That may be a second bug.",
+            )
+        } else {
+            None
+        }
     }
 
     /// A power loss takes no write that comes after it. So a known loss must not excuse a later one of the same run.

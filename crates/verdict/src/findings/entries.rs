@@ -149,7 +149,7 @@ impl<'a> Summary<'a> {
 
         // No list of files would excuse it.
         let mut since_writes = failure.circumstances.damaged_since_writes.iter();
-        if since_writes.any(Vec::is_empty) || self.known.lacks_files_of(&failure) {
+        if since_writes.any(Vec::is_empty) || self.known.why_not_covered(&failure).is_some() {
             needs.files.clear();
         }
 

@@ -326,12 +326,10 @@ impl Summary<'_> {
             lines.extend(finding.unfinished());
         }
 
-        if finding
+        let uncovered = finding
             .failures()
-            .any(|failure| self.known.lacks_files_of(failure))
-        {
-            lines.push("An entry names this loss, but no power loss damaged its files between one of the writes and its loss.".into());
-        }
+            .find_map(|failure| self.known.why_not_covered(failure));
+        lines.extend(uncovered.map(String::from));
         lines.extend(finding.variation());
         lines.extend(finding.audit());
         let later = self.later_symptoms(finding).into_iter();

@@ -128,6 +128,7 @@ impl Start {
             text += &format!(
                 "\n# HERE is the directory with the scripts and settings of the test. The run has kept copies of the scripts.\n\
                  for directory in \"${{HERE-}}\" {} \"$state/../../{}\" .; do [ ! -d \"$directory\" ] || break; done\n\
+                 case $directory in \"$state\"/*) echo \"using the run's copies of the scripts; if they need other files, set HERE\" >&2 ;; esac\n\
                  HERE=$(cd \"$directory\" && pwd)\n",
                 quoted_for_sh(here.as_ref()),
                 calls::SCRIPTS

@@ -8,6 +8,7 @@ use sandbox_types::disk::DiskCall;
 use sandbox_types::disk::crash::{CallKind, CrashCause};
 use workloads::ledger::{self, Effect};
 
+use console::secrets;
 use records::node::NodeId;
 use records::run::calls;
 use records::run::copies::Cut;
@@ -95,6 +96,9 @@ impl Source {
             |disk: &usize| 2 * minority.len() < layout.peers_of(NodeId(*disk as u16 + 1)).len();
         let late_nodes = minority.iter().filter(|disk| is_minority(disk));
 
+        let mut point = description.crash_point();
+        secrets::current().mask_in(&mut point);
+
         let first_crash = self.copy.as_ref().map(|copy| Box::new(copy.state.clone()));
         CrashState {
             number,
@@ -111,7 +115,7 @@ impl Source {
             late_nodes: late_nodes.map(|disk| name(*disk)).collect(),
             recorded: Some(Recorded {
                 kind: kind.into(),
-                point: description.crash_point(),
+                point,
                 calls: Vec::new(),
                 cause: None,
                 first_crash,
@@ -136,6 +140,9 @@ impl Source {
         if let Some(recorded) = &mut state.recorded {
             recorded.calls = description.last_calls();
             recorded.cause = cause;
+            // The calls quote a command's output, and end up below fields of a verdict that are never masked.
+            secrets::current().mask_in(&mut recorded.calls);
+            secrets::current().mask_in(&mut recorded.cause);
         }
     }
 

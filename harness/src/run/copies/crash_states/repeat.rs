@@ -24,7 +24,10 @@ pub(super) fn of(StartedState { state, result }: &StartedState, judgement: &Judg
     Repeat {
         node: names.find_map(NodeId::parse).unwrap_or(NodeId(1)),
         step,
-        failure: judgement.words().unwrap_or_default(),
+        failure: judgement
+            .words()
+            .or(judgement.doubt.clone())
+            .unwrap_or_default(),
         late_nodes: state
             .late_nodes
             .iter()
@@ -36,12 +39,13 @@ pub(super) fn of(StartedState { state, result }: &StartedState, judgement: &Judg
 /// A step, and the name of the node at which the copy took it.
 type Found<'a> = Option<(Step, Option<&'a str>)>;
 
-/// The calls of a copy end with the one that fails or breaks an assertion.
+/// The calls of a copy end with the call that fails, hangs or breaks an assertion.
 fn failed_command(result: &CopyResult) -> Found<'_> {
     let run = result.run.as_ref()?;
     let last = run.events.iter().rfind(|event| calls::is_call(&event.f))?;
 
-    let has_failed = last.kind == Kind::Fail || !run.broken_assertions.is_empty();
+    let has_failed =
+        matches!(last.kind, Kind::Fail | Kind::Info) || !run.broken_assertions.is_empty();
     has_failed.then(|| (Step::Command(last.f.to_string()), last.node.as_deref()))
 }
 

@@ -96,6 +96,13 @@ impl Trial {
             .chain(self.result.checks.keys().cloned())
     }
 
+    /// Returns the names of the user's commands that have not ended in time.
+    pub(super) fn hung_calls(&self) -> impl Iterator<Item = String> {
+        let events = self.result.run.iter().flat_map(|run| &run.events);
+        let calls = events.filter(|event| calls::is_call(&event.f) && event.kind == Kind::Info);
+        calls.map(|call| call.f.to_string())
+    }
+
     /// Returns the copy's own timeline. `None` unless it was recorded completely.
     pub(super) fn into_source(self) -> Option<Source> {
         let run = self.result.run?;

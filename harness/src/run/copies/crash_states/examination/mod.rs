@@ -157,12 +157,12 @@ impl<'a> Examination<'a> {
         if let Some(Halt::Unwritable(error)) = &halt {
             limits.insert(0, format!("Ordeal could not write its own files: {error}"));
         }
+        if matches!(halt, Some(Halt::Interrupted)) {
+            limits.insert(0, "the run was interrupted".into());
+        }
         if self.file.tested == 0 && self.file.copies.is_empty() {
-            return Err(match (halt, limits.into_iter().next()) {
-                (Some(Halt::Interrupted), _) => "the run was interrupted".into(),
-                (_, Some(limit)) => limit,
-                (_, None) => "no node changed a file in its data directory".into(),
-            });
+            let reason = limits.into_iter().next();
+            return Err(reason.unwrap_or("no node changed a file in its data directory".into()));
         }
 
         if let Some(reason) = self.why_nothing_is_proven() {
@@ -439,6 +439,7 @@ impl<'a> Examination<'a> {
                 let number = trial.state.number;
                 self.bench.keep_logs(&mut trial, number)?;
                 self.bench.keep_files(crashed, &trial.state)?;
+                self.coverage.judged_by.extend(trial.hung_calls());
                 self.hung = Some(trial.state.clone());
             }
             if !trial.has_nothing_at_stake
