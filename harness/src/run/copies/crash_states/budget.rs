@@ -8,6 +8,9 @@ use records::plan::Plan;
 const LEAST: Duration = Duration::from_secs(6);
 const MOST_DOUBLED: Duration = Duration::from_secs(30);
 
+/// Time in which `ordeal crash` goes on to look for a second bug.
+const AFTER_FAILURE_OF_PROGRAM: Duration = Duration::from_secs(15);
+
 pub(super) struct Budget {
     /// Time in which any state may begin.
     pub(super) states: Duration,
@@ -42,7 +45,7 @@ impl Budget {
             new_kinds: 2 * states,
             // The time of `ordeal crash` is only a limit for its program, and its user waits for the answer.
             after_failure: if plan.runs_one_program() {
-                LEAST
+                states.min(AFTER_FAILURE_OF_PROGRAM)
             } else {
                 states
             },
