@@ -268,7 +268,8 @@ fn of_target(plan: &Plan, has_mode: bool) -> String {
     } = &plan.target;
 
     let mut flags = String::new();
-    if has_mode && plan.has_clients() {
+    // A system file has only the default mode, and its database may have no leader at all.
+    if has_mode && plan.has_clients() && databases::built_in_of(plan).is_some() {
         flags += &format!(" --replication {replication}");
     }
     if !bugs.is_empty() {

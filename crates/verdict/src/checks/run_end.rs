@@ -56,12 +56,12 @@ pub(super) fn recovery_observed(
         subject.unmet(Shortfall::Missing, "recovery was not checked")
     } else if ending.wrote_again == Some(false) {
         let reason = format!(
-            "{}, but no write had a definite result after the last fault had ended",
+            "{}, but no write had a definite result after the load and all faults had ended",
             state_of_nodes(run, ending)
         );
         subject.unmet(Shortfall::Chance, reason)
     } else if ending.asked.as_ref().is_some_and(Vec::is_empty) && !load_follows {
-        subject.unmet(Shortfall::Missing, "no request reached the servers after the last fault had ended: add a health check (`ready`) or an eventually_ command")
+        subject.unmet(Shortfall::Missing, "no request reached the servers after the load and all faults had ended: add a health check (`ready`) or an eventually_ command")
     } else {
         subject.met(signs_of_recovery(run, ending))
     }
@@ -69,7 +69,7 @@ pub(super) fn recovery_observed(
 
 fn signs_of_recovery(run: Records<'_>, ending: &RunEnd) -> String {
     format!(
-        "{} {:.2} s after the last fault had ended, without new writes{}",
+        "{} {:.2} s after the load and all faults had ended, without new writes{}",
         state_of_nodes(run, ending),
         ending.recovered_after_ns.unwrap_or_default() as f64 / 1e9,
         ending.wrote_again.map_or("", |_| "; writes succeed again")
