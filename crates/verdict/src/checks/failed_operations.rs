@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checker::history::{MISMATCH, Operation, Outcome};
 use checker::{AnomalyKind, History, Involved, Kind, Process, Valid, Verdict, Violation};
+use serde_json::Value;
 
 use records::result::verdict::DOUBT;
 
@@ -112,7 +113,15 @@ fn by_trial(
     if events.len() > MOST_EVENTS || stands(&[]) != Some(true) {
         return None;
     }
+
+    // An unknown outcome also erases what a mismatch has found. That ends a violation although the client was right.
+    let seen = seen_values(history, &events);
+    let mut of_violation = named(history, violation, false);
     let mut mismatches = by_error.remove(MISMATCH).unwrap_or_default();
+    for doubted in [&mut of_violation, &mut mismatches] {
+        doubted.retain(|number| !has_only_observed(history, *number, &seen));
+    }
+
     mismatches.drain(..mismatches.len().saturating_sub(MOST_MISMATCHES));
     let mut groups: Vec<Vec<usize>> = by_error.into_values().collect();
     groups.sort_by_key(Vec::len);
@@ -123,9 +132,39 @@ fn by_trial(
     };
     every.sort_unstable();
     groups.truncate(MOST_ERRORS);
-    let trials = [named(history, violation, false)].into_iter().chain(groups);
+    let trials = [of_violation].into_iter().chain(groups);
     (trials.chain([every, mismatches]))
         .find(|doubted| !doubted.is_empty() && stands(doubted) == Some(false))
+}
+
+/// Returns all numbers in the successful answers among these events, and those that mismatches have found.
+fn seen_values(history: &History, events: &[usize]) -> BTreeSet<i64> {
+    let mut seen = BTreeSet::new();
+    for at in events {
+        let event = history.columns().event(*at);
+        if event.kind == Kind::Ok {
+            add_numbers(&event.value, &mut seen);
+        }
+        if let Some(current) = &event.current {
+            add_numbers(current, &mut seen);
+        }
+    }
+    seen
+}
+
+fn add_numbers(value: &Value, numbers: &mut BTreeSet<i64>) {
+    match value {
+        Value::Array(all) => all.iter().for_each(|one| add_numbers(one, numbers)),
+        Value::Object(all) => all.values().for_each(|one| add_numbers(one, numbers)),
+        other => numbers.extend(other.as_i64()),
+    }
+}
+
+/// Returns true for a compare-and-set with a mismatch whose new value nobody has seen.
+fn has_only_observed(history: &History, number: usize, seen: &BTreeSet<i64>) -> bool {
+    let argument = history.argument(&history.operations()[number]).to_value();
+    error(history, number) == MISMATCH
+        && argument[1].as_i64().is_some_and(|new| !seen.contains(&new))
 }
 
 /// Returns when the contradiction was complete. That identifies a violation in a part of the history too.
@@ -201,11 +240,12 @@ mod tests {
     use std::time::Duration;
 
     use checker::Event;
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 
     /// Checks operations that follow each other, each of a process of its own. One with an error has failed.
+    /// The third element of a compare-and-set is the value that it has found.
     /// Returns the explanation of the first violation.
     fn explanation(workload: &str, operations: &[(&str, Value, Option<&str>)]) -> String {
         let mut events = Vec::new();
@@ -215,6 +255,7 @@ mod tests {
             } else {
                 Kind::Ok
             };
+            let found = value.get(2).filter(|_| *verb == "cas");
             for kind in [Kind::Invoke, end] {
                 let index = events.len() as u64;
                 let value = match (*verb, kind) {
@@ -222,11 +263,13 @@ mod tests {
                     ("txn", Kind::Invoke) if value[0][0] == "r" => {
                         json!([["r", value[0][1], null]])
                     }
+                    ("cas", _) => json!([value[0], value[1]]),
                     _ => value.clone(),
                 };
                 events.push(Event {
                     time: Duration::from_millis(index + 1),
                     key: (*verb != "txn").then(|| "k0".into()),
+                    current: found.filter(|_| kind == Kind::Fail).cloned(),
                     error: error.filter(|_| kind == Kind::Fail).map(Into::into),
                     ..Event::new(index, Process::Client(process as u64), kind, verb, value)
                 });
@@ -309,5 +352,16 @@ mod tests {
         ];
         let text = explanation("register", &stale);
         assert!(!text.contains("called failed"), "{text}");
+    }
+
+    #[test]
+    fn a_mismatch_is_doubted_only_if_its_new_value_was_seen() {
+        let [first, second] = [1, 2].map(|value| ("write", json!(value), None));
+
+        for (found, is_doubted) in [(99, false), (1, false), (3, true)] {
+            let mismatch = ("cas", json!([2, 3, found]), Some(MISMATCH));
+            let text = explanation("register", &[first.clone(), second.clone(), mismatch]);
+            assert_eq!(text.contains("called failed"), is_doubted, "{text}");
+        }
     }
 }
