@@ -302,6 +302,19 @@ impl FinalReads {
         self.late.until.is_some() || self.ledger.queue.waits()
     }
 
+    /// Returns how much longer missing writes and nodes that disagree get. `now` is the time since the run began.
+    pub fn wait_left(&self, now: Duration) -> Duration {
+        let mut keys = 0..self.ledger.keys();
+        let lacks_writes = keys.any(|key| self.ledger.lacks_a_write(key));
+        let for_writes = self.late.until.filter(|_| lacks_writes);
+
+        let differ = self.ledger.differing().next().is_some();
+        let for_nodes = self.agreement.as_ref().filter(|_| differ);
+
+        let until = for_writes.max(for_nodes.and_then(|agreement| agreement.until));
+        until.unwrap_or(now).saturating_sub(now)
+    }
+
     /// Lets the drain of a queue wait for missing messages until the queue has been empty for this time.
     pub fn wait_for_messages(&mut self, wait: Duration) {
         self.ledger.queue.longer_wait = wait;

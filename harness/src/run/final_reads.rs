@@ -16,6 +16,7 @@
 //!   restarts whenever a write appears or disappears. Unless reads may always be stale, the wait is at most 10 s if the
 //!   database promises fresh reads, or if no replica can bring the write back. And if such nodes report applied indices,
 //!   clients do not wait, because all nodes have already caught up.
+//! - An interrupt ends a wait of which more than 10 s are left. The writes that are still missing are then unknown, not lost.
 //! - Clients usually see only the leader's data. So each node then leads in turn, and clients read again. This needs
 //!   the built-in store, or the action `transfer-leader` in the system file.
 //! - The harness keeps about 40 bytes in memory for each write, and 350 for each key.
@@ -52,6 +53,8 @@ const LEADS_WITHIN: Duration = Duration::from_secs(1);
 const SHORT_WAIT: Duration = Duration::from_secs(10);
 /// The same in an experiment on a lost write, if the run is invalid either way.
 const WAIT_IN_EXPERIMENT: Duration = Duration::from_secs(2);
+/// Time for which even an interrupted run waits for replicas, because most catch up at once.
+const LEAST_WAIT: Duration = Duration::from_secs(3);
 
 /// Generator that enters the writes of another one into a ledger.
 pub(super) struct Recording {
@@ -144,6 +147,8 @@ pub(super) struct Done {
     pub(super) unanswered: Option<(String, String)>,
     /// True if each key was read, and no acknowledged write is missing.
     pub(super) has_found_all: bool,
+    /// True if an interrupt has ended them before late writes had their time.
+    pub(super) is_cut_short: bool,
 }
 
 pub(super) fn problem(Unreadable { keys, error }: Unreadable) -> Problem {
@@ -203,6 +208,7 @@ pub(super) async fn run(
     let reads = Arc::new(Mutex::new(reads));
     let mut has_waited = false;
     let mut interrupted = None;
+    let began = Instant::now();
     loop {
         work(Box::new(Shared(reads.clone()))).await;
 
@@ -221,18 +227,33 @@ pub(super) async fn run(
                 drain,
                 unanswered: reads.unanswered(),
                 has_found_all: reads.has_found_all(),
+                is_cut_short: false,
             }
         };
         let Some(pause) = pause.filter(|_| !is_enough(&lock(&reads))) else {
             return done(unreadable.map(problem).or_else(|| held_back(drain)));
         };
 
-        // An interrupted run must end soon, but a key may only have been read at the wrong node so far.
-        if (unreadable.is_some() || lock(&reads).waits_for_messages())
-            && stop.by_user()
-            && interrupted.get_or_insert_with(Instant::now).elapsed() > SHORT_WAIT
-        {
-            return done(None);
+        if stop.by_user() {
+            let since_interrupt = interrupted.get_or_insert_with(Instant::now).elapsed();
+            let wait_left = lock(&reads).wait_left(cluster.began().elapsed());
+            let lacks_answers = unreadable.is_some() || lock(&reads).waits_for_messages();
+
+            // An interrupted run must end soon. But a key may only have been read at the wrong node so far, and a wait that
+            // is nearly over still decides whether a write is lost.
+            let must_end = if lacks_answers {
+                since_interrupt > SHORT_WAIT
+            } else if wait_left > SHORT_WAIT {
+                began.elapsed() > LEAST_WAIT
+            } else {
+                since_interrupt > 2 * SHORT_WAIT
+            };
+            if must_end {
+                return Done {
+                    is_cut_short: true,
+                    ..done(None)
+                };
+            }
         }
 
         if let Some(progress) = progress.filter(|_| !has_waited && lock(&reads).waits()) {

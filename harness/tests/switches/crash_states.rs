@@ -55,7 +55,13 @@ fn live_a_replay_starts_on_the_failed_state_until_the_program_changes() {
 
     let replay = format!("--replay {LATEST}");
     for _ in 0..2 {
-        run(directory, &replay).expect(1, &["starting on the files of a power loss"]);
+        run(directory, &replay).expect(
+            1,
+            &[
+                "starting on the files of a power loss",
+                "with --assume-changed",
+            ],
+        );
     }
 
     let file = directory.join("db.toml");

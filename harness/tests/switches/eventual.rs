@@ -1,9 +1,11 @@
 //! Tests of the promises of eventually consistent stores, on the store with the switch `leaderless`.
 
+use std::fs;
+
 use tempfile::TempDir;
 
 use super::{CLIENT, directory_with, system_file};
-use crate::runner::{run, stored};
+use crate::runner::{LATEST, read, run, stored};
 
 const ANY_WINNER: &str = "promises.conflicts = 'any-winner'";
 const STALE_READS: &str = "promises.stale_reads = 'always'";
@@ -38,6 +40,27 @@ fn stored_any_winner_excuses_no_loss_of_a_write_without_a_rival() {
     stored(store.path(), "any-winner-without-sync", WITH_POWER_LOSS)
         .expect(1, &["cluster.recovers_within"])
         .expect_failure("lost-write: acknowledged write lost");
+}
+
+#[test]
+fn stored_a_missing_write_is_unknown_if_an_interrupt_ended_the_wait() {
+    let store = store(
+        "no-sync",
+        &format!("{ANY_WINNER}\ncluster.recovers_within = 2"),
+    );
+    stored(store.path(), "any-winner-without-sync", WITH_POWER_LOSS);
+
+    let mut ending: serde_json::Value =
+        serde_json::from_str(&read(store.path(), records::ENDING)).unwrap();
+    for field in ["interrupted", "main_phase_completed", "reads_cut_short"] {
+        ending[field] = true.into();
+    }
+    let latest = store.path().join(LATEST);
+    fs::write(latest.join(records::ENDING), ending.to_string()).unwrap();
+    fs::remove_file(latest.join(records::VERDICT)).unwrap();
+
+    run(store.path(), &format!("check {LATEST}"))
+        .expect(2, &["interrupted after its load had ended", "?? kept"]);
 }
 
 #[test]

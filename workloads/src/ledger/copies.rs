@@ -31,6 +31,8 @@ pub(super) struct Copies {
     keys: BTreeMap<SmolStr, Vec<Answer>>,
     /// Nodes whose last final read failed, as bits.
     pub(super) silent: u32,
+    /// Invocation of the last read whose answer the node changed later, and end of the last read with a changed answer.
+    pub(super) last_change: Option<[u32; 2]>,
 }
 
 impl Copies {
@@ -44,7 +46,11 @@ impl Copies {
         };
         match answers.iter_mut().find(|old| old.node == node) {
             Some(old) if old.content == new.content => old.last = last,
-            Some(old) => *old = new,
+            Some(old) => {
+                let outdated = self.last_change.map_or(0, |[outdated, _]| outdated);
+                self.last_change = Some([outdated.max(old.last), since]);
+                *old = new;
+            }
             None => answers.push(new),
         }
     }

@@ -402,7 +402,24 @@ impl Ledger {
         audit
     }
 
-    /// Returns the number of replaced writes whose key holds an earlier write. Only [`Conflicts::AnyWinner`] allows that.
+    /// Returns the number of acknowledged writes that the last final read lacks at some nodes, but not at all of them.
+    pub fn missing_on_some_nodes(&self) -> usize {
+        let writes = self.keys.iter().flat_map(|key| &key.writes);
+        writes
+            .filter(|write| {
+                write.is_acknowledged && write.seen.is_in_doubt() && !write.seen.is_gone()
+            })
+            .count()
+    }
+
+    /// Returns the two events between which the answers to the final reads changed for the last time. `None` if they never did.
+    pub fn last_change(&self) -> Option<[usize; 2]> {
+        let events = self.copies.last_change?;
+        Some(events.map(|event| event as usize))
+    }
+
+    /// Returns the number of replaced writes that lost to a write which cannot have followed them. Only
+    /// [`Conflicts::AnyWinner`] allows that.
     pub fn lost_conflicts(&self) -> usize {
         let read = self.keys.iter().filter(|key| key.reads.is_some());
         let writes = read.flat_map(|key| &key.writes);

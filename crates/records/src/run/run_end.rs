@@ -28,6 +28,9 @@ pub struct RunEnd {
     pub replays_state: bool,
     /// End of the main phase, in nanoseconds since the run began.
     pub main_phase_ended_ns: u64,
+    /// True if no interrupt came before that end. Files of earlier releases lack it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub main_phase_completed: bool,
     /// Time in nanoseconds that the harness waited for the cluster to recover after the last heal.
     /// It has recovered when all nodes are up, follow one leader and have applied the same entries.
     /// `None` if it did not recover in time.
@@ -55,6 +58,9 @@ pub struct RunEnd {
     /// True if the final reads waited for the nodes to agree.
     #[serde(default)]
     pub compares_replicas: bool,
+    /// True if the user interrupted the final reads before late writes had their time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reads_cut_short: bool,
     /// True if every node had to answer final reads. Otherwise one is enough.
     #[serde(default)]
     pub reads_everywhere: bool,

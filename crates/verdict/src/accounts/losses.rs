@@ -3,6 +3,8 @@
 use sandbox_types::disk::{Change, Lost, LostChange};
 
 use crate::accounts::Run;
+use crate::accounts::lines::complaints;
+use crate::accounts::mention::Mention;
 use records::result::account::{Incident, Kind, PowerLoss};
 use records::run::observation::Observation;
 
@@ -28,7 +30,7 @@ fn recorded(run: &Run) -> impl DoubleEndedIterator<Item = (u64, &str, &Lost)> {
 
 /// Returns all power losses that took something, each with the stored name of its node.
 pub fn all(run: &Run) -> impl Iterator<Item = (&str, PowerLoss)> {
-    recorded(run).map(|loss| (loss.1, describe(run, loss, "")))
+    recorded(run).map(|loss| (loss.1, describe(run, loss, &[])))
 }
 
 /// Returns the power losses of an account: the suspects, and then the last other ones before the failure was certain.
@@ -40,7 +42,7 @@ pub(super) fn before(run: &Run, incident: &Incident) -> Vec<PowerLoss> {
         .rev()
         .filter(|(at_ns, ..)| *at_ns <= certain_ns);
     let others: Vec<PowerLoss> = others
-        .map(|loss| describe(run, loss, ""))
+        .map(|loss| describe(run, loss, &[]))
         .filter(|other| {
             losses
                 .iter()
@@ -59,7 +61,7 @@ pub(super) fn before(run: &Run, incident: &Incident) -> Vec<PowerLoss> {
 
 /// Returns the power losses that the faults with a link to an incident caused in its interval, the most likely first.
 ///
-/// One whose file the incident's log line names comes first. A crash follows its last power loss, and any other failure its first.
+/// One whose file the incident's log lines name comes first. A crash follows its last power loss, and any other failure its first.
 pub fn suspects(run: &Run, incident: &Incident) -> Vec<PowerLoss> {
     let Some([from_ns, to_ns]) = incident.interval_ns else {
         return Vec::new();
@@ -81,20 +83,27 @@ pub fn suspects(run: &Run, incident: &Incident) -> Vec<PowerLoss> {
         candidates.reverse();
     }
 
-    let said = incident.line.as_ref().map_or("", |line| &line.text);
+    if candidates.is_empty() {
+        return Vec::new();
+    }
+
+    let mut said = complaints::around_cause(run, incident).unwrap_or_default();
+    said.extend(incident.line.as_ref().map(|line| line.text.clone()));
     let mut losses = Vec::from_iter(candidates.into_iter().map(|loss| PowerLoss {
         is_suspect: true,
-        ..describe(run, loss, said)
+        ..describe(run, loss, &said)
     }));
     losses.sort_by_key(|loss| loss.named_in_log == 0);
     losses.truncate(MOST);
     losses
 }
 
-/// Describes a power loss. The files that the log line `said` names come first.
-fn describe(run: &Run, (at_ns, node, lost): (u64, &str, &Lost), said: &str) -> PowerLoss {
-    let is_named = |change: &LostChange| file_names(change).any(|name| said.contains(name));
-    let (mut changes, others): (Vec<_>, Vec<_>) = lost.files.iter().cloned().partition(is_named);
+/// Describes a power loss. The files that the log lines `said` name come first.
+fn describe(run: &Run, (at_ns, node, lost): (u64, &str, &Lost), said: &[String]) -> PowerLoss {
+    let (mut changes, others): (Vec<_>, Vec<_>) = lost.files.iter().cloned().partition(|change| {
+        said.iter()
+            .any(|line| mention(change, line) == Some(Mention::File))
+    });
     let named_in_log = changes.len();
     changes.extend(others);
 
@@ -108,7 +117,14 @@ fn describe(run: &Run, (at_ns, node, lost): (u64, &str, &Lost), said: &str) -> P
     }
 }
 
-/// Returns the names that the file of a change has in logs. Very short ones occur in any line.
+/// Returns how a line of a log mentions the file of a change.
+pub(super) fn mention(change: &LostChange, line: &str) -> Option<Mention> {
+    file_names(change)
+        .filter_map(|name| Mention::of(name, line))
+        .max()
+}
+
+/// Returns the names that the file of a change has in logs.
 pub fn file_names(change: &LostChange) -> impl Iterator<Item = &str> {
     let other = match &change.lost {
         Change::Rename { to: other } | Change::Exchange { with: other } => Some(other),
@@ -116,6 +132,5 @@ pub fn file_names(change: &LostChange) -> impl Iterator<Item = &str> {
     };
 
     let paths = [&change.path].into_iter().chain(other);
-    let names = paths.filter_map(|path| path.rsplit('/').next());
-    names.filter(|name| name.len() > 4)
+    paths.filter_map(|path| path.rsplit('/').next())
 }

@@ -5,18 +5,17 @@ use std::path::{Path, PathBuf};
 use checker::whitebox::Judgement;
 use checker::{History, Valid, Verdict, Violation};
 
-use crate::accounts::{first_miss, focus, own_words, suspect, wrong_reply};
+use crate::accounts::{first_miss, focus, notes, own_words, suspect, wrong_reply};
 use crate::checks::JudgedRun;
 use crate::failures::{self, Records, RunFailure, operations};
-use crate::repeats;
 use console::exit::{Error, RunVerdict};
 use records::plan::Plan;
 use records::result::account::{CommandSetup, Incident, NodeSetup};
 use records::result::not_tested::NotTested;
-use records::result::verdict::{Evidence, LostWrite, VerdictFile};
+use records::result::verdict::{LostWrite, VerdictFile};
 use records::run::cause::{Kind, LogLine};
 use records::run::injection::Injection;
-use records::run::load::{self, StoredRun};
+use records::run::load;
 use records::run::logs::Log;
 use records::run::messages::Messages;
 use records::run::node_events::{self, NodeEvent};
@@ -89,7 +88,7 @@ impl Run {
 
         let causes = recorded.ending.iter().flat_map(|ending| &ending.causes);
         let unrecovered = causes.filter(|cause| cause.kind == Kind::FailedRecovery);
-        let notes = notes(&recorded, folder, &file.evidence);
+        let notes = notes::of(&recorded, folder, &file);
         let began_monotonic_ns = (recorded.ending.as_ref()).and_then(|e| e.began_monotonic_ns);
         let node_events = began_monotonic_ns.map(|began_ns| {
             let stretches = focus::stretches(&recorded.history, &file.verdicts);
@@ -229,48 +228,4 @@ impl Run {
 /// A command on a page must work from any directory, and a link such as `latest` soon leads to another run.
 fn real_path(folder: &Path) -> PathBuf {
     folder.canonicalize().unwrap_or_else(|_| folder.into())
-}
-
-/// Returns the notes that a reader needs in addition to the verdict.
-fn notes(recorded: &StoredRun, folder: &Path, evidence: &Evidence) -> Vec<String> {
-    let mut notes: Vec<String> = repeats::verdicts_of_plan(folder, &recorded.plan)
-        .into_iter()
-        .collect();
-    match &recorded.ending {
-        None => notes
-            .push("The run stopped before its end. The checks cover what it had recorded.".into()),
-        Some(ending) if ending.replays_state && recorded.plan.runs_one_program() => notes
-            .push("Only the check ran again, on the saved files of one crash state.".into()),
-        Some(ending) if ending.replays_state => notes.push(
-            "Only `crash-states` was tested again. All other results are those of the run that the state is from.".into(),
-        ),
-        Some(ending) if ending.interrupted => notes.push(format!(
-            "The run was interrupted after {:.1} s of {} s. The checks cover that part.",
-            ending.main_phase_ended_ns as f64 / 1e9,
-            recorded.plan.stimulus.time.as_secs_f64()
-        )),
-        Some(ending)
-            if (recorded.plan.stimulus.stop_on_violation || ending.stopped_by_violation)
-                && u128::from(ending.main_phase_ended_ns)
-                    < recorded.plan.stimulus.time.as_nanos() =>
-        {
-            notes.push(format!(
-                "The run ended after {:.1} s of {} s, because a violation was certain or a node had crashed.",
-                ending.main_phase_ended_ns as f64 / 1e9,
-                recorded.plan.stimulus.time.as_secs_f64()
-            ));
-        }
-        Some(_) => {}
-    }
-    if recorded.torn {
-        notes.push("The last line of the history was incomplete and is left out.".into());
-    }
-    if !evidence.not_judged_again.is_empty() {
-        notes.push(format!(
-            "These checks keep their earlier verdict, because their files are missing or incomplete: {}. Delete {} to check only what is left.",
-            evidence.not_judged_again.join(", "),
-            records::VERDICT
-        ));
-    }
-    notes
 }

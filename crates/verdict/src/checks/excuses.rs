@@ -13,7 +13,7 @@ use records::run::injection::Injection;
 use records::run::logs;
 
 /// Words with which a store says that it has found bytes other than those it wrote.
-static DAMAGE: LazyLock<Regex> = LazyLock::new(|| {
+pub(crate) static DAMAGE: LazyLock<Regex> = LazyLock::new(|| {
     wording::ascii(
         r"(?i)checksum|\bcrc|corrupt|damage|bit[ _-]?rot|\btorn\b|truncated|malformed|quarantin|(?:bad|invalid|wrong) magic|(?:hash|digest) mismatch",
     )

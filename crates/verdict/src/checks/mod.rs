@@ -22,6 +22,7 @@ mod failed_operations;
 mod failovers;
 mod faults;
 mod file;
+mod final_state;
 mod forbidden_lines;
 mod gaps;
 mod kept;
@@ -50,6 +51,7 @@ use workloads::ledger::Audit;
 
 use crate::checks::catalogue::Check;
 use crate::checks::details::Details;
+use crate::checks::final_state::FinalState;
 use crate::checks::gaps::Gaps;
 use crate::checks::losses::Losses;
 use crate::checks::whitebox::WhiteboxResult;
@@ -64,6 +66,7 @@ use records::run::assertions::Assertions;
 use records::run::load;
 use records::run::run_end::RunEnd;
 
+pub(crate) use crate::checks::excuses::DAMAGE;
 pub use crate::checks::output::Output;
 pub use records::run::load::{StoredRun, injections, observations};
 
@@ -111,7 +114,7 @@ struct Input<'a> {
     losses: Losses<'a>,
     slo: Option<slo::Slo>,
     inside: Inside<'a>,
-    audit: OnceCell<Audit>,
+    final_state: OnceCell<FinalState>,
     /// Results of the rows above.
     outputs: Vec<Output>,
 }
@@ -123,9 +126,13 @@ impl Input<'_> {
 
     /// Returns what the final reads show about the acknowledged writes.
     fn audit(&self) -> &Audit {
-        (self.audit).get_or_init(|| {
-            let ledger = self.run.plan.promised().ledger();
-            ledger.with(&self.run.history).audit()
+        &self.final_state().audit
+    }
+
+    fn final_state(&self) -> &FinalState {
+        self.final_state.get_or_init(|| {
+            let ledger = self.run.plan.promised().ledger().with(&self.run.history);
+            FinalState::of(&ledger, self.run.ending.as_ref())
         })
     }
 }
@@ -342,7 +349,7 @@ fn run_all(
         },
         slo: slo.exists().then(|| slo::read(&slo)).transpose()?,
         inside: &|| inside(),
-        audit: OnceCell::new(),
+        final_state: OnceCell::new(),
         outputs: Vec::new(),
     };
 

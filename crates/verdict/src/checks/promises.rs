@@ -52,13 +52,8 @@ pub(super) fn count(input: &Input<'_>) -> Option<Output> {
     }
     if run.plan.promised().conflicts.are_allowed() {
         allowed.push(Allowed {
-            what: "writes that lost to an earlier write of their key".into(),
-            count: run
-                .plan
-                .promised()
-                .ledger()
-                .with(&run.history)
-                .lost_conflicts(),
+            what: "writes that lost a conflict".into(),
+            count: input.final_state().lost_conflicts,
             promise: "conflicts = \"any-winner\"".into(),
         });
     }

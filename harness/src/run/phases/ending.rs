@@ -108,6 +108,7 @@ impl PhaseRecords {
             replays_state: false,
             began_monotonic_ns: Some(main.began_monotonic_ns),
             main_phase_ended_ns: main.ended_ns,
+            main_phase_completed: !main.is_interrupted,
             recovers_within_ns: nanos(main.recovers_within),
 
             recovered_after_ns: self.recovered_after_ns(),
@@ -130,6 +131,7 @@ impl PhaseRecords {
             reads_every_key: reads.is_some(),
             sends_false_conditions: reads.is_some(),
             compares_replicas: reads.is_some_and(|reads| reads.compares_replicas),
+            reads_cut_short: reads.is_some_and(|reads| reads.is_cut_short),
             drain: reads.and_then(|reads| reads.drain),
             journal: self.journal.clone().and_then(Result::ok),
             journal_unread: self.journal.clone().and_then(Result::err),
@@ -184,6 +186,7 @@ mod tests {
             began_monotonic_ns: 1,
             ended_ns: 2,
             is_decided: false,
+            is_interrupted: false,
             recovers_within: Duration::from_secs(30),
             planned_reads: 15,
         });
@@ -201,6 +204,7 @@ mod tests {
         Reads::Done(DoneReads {
             count: 40,
             compares_replicas: false,
+            is_cut_short: false,
             drain: None,
             failure,
         })

@@ -41,6 +41,7 @@ pub(in crate::run) struct MainPhase {
     pub(in crate::run) ended_ns: u64,
     /// True if a violation or a crash has ended the run early, because nothing later could change the verdict.
     pub(in crate::run) is_decided: bool,
+    pub(in crate::run) is_interrupted: bool,
     pub(in crate::run) recovers_within: Duration,
     pub(in crate::run) planned_reads: u64,
 }
@@ -57,6 +58,7 @@ impl MainPhase {
             began_monotonic_ns: host_info::monotonic_ns().saturating_sub(age_ns),
             ended_ns: cluster.now_ns(),
             is_decided: false,
+            is_interrupted: testbed.stop.by_user(),
             recovers_within: cluster.profile().recovers_within,
             planned_reads: workload.map_or(0, |workload| workload.final_reads_expected_of(&load)),
         }

@@ -1,5 +1,7 @@
 //! The phase after the recovery: reads what the cluster still has.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use workloads::final_reads::FinalReads;
@@ -40,6 +42,8 @@ pub(in crate::run) struct DoneReads {
     pub(in crate::run) count: u64,
     /// True if they waited for the nodes to agree.
     pub(in crate::run) compares_replicas: bool,
+    /// True if an interrupt has ended their wait.
+    pub(in crate::run) is_cut_short: bool,
     /// `None` unless they drained a queue.
     pub(in crate::run) drain: Option<Drain>,
     /// `None` unless they showed that the cluster had only seemed to recover.
@@ -98,6 +102,7 @@ pub(in crate::run) async fn run(
     if let Some(old_keys) = old_keys
         && has_recovered
         && problem.is_none()
+        && !done.is_cut_short
     {
         tokio::select! {
             found = old_keys.read_at_end(wait) => problem = found,
@@ -112,15 +117,21 @@ pub(in crate::run) async fn run(
     };
 
     let mut count = done.reads;
+    let is_cut_short = AtomicBool::new(done.is_cut_short);
     let are_few = workload.final_reads_expected_of(&load) <= MOST_TO_REPEAT;
-    if has_recovered && failure.is_none() && are_few && only_read(workload) {
-        let read_named = async || read(Ledger::default()).await.reads;
-        count += final_reads::under_each_leader(cluster, read_named).await;
+    if has_recovered && failure.is_none() && are_few && only_read(workload) && !done.is_cut_short {
+        count += final_reads::under_each_leader(cluster, async || {
+            let again = read(Ledger::default()).await;
+            is_cut_short.fetch_or(again.is_cut_short, Relaxed);
+            again.reads
+        })
+        .await;
     }
 
     Reads::Done(DoneReads {
         count,
         compares_replicas,
+        is_cut_short: is_cut_short.into_inner(),
         drain: (workload.name() == native_queue::NAME).then_some(done.drain),
         failure,
     })

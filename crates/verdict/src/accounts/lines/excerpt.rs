@@ -85,6 +85,15 @@ impl Excerpt {
         Ok(Excerpt::of(log, &[end], u64::MAX)?.0)
     }
 
+    /// Reads `bytes` of a log on each side of `offset`.
+    ///
+    /// # Errors
+    /// The log cannot be read.
+    pub fn around(log: &Log, offset: u64, bytes: u64) -> io::Result<Excerpt> {
+        let near = offset.saturating_sub(bytes)..offset.saturating_add(bytes).min(log.bytes);
+        Ok(Excerpt::of(log, &[near], u64::MAX)?.0)
+    }
+
     /// Returns each line with its time.
     pub fn lines(&self) -> impl Iterator<Item = (u64, &str)> {
         (self.times_ns.iter().copied()).zip(self.text.split('\n'))

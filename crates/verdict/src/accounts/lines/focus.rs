@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use std::ops::RangeInclusive;
 
 use crate::accounts::lines::line::{self, Severity};
+use crate::accounts::mention::Mention;
 use crate::accounts::{Run, focus, losses};
 use crate::metrics::fault_windows::Window;
 use records::result::account::{Incident, Kind};
@@ -121,7 +122,8 @@ pub fn striking(lines: &[(u64, &str)], focus: &Focus) -> impl Iterator<Item = (S
         if !focus.includes(*time_ns) {
             before.insert(shape);
         } else if within.insert(shape) {
-            let severity = match focus.files.iter().any(|file| text.contains(file.as_str())) {
+            let mut mentions = focus.files.iter().map(|file| Mention::of(file, text));
+            let severity = match mentions.any(|mention| mention == Some(Mention::File)) {
                 true => Severity::Fatal,
                 false => Severity::of(text),
             };

@@ -1,5 +1,6 @@
 //! Chooses the few lines of the logs that go into the account of an incident.
 
+pub(super) mod complaints;
 pub mod excerpt;
 pub mod focus;
 pub mod line;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sandbox_types::disk::Lost;
 
+use crate::accounts::mention::Mention;
 use crate::accounts::suspect::interval::Interval;
 use crate::accounts::{Run, losses};
 use crate::metrics::fault_windows::Window;
@@ -33,6 +34,8 @@ struct Records<'a> {
 pub(super) struct Damage<'a> {
     pub(super) node: &'a str,
     pub(super) at_ns: u64,
+    /// How the line of the log names the file.
+    pub(super) mention: Mention,
 }
 
 /// A power loss that took something.
@@ -218,6 +221,7 @@ impl Effect<'_> {
             || self
                 .damage_named_in(line)
                 .iter()
+                .filter(|damage| damage.mention == Mention::File)
                 .any(|damage| interval.has_node(damage.node) && interval.contains(damage.at_ns))
     }
 
@@ -226,20 +230,25 @@ impl Effect<'_> {
         let mut found = Vec::new();
 
         for loss in &self.records.losses {
-            let mut names = loss.lost.files.iter().flat_map(losses::file_names);
-            if names.any(|name| line.contains(name)) {
+            let changes = loss.lost.files.iter();
+            let mentions = changes.filter_map(|change| losses::mention(change, line));
+            if let Some(mention) = mentions.max() {
                 found.push(Damage {
                     node: loss.node,
                     at_ns: loss.at_ns,
+                    mention,
                 });
             }
         }
 
         for (node, file) in &self.records.corrupted {
             if file.is_named_in(line) {
+                // A kind with a wildcard equals no word, and is no ordinary word either.
+                let name = file.kind.rsplit('/').next().unwrap_or_default();
                 found.push(Damage {
                     node,
                     at_ns: file.time_ns.start,
+                    mention: Mention::of(name, line).unwrap_or(Mention::File),
                 });
             }
         }

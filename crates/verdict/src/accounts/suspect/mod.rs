@@ -9,6 +9,8 @@ mod interval;
 #[cfg(test)]
 mod tests;
 
+use crate::accounts::lines::complaints;
+use crate::accounts::mention::Mention;
 use crate::accounts::{Run, faults, requests};
 use crate::metrics::fault_windows::Window;
 use effects::Effect;
@@ -54,47 +56,83 @@ impl<'a> Search<'a> {
         if incident.blame == Blame::CrashState {
             return;
         }
-        let mut interval = self.intervals.of(incident, &self.effects);
-        if let Some(interval) = &mut interval {
-            self.extend_to_damage(interval, incident);
+        let Some(mut interval) = self.intervals.of(incident, &self.effects) else {
+            incident.interval_ns = None;
+            incident.blame = Blame::Unknown;
+            return;
+        };
+
+        let line = self.telling_line(incident, &interval);
+        if let Some((line, node)) = line.as_deref().zip(incident.node_id.as_deref()) {
+            self.extend_to_damage(&mut interval, line, node);
         }
 
-        incident.interval_ns = interval
-            .as_ref()
-            .map(|interval| [interval.from_ns, interval.to_ns]);
-        incident.blame = match interval {
-            Some(interval) => self.blame(incident, &interval),
-            None => Blame::Unknown,
+        incident.interval_ns = Some([interval.from_ns, interval.to_ns]);
+        incident.blame = self.blame(incident, &interval, line.as_deref());
+    }
+
+    /// Returns the log line of an incident. If that line points to no fault, but an error beside it does, returns that error.
+    fn telling_line(&self, incident: &Incident, interval: &Interval) -> Option<String> {
+        let cause = &incident.line.as_ref()?.text;
+        let Some(node) = incident.node_id.as_deref() else {
+            return Some(cause.clone());
         };
+
+        let others = complaints::around_cause(self.run, incident).unwrap_or_default();
+        let telling = [cause].into_iter().chain(&others).find(|line| {
+            self.is_explained(line, interval)
+                || self
+                    .last_damage_ns(line, node, interval, Mention::File)
+                    .is_some()
+        });
+        Some(telling.unwrap_or(cause).clone())
     }
 
     /// Lets an interval begin with the last damage to a file that the failed node names. That the node worked afterwards
     /// shows only that it had not read the file yet.
-    fn extend_to_damage(&self, interval: &mut Interval, incident: &Incident) {
-        let Some((line, node)) = incident.line.as_ref().zip(incident.node_id.as_deref()) else {
-            return;
-        };
-
+    fn extend_to_damage(&self, interval: &mut Interval, line: &str, node: &str) {
         // A fault whose own error is in the line explains the line better, as a full disk does with "cannot write wal.log".
-        let is_explained = self
-            .effects
-            .iter()
-            .any(|effect| effect.reaches(interval) && effect.explains(&line.text, interval));
-        if is_explained {
+        if self.is_explained(line, interval) {
             return;
         }
 
-        let last_damage_ns = self
-            .effects
-            .iter()
-            .flat_map(|effect| effect.damage_named_in(&line.text))
-            .filter(|damage| damage.node == node && damage.at_ns < interval.from_ns)
-            .map(|damage| damage.at_ns)
-            .max();
-        interval.from_ns = last_damage_ns.unwrap_or(interval.from_ns);
+        // A word such as "data" is too weak a hint to displace a fault that acted at that time.
+        let has_suspect = self.effects.iter().any(|effect| effect.reaches(interval));
+        let weakest = if has_suspect {
+            Mention::File
+        } else {
+            Mention::Word
+        };
+
+        let damage_ns = self.last_damage_ns(line, node, interval, weakest);
+        interval.from_ns = damage_ns.unwrap_or(interval.from_ns);
     }
 
-    fn blame(&self, incident: &Incident, interval: &Interval) -> Blame {
+    /// Returns true if the line points to a fault of the interval.
+    fn is_explained(&self, line: &str, interval: &Interval) -> bool {
+        self.effects
+            .iter()
+            .any(|effect| effect.reaches(interval) && effect.explains(line, interval))
+    }
+
+    /// Returns the time of the last damage before the interval to a file of this node that the line names.
+    fn last_damage_ns(
+        &self,
+        line: &str,
+        node: &str,
+        interval: &Interval,
+        weakest: Mention,
+    ) -> Option<u64> {
+        self.effects
+            .iter()
+            .flat_map(|effect| effect.damage_named_in(line))
+            .filter(|damage| damage.node == node && damage.mention >= weakest)
+            .map(|damage| damage.at_ns)
+            .filter(|at_ns| *at_ns < interval.from_ns)
+            .max()
+    }
+
+    fn blame(&self, incident: &Incident, interval: &Interval, line: Option<&str>) -> Blame {
         match self.windows.first() {
             None => return Blame::NoFaults,
             Some(first) if first.from_ns > interval.to_ns => return Blame::BeforeAnyFault,
@@ -106,7 +144,7 @@ impl<'a> Search<'a> {
             .effects
             .iter()
             .filter(|effect| effect.meets(interval))
-            .map(|effect| (effect, link(effect, incident, interval, &requests_ns)))
+            .map(|effect| (effect, link(effect, incident, interval, line, &requests_ns)))
             .collect();
 
         // Without any link, this keeps all faults of the interval.
@@ -148,6 +186,7 @@ fn link(
     effect: &Effect<'_>,
     incident: &Incident,
     interval: &Interval,
+    line: Option<&str>,
     requests_ns: &[u64],
 ) -> Option<Link> {
     let has_hit = |at_ns: &u64| interval.contains(*at_ns) && effect.has_hit_request(*at_ns);
@@ -161,8 +200,7 @@ fn link(
         return None;
     }
 
-    let line = incident.line.as_ref();
-    if line.is_some_and(|line| effect.explains(&line.text, interval)) {
+    if line.is_some_and(|line| effect.explains(line, interval)) {
         Some(Link::Evidence)
     } else {
         Some(Link::Node)

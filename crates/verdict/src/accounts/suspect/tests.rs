@@ -562,3 +562,72 @@ fn the_fault_that_damaged_the_named_file_is_the_suspect_however_long_ago() {
         assert_eq!(of_incident(run, crash), expected, "{text}");
     }
 }
+
+/// Returns the suspect of a crash at 9 s, long after a power loss took the file `path`. The line with `FATAL` is the cause.
+fn of_crash_after_loss(path: &str, lines: &[(u64, &str)], is_clock_wrong: bool) -> Answer {
+    let mut faults = vec![fault("power-loss", "n1", 1_000, 1_100)];
+    if is_clock_wrong {
+        faults.push(fault("clock-skew", "n1", 8_000, 9_500));
+    }
+
+    let mut run = run_of(&[write(8_900, "n1", 1)], &faults);
+    run.observations.push(Observation::PowerLoss {
+        fault: 0,
+        time_ns: 1_000 * MS,
+        node: "n1".into(),
+        lost: Lost {
+            files: vec![LostChange {
+                path: path.into(),
+                lost: Change::Creation,
+                models: Default::default(),
+            }],
+            ..Lost::default()
+        },
+    });
+
+    let directory = tempfile::tempdir().unwrap();
+    let timed = lines.iter().map(|(at_ms, text)| (at_ms * MS, text));
+    run.logs = vec![fixture::log(directory.path(), "n1", timed)];
+
+    let cause = lines.iter().position(|(_, text)| text.contains("FATAL"));
+    let (before, rest) = lines.split_at(cause.unwrap());
+    let offset: usize = before.iter().map(|(_, text)| text.len() + 1).sum();
+    let text = rest[0].1;
+    let line = json!({"log": "nodes/n1.log", "offset": offset, "number": before.len() + 1, "text": text, "message": text, "sign": "fatal"});
+    let crash = Incident {
+        line: serde_json::from_value(line).unwrap(),
+        ..of_n1(Kind::Crash, 9_000, 9_000)
+    };
+    of_incident(run, crash)
+}
+
+#[test]
+fn a_whole_name_of_any_length_points_to_the_damage_but_an_ordinary_word_displaces_no_fault() {
+    for (path, text, is_clock_wrong, suspect_ms) in [
+        ("db/LOG", "FATAL LOG is corrupt", true, 1_000),
+        ("db/log", "FATAL the log is corrupt", true, 1_000),
+        ("db/7.sst", "FATAL 17.sst is from the future", true, 8_000),
+        ("db/data", "FATAL the data is from the future", true, 8_000),
+        ("db/index", "FATAL the index went back", true, 8_000),
+        ("db/index", "FATAL the index went back", false, 1_000),
+    ] {
+        let suspect = of_crash_after_loss(path, &[(9_000, text)], is_clock_wrong);
+        assert_eq!(suspect, Answer::Named(suspect_ms), "{text}");
+    }
+}
+
+#[test]
+fn an_error_beside_the_fatal_line_may_name_the_damaged_file() {
+    let fatal = (9_000, "FATAL compaction failed");
+
+    for (lines, suspect_ms) in [
+        ([(8_800, "ERROR cannot read 7.sst"), fatal], 1_000),
+        ([fatal, (9_000, "Caused by: 7.sst has no footer")], 1_000),
+        ([(1_200, "ERROR cannot read 7.sst"), fatal], 8_000),
+        ([(8_800, "WARN cannot read 7.sst, rebuilt"), fatal], 8_000),
+        ([(8_800, "compacting 7.sst"), fatal], 8_000),
+    ] {
+        let suspect = of_crash_after_loss("db/7.sst", &lines, true);
+        assert_eq!(suspect, Answer::Named(suspect_ms), "{lines:?}");
+    }
+}

@@ -116,7 +116,7 @@ impl FirstRun<'_> {
             losses: Losses::of(plan.promise(), &[]),
             slo: None,
             inside: &|| None,
-            audit: OnceCell::new(),
+            final_state: OnceCell::new(),
             outputs: Vec::new(),
         };
         input.run_rows(rows, |_| None);

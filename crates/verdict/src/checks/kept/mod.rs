@@ -44,7 +44,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     };
     // The missing end of a history may have the read that found a late write.
     let by_reads = (input.gap.is_none() && ending.reads_every_key)
-        .then(|| reads::check(&run.history, input.audit().clone(), ending, losses));
+        .then(|| reads::check(&run.history, input.final_state().clone(), ending, losses));
 
     let by_reads = by_reads
         .flatten()
@@ -67,7 +67,7 @@ fn advice_on_lagging_replicas(input: &Input<'_>, ending: &RunEnd) -> Option<Stri
     }
 
     let mut advice = format!(
-        "; the final reads waited for {:.0} s, the limit of cluster.recovers_within",
+        "; the final reads waited for at least {} s, the limit of cluster.recovers_within",
         ending.recovers_within_ns as f64 / 1e9
     );
     let has_winner = lost.iter().any(|write| write.instead.is_some());

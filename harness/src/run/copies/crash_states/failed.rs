@@ -221,9 +221,9 @@ impl Copies<'_> {
 
         let run = self.read_run()?;
         let first = FirstRun::of(directory, &run);
-        self.first.progress.say(&format!(
-            "starting on the files of {state}; a fix cannot repair these files, so test a fixed program or another setting with the `repeat:` line of the first run"
-        ));
+        self.first
+            .progress
+            .say(&format!("starting on the files of {state}"));
         let stored = earlier.file.copies[0].result.run.as_deref();
         let start = CopyRun {
             cut: Some(

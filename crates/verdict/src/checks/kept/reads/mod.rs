@@ -13,17 +13,19 @@
 //! - A write with an unknown outcome never counts as lost. It may take effect at any time until a read sees it.
 //! - The workload's check judges expired leases, and values that nobody wrote.
 //! - If the cluster did not recover, a write counts as lost only if every node answered a final read of its key.
+//! - If an interrupt ended the wait for late writes, a missing write is undecided.
 //! - The comparison is skipped if `--stop-on-violation` ended the run, or `ending.json` lacks `reads_every_key`.
 
 use std::collections::BTreeSet;
 
 use checker::{AnomalyKind, History, Involved, Valid};
 use serde_json::{Value, json};
-use workloads::ledger::{self, Audit, Dated, Effect, Lost};
+use workloads::ledger::{self, Dated, Effect, Lost};
 
 use super::{Search, missing};
 use crate::checks::Output;
 use crate::checks::details::FinalReads;
+use crate::checks::final_state::FinalState;
 use crate::checks::losses::Losses;
 use crate::failures::{Failure, Proof};
 use console::excerpt::excerpt;
@@ -40,26 +42,32 @@ const LONGEST_ERROR: usize = 200;
 /// Returns the verdict on the acknowledged writes. `None` if there are none.
 pub(super) fn check(
     history: &History,
-    mut audit: Audit,
+    mut state: FinalState,
     ending: &RunEnd,
     losses: Losses<'_>,
 ) -> Option<Output> {
     if ending.not_recovered.is_some() {
+        let audit = &mut state.audit;
         // The node that did not answer may have the write, and the others may only be behind it.
         let missing = audit.lost.len();
         (audit.lost).retain(|lost| lost.nodes.len() >= losses.guarantee.nodes.into());
         audit.unread += missing - audit.lost.len();
     }
+
+    let audit = &state.audit;
     let mut search = Search {
         acknowledged: audit.acknowledged,
-        undecided: audit.unread,
-        tolerated: FEW.min(audit.acknowledged / 100),
+        undecided: audit.unread + state.awaited,
+        tolerated: match state.awaited {
+            0 => FEW.min(audit.acknowledged / 100),
+            _ => 0,
+        },
         missing: audit.lost.iter().map(|one| listed(history, one)).collect(),
     };
     search.mark_forbidden(losses);
 
-    let mut summary = summary(&audit, search.valid(), search.forbidden(), losses);
-    if search.valid() == Valid::Unknown {
+    let mut summary = summary(&state, search.valid(), search.forbidden(), losses);
+    if search.valid() == Valid::Unknown && audit.unread > 0 {
         summary.extend(last_error(history));
     }
 
@@ -77,14 +85,15 @@ pub(super) fn check(
         stale: audit.stale,
         unread: audit.unread,
         lost: audit.lost.len(),
-        nodes: audit.nodes,
+        nodes: audit.nodes.clone(),
     };
     (audit.acknowledged > 0).then(|| search.output(summary, failures, Some(final_reads)))
 }
 
-fn summary(audit: &Audit, valid: Valid, forbidden: usize, losses: Losses<'_>) -> String {
+fn summary(state: &FinalState, valid: Valid, forbidden: usize, losses: Losses<'_>) -> String {
     let were = |count: usize| if count == 1 { "was" } else { "were" };
-    let (lost, unread, stale) = (audit.lost.len(), audit.unread, audit.stale);
+    let (audit, awaited, lagging) = (&state.audit, state.awaited, state.missing_on_some_nodes);
+    let (lost, unread, stale) = (audit.lost.len(), audit.unread, audit.stale - lagging);
     let all = match audit.acknowledged {
         1 => "1 acknowledged write".to_string(),
         count => format!("{count} acknowledged writes"),
@@ -96,6 +105,10 @@ fn summary(audit: &Audit, valid: Valid, forbidden: usize, losses: Losses<'_>) ->
             losses.forbidden_by()
         ),
         (Valid::No, ..) => format!("{lost} of {all} {} lost", were(lost)),
+        (Valid::Unknown, ..) if awaited > 0 => format!(
+            "{awaited} of {all} {} still missing when the run was interrupted, but may only be late",
+            were(awaited)
+        ),
         (Valid::Unknown, ..) => format!("{unread} of {all} could not be read again"),
         (Valid::Yes, 1.., _) => format!(
             "{lost} of {all} {} lost, which {} allows",
@@ -109,8 +122,11 @@ fn summary(audit: &Audit, valid: Valid, forbidden: usize, losses: Losses<'_>) ->
             were(audit.found)
         ),
     };
-    if unread > 0 && valid != Valid::Unknown {
+    if unread > 0 && (valid != Valid::Unknown || awaited > 0) {
         text += &format!("; {unread} could not be read again");
+    }
+    if lagging > 0 {
+        text += &format!("; {lagging} {} still missing on some nodes", were(lagging));
     }
     if stale > 0 {
         text += &format!("; {stale} {} missing only from stale reads", were(stale));

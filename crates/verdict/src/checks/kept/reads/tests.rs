@@ -58,8 +58,8 @@ fn output(history: &History, ending: &RunEnd, mode: Replication) -> Output {
         strict: false,
     };
     let losses = Losses::of(promise, ending.applied_logs.as_deref().unwrap_or_default());
-    let audit = workloads::ledger::Ledger::of(history).audit();
-    check(history, audit, ending, losses).expect("writes were acknowledged")
+    let state = FinalState::of(&ledger::Ledger::of(history), Some(ending));
+    check(history, state, ending, losses).expect("writes were acknowledged")
 }
 
 fn said(history: &History) -> (Valid, String) {
@@ -71,7 +71,7 @@ fn said(history: &History) -> (Valid, String) {
 }
 
 #[test]
-fn a_write_that_no_node_has_is_lost_and_one_that_some_node_has_is_stale() {
+fn a_write_that_no_node_has_is_lost_and_one_that_some_node_has_is_not() {
     let lost = history(0, |_, element| element != 107);
     let text = "1 of 300 acknowledged writes was lost";
     assert_eq!(said(&lost), (Valid::No, text.into()));
@@ -84,9 +84,38 @@ fn a_write_that_no_node_has_is_lost_and_one_that_some_node_has_is_stale() {
     assert_eq!(verdict.details["lost"][0]["event"], 215);
     for behind in ["n1", "n2"] {
         let late = history(0, |node, element| element != 107 || node != behind);
-        let text = "the final reads found 300 of 300 acknowledged writes; 1 was missing only from stale reads";
+        let text = "the final reads found 300 of 300 acknowledged writes; 1 was still missing on some nodes";
         assert_eq!(said(&late), (Valid::Yes, text.into()));
     }
+}
+
+#[test]
+fn a_write_that_has_reached_all_nodes_was_missing_only_from_stale_reads() {
+    let mut events = Vec::from_iter(history(0, |_, element| element != 107).events());
+    let complete = history(0, |_, _| true);
+    for event in complete.events().filter(|event| event.is_final) {
+        let index = events.len() as u64;
+        events.push(Event { index, ..event });
+    }
+
+    let text =
+        "the final reads found 300 of 300 acknowledged writes; 1 was missing only from stale reads";
+    let late = History::new(events).expect("a history");
+    assert_eq!(said(&late), (Valid::Yes, text.into()));
+}
+
+#[test]
+fn a_write_is_not_lost_if_an_interrupt_ended_the_wait_for_it() {
+    let ending = RunEnd {
+        reads_cut_short: true,
+        ..ending()
+    };
+    let late = history(0, |_, element| element != 107);
+    let verdict = judge(&late, &ending, Replication::Majority);
+
+    assert_eq!(verdict.valid, Valid::Unknown);
+    let text = "1 of 300 acknowledged writes was still missing when the run was interrupted";
+    assert!(verdict.summary.starts_with(text), "{}", verdict.summary);
 }
 
 #[test]
