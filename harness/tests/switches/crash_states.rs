@@ -24,7 +24,7 @@ fn stored_a_copy_must_have_each_acknowledged_write() {
     stored(store("healthy", "").path(), "states-healthy", FLAGS).expect(0, &["crash-states:"]);
 
     stored(store("no-sync", "").path(), "states-no-sync", FLAGS)
-        .expect(1, &["n1 had written 1 to key-0-lasting-1, and no fsync"])
+        .expect(1, &["n1 had written 1 to key-0-lasting-1, and no sync"])
         .expect_failures(&["lost-write: acknowledged write lost"]);
 }
 
