@@ -55,11 +55,6 @@ impl Examination<'_> {
         candidate: &Candidate<Context>,
     ) -> Option<Load> {
         let crashed = &candidate.crashed;
-        let has_time = self.spent.loads
-            <= self
-                .elapsed()
-                .max(self.budget.states / 3)
-                .mul_f64(SHARE_OF_LOADS);
         let has_clients = self.bench.copies.first.plan.has_clients();
         if source.copy.is_some() || !has_clients || Bench::has_nothing_at_stake(source, crashed) {
             return None;
@@ -74,7 +69,7 @@ impl Examination<'_> {
                 return Some(Load::SHORT);
             }
         }
-        if !has_time {
+        if !self.has_time_for_loads() {
             return None;
         }
 
@@ -94,6 +89,11 @@ impl Examination<'_> {
         (is_first || self.file.tested.is_multiple_of(LOAD_EVERY)).then_some(Load::SHORT)
     }
 
+    fn has_time_for_loads(&self) -> bool {
+        let time = self.elapsed().max(self.budget.states / 3);
+        self.spent.loads <= time.mul_f64(SHARE_OF_LOADS)
+    }
+
     /// Returns the number of writes within which the run has taken each kind of step.
     fn writes_until_rare_steps(&self) -> usize {
         let history = &self.bench.first.run().history;
@@ -110,7 +110,7 @@ impl Examination<'_> {
     /// Returns true if a copy gets the user's checks. A check may take many times as long as the rest of a copy.
     pub(super) fn has_time_for_checks(&self, load: Option<Load>) -> bool {
         let plan = self.bench.copies.first.plan;
-        load.is_some()
+        load.is_some() && self.has_time_for_loads()
             || !plan.has_clients()
             || self.spent.with_checks <= self.elapsed().mul_f64(SHARE_WITH_CHECKS)
     }
