@@ -186,6 +186,8 @@ pub struct Reply {
 pub enum Answer {
     /// The result of a read.
     Read,
+    /// The result of a read that has come while a write to the same key had no reply yet.
+    ContendedRead,
     /// The acknowledgement of a write.
     Write,
     /// The acknowledgement of a delete.

@@ -31,6 +31,9 @@ const TURNS_AFTER_FAILURE: u32 = 3;
 /// database would get none.
 const TEAR_EVERY: usize = 4;
 
+/// One turn in this many may go to a second crash. Copies bring so many kinds that they would otherwise get half of all turns.
+const SECOND_CRASH_EVERY: usize = 4;
+
 /// Most copies whose crash points wait in one series. Each such copy keeps its recording alive.
 const MOST_WAITING_COPIES: usize = 2;
 
@@ -136,6 +139,15 @@ struct Series<T> {
     /// True if it begins ahead of its rank, as the one that tears its kind of file in its way.
     is_first_tear: bool,
     waiting: VecDeque<Spread<T>>,
+}
+
+/// The claim of a series to the next turn, the strongest first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Priority {
+    FirstTear,
+    ByRank,
+    /// It gets the turn only if no other series has a state.
+    Spare,
 }
 
 struct KindState {
@@ -303,14 +315,18 @@ impl<T: Clone> Choice<T> {
                 !self.series[*number].waiting.is_empty() && (!only_new || self.is_new(*number))
             });
             let is_turn_of_tear = (self.turns + 1).is_multiple_of(TEAR_EVERY);
+            let is_turn_of_copy = self.turns % SECOND_CRASH_EVERY == 1;
             let number = waiting.min_by_key(|number| {
                 let series = &self.series[*number];
                 let kind = &self.kinds[series.kind];
                 if is_turn_of_tear && series.is_first_tear && self.is_new(*number) {
                     // The most frequent kind comes first, because the file that it writes is usually the log.
-                    return (false, 0, usize::MAX - kind.rarity);
+                    return (Priority::FirstTear, 0, usize::MAX - kind.rarity);
                 }
-                (true, series.rank, kind.rarity)
+                if kind.is_of_copy && !is_turn_of_copy {
+                    return (Priority::Spare, series.rank, kind.rarity);
+                }
+                (Priority::ByRank, series.rank, kind.rarity)
             })?;
 
             let candidate = (0..MOST_SKIPS).find_map(|_| self.take_point(number));

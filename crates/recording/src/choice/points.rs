@@ -164,7 +164,10 @@ impl Search<'_> {
                     Answer::Delete => "reply to a delete",
                     // The reads of a copy promise nothing to the next copy.
                     Answer::Read if !self.timeline.is_of_copy() => "reply to a read",
-                    Answer::Read | Answer::Error => return,
+                    Answer::ContendedRead if !self.timeline.is_of_copy() => {
+                        "reply to a read during a write of its key"
+                    }
+                    Answer::Read | Answer::ContendedRead | Answer::Error => return,
                 };
                 self.reply(position, step, Some((request, reply)));
             }
@@ -183,7 +186,9 @@ impl Search<'_> {
         self.promises += 1;
         let mut step = step.to_owned();
         let mut is_suspicious = false;
-        if let Some((request, reply)) = request.filter(|(_, reply)| reply.answer != Answer::Read) {
+        if let Some((request, reply)) =
+            request.filter(|(_, reply)| matches!(reply.answer, Answer::Write | Answer::Delete))
+        {
             let signs = self.signs(request, reply);
             is_suspicious = !signs.is_empty();
             step.extend(signs.iter().map(|sign| format!(", {sign}")));

@@ -2,7 +2,7 @@
 
 mod replies;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -35,6 +35,8 @@ pub struct DiskRecording {
     /// `None` for a copy, and if the promises allow the loss of acknowledged writes.
     census: Option<Census>,
     launched: Mutex<BTreeSet<NodeId>>,
+    /// The keys of each write that has no reply yet, by its invocation.
+    open_writes: Mutex<BTreeMap<u64, Vec<String>>>,
     /// The time and the reason of the last crash point, if the run went on after it.
     early_end: OnceLock<Option<(u64, &'static str)>>,
 }
@@ -173,6 +175,7 @@ impl Cluster {
             limits,
             census,
             launched: Mutex::default(),
+            open_writes: Mutex::default(),
             early_end: OnceLock::new(),
         })
     }

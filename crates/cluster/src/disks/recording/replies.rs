@@ -21,6 +21,7 @@ use stdx::sync::lock;
 pub struct OpenOperation {
     invocation: u64,
     answer: Answer,
+    keys: Vec<String>,
     /// `None` unless it writes a value that is long enough to be recognized.
     value: Option<WatchedValue>,
 }
@@ -40,8 +41,14 @@ impl DiskRecording {
     /// Lets the disks look for the value of the operation that the history invokes at an index. Call it before the request
     /// leaves.
     pub fn watch(&self, invocation: u64, op: &Op) -> OpenOperation {
+        let keys = keys_of(op);
+        if op.may_change() {
+            lock(&self.open_writes).insert(invocation, keys.clone());
+        }
+
         OpenOperation {
             invocation,
+            keys,
             answer: match op {
                 Op::Delete { .. } => Answer::Delete,
                 _ if op.may_change() => Answer::Write,
@@ -57,14 +64,36 @@ impl DiskRecording {
         let watched = census.zip(operation.value.as_ref());
         self.mark(Mark::Reply(Reply {
             invocation: operation.invocation,
-            answer: if is_ok {
-                operation.answer
-            } else {
-                Answer::Error
-            },
+            answer: self.answer_to(operation, is_ok),
             watched: watched.and_then(|(census, value)| census.count(value)),
         }));
     }
+
+    /// A read can show a value before that value is durable only while the write is in progress, so such reads are a kind of
+    /// their own. They are too rare to be found among all reads.
+    fn answer_to(&self, operation: &OpenOperation, is_ok: bool) -> Answer {
+        let mut open_writes = lock(&self.open_writes);
+        open_writes.remove(&operation.invocation);
+
+        let mut written = open_writes.values().flatten();
+        match operation.answer {
+            _ if !is_ok => Answer::Error,
+            Answer::Read if written.any(|key| operation.keys.contains(key)) => {
+                Answer::ContendedRead
+            }
+            answer => answer,
+        }
+    }
+}
+
+fn keys_of(op: &Op) -> Vec<String> {
+    let Op::Steps(steps) = op else {
+        return Vec::from_iter(op.key().map(ToString::to_string));
+    };
+    let keys = steps.iter().map(|step| match step {
+        Step::Read(key) | Step::Write(key, _) | Step::Append(key, _) => key.to_string(),
+    });
+    keys.collect()
 }
 
 impl Census {

@@ -1,5 +1,7 @@
 //! Decides how much the copy of a state does: the start of one node, reads, the user's checks, or a load too.
 
+use std::time::Duration;
+
 use recording::Candidate;
 
 use super::{Context, Examination};
@@ -69,17 +71,20 @@ impl Examination<'_> {
                 return Some(Load::SHORT);
             }
         }
-        if !self.has_time_for_loads() {
-            return None;
-        }
 
         // The leftovers of a rare step, such as a checkpoint, may only disturb its next time.
-        if self.loaded_files.insert(crashed.kinds_of_files()) {
+        if self.is_within_share(self.spent.long_loads)
+            && self.loaded_files.insert(crashed.kinds_of_files())
+        {
             return Some(Load {
                 within: self.budget.load,
                 ..Load::of(self.writes_until_rare_steps())
             });
         }
+        if !self.is_within_share(self.spent.loads) {
+            return None;
+        }
+
         let is_special =
             candidate.survivors.is_partial_write() || crashed.leaves_unsynced_changes();
         let is_first = is_special
@@ -89,9 +94,10 @@ impl Examination<'_> {
         (is_first || self.file.tested.is_multiple_of(LOAD_EVERY)).then_some(Load::SHORT)
     }
 
-    fn has_time_for_loads(&self) -> bool {
+    /// Long loads are counted by themselves too, so that the short loads on torn states cannot crowd them out.
+    fn is_within_share(&self, of_loads: Duration) -> bool {
         let time = self.elapsed().max(self.budget.states / 3);
-        self.spent.loads <= time.mul_f64(SHARE_OF_LOADS)
+        of_loads <= time.mul_f64(SHARE_OF_LOADS)
     }
 
     /// Returns the number of writes within which the run has taken each kind of step.
@@ -110,7 +116,7 @@ impl Examination<'_> {
     /// Returns true if a copy gets the user's checks. A check may take many times as long as the rest of a copy.
     pub(super) fn has_time_for_checks(&self, load: Option<Load>) -> bool {
         let plan = self.bench.copies.first.plan;
-        load.is_some() && self.has_time_for_loads()
+        load.is_some() && self.is_within_share(self.spent.loads)
             || !plan.has_clients()
             || self.spent.with_checks <= self.elapsed().mul_f64(SHARE_WITH_CHECKS)
     }

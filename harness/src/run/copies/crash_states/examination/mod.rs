@@ -83,6 +83,8 @@ struct Postponed {
 #[derive(Default)]
 struct Spent {
     loads: Duration,
+    /// The part of `loads` that went to more than a few writes.
+    long_loads: Duration,
     whole_copies: Duration,
     with_checks: Duration,
     /// Searches for causes, and waits for copies that may only be slow.
@@ -426,6 +428,9 @@ impl<'a> Examination<'a> {
         if load.is_some() {
             self.spent.loads += began.elapsed();
             self.coverage.loaded_copies += 1;
+        }
+        if load.is_some_and(|load| load.writes > Load::SHORT.writes) {
+            self.spent.long_loads += began.elapsed();
         }
 
         if trial.judgement.has_failed() {
