@@ -162,6 +162,10 @@ impl Finding {
         }
 
         let Some(experiment) = experiment else {
+            // Another control may settle an experiment while its run goes on. That run may have left out crash states.
+            if matches!(purpose, Purpose::Experiment { .. }) {
+                required.checks.remove(catalogue::CRASH_STATES.name);
+            }
             if self.examination.needs(Control::Alone) {
                 required.crowd = common.map_or(0.0, |common| common.crowd).max(LEAST_CROWD);
             }
