@@ -111,7 +111,7 @@ fn results(run: &Run) -> Markup {
     }
 }
 
-/// Returns the last calls and the replay of each failed state. The headline has told the rest of the first state.
+/// Returns the last calls and the replay of each failed state. The headline already describes the first state.
 fn failed_states(data: &Data<'_>) -> Markup {
     let incidents = data.incidents.iter().enumerate();
     let copies =

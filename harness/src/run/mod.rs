@@ -82,7 +82,7 @@ pub fn run(options: &RunOptions) -> Result<(RunVerdict, PathBuf), Error> {
         Some(folder) => records::Fresh::reserved(folder),
         None => records::Fresh::new(out)?,
     };
-    // The program of `ordeal crash` is neither built nor installed, so there is nothing to tell.
+    // The program of `ordeal crash` is neither built nor installed, so it needs no progress line.
     let say = |text: &str| {
         if !options.plan.runs_one_program() {
             progress.say(text);

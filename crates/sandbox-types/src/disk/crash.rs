@@ -361,7 +361,7 @@ impl CrashCause {
         }
     }
 
-    /// The name of a file and its data need different syncs, so the flag tells them apart.
+    /// The name of a file and its data need different syncs, so the flag is true for a change of a name.
     fn blamed_patterns(&self) -> BTreeSet<(bool, String)> {
         let calls = self.blamed_calls().iter();
         calls

@@ -13,7 +13,7 @@ pub(super) struct Diagnosis<'a> {
 /// The database of a shipped system.
 pub(super) struct Server<'a> {
     pub(super) system: &'a str,
-    /// What is missing, and how to install it; `None` if the database is installed.
+    /// The missing part and the command that installs it; `None` if the database is installed.
     pub(super) problem: Option<String>,
 }
 
