@@ -87,20 +87,21 @@ impl Trial {
 
     /// Returns the names of the user's commands and checks that have decided on the copy.
     pub(super) fn judged_by(&self) -> impl Iterator<Item = String> {
-        let events = self.result.run.iter().flat_map(|run| &run.events);
-        let calls = events.filter(|event| {
-            calls::is_call(&event.f) && matches!(event.kind, Kind::Ok | Kind::Fail)
-        });
-        calls
-            .map(|call| call.f.to_string())
+        self.calls_with(&[Kind::Ok, Kind::Fail])
             .chain(self.result.checks.keys().cloned())
     }
 
     /// Returns the names of the user's commands that have not ended in time.
     pub(super) fn hung_calls(&self) -> impl Iterator<Item = String> {
+        self.calls_with(&[Kind::Info])
+    }
+
+    /// Returns the names of the user's commands that have ended with one of the outcomes.
+    fn calls_with(&self, outcomes: &'static [Kind]) -> impl Iterator<Item = String> {
         let events = self.result.run.iter().flat_map(|run| &run.events);
-        let calls = events.filter(|event| calls::is_call(&event.f) && event.kind == Kind::Info);
-        calls.map(|call| call.f.to_string())
+        events
+            .filter(move |event| calls::is_call(&event.f) && outcomes.contains(&event.kind))
+            .map(|call| call.f.to_string())
     }
 
     /// Returns the copy's own timeline. `None` unless it was recorded completely.
