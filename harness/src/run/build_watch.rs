@@ -158,10 +158,11 @@ pub(super) fn digest_of_program(target: &Target) -> u32 {
     digest_of_all(&named)
 }
 
-/// Returns the scripts in interpreted languages that the system file of a target names.
+/// Returns the scripts in interpreted languages that the system file of a target, or the command `ordeal crash`, names.
 fn scripts_of_system(target: &Target) -> BTreeSet<PathBuf> {
     let file = databases::file::path_in(&target.system);
     let mut scripts = file.map(code_named_in).unwrap_or_default();
+    scripts.extend(databases::file::files_of_crash_command(&target.system));
 
     scripts.retain(|script| {
         IMPORTING

@@ -72,6 +72,38 @@ fn live_a_missing_sync_fails_the_check_and_its_fix_passes_in_every_state() {
 
 #[test]
 #[ignore = "a live run"]
+fn live_a_fix_in_a_module_beside_the_script_counts_as_a_change() {
+    let suite = store("");
+    let script = "import os, store\nos.system(store.SAVE)\nprint('saved')\n";
+    suite.write("load.py", script, 0o644);
+    let save = |sync: &str| {
+        let module = format!("SAVE = 'echo new >next; sync next; mv next value; {sync}'");
+        suite.write("store.py", &module, 0o644);
+    };
+
+    save("");
+    let crash = "crash --seed 1 --setup ./create --check ./verify -- python3 -B ./load.py";
+    suite.harness(crash, 1, &["the value is lost"]);
+
+    save("sync .");
+    let replay = "crash --replay results/latest";
+    suite.harness(replay, 0, &["The test now passes"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_crash_before_any_change_is_placed_at_the_start_of_the_program() {
+    let suite = store("");
+    let crash = "crash --seed 1 --check ./exists -- ./create";
+    suite.script("exists", "test -e value");
+
+    suite.harness(crash, 1, &["right after the start of the program"]);
+    let replay = "crash --replay results/latest --assume-changed";
+    suite.harness(replay, 1, &["ran 2 times"]);
+}
+
+#[test]
+#[ignore = "a live run"]
 fn live_two_bugs_with_one_symptom_are_both_named_and_a_printed_secret_is_masked() {
     let suite = Suite::new("", &[]);
     suite.script("create", ": >a; echo old >b");

@@ -267,6 +267,7 @@ impl fmt::Display for CrashCall {
             CallKind::SyncFileRange => write!(f, "the sync_file_range of {path}"),
             CallKind::Reply if self.subject == PROGRAM => f.write_str("the end of the program"),
             CallKind::Reply => write!(f, "the reply to {}", self.subject.escape_debug()),
+            CallKind::Output if self.is_empty_output() => f.write_str("the start of the program"),
             CallKind::Output => {
                 if self.subject == OUTPUT {
                     f.write_str("the program's output")?;

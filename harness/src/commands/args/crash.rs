@@ -12,6 +12,7 @@ use records::plan::CrashCommand;
 const OF_RUN: &[&str] = &[
     "artifacts",
     "artifacts-limit",
+    "assume-changed",
     "command-timeout",
     "crash-model",
     "disk-model",
@@ -104,6 +105,10 @@ fn for_help(argument: Arg) -> Arg {
         Some("replay") => reworded(
             argument,
             "Run the check again on the failed crash state of an earlier run. If the program has changed, run the whole test again",
+        ),
+        Some("assume-changed") => reworded(
+            argument,
+            "With --replay: run the whole test again, even if Ordeal sees no change. Use this flag after a fix in an imported module",
         ),
         Some("repeat") => argument.help("Run the test N times, and count the verdicts"),
         Some("keep") => argument

@@ -37,6 +37,10 @@ enum Position {
     Script {
         is_shell: bool,
     },
+    /// The word after an option that may take a value, as in `python3 -X dev` or `bash -o pipefail`.
+    OptionValue {
+        is_shell: bool,
+    },
     /// The text after `sh -c`.
     ShellText,
     Argument,
@@ -166,10 +170,17 @@ impl<'a> Resolver<'a> {
                     *position = Position::ShellText;
                 } else if !is_shell && ["-c", "-e", "-m", "-r"].contains(&text.as_str()) {
                     *position = Position::Argument;
+                } else if may_take_value(&text, is_shell) {
+                    *position = Position::OptionValue { is_shell };
                 }
                 word
             }
-            Position::Script { .. } => {
+            // Perl's `-W` takes no value, so a file in this position is the script.
+            Position::OptionValue { is_shell } if !self.here.join(&text).is_file() => {
+                *position = Position::Script { is_shell };
+                word
+            }
+            Position::Script { .. } | Position::OptionValue { .. } => {
                 *position = Position::Argument;
                 self.of_user(word, &text)
             }
@@ -198,6 +209,14 @@ impl<'a> Resolver<'a> {
         } else {
             format!("\"${HERE}\"/{word}")
         }
+    }
+}
+
+fn may_take_value(option: &str, is_shell: bool) -> bool {
+    if is_shell {
+        !option.starts_with("--") && option.ends_with(['o', 'O'])
+    } else {
+        ["-W", "-X"].contains(&option)
     }
 }
 
@@ -255,6 +274,14 @@ fn only_programs_and_scripts_move_to_the_users_directory() {
         (
             "timeout 5 python3.12 -u check.py ./db",
             "timeout 5 python3.12 -u @check.py ./db",
+        ),
+        (
+            "python3 -X dev ./check.py ./db; perl -W ./verify ./db",
+            "python3 -X dev @./check.py ./db; perl -W @./verify ./db",
+        ),
+        (
+            "bash -euo pipefail ./verify ./db",
+            "bash -euo pipefail @./verify ./db",
         ),
         ("python3 -m black ./check.py", "python3 -m black ./check.py"),
         ("sh -ec './verify $1' ./db", "sh -ec '@./verify $1' ./db"),
