@@ -145,12 +145,14 @@ fn print(
 
     let report = failed.map(|run| run.join(records::REPORT));
     let counts = finding.tonight;
+    // A title such as "a write is lost" must not read as the result of replays that were valid.
+    let failure = match verdict {
+        RunVerdict::Valid => format!("the failure \"{}\" did not occur again", finding.title()),
+        _ => finding.title(),
+    };
     let mut text = format!(
-        "{answer}: {}. Replays: {} failed, {} valid, {} inconclusive.",
-        finding.title(),
-        counts.seen,
-        counts.passed,
-        counts.inconclusive
+        "{answer}: {failure}. Replays: {} failed, {} valid, {} inconclusive.",
+        counts.seen, counts.passed, counts.inconclusive
     );
 
     if finding.state() == State::Open && !finding.is_seen() {

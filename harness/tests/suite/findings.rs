@@ -108,7 +108,8 @@ fn live_a_finding_is_followed_by_the_journal_alone_and_shows_no_secret() {
     let replay = format!("{replay} --system moved.toml");
     suite.harness(&replay, 1, &["STILL THERE"]);
     suite.script("tests/finally_verify", "true");
-    suite.harness(&replay, 0, &["GONE", "0 failed, 5 valid"]);
+    let gone = ["GONE", "did not occur again", "0 failed, 5 valid"];
+    suite.harness(&replay, 0, &gone);
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn a_journal_without_accounts_gives_the_smallest_plan_and_the_controls() {
             "Start 1 node",
             "--cache=on",
             "| power-loss",
-            "- Shown by experiment: Did not fail with three nodes",
+            "- Shown by experiment: Failed in 5 of 5 tries, but in 0 of 4 tries with three nodes",
             "ordeal --replay .",
         ],
     );

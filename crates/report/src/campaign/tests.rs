@@ -71,7 +71,7 @@ fn a_card_has_needs_nights_and_the_command() {
         &draw(&first, &[]),
         &[
             "<strong>new:</strong> an acknowledged write is lost",
-            "<strong>Did not fail with three nodes (0 of 4 tries, against 5 of 5)",
+            "<strong>Failed in 5 of 5 tries, but in 0 of 4 tries with three nodes",
             "--replay 'out/findings/lost-write-",
             "nodes = 1",
         ],

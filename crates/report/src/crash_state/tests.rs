@@ -142,7 +142,7 @@ fn the_terminal_has_the_cause_the_crash_the_calls_and_the_replay() {
     keep(&state, directory.path());
     let expected = format!(
         "  XX crash-states: after a simulated power loss, a copy lacks acknowledged writes. \
-         The cause: an fsync of the data directory is missing. Losing the creation of db is enough to cause the failure.
+         The cause: an fsync of the data directory is missing. The crash undoes the creation of db, and that alone causes the failure.
      crash: a power loss at 1.250 s, right after the reply to the read of k1
      copy: k1 is absent
      the last calls before the crash:

@@ -396,7 +396,7 @@ impl CrashCause {
                 } else if let Some(before) = before {
                     write!(f, " before {before}")?;
                 }
-                write!(f, ". Losing {} is enough to cause the failure.", listed(lost))?;
+                write!(f, ". The crash undoes {}, and that alone causes the failure.", listed(lost))?;
                 match next_sync_us {
                     Some(us) => write!(f, " The next such fsync ended {:.1} ms later.", *us as f64 / 1e3),
                     None => Ok(()),

@@ -35,7 +35,7 @@ pub(super) fn of(recorded: &StoredRun, folder: &Path, file: &VerdictFile) -> Vec
                     < recorded.plan.stimulus.time.as_nanos() =>
         {
             notes.push(format!(
-                "The run ended after {:.1} s of {} s, because a violation was certain or a node had crashed.",
+                "The run ended after {:.1} s of {} s, because Ordeal had already found a failure.",
                 ending.main_phase_ended_ns as f64 / 1e9,
                 recorded.plan.stimulus.time.as_secs_f64()
             ));

@@ -69,10 +69,12 @@ pub(super) fn recovery_observed(
 
 fn signs_of_recovery(run: Records<'_>, ending: &RunEnd) -> String {
     format!(
-        "{} {:.2} s after the load and all faults had ended, without new writes{}",
+        "{} {:.2} s after the load and all faults had ended{}",
         state_of_nodes(run, ending),
         ending.recovered_after_ns.unwrap_or_default() as f64 / 1e9,
-        ending.wrote_again.map_or("", |_| "; writes succeed again")
+        ending
+            .wrote_again
+            .map_or("", |_| "; new writes then succeeded")
     )
 }
 

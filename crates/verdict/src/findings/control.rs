@@ -181,7 +181,7 @@ impl Claim {
         }
     }
 
-    /// Returns the claim with its counts: `Did not fail without a fault (0 of 4 tries, against 5 of 5).`
+    /// Returns the claim with its counts: `Needs a fault: failed in 0 of 29 tries without faults.`
     pub fn sentence(&self) -> String {
         if self.rate.tries == 0 {
             return format!("Every run {} was inconclusive.", self.control.condition());
@@ -210,9 +210,9 @@ impl Claim {
     fn as_absent(&self) -> String {
         let Rate { failed, tries } = self.baseline;
         let mut sentence = format!(
-            "Did not fail {} (0 of {} tries, against {failed} of {tries}).",
-            self.control.short_condition(),
-            self.rate.tries
+            "Failed in {failed} of {tries} tries, but in 0 of {} tries {}.",
+            self.rate.tries,
+            self.control.short_condition()
         );
 
         // Idle here means only that Ordeal ran nothing else.

@@ -65,7 +65,7 @@ const LINES: usize = 8;
 const FAULTS: [(&str, &str); 3] = [
     (
         records::faults::PARTITION.name,
-        "a cut link cuts, and the cluster recovers",
+        "a partition blocks the traffic, and the cluster recovers",
     ),
     ("kill", "a killed node comes back with its data"),
     // Half of the answers are lost, so that a client library that repeats its request succeeds.
@@ -156,7 +156,7 @@ pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
         false => name.into_owned(),
     };
     let system = databases::named(&name)?;
-    print_line!("ok  the file is read: {}", system.about());
+    print_line!("ok  the system file is valid");
     let remarks = system.remarks();
     for line in remarks
         .understood

@@ -146,7 +146,7 @@ fn a_control_gives_its_counts_until_it_has_enough_tries_for_a_need() {
     let first = database.first_night();
     assert_eq!(
         sentence(&first),
-        "Did not fail without a fault (0 of 4 tries, against 5 of 5)."
+        "Failed in 5 of 5 tries, but in 0 of 4 tries without a fault."
     );
 
     let second = database.next_night(&first, ALL);

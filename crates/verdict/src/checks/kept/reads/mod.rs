@@ -117,7 +117,7 @@ fn summary(state: &FinalState, valid: Valid, forbidden: usize, losses: Losses<'_
         ),
         (Valid::Yes, 0, 0) => format!("the final reads found {} of {all}", audit.found),
         (Valid::Yes, 0, replaced) => format!(
-            "none of {all} is known to be lost: {} {} read again, and {replaced} may have been overwritten or removed",
+            "none of {all} is known to be lost: {} {} read again, and {replaced} may have been superseded by later operations",
             audit.found,
             were(audit.found)
         ),
