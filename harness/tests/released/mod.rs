@@ -60,3 +60,9 @@ fn the_backups_old_data_and_coverage_of_9701eb7f_work() {
 fn the_crash_states_of_59182ab4_work() {
     check("59182ab4");
 }
+
+#[test]
+#[ignore = "needs jq, the sandbox and FUSE"]
+fn the_crash_tests_and_the_campaign_of_dca8f9a1_work() {
+    check("dca8f9a1");
+}
