@@ -610,9 +610,21 @@ fn draw(
     };
     for (number, violation) in (1..).zip(&verdict.violations) {
         let path = folder.join(format!("{name}-{number}.svg"));
+        if path.symlink_metadata().is_ok() && !is_drawing(&path) {
+            let error = std::io::Error::other("the checker has not drawn the file that is there");
+            return Err(reported(&path, error));
+        }
         std::fs::write(&path, lanes_svg(violation)).map_err(|error| reported(&path, error))?;
     }
     Ok(())
+}
+
+/// Returns true if the file begins as the checker's own drawings do.
+fn is_drawing(path: &Path) -> bool {
+    let text = std::fs::read_to_string(path).unwrap_or_default();
+    let tag = text.split_once('>').map_or("", |(tag, _)| tag);
+    tag.starts_with("<svg ")
+        && tag.ends_with(r#"font-family="system-ui, sans-serif" font-size="13""#)
 }
 
 /// Cuts long values. The JSON output has them in full.

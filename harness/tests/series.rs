@@ -31,7 +31,7 @@ fn runs(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     let mut runs: Vec<PathBuf> = folders.map(|entry| entry.path()).collect();
-    runs.retain(|run| !run.ends_with("findings") && !run.ends_with(".coverage"));
+    runs.retain(|run| !run.ends_with("findings") && !run.ends_with(".ordeal-coverage"));
     runs.sort();
     runs
 }

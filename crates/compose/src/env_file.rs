@@ -37,6 +37,7 @@ pub fn of_service(context: &mut Context, service: &Node) -> Result<Variables> {
             read(context, &path, format, &set, &mut all)?;
         }
     }
+    context.from_files.extend(all.clone());
     all.retain(|name, _| !own.contains_key(name));
     all.extend(set);
     Ok(all)
@@ -73,7 +74,7 @@ pub fn read(
             return Err(place.wrong("write this line as NAME=value"));
         }
         let value = match value {
-            None => context.variables.get(name).cloned(),
+            None => context.look_up(name),
             Some(value) if format == Format::Raw => Some(value.into()),
             Some(value) => {
                 let template = unquote(value.trim_start(), lines.by_ref().map(|(text, _)| text));

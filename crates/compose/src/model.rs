@@ -21,6 +21,12 @@ pub struct Project {
     pub unapplied: BTreeMap<String, Unapplied>,
     /// Likely mistakes that Compose accepts, such as a variable without a value.
     pub warnings: BTreeSet<String>,
+    /// The variables of the shell and of `.env` that the file uses.
+    pub variables: BTreeMap<String, String>,
+    /// Names of the variables that the file uses, but that neither the shell nor `.env` has.
+    pub unset: BTreeSet<String>,
+    /// The names and values in the files of `env_file`.
+    pub from_env_files: Vec<(String, String)>,
 }
 
 /// An ignored key that can change what a container does.

@@ -70,12 +70,19 @@ pub fn read(path: &Path, shell: Variables) -> Result<Project> {
     {
         warn_of_subnets(&mut context, &root);
     }
+    context.used.remove(PROJECT_NAME);
+    context
+        .unset
+        .retain(|name| !context.used.contains_key(name));
     Ok(Project {
         name,
         services,
         ignored: context.ignored,
         unapplied: context.unapplied,
         warnings: context.warnings,
+        variables: context.used,
+        unset: context.unset,
+        from_env_files: context.from_files,
     })
 }
 

@@ -20,6 +20,12 @@ pub struct Context {
     pub ignored: BTreeSet<String>,
     pub unapplied: BTreeMap<String, Unapplied>,
     pub warnings: BTreeSet<String>,
+    /// The project's variables that the file uses.
+    pub used: Variables,
+    /// Names of the variables that the file uses, but that have no value.
+    pub unset: BTreeSet<String>,
+    /// The assignments of `env_file`.
+    pub from_files: Vec<(String, String)>,
     /// Bytes that variables have inserted.
     inserted: usize,
 }
@@ -90,11 +96,11 @@ impl Context {
                 text = after.strip_prefix('$').unwrap_or(after);
                 continue;
             }
-            let value = (self.variables.get(name))
-                .or_else(|| more.iter().find_map(|more| more.get(name)))
+            let value = (self.look_up(name))
+                .or_else(|| more.iter().find_map(|more| more.get(name)).cloned())
                 .filter(|value| !(rule.starts_with(':') && value.is_empty()));
             let operator = rule.strip_prefix(':').unwrap_or(rule).split_at_checked(1);
-            let value = match (operator, value.cloned()) {
+            let value = match (operator, value) {
                 (_, value) if rule.is_empty() => value.unwrap_or_else(|| {
                     self.warnings
                         .insert(format!("the variable {name} is not set, so it is empty"));
@@ -124,15 +130,28 @@ impl Context {
     }
 
     /// Reads `environment` or `args`. A name without a value takes that of the project, if there is one.
-    pub fn assignments(&self, node: &Node) -> Result<BTreeMap<String, Option<String>>> {
-        let assignment = |(name, node): (String, Node)| {
-            let value = match node.is_null() {
-                true => self.variables.get(&name).cloned(),
-                false => Some(node.text()?.to_owned()),
+    pub fn assignments(&mut self, node: &Node) -> Result<BTreeMap<String, Option<String>>> {
+        let mut all = BTreeMap::new();
+        for (name, node) in node.pairs()? {
+            let value = if node.is_null() {
+                self.look_up(&name)
+            } else {
+                Some(node.text()?.to_owned())
             };
-            Ok((name, value))
-        };
-        node.pairs()?.into_iter().map(assignment).collect()
+            all.insert(name, value);
+        }
+        Ok(all)
+    }
+
+    /// Returns the value of a variable of the project, and notes that the file uses the variable.
+    pub fn look_up(&mut self, name: &str) -> Option<String> {
+        let value = self.variables.get(name).cloned();
+        if let Some(value) = &value {
+            self.used.insert(name.into(), value.clone());
+        } else {
+            self.unset.insert(name.into());
+        }
+        value
     }
 }
 

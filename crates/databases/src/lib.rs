@@ -196,7 +196,7 @@ pub fn named(name: &str) -> Result<Arc<dyn Database>, Error> {
         return Ok(database.clone());
     }
     if let Some(command) = records::plan::CrashCommand::of_system(name) {
-        return file::of_crash_command(&command);
+        return file::of_crash_command(&command.revealed());
     }
     if let Some(path) = file::path_in(name) {
         return file::load(name, path);

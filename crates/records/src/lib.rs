@@ -9,6 +9,7 @@ pub mod faults;
 #[doc(hidden)]
 pub mod fixture;
 pub mod node;
+pub mod own_files;
 pub mod plan;
 pub mod result;
 pub mod run;
@@ -25,6 +26,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::own_files::{Kind, LATEST};
 use crate::plan::Plan;
 use crate::plan::replication::Replication;
 use console::exit::{self, Error};
@@ -97,6 +99,7 @@ impl Fresh {
         let out = std::path::absolute(out).map_err(|error| no_results(out, &error))?;
         let made = missing_folders(&out);
         check_writable(&out, &made)?;
+        Kind::Latest.check(&out.join(LATEST), "--out")?;
         delete_abandoned(&out);
         let folder = out.join(format!("{STARTING}{:08x}", rand::random::<u32>()));
         Ok(Fresh { made, folder })
@@ -184,17 +187,22 @@ pub fn begin(folder: &Path, plan: &Plan) -> Result<(), Error> {
     written.map_err(|error| no_results(out, &error))
 }
 
-/// Lets the link `latest` beside a run's folder point to that folder.
+/// Lets the link `latest` beside a run's folder point to that folder, unless the user has since created a file of that name.
 ///
 /// # Errors
 /// The link cannot be written.
 pub fn make_latest(folder: &Path) -> io::Result<()> {
+    let latest = folder.with_file_name(LATEST);
+    if !Kind::Latest.may_replace(&latest) {
+        return Ok(());
+    }
+
     let name = folder.file_name().unwrap_or_default();
     let mut link = OsString::from(".latest-");
     link.push(name);
     let fresh = folder.with_file_name(link);
     symlink(name, &fresh)?;
-    fs::rename(&fresh, folder.with_file_name("latest"))
+    fs::rename(&fresh, latest)
 }
 
 fn folder_name(plan: &Plan, utc: &str) -> String {
@@ -269,7 +277,10 @@ fn delete_abandoned(out: &Path) {
         let changed = entry.metadata().and_then(|facts| facts.modified());
         let age = changed.ok().and_then(|changed| changed.elapsed().ok());
         let is_old = age.is_some_and(|age| age > ABANDONED);
-        if is_old && (name.starts_with(STARTING) || name.starts_with(TRIAL)) {
+        let number = name.strip_prefix(STARTING).or(name.strip_prefix(TRIAL));
+        let is_own = number
+            .is_some_and(|number| number.len() == 8 && u32::from_str_radix(number, 16).is_ok());
+        if is_old && is_own {
             // An error is ignored, because a leftover folder does no damage.
             let _ = fs::remove_dir_all(entry.path());
         }

@@ -3,6 +3,11 @@
 //! `--junit` writes a test suite for each run, and a case for each check. With several runs, an extra first suite lists
 //! the findings. Known failures are marked as skipped. In a run with an unknown verdict, all cases that did not
 //! fail are marked as skipped.
+//!
+//! GitLab shows only the text of an element, and not its attribute `message`. It identifies a test by the names of its suite, its
+//! class and its case, and drops all but the first of equal tests. So these names are unique, and have no count or seed.
+
+use std::collections::BTreeMap;
 
 use checker::{Valid, Verdict};
 use maud::{Markup, PreEscaped, html};
@@ -22,13 +27,29 @@ enum Case {
     Failed(String, String),
 }
 
+/// Numbers the second and later uses of a name.
+#[derive(Default)]
+struct UniqueNames(BTreeMap<String, usize>);
+
+impl UniqueNames {
+    fn next(&mut self, name: &str) -> String {
+        let uses = self.0.entry(name.into()).or_default();
+        *uses += 1;
+
+        match *uses {
+            1 => name.into(),
+            uses => format!("{name} ({uses})"),
+        }
+    }
+}
+
 /// Returns the whole file. An unknown run has no passed cases: a CI system would show them as a success.
 pub fn junit(job: &CiJob<'_>) -> String {
     let mut suites = Vec::new();
 
-    if let Some(headline) = job.headline.as_ref().filter(|_| !job.is_single) {
+    if job.headline.is_some() && !job.is_single {
         suites.push(suite(
-            headline,
+            "findings",
             "failures",
             0.0,
             job.findings.iter().map(case_of_finding).collect(),
@@ -46,7 +67,7 @@ pub fn junit(job: &CiJob<'_>) -> String {
 
     if let Some(Unreached { heading, all }) = &job.unreached {
         let case = |name: &String| {
-            let why = "it never held".into();
+            let why = format!("it never held ({heading})");
             (
                 name.clone(),
                 if job.fails_unreached {
@@ -57,16 +78,17 @@ pub fn junit(job: &CiJob<'_>) -> String {
             )
         };
         suites.push(suite(
-            heading,
+            "assertions",
             "assertions",
             0.0,
             all.iter().map(case).collect(),
         ));
     }
 
+    let mut names = UniqueNames::default();
     for run in &job.runs {
         suites.push(suite(
-            &run.title(),
+            &names.next(&run.name),
             &run.name.replace(' ', "."),
             run.seconds,
             cases_of_run(run),
@@ -141,15 +163,16 @@ fn suite(name: &str, class: &str, seconds: f64, cases: Vec<(String, Case)>) -> M
         .filter(|case| matches!(case, Case::Skipped(_)))
         .count();
 
+    let mut names = UniqueNames::default();
     html! {
         testsuite name=(name) tests=(cases.len()) failures=(failed) errors="0" skipped=(skipped) time=(format!("{seconds:.3}")) {
             "\n"
             @for (name, case) in &cases {
-                testcase name=(name) classname=(class) {
+                testcase name=(names.next(name)) classname=(class) {
                     @match case {
                         Case::Passed => {}
-                        Case::Skipped(why) => { skipped message=(why) {} }
-                        Case::Failed(why, more) => { failure message=(why) { (more) } }
+                        Case::Skipped(why) => { skipped message=(why) { (why) } }
+                        Case::Failed(why, more) => { failure message=(why) { (why) "\n" (more) } }
                     }
                 }
                 "\n"
@@ -201,6 +224,28 @@ mod tests {
     }
 
     #[test]
+    fn equal_runs_and_checks_get_different_names_without_their_seed() {
+        let checks = [("a", Valid::No), ("a", Valid::Yes)];
+        let file = super::junit(&CiJob {
+            headline: Some("1 finding in 2 runs".into()),
+            runs: vec![
+                run(RunVerdict::Invalid, &checks),
+                run(RunVerdict::Invalid, &checks),
+            ],
+            ..CiJob::default()
+        });
+
+        let names = file
+            .split(" name=\"")
+            .skip(2)
+            .filter_map(|rest| rest.split('"').next());
+        assert_eq!(
+            Vec::from_iter(names).join("; "),
+            "findings; node register kill; a; a (2); node register kill (2); a; a (2)"
+        );
+    }
+
+    #[test]
     fn each_check_is_a_case_and_an_unknown_run_never_passes() {
         let broken = junit([run(
             RunVerdict::Invalid,
@@ -211,7 +256,7 @@ mod tests {
             "{broken}"
         );
         assert!(
-            broken.contains("<failure message=\"k1 &lt; &quot;k2&quot;\">report: results/x"),
+            broken.contains("<failure message=\"k1 &lt; &quot;k2&quot;\">k1 &lt; &quot;k2&quot;\nreport: results/x"),
             "{broken}"
         );
         let unknown = junit([run(

@@ -73,6 +73,7 @@ pub fn draw(run: &Run, folder: &Path) -> Result<(), Error> {
         records::write_whole(path, content.as_bytes())
             .map_err(|error| records::cannot_write(path, &error))
     };
+    records::run::masks::write(folder)?;
     records::result::account::write(folder, &accounts::of_failures(run))?;
 
     let plots = folder.join(records::PLOTS);

@@ -88,21 +88,32 @@ impl<'a> Copier<'a> {
     }
 }
 
-fn copy_attributes(old: &Path, new: &Path) -> io::Result<()> {
+/// Returns the names and values of the extended attributes that belong to the data of a file.
+///
+/// # Errors
+/// An attribute cannot be read.
+pub fn attributes(path: &Path) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
     // A file system without attributes refuses to list them.
-    let length = llistxattr_query(old).unwrap_or(0);
+    let length = llistxattr_query(path).unwrap_or(0);
     if length == 0 {
-        return Ok(());
+        return Ok(Vec::new());
     }
 
     let mut names = vec![0; length];
     let mut value = vec![0; MOST_ATTRIBUTE_BYTES];
-    llistxattr(old, &mut names[..])?;
+    llistxattr(path, &mut names[..])?;
 
+    let mut all = Vec::new();
     for name in names.split(|byte| *byte == 0).filter(|name| is_data(name)) {
-        let length = lgetxattr(old, name, &mut value[..])?;
+        let length = lgetxattr(path, name, &mut value[..])?;
+        all.push((name.to_vec(), value[..length].to_vec()));
+    }
+    Ok(all)
+}
 
-        match lsetxattr(new, name, &value[..length], XattrFlags::empty()) {
+fn copy_attributes(old: &Path, new: &Path) -> io::Result<()> {
+    for (name, value) in attributes(old)? {
+        match lsetxattr(new, &name[..], &value, XattrFlags::empty()) {
             // No node can have used attributes on such a file system, so this copy is only for people.
             Err(rustix::io::Errno::OPNOTSUPP) => {}
             set => set?,

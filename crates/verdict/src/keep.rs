@@ -122,7 +122,8 @@ fn names(folder: &Path, below: &str) -> io::Result<Vec<String>> {
 fn going(folder: &Path, keep: Keep) -> io::Result<Vec<String>> {
     let mut all = names(folder, "")?;
     if keep == Keep::Figures {
-        all.retain(|name| !FIGURES.contains(&name.as_str()));
+        let foreign = records::own_files::foreign_in_run(folder);
+        all.retain(|name| !FIGURES.contains(&name.as_str()) && !foreign.contains(name));
         return Ok(all);
     }
     all.retain(|name| name == "bin" || name == records::SDK);

@@ -1,15 +1,17 @@
 //! `--artifacts FOLDER`: copies what people need of a few runs into a folder for a CI system.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::commands::morning::directory::ESSENTIAL;
+use crate::run::state_archive;
 use console::exit::{Error, RunVerdict};
+use records::own_files::{FindingFiles, Kind};
 use records::run::crash_states;
 use records::series::campaign;
 use records::{cannot_write, write_whole};
 use report::CiRun;
-use stdx::files;
 use verdict::findings::Finding;
 
 /// Files of a run that are copied: the report, its verdict, and what `--replay` needs.
@@ -23,6 +25,20 @@ const FILES: [&str; 4] = [
 /// File name of the list of all runs, if the first page is that of the findings.
 const RUNS: &str = "runs.html";
 
+/// Checks that the pages and lists replace no file of the user.
+///
+/// # Errors
+/// Exit code 73 if they would.
+pub fn check(folder: &Path, has_findings: bool) -> Result<(), Error> {
+    Kind::Page.check(&folder.join(campaign::INDEX), "--artifacts")?;
+
+    if has_findings {
+        Kind::Page.check(&folder.join(RUNS), "--artifacts")?;
+        Kind::Findings.check(&folder.join(campaign::FINDINGS), "--artifacts")?;
+    }
+    Ok(())
+}
+
 /// Copies the files of the worst runs into `folder`, at most `limit_mb` megabytes, and writes a page that
 /// lists all runs. `morning` is a directory with a page, and its findings. These come first.
 ///
@@ -34,8 +50,10 @@ pub fn write(
     runs: &[CiRun],
     morning: Option<(&Path, &[&Finding])>,
 ) -> Result<(), Error> {
+    check(folder, morning.is_some())?;
+
     let mut left = limit_mb * 1_000_000;
-    if let Some((out, findings)) = morning {
+    if let Some((out, findings)) = morning.filter(|(out, _)| !is_same(out, folder)) {
         copy_findings(out, findings, folder, &mut left)
             .map_err(|error| cannot_write(folder, &error))?;
     }
@@ -49,6 +67,7 @@ pub fn write(
         )
     });
     let mut listed: Vec<(&CiRun, Option<PathBuf>)> = Vec::new();
+    let mut with_states = Vec::new();
     for run in sorted {
         let source = run.report.as_deref().and_then(Path::parent);
         let source = source.and_then(|source| source.canonicalize().ok());
@@ -61,13 +80,25 @@ pub fn write(
         let name = copied
             .as_deref()
             .and_then(Path::file_name)
-            .map(PathBuf::from);
+            .map(|name| uploadable(name.as_ref()));
         if let (Some(source), Some(name)) = (&copied, &name) {
             let to = folder.join(name);
             copy(source, &to).map_err(|error| cannot_write(&to, &error))?;
+            with_states.push((source.clone(), to));
         }
         listed.push((run, name));
     }
+
+    // Findings bring their own states. A state can be large, so it must not take the room of a report.
+    if morning.is_none() {
+        for (source, to) in with_states
+            .iter()
+            .filter(|(source, to)| !is_same(source, to))
+        {
+            pack_states(source, to, &mut left).map_err(|error| cannot_write(to, &error))?;
+        }
+    }
+
     let page = folder.join(if morning.is_some() {
         RUNS
     } else {
@@ -76,6 +107,17 @@ pub fn write(
     let written = fs::create_dir_all(folder)
         .and_then(|()| write_whole(&page, report::artifacts(&listed, limit_mb).as_bytes()));
     written.map_err(|error| cannot_write(&page, &error))
+}
+
+fn is_same(one: &Path, other: &Path) -> bool {
+    one.canonicalize()
+        .is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
+}
+
+/// Replaces the characters for which GitHub's upload-artifact rejects the whole upload.
+fn uploadable(path: &Path) -> PathBuf {
+    let rejected = ['"', ':', '<', '>', '|', '*', '?', '\r', '\n'];
+    path.to_string_lossy().replace(rejected, "_").into()
 }
 
 /// Copies the page and the findings. Each gets what its replay needs, and then its other files while bytes are `left`.
@@ -87,18 +129,14 @@ fn copy_findings(
 ) -> io::Result<()> {
     let mut names: Vec<PathBuf> = Vec::new();
     for finding in findings {
-        for below in ["", records::run::calls::SCRIPTS, "nodes"] {
-            let directory = finding.directory().join(below);
-            let entries = fs::read_dir(out.join(&directory))
-                .into_iter()
-                .flatten()
-                .flatten();
-            names.extend(
-                entries
-                    .filter(|entry| entry.path().is_file())
-                    .map(|entry| directory.join(entry.file_name())),
-            );
-        }
+        // An earlier job may have left files that this copy does not replace.
+        let earlier = FindingFiles::of(&folder.join(finding.directory()));
+        earlier.remove(&earlier.run)?;
+        earlier.remove(&earlier.states)?;
+
+        let own = FindingFiles::of(&out.join(finding.directory()));
+        let paths = own.description.iter().chain(&own.run);
+        names.extend(paths.filter_map(|path| Some(path.strip_prefix(out).ok()?.into())));
     }
     names.sort_by_key(|name| {
         (
@@ -108,7 +146,9 @@ fn copy_findings(
     });
 
     // It can be large, so it must not take the room of a finding.
-    if out.join(campaign::COVERAGE).is_file() {
+    let is_free =
+        |directory: &Path| Kind::Coverage.may_replace(&directory.join(campaign::COVERAGE));
+    if out.join(campaign::COVERAGE).is_file() && is_free(out) && is_free(folder) {
         names.push(campaign::COVERAGE.into());
     }
 
@@ -126,7 +166,7 @@ fn copy_findings(
         }
 
         if let Some(rest) = left.checked_sub(content.len() as u64) {
-            let copy = folder.join(name);
+            let copy = folder.join(uploadable(&name));
             fs::create_dir_all(copy.parent().unwrap_or(folder))?;
             records::write_whole(&copy, &content)?;
             *left = rest;
@@ -135,55 +175,71 @@ fn copy_findings(
 
     for finding in findings {
         let directory = finding.directory();
-        copy_states(&out.join(&directory), &folder.join(&directory), left)?;
+        let copy = folder.join(&directory);
+        let states = pack_states(&out.join(&directory), &copy, left)?;
+        amend_report(&copy.join(campaign::BUG_REPORT), &states)?;
     }
     Ok(())
 }
 
-/// Copies the failed crash states of a finding while bytes are `left`. Its `report.md` names those that are left out.
-fn copy_states(from: &Path, to: &Path, left: &mut u64) -> io::Result<()> {
-    let states = fs::read_dir(from.join(crash_states::DIRECTORY));
-    let mut left_out = Vec::new();
-
-    for state in states.into_iter().flatten().flatten() {
-        let name = Path::new(crash_states::DIRECTORY).join(state.file_name());
-        // Only a state in which no file has a secret gets a script.
-        let is_shareable = state.path().join(crash_states::script("n1")).is_file();
-
-        match left.checked_sub(total_length(&state.path())) {
-            Some(rest) if is_shareable => {
-                files::remove(&to.join(&name))?;
-                files::copy_all(&state.path(), &to.join(&name))?;
-                *left = rest;
-            }
-            _ => left_out.push(format!("`{}`", name.display())),
-        }
-    }
-
-    let report = to.join(campaign::BUG_REPORT);
-    if left_out.is_empty() || !report.is_file() {
-        return Ok(());
-    }
-    left_out.sort();
-    let note = format!(
-        "\nThis copy of the finding leaves {} out, because the files exceed `--artifacts-limit` or may hold a secret. \
-         Replay this finding to create such files again.\n",
-        left_out.join(" and ")
-    );
-    fs::write(&report, fs::read_to_string(&report)? + &note)
+/// The failed crash states of a run or a finding, by their paths below its directory.
+#[derive(Default)]
+struct States {
+    packed: Vec<String>,
+    left_out: Vec<String>,
 }
 
-/// Returns the length of all files in a tree. An upload fills their holes.
-fn total_length(path: &Path) -> u64 {
-    let Ok(metadata) = path.symlink_metadata() else {
-        return 0;
-    };
-    if !metadata.is_dir() {
-        return metadata.len();
+/// Packs each failed crash state of a run or a finding into an archive, while bytes are `left`.
+fn pack_states(from: &Path, to: &Path, left: &mut u64) -> io::Result<States> {
+    let entries = fs::read_dir(from.join(crash_states::DIRECTORY))
+        .into_iter()
+        .flatten();
+    let numbers = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<u32>().ok());
+
+    let mut states = States::default();
+    for number in BTreeSet::from_iter(numbers) {
+        let name = format!("{}/{number}", crash_states::DIRECTORY);
+        let archive = to.join(format!("{name}{}", crash_states::ARCHIVE));
+
+        // Only a state in which no file has a secret gets a script.
+        let is_shareable = from.join(&name).join(crash_states::script("n1")).is_file();
+        if is_shareable && let Some(bytes) = state_archive::pack(from, &name, &archive, *left)? {
+            *left -= bytes;
+            states.packed.push(name);
+        } else {
+            states.left_out.push(name);
+        }
+    }
+    Ok(states)
+}
+
+/// Lets the copy of a bug report unpack its states, and name those that are left out.
+fn amend_report(report: &Path, states: &States) -> io::Result<()> {
+    if !report.is_file() {
+        return Ok(());
     }
 
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    entries.map(|entry| total_length(&entry.path())).sum()
+    let mut text = fs::read_to_string(report)?;
+    for name in &states.packed {
+        let archive = format!("{name}{}", crash_states::ARCHIVE);
+        text = text.replace(
+            &format!("--replay {name} "),
+            &format!("--replay {archive} "),
+        );
+        text = text.replace(
+            &format!("\nsh {name}/"),
+            &format!("\ntar --xattrs -xpf {archive}\nsh {name}/"),
+        );
+    }
+
+    if !states.left_out.is_empty() {
+        text += &format!(
+            "\nThis copy of the finding leaves `{}` out, because the files exceed `--artifacts-limit` or may hold a secret. \
+             Replay this finding to create such files again.\n",
+            states.left_out.join("` and `")
+        );
+    }
+    fs::write(report, text)
 }
 
 /// Returns the size of the files of a run, in bytes.

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
+use crate::commands::stored_secrets;
 use crate::run::conclude;
 use crate::run::progress::{Progress, Style};
 use console::exit::{self, Error, RunVerdict};
 use console::stdout::print_line;
-use records::result::verdict::{NO_HISTORY, judged_and_deleted};
+use records::result::verdict::{NO_HISTORY, VerdictFile, judged_and_deleted};
 
 /// Judges the run in `folder` and returns its verdict. If `--keep figures` deleted the history,
 /// the stored verdict still holds. `budget` multiplies the limits of searches.
@@ -23,6 +24,15 @@ pub fn check(folder: &Path, budget: u32) -> Result<RunVerdict, Error> {
         return Ok(file.verdict);
     }
     check_history(folder)?;
+
+    if let Err(advice) = stored_secrets::restore(folder) {
+        let stored = records::read_json::<VerdictFile>(&folder.join(records::VERDICT));
+        let verdict = stored
+            .map_err(|_| Error::new(exit::USAGE, &advice))?
+            .verdict;
+        print_line!("{}: the verdict is unchanged. {advice}", verdict.word());
+        return Ok(verdict);
+    }
     conclude::conclude(folder, &Progress::new(Style::People), budget)
 }
 

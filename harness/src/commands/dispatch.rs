@@ -14,7 +14,7 @@ use crate::scheduler;
 use cluster::os::build;
 use cluster::os::orphans;
 use console::exit::{Error, RunVerdict};
-use console::stdout;
+use console::{secrets, stdout};
 
 fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<RunVerdict, Error> {
     let ci = flags.ci.clone();
@@ -51,6 +51,11 @@ pub fn main(system_files: build::Carried) -> ExitCode {
     build::carry(system_files);
     descriptors::raise_limit();
     let words: Vec<_> = std::env::args_os().collect();
+
+    // The message about a wrong flag quotes that flag.
+    let texts = Vec::from_iter(words.iter().map(|word| word.to_string_lossy().into_owned()));
+    secrets::add(secrets::credentials_in(&texts), []);
+
     let outputs = Outputs::named_in(args::crash::own_words(&words));
     let command = args::read(words.into_iter()).inspect(|_| outputs.begin());
     let done = command.and_then(|(command, mut given)| match command {

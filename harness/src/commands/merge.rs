@@ -11,10 +11,12 @@ use crate::commands::morning::Morning;
 use crate::commands::swarm::print_gaps;
 use console::exit::{self, Error, RunVerdict};
 use records::cannot_write;
+use records::run::crash_states;
 use records::series::campaign::{self, Description, JOURNAL, Shard};
 use records::series::journal::{self, Recorded};
 use records::series::record::Record;
 use report::counted;
+use stdx::files;
 use verdict::findings::{Night, Summary};
 
 /// Part of a campaign.
@@ -44,6 +46,7 @@ pub fn merge(args: &MergeArgs) -> Result<RunVerdict, Error> {
         .collect::<Result<_, _>>()?;
     let copy_of_known = Some(parts[0].folder.join(campaign::KNOWN)).filter(|file| file.exists());
     let ci = Ci::new(&args.ci, copy_of_known.as_deref())?;
+    ci.check_room_for_findings()?;
 
     // The order on the command line must not decide anything else.
     parts.sort_by_key(|part| part.shard);
@@ -256,7 +259,10 @@ fn copy(from: &Path, to: &Path) -> Result<(), Error> {
             for entry in fs::read_dir(from)? {
                 let entry = entry?;
                 let (kind, to) = (entry.file_type()?, to.join(entry.file_name()));
-                if kind.is_dir() {
+                if kind.is_dir() && entry.file_name() == crash_states::DIRECTORY {
+                    // A state needs its owners, modes and links.
+                    files::copy_all(&entry.path(), &to)?;
+                } else if kind.is_dir() {
                     folders.push((entry.path(), to));
                 } else if kind.is_file() && fs::hard_link(entry.path(), &to).is_err() {
                     fs::copy(entry.path(), to)?;

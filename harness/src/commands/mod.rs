@@ -22,6 +22,7 @@ mod redraw;
 pub mod repeat;
 pub mod shrink;
 pub mod stored_runs;
+mod stored_secrets;
 pub mod swarm;
 mod swarm_progress;
 pub mod tour;

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use console::exit::{self, Error, RunVerdict};
 use console::stdout::print_line;
+use records::own_files;
 use records::result::summary::{self, Summary};
 
 /// Time since the last change during which a run without a verdict may still be in progress.
@@ -27,7 +28,7 @@ pub fn prune(folder: &Path, keep: usize, everything: bool, really: bool) -> Resu
         bytes += size(&path);
         let what = if really { "deleted" } else { "would delete" };
         if really {
-            fs::remove_dir_all(&path).map_err(|error| {
+            own_files::remove_run(&path).map_err(|error| {
                 let text = format!("cannot delete {}: {error}", path.display());
                 Error::new(exit::CANNOT_WRITE, text)
             })?;

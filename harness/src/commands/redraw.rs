@@ -4,7 +4,7 @@ use std::path::Path;
 
 use checker::History;
 
-use crate::commands::check;
+use crate::commands::{check, stored_secrets};
 use console::exit::{self, Error};
 use console::stdout::print_line;
 use records::result::details::Kept;
@@ -50,6 +50,16 @@ pub fn redraw(folder: &Path) -> Result<(), Error> {
         return Ok(());
     }
     check::check_history(folder)?;
+
+    if let Err(advice) = stored_secrets::restore(folder) {
+        let report = folder.join(records::REPORT);
+        if !report.is_file() {
+            return Err(Error::new(exit::USAGE, advice));
+        }
+
+        print_line!("{} is unchanged. {advice}", report.display());
+        return Ok(());
+    }
     report::draw(&checked_run(folder)?, folder)?;
     print_line!("{}", folder.join(records::REPORT).display());
     Ok(())

@@ -35,6 +35,7 @@ const MOST_NAMED: usize = 3;
 /// An episode could not begin, or its results could not be written.
 pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
     run::check_installed(options)?;
+    ci.check_room_for_findings()?;
     let mut options = options.clone();
     if options.binary.is_none()
         && let Some(white_box) = databases::named(&options.plan.target.system)?
@@ -185,9 +186,9 @@ fn conclude(
     morning.expect(options);
     morning.idle = idle_faults(&summary, &options.swarm);
     if morning.has_other_page() {
-        episodes
-            .observer
-            .note("the swarm writes no page, because --out has another index.html");
+        episodes.observer.note(
+            "the swarm writes no page, because --out has another index.html or findings.json",
+        );
     }
     let has_page = !morning.has_other_page()
         && broken != Some(Break::DiskFull)

@@ -12,7 +12,7 @@ use databases::Database;
 use databases::file::images::{check_sandbox, get};
 use records::node::NodeId;
 
-pub(super) const FILE: &str = "images.json";
+pub(super) const FILE: &str = records::own_files::IMAGES;
 
 /// Returns true if a value of `--binary` or `--upgrade-to` names an image.
 pub(super) fn is_one(binary: &Path) -> bool {

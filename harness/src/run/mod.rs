@@ -29,6 +29,8 @@ mod readers;
 pub mod repeat_command;
 pub mod sought;
 mod start;
+pub mod state_archive;
+pub(crate) mod state_files;
 mod stop;
 mod ticker;
 mod upgrade;

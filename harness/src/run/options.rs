@@ -73,26 +73,10 @@ pub struct RunOptions {
 impl RunOptions {
     /// Makes this process keep the values of the user's variables out of its output. The run's names stay readable.
     pub fn hide_secrets(&self) {
-        let Plan {
-            target,
-            contract,
-            stimulus,
-            ..
-        } = &*self.plan;
-        let system = Path::new(&target.system);
+        let system = Path::new(&self.plan.target.system);
+        let system = (!self.plan.runs_one_program()).then_some(system);
 
-        let mut names = vec![
-            records::short_name(&target.system),
-            stimulus.workload.clone(),
-        ];
-        names.extend(system.file_stem().map(|stem| stem.display().to_string()));
-        names.extend(stimulus.nemesis.iter().chain(&contract.checks).cloned());
-        names.extend(
-            self.plan
-                .layout()
-                .all()
-                .map(|(_, service)| service.name.clone()),
-        );
+        let mut names = names_of_plan(&self.plan);
         names.extend(
             self.variables
                 .names()
@@ -104,7 +88,8 @@ impl RunOptions {
             .into_iter()
             .flatten()
             .map(PathBuf::as_path)
-            .chain([system, &self.out])
+            .chain(system)
+            .chain([self.out.as_path()])
         {
             let forms = [Ok(path.to_owned()), std::path::absolute(path)];
             names.extend(
@@ -194,6 +179,29 @@ impl RunOptions {
         };
         options
     }
+}
+
+/// Returns the names in a plan, which must stay readable even if they contain a secret.
+pub(crate) fn names_of_plan(plan: &Plan) -> Vec<String> {
+    let system = &plan.target.system;
+    let mut names = vec![records::short_name(system), plan.stimulus.workload.clone()];
+
+    // The commands of `ordeal crash` are no name, and an earlier release has stored their credentials.
+    if !plan.runs_one_program() {
+        let stem = Path::new(system).file_stem();
+        names.extend(stem.map(|stem| stem.display().to_string()));
+        names.push(system.clone());
+    }
+    names.extend(
+        plan.stimulus
+            .nemesis
+            .iter()
+            .chain(&plan.contract.checks)
+            .cloned(),
+    );
+    names.extend(plan.layout().all().map(|(_, service)| service.name.clone()));
+    names.extend(plan.target.environment.keys().cloned());
+    names
 }
 
 /// Folder with the results of slow setups. Dropping this deletes it.

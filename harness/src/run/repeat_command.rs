@@ -262,6 +262,7 @@ fn of_target(plan: &Plan, has_mode: bool) -> String {
         settings: _,
         // The system file has them.
         verbs: _,
+        compose_variables: _,
         // A replay has these flags too.
         binary: _,
         environment: _,

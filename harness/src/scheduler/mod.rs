@@ -35,7 +35,7 @@ pub use process::execute;
 /// How often the scheduler compares the runs with their limits.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Name of the file in a run's folder that has the output of the harness.
-pub const LOG: &str = "harness.log";
+pub const LOG: &str = records::own_files::HARNESS_LOG;
 
 /// Runs that belong together. The scheduler asks for the next one whenever there is room for it.
 pub trait Series {

@@ -2,6 +2,7 @@
 //! standard input. So the run does exactly what was checked before, and no secret is on a command
 //! line or in a file.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Seek as _, Write as _};
@@ -25,6 +26,7 @@ use cluster::os::debug_log;
 use cluster::os::environment::Variables;
 use console::exit::{self, Error, RunVerdict};
 use console::program;
+use console::secrets::placeholders;
 use records::plan::Plan;
 use records::run::seen::Earlier;
 use verdict::checks::slo::Slo;
@@ -45,6 +47,8 @@ struct Handed {
     live: Option<SocketAddr>,
     sandbox: Wanted,
     variables: Vec<(OsString, OsString)>,
+    /// Values of the placeholders in the plan.
+    credentials: BTreeMap<String, String>,
     keep: Keep,
     earlier: Option<Earlier>,
     /// Content of the file of known failures.
@@ -77,6 +81,7 @@ pub fn start(
         live: options.shown.live,
         sandbox: options.sandbox,
         variables: options.variables.pairs(),
+        credentials: placeholders::with_current(|placeholders| placeholders.values()),
         keep: options.keep,
         earlier: options.earlier.clone(),
         known: options.known.text.clone(),
@@ -115,6 +120,7 @@ pub fn execute() -> Result<RunVerdict, Error> {
         Error::new(exit::USAGE, text)
     })?;
     program::inherit_name(handed.program);
+    placeholders::with_current(|placeholders| placeholders.adopt(handed.credentials));
     if handed.is_verbose {
         debug_log::start();
     }

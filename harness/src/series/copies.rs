@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use console::exit::Error;
 use records::cannot_write;
-use records::run::crash_states;
+use records::own_files::{self, FindingFiles};
+use records::run::calls::SCRIPTS;
 use records::series::campaign::{BUG_REPORT, FINDING, PICTURE, SCHEDULE};
-use stdx::files;
-use stdx::sparse_files::disk_use;
+use stdx::sparse_files::disk_use_of_all;
 use verdict::findings::{Night, State, words};
 
 /// Small files that a replay or a bug report needs.
@@ -60,7 +60,8 @@ pub(super) fn thin(out: &Path, night: &Night, room: u64) -> Result<u64, Error> {
         }
 
         for path in &file.paths {
-            files::remove(path).map_err(|error| cannot_write(path, &error))?;
+            own_files::remove_below(&out.join(words::DIRECTORY), path)
+                .map_err(|error| cannot_write(path, &error))?;
         }
         bytes -= file.bytes;
     }
@@ -68,23 +69,21 @@ pub(super) fn thin(out: &Path, night: &Night, room: u64) -> Result<u64, Error> {
 }
 
 fn all_files(out: &Path, night: &Night) -> Vec<SharedFile> {
-    let entries = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
+    let directories = fs::read_dir(out.join(words::DIRECTORY))
+        .into_iter()
+        .flatten();
     let mut by_inode = BTreeMap::<u64, SharedFile>::new();
 
-    for directory in entries(out.join(words::DIRECTORY)) {
-        // A link may lead to files of the user.
-        let places = [directory.path(), directory.path().join("nodes")];
-        let places = places.into_iter().take_while(|place| !place.is_symlink());
-
+    for directory in directories.flatten() {
+        let own = FindingFiles::of(&directory.path());
         let finding = night.finding(&directory.file_name().to_string_lossy());
         let is_current = finding.is_some_and(|finding| finding.state() != State::Gone);
 
         // A part of a state is of no use.
-        let states = directory.path().join(crash_states::DIRECTORY);
-        if let Ok(metadata) = states.symlink_metadata() {
+        if let Some(Ok(metadata)) = own.states.first().map(|part| part.symlink_metadata()) {
             let whole = SharedFile {
-                bytes: disk_use(&states),
-                paths: vec![states],
+                bytes: disk_use_of_all(&own.states),
+                paths: own.states,
                 worth: if is_current {
                     Worth::Report
                 } else {
@@ -94,11 +93,13 @@ fn all_files(out: &Path, night: &Night) -> Vec<SharedFile> {
             by_inode.insert(metadata.ino(), whole);
         }
 
-        for entry in places.flat_map(entries) {
-            let Some(metadata) = entry.metadata().ok().filter(fs::Metadata::is_file) else {
+        for path in own.description.into_iter().chain(own.run) {
+            let Some(metadata) = path.symlink_metadata().ok().filter(fs::Metadata::is_file) else {
                 continue;
             };
-            let worth = match entry.file_name() {
+            let worth = match path.file_name().unwrap_or_default() {
+                // The script of a crash state needs these.
+                _ if path.parent() == Some(&directory.path().join(SCRIPTS)) => Worth::Essential,
                 name if KEPT.iter().any(|kept| name == *kept) => Worth::Essential,
                 _ if !is_current => Worth::Obsolete,
                 name if name == records::REPORT => Worth::Report,
@@ -106,7 +107,7 @@ fn all_files(out: &Path, night: &Night) -> Vec<SharedFile> {
             };
 
             let file = by_inode.entry(metadata.ino()).or_default();
-            file.paths.push(entry.path());
+            file.paths.push(path);
             file.bytes = metadata.blocks() * 512;
             file.worth = file.worth.max(worth);
         }
@@ -131,7 +132,7 @@ mod tests {
             out.path().join("findings/forgotten/report.html"),
             first.join("nodes/n1.log"),
             first.join(records::REPORT),
-            first.join(FINDING),
+            first.join(BUG_REPORT),
         ];
         for path in &paths {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -142,6 +143,9 @@ mod tests {
             .unwrap();
         }
         fs::create_dir_all(second.join("nodes")).unwrap();
+        for directory in [&first, &second, &out.path().join("findings/forgotten")] {
+            fs::write(directory.join(FINDING), r#"{"format": 1, "finding": {}}"#).unwrap();
+        }
         fs::hard_link(&paths[1], second.join("nodes/n1.log")).unwrap();
 
         for (room, deleted) in [(450_000, 0), (350_000, 1), (250_000, 2), (0, 3)] {

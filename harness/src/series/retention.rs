@@ -10,14 +10,12 @@ use crate::run::options::SETUPS;
 use crate::series::copies;
 use console::exit::Error;
 use records::cannot_write;
+use records::own_files::{self, PRUNABLE};
 use records::series::record::Purpose;
-use stdx::files;
 use stdx::sparse_files::disk_use;
 use verdict::findings::Night;
 use verdict::keep;
 
-/// File that lets a campaign thin out its run.
-const MARKER: &str = ".prunable";
 /// Number of runs of each finding that stay whole in a night, beside the smallest one.
 const EXAMPLES: usize = 3;
 
@@ -74,7 +72,7 @@ impl Retention {
     pub fn open(out: &Path, limit_mb: u64) -> Retention {
         let entries = fs::read_dir(out).into_iter().flatten().flatten();
         let marked = entries
-            .filter(|entry| !entry.path().is_symlink() && entry.path().join(MARKER).is_file());
+            .filter(|entry| !entry.path().is_symlink() && entry.path().join(PRUNABLE).is_file());
         let runs = marked.map(|entry| {
             let stored = Stored {
                 extent: Extent::Whole,
@@ -100,7 +98,8 @@ impl Retention {
     /// Exit code 73 if its marker cannot be written.
     pub fn add(&mut self, name: &str) -> Result<(), Error> {
         let directory = self.out.join(name);
-        fs::write(directory.join(MARKER), "").map_err(|error| cannot_write(&directory, &error))?;
+        fs::write(directory.join(PRUNABLE), "")
+            .map_err(|error| cannot_write(&directory, &error))?;
 
         let bytes = disk_use(&directory);
         self.largest_bytes = self.largest_bytes.max(bytes);
@@ -183,11 +182,12 @@ impl Retention {
         let directory = self.out.join(name);
         if extent == Extent::Nothing || !directory.is_dir() {
             self.runs.remove(name);
-            return files::remove(&directory).map_err(|error| cannot_write(&directory, &error));
+            return own_files::remove_run(&directory)
+                .map_err(|error| cannot_write(&directory, &error));
         }
 
         let mut kept = vec![
-            MARKER,
+            PRUNABLE,
             records::VERDICT,
             records::ACCOUNTS,
             records::PLAN,
@@ -195,6 +195,8 @@ impl Retention {
             records::SLO,
         ];
         kept.extend((extent == Extent::Report).then_some(records::REPORT));
+        let foreign = own_files::foreign_in_run(&directory);
+        kept.extend(foreign.iter().map(String::as_str));
         keep::only(&directory, &kept)?;
 
         self.runs.insert(
@@ -254,7 +256,7 @@ mod tests {
             fs::create_dir(&directory).unwrap();
             fs::write(directory.join(records::PLAN), "{}").unwrap();
             fs::write(
-                directory.join("data"),
+                directory.join(records::HISTORY),
                 Vec::from_iter((0..180_000).map(|_| rand::random::<u8>())),
             )
             .unwrap();
@@ -282,11 +284,11 @@ mod tests {
 
         let has = |name: &str, file: &str| out.path().join(name).join(file).exists();
         assert_eq!(
-            runs.map(|(name, _)| has(name, "data")),
+            runs.map(|(name, _)| has(name, records::HISTORY)),
             [true, false, false, false, true]
         );
         assert!(runs.iter().all(|(name, _)| has(name, records::PLAN)));
-        assert!(has("released", "data"));
+        assert!(has("released", records::HISTORY));
         assert!(retention.has_room(1) && !retention.has_room(2));
     }
 }

@@ -9,9 +9,11 @@ mod failures;
 mod findings;
 mod nights;
 mod obligations;
+mod own_files;
 mod requests;
 mod sdks;
 mod secrets;
+mod uploads;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

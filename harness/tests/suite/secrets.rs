@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::{CALM, Suite};
+use crate::runner;
 
 /// Returns the content of all files below a path, with the packed data of pages.
 fn content(path: &Path) -> String {
@@ -102,4 +103,91 @@ fn live_the_debug_log_masks_a_secret() {
     );
     assert!(said.contains("exited exited with 3: fatal: ***"), "{said}");
     assert!(!said.contains("maple"), "{said}");
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_password_among_the_arguments_is_never_published_and_a_replay_asks_for_it() {
+    let suite = Suite::new("", &[]);
+    suite.script(
+        "load",
+        r#"[ "$1" = "--password=$(rev <<<7-revir-elpam)" ] || exit; echo 1 >orders; echo 1"#,
+    );
+    suite.script(
+        "verify",
+        r#"[ ! -s "$ORDEAL_OUTPUT" ] || [ -s orders ] || { echo "lost, with $TOKEN"; exit 1; }"#,
+    );
+    let said = suite.harness(
+        "crash --seed 1 --junit junit.xml --artifacts out --env TOKEN=cedar-lamp --check ./verify -- ./load --password=maple-river-7",
+        1,
+        &["--password=%ORDEAL_SECRET_PASSWORD%"],
+    );
+    let published = said + &content(&suite.path("out")) + &content(&suite.path("junit.xml"));
+    assert!(!published.contains("maple") && !published.contains("cedar"));
+
+    // Neither command has the variable.
+    for (command, code) in [("check", 1), ("report", 0)] {
+        fs::remove_file(suite.path("results/latest/report.html")).expect("a page");
+        let said = suite.harness(&format!("{command} results/latest"), code, &[]);
+        let pages = said + &suite.read("report.html") + &suite.read("verdict.json");
+        assert!(pages.contains("lost, with **********") && !pages.contains("cedar"));
+    }
+
+    let replay = "crash --replay results/latest --assume-changed --env TOKEN=cedar-lamp";
+    suite.harness(replay, 64, &["variable ORDEAL_SECRET_PASSWORD"]);
+    let mut command = runner::command(&suite.path(""), replay);
+    runner::finish(command.env("ORDEAL_SECRET_PASSWORD", "maple-river-7"))
+        .expect(1, &["lost, with"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_credentials_in_settings_and_flags_reach_the_nodes_but_no_journal_or_finding() {
+    let suite = Suite::new(
+        "environment.LOGIN = '{setting.password}'\n[settings]\npassword = 'none'",
+        &[
+            ("parallel_driver_write", ""),
+            (
+                "finally_verify",
+                r#"echo "error: ${#LOGIN} letters in $LOGIN"; exit 1"#,
+            ),
+        ],
+    );
+    suite.script("server", r#"echo "started with $*"; exec sleep 600"#);
+    let night = "format = 1\nsystems = './db.toml'\nfaults = 'none'\n[run]\ntime = 1\nrate = 20\n\
+        setting = 'password=maple-river'\nnode-flag = '--api-key=cedar-lamp'";
+    suite.write("night.toml", night, 0o644);
+
+    let said = suite.harness(
+        "campaign night.toml --out night --artifacts out --label repo=https://me:birch-gate@host/db",
+        1,
+        &[],
+    );
+    let kept = ["out", "night/findings", "night/campaign.jsonl"];
+    let published = said + &kept.map(|path| content(&suite.path(path))).concat();
+    assert!(published.contains("started with --api-key=**********"));
+    assert!(published.contains("11 letters in ***********"));
+    for secret in ["maple", "cedar", "birch"] {
+        assert!(!published.contains(secret), "{secret} is published");
+    }
+
+    let replay = "--replay night/latest --setting password=maple-river";
+    suite.harness(replay, 64, &["--api-key=%ORDEAL_SECRET_API_KEY%"]);
+    suite.harness(
+        &format!("{replay} --node-flag=--api-key=cedar-lamp"),
+        1,
+        &["11 letters"],
+    );
+}
+
+#[test]
+fn a_refusal_quotes_no_credential() {
+    let suite = Suite::new("", &[]);
+    let said = suite.run(
+        "--setting pasword_token=maple-river --junit junit.xml --tiem 1",
+        64,
+        &[],
+    );
+
+    assert!(!(said + &content(&suite.path("junit.xml"))).contains("maple"));
 }

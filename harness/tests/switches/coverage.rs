@@ -76,7 +76,7 @@ fn live_a_function_is_unreached_until_a_night_of_its_build_runs_it() {
     }
     assert_listed(out, "reached", "store::main");
     assert_listed(out, "unreached", "store::save_settings");
-    assert!(!out.join(".coverage").exists());
+    assert!(!out.join(".ordeal-coverage").exists());
 
     night(directory, "fragile-settings", "");
     assert_listed(out, "reached", "store::save_settings");

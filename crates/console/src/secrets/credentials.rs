@@ -1,34 +1,45 @@
-//! Hides the credentials that a command or a configuration file spells out. Only their surroundings give them away.
+//! Finds the credentials that a command or a configuration file spells out. Only their surroundings give them away.
 
+use std::ops::Range;
 use std::sync::LazyLock;
 
 use regex::bytes::Regex;
 
 use super::expression;
 
-const HIDDEN: &str = "******";
-/// Parts of the names of flags, fields and variables whose value is a credential.
-const NAMES: &str = r"pass(?:word|wd|phrase)|requirepass|masterauth|[_-](?:pass|pwd)\b|secret|token|credential|cookie|(?:access|account|api|auth|encryption|master|private)[_.-]?key";
+pub(super) const HIDDEN: &str = "******";
+/// Parts of the names of flags, fields and variables whose value may be a credential.
+const NAMES: &str = r"pass(?:word|wd|phrase)|requirepass|masterauth|[_-](?:pass|pwd?)\b|secret|token|credential|cookie|(?:access|account|admin|api|app|auth|client|encryption|licen[cs]e|master|private|signing)[_.-]?key";
 /// A quote, perhaps escaped for JSON or for a shell.
 const QUOTE: &str = r#"(?:'\\''|'"'"'|\\?["'])"#;
+const QUOTED: &str = r#"(?:[^\n"'\\]|\\[^\n"'])+"#;
 
-/// The groups of each expression are credentials.
+/// A credential in a text.
+pub(super) struct Credential {
+    /// Name of its flag, field or variable.
+    pub(super) name: String,
+    pub(super) range: Range<usize>,
+}
+
+fn value() -> String {
+    format!(r#"(?:{QUOTE}({QUOTED})|([^\s"'-][^\s"']*))"#)
+}
+
+/// The places in which no name precedes a credential. The groups of each expression are credentials.
 static PLACES: LazyLock<Vec<Regex>> = LazyLock::new(|| {
     let word = r#"[^\s"']+"#;
-    let quoted = r#"(?:[^\n"'\\]|\\[^\n"'])+"#;
-    let value = format!(r#"(?:{QUOTE}({quoted})|([^\s"'-][^\s"']*))"#);
-    let login = format!(r#"(?:{QUOTE}[^\s:"']*:({quoted})|[^\s:"']*:({word}))"#);
+    let value = value();
+    let login = format!(r#"(?:{QUOTE}[^\s:"']*:({QUOTED})|[^\s:"']*:({word}))"#);
     let arguments = r"\b[^\n|;&]*?";
 
     let places = [
-        format!(r"(?i:{NAMES})[\w.-]*{QUOTE}?(?:[ \t]*[=:][ \t]*|[ \t]+){value}"),
         r"://[^\s:/@]*:([^\s/]+)@".into(),
-        format!(r"(?i)(?:authorization|x-auth){QUOTE}? *[=:] *{QUOTE}?(?:[\w-]+ +)?({quoted})"),
-        format!(r"(?i)\bcookie: *({quoted})"),
+        format!(r"(?i)(?:authorization|x-auth){QUOTE}? *[=:] *{QUOTE}?(?:[\w-]+ +)?({QUOTED})"),
+        format!(r"(?i)\bcookie: *({QUOTED})"),
         format!(r"(?i)\bbearer +({word})"),
         format!(r"(?i)\bidentified (?:with \w+ )?by +{value}"),
         format!(
-            r#"[\s"'](?:-[a-zA-Z]*[uU] +|-u|--(?:proxy-)?user[ =]+|--(?:basic-)?auth[ =]+){login}"#
+            r#"(?:^|[\s"'=])(?:-[a-zA-Z]*[uU] +|-u|--(?:proxy-)?user[ =]+|--(?:basic-)?auth[ =]+){login}"#
         ),
         // Other programs mean a port or an address by these letters.
         format!(r"\b(?:mysql|mariadb)(?:admin|dump|sh)?{arguments} '?-p{value}"),
@@ -39,19 +50,180 @@ static PLACES: LazyLock<Vec<Regex>> = LazyLock::new(|| {
     places.iter().map(|place| expression(place)).collect()
 });
 
-/// Returns the text with six asterisks in place of each credential.
+/// Returns true if a flag, setting or variable with this name and this value holds a credential.
+pub fn is_credential(name: &str, value: &str) -> bool {
+    static NAME: LazyLock<Regex> =
+        LazyLock::new(|| expression(&format!(r"(?i){NAMES}|^-*(?:pass|pwd?|licen[cs]e)$")));
+    // These names describe a credential, such as `password-file`, or only resemble one, such as `tokenizer`.
+    static OTHER: LazyLock<Regex> = LazyLock::new(|| {
+        expression(
+            r"(?i)^-*(?:no|skip|ask)[_-]|tokeniz|tokens|secretar|-pass-|(?:file|path|dir|stdin|prompt|length|size|count|rate|ttl|timeout|type|method|policy|name|_encryption)$",
+        )
+    });
+    static SWITCH: LazyLock<Regex> =
+        LazyLock::new(|| expression(r"(?i)^(?:|true|false|yes|no|on|off|none|0|1)$"));
+
+    NAME.is_match(name.as_bytes())
+        && !OTHER.is_match(name.as_bytes())
+        && !SWITCH.is_match(value.as_bytes())
+}
+
+/// Returns the credentials in a shell command, a URL or a connection string. They may overlap.
+pub(super) fn in_text(text: &str) -> Vec<Credential> {
+    let mut found = after_names(text);
+    found.extend(in_places(text).map(|range| Credential {
+        name: "password".into(),
+        range,
+    }));
+
+    // A shell replaces `$TOKEN`, unless that is in single quotes.
+    found.retain(|Credential { range, .. }| {
+        text.get(range.clone()).is_some_and(|value| {
+            !value.starts_with(['$', '`']) || text[..range.start].ends_with('\'')
+        })
+    });
+    found
+}
+
+fn after_names(text: &str) -> Vec<Credential> {
+    static NAME: LazyLock<Regex> = LazyLock::new(|| expression(r"[\w.-]+"));
+    static VALUE: LazyLock<Regex> = LazyLock::new(|| {
+        expression(
+            r#"^(=|\\?["'] *: *|: +| +)(?:'([^'\n]+)'|"((?:[^"\\\n]|\\.)+)"|\\"([^"\\\n]+)|((?:[^\s"';&|()<>\\]|\\.)+))"#,
+        )
+    });
+
+    let mut found = Vec::new();
+    for place in NAME.find_iter(text.as_bytes()) {
+        let name = String::from_utf8_lossy(place.as_bytes());
+        if !is_credential(&name, HIDDEN) {
+            continue;
+        }
+        let Some(parts) = VALUE.captures(&text.as_bytes()[place.end()..]) else {
+            continue;
+        };
+        let Some(value) = parts.iter().skip(2).flatten().next() else {
+            continue;
+        };
+
+        // In `grep token orders` and `echo token: lost`, the name is an ordinary word.
+        let is_quoted = parts.get(5).is_none();
+        let is_assigned = match parts[1][0] {
+            b' ' if name.starts_with('-') => !value.as_bytes().starts_with(b"-"),
+            b' ' => is_quoted && name.eq_ignore_ascii_case("password"),
+            b':' => name.contains('-'),
+            _ => true,
+        };
+        if is_assigned && is_credential(&name, &String::from_utf8_lossy(value.as_bytes())) {
+            found.push(Credential {
+                name: name.into(),
+                range: place.end() + value.start()..place.end() + value.end(),
+            });
+        }
+    }
+    found
+}
+
+/// Returns the credentials in each argument of a program. No shell splits an argument, so a value ends only with its argument.
+pub(super) fn in_arguments(arguments: &[String]) -> Vec<Vec<Credential>> {
+    let line = arguments.join(" ");
+    let in_line = Vec::from_iter(in_places(&line));
+
+    let mut all = Vec::new();
+    let mut start = 0;
+    let mut previous = "";
+    for argument in arguments {
+        let end = start + argument.len();
+        let mut found = Vec::from_iter(whole_value(previous, argument));
+        found.extend(in_text(argument));
+
+        // Only the other arguments show that `-p` means a password.
+        let own = in_line
+            .iter()
+            .filter(|range| (start..end).contains(&range.start));
+        if found.is_empty() && !argument.contains(' ') {
+            found.extend(own.map(|range| Credential {
+                name: "password".into(),
+                range: range.start - start..range.end.min(end) - start,
+            }));
+        }
+
+        all.push(found);
+        start = end + 1;
+        previous = argument;
+    }
+    all
+}
+
+/// Finds the value of `--password VALUE`, `password=VALUE` or `--node-flag=--password=VALUE`.
+fn whole_value(previous: &str, argument: &str) -> Option<Credential> {
+    let is_name = |text: &str| {
+        text.chars()
+            .all(|letter| letter.is_alphanumeric() || "_.-".contains(letter))
+    };
+    if previous.starts_with('-')
+        && is_name(previous)
+        && !argument.starts_with('-')
+        && is_credential(previous, argument)
+    {
+        return Some(Credential {
+            name: previous.into(),
+            range: 0..argument.len(),
+        });
+    }
+
+    let mut rest = argument;
+    while let Some((name, value)) = rest.split_once('=').filter(|(name, _)| is_name(name)) {
+        // `PGPASSWORD=$TOKEN psql` is a command for a shell.
+        let is_command = value.starts_with(['$', '"', '\'']) && value.contains(' ');
+        if is_credential(name, value) && !is_command {
+            return Some(Credential {
+                name: name.into(),
+                range: argument.len() - value.len()..argument.len(),
+            });
+        }
+        rest = value;
+    }
+    None
+}
+
+fn in_places(text: &str) -> impl Iterator<Item = Range<usize>> {
+    PLACES.iter().flat_map(|place| groups(place, text))
+}
+
+fn groups(expression: &Regex, text: &str) -> Vec<Range<usize>> {
+    let mut ranges = Vec::new();
+    for found in expression.captures_iter(text.as_bytes()) {
+        ranges.extend(found.iter().skip(1).flatten().map(|group| group.range()));
+    }
+    ranges
+}
+
+/// Returns the credentials in the arguments of a program.
+pub fn credentials_in(arguments: &[String]) -> Vec<String> {
+    let mut values = Vec::new();
+    for (argument, found) in arguments.iter().zip(in_arguments(arguments)) {
+        let own = found.into_iter().filter_map(|one| argument.get(one.range));
+        values.extend(own.map(String::from));
+    }
+    values
+}
+
+/// Returns the text with six asterisks in place of each credential. The result is only shown, so any word after a suspicious name goes.
 pub fn without_credentials(text: &str) -> String {
     static MASK: LazyLock<Regex> = LazyLock::new(|| expression(r"\x00+"));
+    static NAMED: LazyLock<Regex> = LazyLock::new(|| {
+        let value = value();
+        expression(&format!(
+            r"(?i:{NAMES})[\w.-]*{QUOTE}?(?:[ \t]*[=:][ \t]*|[ \t]+){value}"
+        ))
+    });
 
     // Two expressions may find parts of the same credential, so each reads the original.
     let mut marked = text.as_bytes().to_vec();
-    for found in PLACES
-        .iter()
-        .flat_map(|place| place.captures_iter(text.as_bytes()))
-    {
-        for credential in found.iter().skip(1).flatten() {
-            marked[credential.range()].fill(0);
-        }
+    let exact = in_text(text).into_iter().map(|found| found.range);
+    for credential in exact.chain(in_places(text)).chain(groups(&NAMED, text)) {
+        marked[credential].fill(0);
     }
     String::from_utf8_lossy(&MASK.replace_all(&marked, HIDDEN.as_bytes())).into_owned()
 }

@@ -1,4 +1,4 @@
-//! Keeps the values of the user's environment variables out of all that leaves Ordeal.
+//! Keeps secrets out of all that leaves Ordeal: the values of the user's variables, and the credentials on the command line.
 //!
 //! ```text
 //! a run's logs and records ─► terminal, verdict.json, pages, journal, copies    asterisks of the same length
@@ -9,6 +9,7 @@
 
 mod credentials;
 mod formats;
+pub mod placeholders;
 mod spellings;
 #[cfg(test)]
 mod tests;
@@ -23,7 +24,7 @@ use regex::bytes::Regex;
 use crate::pattern;
 use stdx::sync::lock;
 
-pub use credentials::without_credentials;
+pub use credentials::{credentials_in, is_credential, without_credentials};
 
 /// Shorter values, such as `1` or `debug`, are ordinary words of any log.
 pub const SHORTEST: usize = 6;
@@ -49,6 +50,8 @@ pub struct Secrets {
     /// Each with the expression that finds it in any spelling.
     values: BTreeMap<String, Regex>,
     names: BTreeSet<String>,
+    /// True if any value was added, even one that is too short for a mask.
+    is_used: bool,
 }
 
 impl Secrets {
@@ -57,7 +60,11 @@ impl Secrets {
         values: impl IntoIterator<Item = String>,
         names: impl IntoIterator<Item = String>,
     ) {
-        for piece in values.into_iter().flat_map(spellings::pieces) {
+        for piece in values
+            .into_iter()
+            .inspect(|_| self.is_used = true)
+            .flat_map(spellings::pieces)
+        {
             self.values
                 .entry(piece)
                 .or_insert_with_key(|piece| spellings::any_of(piece));
@@ -65,6 +72,11 @@ impl Secrets {
 
         self.names
             .extend(names.into_iter().filter(|name| name.len() >= SHORTEST));
+    }
+
+    /// Returns true if the user has given a value that may be a secret.
+    pub fn is_used(&self) -> bool {
+        self.is_used
     }
 
     /// Returns the values.
@@ -104,7 +116,7 @@ impl Secrets {
     }
 
     /// Returns the places of all secrets that are no part of a name. They may overlap.
-    fn find(&self, text: &[u8]) -> Vec<Range<usize>> {
+    pub fn find(&self, text: &[u8]) -> Vec<Range<usize>> {
         let mut found = Vec::new();
         for spellings in self.values.values() {
             let mut start = 0;

@@ -51,6 +51,10 @@ pub struct Remarks {
     pub notes: Vec<String>,
     /// Sentences that even a quiet run prints.
     pub warnings: Vec<String>,
+    /// Names of the variables that the file takes from the shell or from `.env`.
+    pub variables: Vec<String>,
+    /// Names of the variables that the file uses, but that have no value.
+    pub unset: Vec<String>,
 }
 
 /// Reads a Compose file with the variables of this process.
@@ -64,6 +68,7 @@ pub fn translate(path: &Path) -> Result<Translation, Error> {
         compose::Error::Missing(text) => Error::new(exit::MISSING, text),
         compose::Error::Wrong(text) => Error::new(exit::DAMAGED, text),
     })?;
+    super::compose_secrets::hide(&project);
 
     let line = |key: &str, value: &Value| format!("\n{key} = {}", toml(value));
     let about = json!(format!("the Compose project {}", project.name));
@@ -117,6 +122,8 @@ pub fn translate(path: &Path) -> Result<Translation, Error> {
             understood,
             notes,
             warnings: warnings.collect(),
+            variables: project.variables.keys().cloned().collect(),
+            unset: project.unset.iter().cloned().collect(),
         },
     })
 }

@@ -8,6 +8,7 @@ mod check;
 mod child;
 mod commands;
 pub mod compose;
+mod compose_secrets;
 mod config;
 mod containers;
 mod crash;
@@ -200,8 +201,8 @@ pub(crate) fn of_crash_command(command: &CrashCommand) -> Result<Arc<dyn Databas
 
 /// Returns the user's programs and scripts that a system names, if it is one of `ordeal crash`.
 pub fn files_of_crash_command(system: &str) -> BTreeSet<PathBuf> {
-    let config =
-        CrashCommand::of_system(system).and_then(|command| crash::translate(&command).ok());
+    let config = CrashCommand::of_system(system)
+        .and_then(|command| crash::translate(&command.revealed()).ok());
     let translation = config.and_then(|config| config.crash);
     translation
         .map(|translation| translation.files)
@@ -612,7 +613,7 @@ impl Deployer for Described {
         self.file
             .fill_backup_tools(&mut config, plan.target.binary.as_deref());
         self.file.add_maintenance(&mut config.actions);
-        let chosen = plan.settings().into_iter();
+        let chosen = plan.revealed_settings().into_iter();
         config
             .settings
             .extend(chosen.map(|(name, value)| (name, settings::Text(value))));
@@ -635,7 +636,7 @@ impl Deployer for Described {
             self.file.folder(),
             // The programs start in the folder of the system file.
             std::path::absolute(&binary).unwrap_or(binary),
-            plan.node_flags(),
+            plan.revealed_node_flags(),
         )?;
         commands.redraw = redraw::Redraw::new(&commands.config.vary, &plan.stimulus);
         commands.command_limit = plan.limits().command;

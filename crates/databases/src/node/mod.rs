@@ -187,7 +187,7 @@ impl Deployer for Node {
             plan.stimulus.seed,
             plan.target.replication,
         );
-        let flags = plan.node_flags();
+        let flags = plan.revealed_node_flags();
         Ok(Box::new(Cluster {
             addresses,
             binary,

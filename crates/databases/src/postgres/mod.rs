@@ -178,7 +178,7 @@ impl Deployer for Postgres {
         let install = Install::new(
             &addresses,
             plan.target.replication,
-            plan.node_flags(),
+            plan.revealed_node_flags(),
             binary,
         )?;
         install.make_nodes()?;

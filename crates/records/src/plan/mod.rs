@@ -5,6 +5,7 @@
 pub mod client_load;
 mod contract;
 mod crash_command;
+mod credentials;
 pub mod culprits;
 pub mod fault_spec;
 pub mod layout;

@@ -81,6 +81,8 @@ pub(super) struct StoredPlan {
     settings: BTreeMap<String, String>,
     #[serde(default)]
     environment: BTreeMap<String, Option<String>>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    compose_variables: Vec<String>,
     #[serde(default)]
     interrupted_is_unknown: bool,
     #[serde(default)]
@@ -199,6 +201,7 @@ impl From<Plan> for StoredPlan {
             links,
             events,
             environment,
+            compose_variables,
         } = plan.target;
         let Contract {
             promises,
@@ -315,6 +318,7 @@ impl From<Plan> for StoredPlan {
             node_flags: acting_flags,
             settings: acting_settings,
             environment,
+            compose_variables,
             interrupted_is_unknown,
             events,
             stop_on_violation,
@@ -393,6 +397,7 @@ impl From<StoredPlan> for Plan {
                 links: stored.links,
                 events: stored.events,
                 environment: stored.environment,
+                compose_variables: stored.compose_variables,
             },
             contract: Contract {
                 promises: stored.promises,

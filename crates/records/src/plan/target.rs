@@ -39,4 +39,6 @@ pub struct Target {
     /// The value is `None` if the user gave it, because it may be a secret. It is also `None` if
     /// each program gets a different value.
     pub environment: BTreeMap<String, Option<String>>,
+    /// Names of the variables that its Compose file has taken from the shell or from `.env`. A replay needs them again.
+    pub compose_variables: Vec<String>,
 }

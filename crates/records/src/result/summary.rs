@@ -71,6 +71,11 @@ pub fn all(folder: &Path) -> Result<Vec<Summary>, Error> {
 /// Damaged parts stay empty, so that one damaged run does not prevent the list of all others.
 pub fn of(folder: &Path) -> Option<Summary> {
     let plan: serde_json::Value = crate::read_json(&folder.join(crate::PLAN)).ok()?;
+    // Other programs write a file of this name too, and `ordeal prune` must not take their directories for runs.
+    if !plan["workload"].is_string() || !plan["nemesis"].is_array() {
+        return None;
+    }
+
     let verdict: Option<VerdictFile> = crate::read_json(&folder.join(crate::VERDICT)).ok();
     let text = |field: &str| plan[field].as_str().unwrap_or_default().to_string();
     let list = |field: &str| {

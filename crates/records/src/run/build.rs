@@ -46,6 +46,7 @@ impl Build {
         choices.contract.interrupted_is_unknown = false;
 
         let target = &mut choices.target;
+        target.compose_variables.clear();
         // The files count by their content, so of the name only the variant matters.
         if crate::plan::CrashCommand::of_system(&target.system).is_none() {
             let (_, variant) = system_name::split(&target.system);

@@ -18,6 +18,8 @@ pub const RECORDS: &str = "records";
 
 /// Name of the script in a failed state that starts all nodes of a cluster.
 pub const START_ALL: &str = "start-all.sh";
+/// Ending of the archive that stands for the directory of a state among the artifacts of a CI job.
+pub const ARCHIVE: &str = ".tar.gz";
 
 /// Returns the name of the script in a failed state that starts a node.
 pub fn script(node: &str) -> String {

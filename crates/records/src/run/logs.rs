@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 /// Folder of the logs in a run's folder.
-const FOLDER: &str = "nodes";
+pub(crate) const FOLDER: &str = "nodes";
 /// Log of the operator's actions in a run's folder, and of all that commands print which fails the run.
 pub const OF_ACTIONS: &str = "nodes/actions.log";
 /// Stands for the node of a command that runs on none.

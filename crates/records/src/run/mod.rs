@@ -15,6 +15,7 @@ pub mod injection;
 pub mod inspection;
 pub mod load;
 pub mod logs;
+pub mod masks;
 pub mod messages;
 pub mod node_events;
 pub mod observation;

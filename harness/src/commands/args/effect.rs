@@ -72,6 +72,7 @@ const WITH_FINDING: &[&str] = &[
 const CONDITIONAL: &[&str] = &["crash-model", "disk-model", "lasting-writes"];
 
 /// Long names, without dashes, of the flags that the user gave.
+#[derive(Clone)]
 pub struct Given(BTreeSet<String>);
 
 impl Given {

@@ -36,19 +36,30 @@ pub fn note(variables: &Variables, plan: &mut Plan) {
     }
 }
 
+/// Returns the names of the variables that the user has added to a run.
+pub fn variables_of_user(plan: &Plan) -> Vec<&str> {
+    let own = [&["PATH", "TMPDIR", orphans::MARK], &shim::VARIABLES[..]].concat();
+    let without_value = plan
+        .target
+        .environment
+        .iter()
+        .filter(|(_, value)| value.is_none());
+
+    let names = without_value.map(|(name, _)| name.as_str());
+    names.filter(|name| !own.contains(name)).collect()
+}
+
 /// Checks that a replay gets all variables that the user set in the earlier run. No file contains
 /// their values, so the user must give them again.
 ///
 /// # Errors
 /// A variable is missing: exit code 64.
 pub fn check_replay(variables: &Variables, replayed: &Plan) -> Result<(), Error> {
-    let own = [&["PATH", "TMPDIR", orphans::MARK], &shim::VARIABLES[..]].concat();
-    let missing = replayed.target.environment.iter().find(|(name, value)| {
-        let given = variables.names().any(|given| given == OsStr::new(name));
-        value.is_none() && !given && !own.contains(&name.as_str())
-    });
+    let missing = variables_of_user(replayed)
+        .into_iter()
+        .find(|name| variables.names().all(|given| given != OsStr::new(name)));
     match missing {
-        Some((name, _)) => Err(Error::new(
+        Some(name) => Err(Error::new(
             exit::USAGE,
             format!(
                 "the run of --replay had the variable {name} from you: give it again, with --pass-env {name} or --env {name}=VALUE"

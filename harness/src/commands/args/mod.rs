@@ -3,10 +3,11 @@
 mod bench;
 mod calls;
 pub mod crash;
+pub mod credentials;
 mod flags;
 
 mod effect;
-mod environment;
+pub mod environment;
 mod limits;
 mod load;
 pub mod paths;
@@ -245,6 +246,7 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
         debug_log::start();
     }
     let variables = Variables::read(&args.env)?;
+    credentials::note_variables(&variables);
     let shown = OutputOptions {
         style: match (args.quiet, args.json_lines) {
             (true, _) => Style::Quiet,
@@ -270,7 +272,8 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
         .binary
         .as_deref()
         .map(databases::file::images::absolute);
-    plan.origin.labels = args.labels.given.into_iter().collect();
+    credentials::conceal(&mut plan.target)?;
+    plan.origin.labels = credentials::in_labels(&args.labels.given);
     environment::note(&variables, &mut plan);
     let command = RepeatCommand {
         replay: args.replay.as_deref().map(run_behind),

@@ -93,6 +93,7 @@ fn target(args: &RunArgs, system: &dyn Database, links: LinkBackend) -> Result<T
         tested: args.service.clone(),
         may_kill: args.calls.may_kill.clone(),
         verbs: load::verbs(system),
+        compose_variables: system.remarks().variables,
         links,
         events: !args.no_events,
         // A replay has these flags too, so the caller sets them.

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use sandbox::isolation::Wanted;
 
-use super::{Given, Planned, RunArgs, calls, environment, load, plan};
+use super::{Given, Planned, RunArgs, calls, credentials, environment, load, plan};
 use crate::commands::morning::directory;
-use crate::run::{FailedState, build_watch};
+use crate::run::{FailedState, build_watch, state_files};
 use crate::series::{self, Misfit};
 use cluster::os::environment::Variables;
 use console::exit::{self, Error};
@@ -33,8 +33,13 @@ pub(super) fn plan(
     variables: &Variables,
     sandbox: Wanted,
 ) -> Result<Planned, Error> {
+    let known = args.ci.known.as_deref().map(Known::read).transpose()?;
+    let state = FailedState::find(directory, &known.unwrap_or_default())?;
+    let stored = stored_target(directory, state.as_ref())?;
+    let given = &credentials::take_from_flags(&stored, args, given);
+
     let mut notes = Vec::new();
-    let failed_state = failed_state(directory, args, given, &mut notes)?;
+    let failed_state = failed_state(state, directory, args, given, &mut notes)?;
     let records = failed_state.as_ref().map(FailedState::records);
     let directory = records.as_deref().unwrap_or(directory);
 
@@ -53,6 +58,10 @@ pub(super) fn plan(
 
     notes.extend(other_binary(&earlier.target, &mut args.binary));
     earlier.target.binary = args.binary.as_deref().map(images::absolute);
+
+    if !earlier.target.compose_variables.is_empty() {
+        credentials::check_compose(&earlier.target, &*databases::named(&earlier.target.system)?)?;
+    }
 
     if finding.is_some() {
         let system = series::system_of(&earlier.target)?;
@@ -83,17 +92,30 @@ pub(super) fn plan(
     })
 }
 
+/// Returns the target of a finding, a run or a crash state. It is empty if the directory has none.
+fn stored_target(directory: &Path, state: Option<&FailedState>) -> Result<Target, Error> {
+    if let Some(finding) = directory::read(directory)?
+        && let Some(case) = finding.examination.repeated()
+    {
+        return Ok(case.plan.target.clone());
+    }
+
+    let run = state.map_or(directory.into(), FailedState::records);
+    let plan = records::read_json::<Plan>(&run.join(records::PLAN));
+    Ok(plan.map(|plan| plan.target).unwrap_or_default())
+}
+
 /// Returns the saved state on which to start. A fix cannot repair files that the old program has left, so another program
 /// gets the whole test, unless the user has named the state itself. No digest sees every fix, so a finding also gets the
 /// whole test if that test is known to reproduce it.
 fn failed_state(
+    state: Option<FailedState>,
     directory: &Path,
     args: &mut RunArgs,
     given: &Given,
     notes: &mut Vec<String>,
 ) -> Result<Option<FailedState>, Error> {
-    let known = args.ci.known.as_deref().map(Known::read).transpose()?;
-    let Some(state) = FailedState::find(directory, &known.unwrap_or_default())? else {
+    let Some(state) = state else {
         return Ok(None);
     };
     let is_named = state.is(directory);
@@ -126,6 +148,7 @@ fn failed_state(
         ));
         return Ok(None);
     }
+    state_files::check(state.directory())?;
     args.binary = target.binary;
     Ok(Some(state))
 }

@@ -80,13 +80,7 @@ pub struct CampaignFile {
 /// # Errors
 /// As for [`Mistakes::refuse`].
 pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, Error> {
-    let mut reader = Reader {
-        text,
-        systems: Vec::new(),
-        workloads: Vec::new(),
-        faults: Vec::new(),
-        mistakes: Mistakes::new(file),
-    };
+    let mut reader = Reader::new(file, text);
     let (table, errors) = DeTable::parse_recoverable(text);
     for error in errors {
         let at = error.span().map_or(0, |span| span.start);
@@ -125,6 +119,8 @@ pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, 
         .collect();
     reader.workloads = reader.names(&table, "workloads", "mix", "--workload");
     reader.faults = reader.faults(&table, &actions);
+    reader.run = reader.flags(&table);
+    reader.check_flags();
 
     let campaign = CampaignFile {
         systems,
@@ -135,7 +131,7 @@ pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, 
         budget: reader.value(&table, "budget", time(BUDGET[0], BUDGET[1])),
         jobs: reader.value(&table, "jobs", whole::<u16>(1, 64)),
         examine: reader.value(&table, "examine", yes_or_no).unwrap_or(false),
-        flags: reader.flags(&table),
+        flags: reader.run.clone(),
     };
     reader.mistakes.refuse()?;
     Ok(campaign)
@@ -143,6 +139,12 @@ pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, 
 
 fn yes_or_no(text: &str) -> Result<bool, String> {
     text.parse().map_err(|_| "write true or false".into())
+}
+
+/// Returns the reason why a run refuses these flags. A machine that lacks something is no mistake of the file.
+fn refusal(flags: &[&str]) -> Option<Error> {
+    let error = args::read_run(flags.iter().map(OsString::from)).err();
+    error.filter(|error| error.code != exit::UNAVAILABLE)
 }
 
 struct Reader<'a> {
@@ -153,9 +155,25 @@ struct Reader<'a> {
     /// Its workloads and faults, once they are read. A flag may need one of them.
     workloads: Vec<String>,
     faults: Vec<String>,
+    /// The flags of `[run]`, once they are read.
+    run: Vec<String>,
+    /// Flags with their places in the file.
+    unchecked: Vec<(usize, String)>,
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    fn new(file: &'a str, text: &'a str) -> Reader<'a> {
+        Reader {
+            text,
+            mistakes: Mistakes::new(file),
+            systems: Vec::new(),
+            workloads: Vec::new(),
+            faults: Vec::new(),
+            run: Vec::new(),
+            unchecked: Vec::new(),
+        }
+    }
+
     /// Adds a mistake at this byte of the file.
     fn mistake(&mut self, at: usize, problem: impl Into<String>) {
         self.refused(at, Error::new(exit::DAMAGED, problem));
@@ -166,36 +184,62 @@ impl Reader<'_> {
         self.mistakes.add(line, error);
     }
 
-    /// Checks a flag of a run by itself. Whether it works in each combination is checked later.
+    /// Notes a flag of a run, which [`Reader::check_flags`] checks once the whole file is read.
     fn check(&mut self, at: usize, flag: &str) {
-        let refusal = |flags: &[&str]| {
-            let error = args::read_run(flags.iter().map(OsString::from)).err();
-            error.filter(|error| error.code != exit::UNAVAILABLE)
-        };
-        let Some(error) = refusal(&[flag]) else {
-            return;
-        };
+        self.unchecked.push((at, flag.into()));
+    }
 
-        // The defaults of a run, the built-in store under partitions, may be all that is wrong.
-        let mut settings = vec![vec![flag, "--nemesis=none"]];
-        for system in &self.systems {
-            for faults in ["none"]
-                .into_iter()
-                .chain(self.faults.iter().map(String::as_str))
+    /// Finds the flags that no run of the campaign accepts. Whether a flag works in each combination is checked later.
+    fn check_flags(&mut self) {
+        for (at, flag) in std::mem::take(&mut self.unchecked) {
+            if let Some(error) = refusal(&[&flag])
+                && !self.is_accepted_with_others(&flag)
             {
-                let setting = vec![flag, "--system", system, "--nemesis", faults];
-                let with_workload = self
-                    .workloads
-                    .iter()
-                    .map(|workload| [&setting[..], &["--workload", workload]].concat());
+                self.refused(at, error);
+            }
+        }
+    }
 
-                settings.extend([setting.clone()].into_iter().chain(with_workload));
+    /// The defaults of a run, the built-in store under partitions, may be all that is wrong with a flag. It may also need
+    /// other flags of `[run]`.
+    fn is_accepted_with_others(&self, flag: &str) -> bool {
+        let name_of = |flag: &str| flag.split('=').next().map(String::from);
+        let mut others = Vec::from_iter(self.run.iter().map(String::as_str));
+        others.retain(|other| name_of(other) != name_of(flag));
+
+        // Another flag may be a mistake, so each is also tried alone.
+        let mut companions = vec![Vec::new(), others.clone()];
+        companions.extend(others.iter().map(|other| vec![*other]));
+        companions.dedup();
+
+        let faults = [&["none".to_owned()], &self.faults[..]].concat();
+        let mut choices = vec![Vec::new()];
+        for (name, values) in [
+            ("--system", &self.systems),
+            ("--nemesis", &faults),
+            ("--workload", &self.workloads),
+        ] {
+            if name_of(flag).as_deref() == Some(name) {
+                continue;
+            }
+            for earlier in choices.clone() {
+                let flags = values.iter().map(|value| vec![format!("{name}={value}")]);
+                choices.extend(flags.map(|flag| [earlier.clone(), flag].concat()));
             }
         }
 
-        if settings.iter().all(|flags| refusal(flags).is_some()) {
-            self.refused(at, error);
-        }
+        companions.iter().any(|companions| {
+            choices.iter().any(|choice| {
+                let mut flags = vec![flag];
+                flags.extend(
+                    choice
+                        .iter()
+                        .map(String::as_str)
+                        .chain(companions.iter().copied()),
+                );
+                refusal(&flags).is_none()
+            })
+        })
     }
 
     /// Returns the texts of a field, each with its place. A single text counts as a list.
@@ -245,7 +289,6 @@ impl Reader<'_> {
         let mut faults: Vec<String> = Vec::new();
         let usual = || vec![(0, "partition".into())];
         for (at, text) in self.texts(table, "faults").unwrap_or_else(usual) {
-            let before = self.mistakes.found.len();
             if text == "all" {
                 faults.extend(survivable().map(|fault| fault.name.to_owned()));
                 faults.extend(actions.iter().map(ToString::to_string));
@@ -253,10 +296,11 @@ impl Reader<'_> {
             }
             // The check of a flag by itself knows no actions.
             let is_action = |one: &str| actions.contains(&FaultSpec::name_in(one));
-            for name in text.split(',').filter(|one| !is_action(one)) {
-                self.check(at, &format!("--nemesis={name}"));
-            }
-            if self.mistakes.found.len() == before && !text.split(',').any(is_action) {
+            if text.split(',').any(is_action) {
+                for name in text.split(',').filter(|one| !is_action(one)) {
+                    self.check(at, &format!("--nemesis={name}"));
+                }
+            } else {
                 self.check(at, &format!("--nemesis={text}"));
             }
             faults.push(text);
@@ -378,17 +422,13 @@ mod tests {
     fn all_mistakes_are_found_at_once_each_with_its_line() {
         let text = "format = 2\nsystems = [\"postgers\"]\nfaults = [\"kil,pause\", 3]\nbudgt = 1\n\
             rounds = 0\n[run]\ntime = \"soon\"\nseed = 1\ncolor = \"red\"\n";
-        let mut reader = Reader {
-            text,
-            systems: Vec::new(),
-            workloads: Vec::new(),
-            faults: Vec::new(),
-            mistakes: Mistakes::new("x.toml"),
-        };
+        let mut reader = Reader::new("x.toml", text);
         let table = DeTable::parse(text).unwrap().into_inner();
         reader.names(&table, "systems", "node", "--system");
         reader.faults(&table, &[]);
         reader.flags(&table);
+        reader.check_flags();
+        reader.mistakes.found.sort_by_key(|(line, _)| *line);
         let found = reader.mistakes.found.iter();
         let found: Vec<(usize, bool)> = found
             .map(|(line, error)| (*line, error.message.contains("did you mean")))
@@ -399,9 +439,9 @@ mod tests {
                 (2, true),
                 (3, false),
                 (3, true),
-                (9, false),
+                (7, false),
                 (8, false),
-                (7, false)
+                (9, false)
             ]
         );
         let refused = read("x.toml", text, &[]).unwrap_err();
@@ -423,6 +463,15 @@ mod tests {
                 .message
                 .contains("acts only on kill")
         );
+    }
+
+    #[test]
+    fn a_flag_may_need_another_flag_of_the_table() {
+        let text = "format = 1\nfaults = 'partition'\n[run]\ncadence = 'aimed'\nany-effect = true";
+        let on_command_line = refusal(&["--cadence=aimed", "--any-effect"]);
+
+        assert!(refusal(&["--any-effect"]).is_some() && on_command_line.is_none());
+        assert!(read("x.toml", text, &[]).is_ok());
     }
 
     #[test]

@@ -14,13 +14,14 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::commands::args::CampaignArgs;
+use crate::commands::args::{CampaignArgs, credentials};
 use crate::commands::ci::{Ci, Ending};
 use crate::commands::morning::Morning;
 use crate::commands::swarm::{idle_faults, print_gaps, print_idle};
 use crate::scheduler::{Limits, Scheduler, usual_jobs};
 use crate::series::{self, Break, Budget, CoverageWatch, Retention};
 use console::exit::{self, Error, RunVerdict};
+use console::secrets::placeholders;
 use console::stdout::{self, print_line};
 use file::CampaignFile;
 use plan::{Combination, Combinations};
@@ -60,6 +61,9 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
 
     let usual_out = || Path::new("results/campaigns").join(&source.name);
     let out = args.out.clone().unwrap_or_else(usual_out);
+    Morning::check_directory(&out)?;
+    ci.check_room_for_findings()?;
+
     let jobs = file.jobs.map_or_else(usual_jobs, usize::from);
     let mut combinations = plan::combine(&source.place, &file, &out, args.keep, jobs)?;
     check(&combinations, file.budget)?;
@@ -70,7 +74,7 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
 
     for Combination { draws, .. } in &mut combinations.all {
         let labels = &mut draws.options.plan.origin.labels;
-        labels.extend(args.labels.given.iter().cloned());
+        labels.extend(credentials::in_labels(&args.labels.given));
     }
 
     let description = describe(args, &file, &source.name, &combinations);
@@ -119,7 +123,7 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
     };
     if !args.no_coverage && !file.flags.iter().any(|flag| flag == "--no-coverage") {
         campaign.coverage = Some(CoverageWatch::new(
-            out.join(".coverage"),
+            out.join(".ordeal-coverage"),
             &campaign.night.coverage,
         ));
     }
@@ -360,7 +364,7 @@ fn describe(
         systems: file.systems.clone(),
         workloads: file.workloads.clone(),
         faults: file.faults.clone(),
-        flags: file.flags.clone(),
+        flags: placeholders::for_display(&file.flags),
         rounds: file.rounds,
         files: files.collect(),
         // A stopped night of the old program must not go on after a change that no digest shows.

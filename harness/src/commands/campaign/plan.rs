@@ -86,7 +86,15 @@ pub fn combine(
             let mut spoken: Vec<&str> = spoken.map(|workload| workload.name()).collect();
 
             let first = spoken.first().copied().unwrap_or(DRAWN_WORKLOAD);
-            let plan = options(first, "none", None)?.plan;
+            // A flag may need a workload of the campaign.
+            let mut others = file.workloads.iter();
+            let plan = options(first, "none", None)
+                .or_else(|error| {
+                    others
+                        .find_map(|other| options(other, "none", None).ok())
+                        .ok_or(error)
+                })?
+                .plan;
             spoken.extend(plan.stimulus.commands.map(|_| calls::WORKLOAD));
             Ok((spoken, plan.target.links.name()))
         });
@@ -166,6 +174,7 @@ fn setting(plan: &Plan, jobs: usize) -> u32 {
     let mut same = plan.clone();
     same.stimulus.seed = 0;
     same.target.binary = None;
+    same.target.compose_variables.clear();
     same.origin = Origin::default();
 
     let cores = std::thread::available_parallelism().map_or(1, usize::from);

@@ -12,6 +12,7 @@ use crate::run::options::RunOptions;
 use crate::series::record;
 use console::exit::{Error, RunVerdict};
 use console::stdout::{complain, complain_in_paragraph};
+use records::own_files::Kind;
 use records::plan::Target;
 use records::run::assertions::Reach;
 use records::run::load;
@@ -46,14 +47,30 @@ impl<'a> Ci<'a> {
     /// Reads the file of `--known`. Without that flag it reads `usual`, if that file exists.
     ///
     /// # Errors
-    /// As for [`Known::read`].
+    /// As for [`Known::read`]. Exit code 73 if an output would replace a file of the user.
     pub fn new(args: &'a CiArgs, usual: Option<&Path>) -> Result<Ci<'a>, Error> {
         let known = match (&args.known, usual) {
             (Some(path), _) => Known::read(path)?,
             (None, Some(path)) => Known::read_if_there(path)?,
             (None, None) => Known::default(),
         };
+
+        if let Some(path) = &args.junit {
+            Kind::Junit.check(path, "--junit")?;
+        }
+        if let Some(folder) = &args.artifacts {
+            artifacts::check(folder, false)?;
+        }
         Ok(Ci { args, known })
+    }
+
+    /// Checks that the artifacts of a job with a page of findings replace no file of the user.
+    ///
+    /// # Errors
+    /// Exit code 73 if they would.
+    pub fn check_room_for_findings(&self) -> Result<(), Error> {
+        let mut folders = self.args.artifacts.iter();
+        folders.try_for_each(|folder| artifacts::check(folder, true))
     }
 
     /// Warns of each fault that a known entry names, and that none of its systems has.

@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use crate::commands::ci::github;
 use console::exit::{self, Error};
 use console::program;
+use console::secrets::placeholders;
+use records::own_files::Kind;
 use records::write_whole;
 use report::{CiJob, CiRun, junit};
 
@@ -29,7 +31,9 @@ impl Outputs {
         let shown = words
             .iter()
             .take_while(|word| !word.as_bytes().starts_with(b"--env"));
-        let shown = shown.map(|word| program::quoted(word));
+        let shown = Vec::from_iter(shown.map(|word| word.to_string_lossy().into_owned()));
+        let shown = placeholders::for_display(&shown).into_iter();
+        let shown = shown.map(|word| program::quoted(word.as_ref()));
         Outputs {
             junit: path.map(|path| std::ffi::OsStr::from_bytes(path).into()),
             github: words.iter().any(|word| word == "--github"),
@@ -66,7 +70,9 @@ impl Outputs {
             ..CiJob::default()
         };
 
-        if let Some(path) = &self.junit {
+        if let Some(path) = &self.junit
+            && Kind::Junit.may_replace(path)
+        {
             let _ = write_whole(path, junit(&job).as_bytes());
         }
         if to_github {

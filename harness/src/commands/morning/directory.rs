@@ -10,11 +10,12 @@ use crate::run::FailedState;
 use console::exit::{self, Error};
 use nemesis::portable;
 use records::cannot_write;
+use records::own_files::{self, FindingFiles, Kind};
 use records::plan::Plan;
 use records::run::calls::SCRIPTS;
 use records::run::crash_states::{self, CrashState};
 use records::run::inspection::{DATA, PROOF, SCRIPT};
-use records::run::logs;
+use records::run::{logs, masks};
 pub use records::series::campaign::SCHEDULE;
 use records::series::campaign::{BUG_REPORT, FINDING, PICTURE};
 use stdx::files;
@@ -86,10 +87,14 @@ pub fn describe(finding: &Finding, directory: &Path) -> Result<(), Error> {
         &directory.join(BUG_REPORT),
         &report::bug_report(finding, state.as_ref().map(FailedState::state)),
     )?;
-    if let Some(account) = &finding.example().account {
-        write(&directory.join(PICTURE), &report::picture(account))?;
+    match &finding.example().account {
+        Some(account) => write(&directory.join(PICTURE), &report::picture(account))?,
+        None => files::remove(&directory.join(PICTURE)).map_err(unwritable)?,
     }
 
+    if !Kind::Schedule.may_replace(&directory.join(SCHEDULE)) {
+        return Ok(());
+    }
     let plan = finding.examination.smallest().map(|case| &case.plan);
     match plan.filter(|plan| !plan.stimulus.schedule.is_empty() && is_by_roles(&plan.stimulus)) {
         Some(plan) => {
@@ -124,7 +129,8 @@ pub fn attach_proof(finding: &Finding, out: &Path, directory: &Path) -> Result<(
         let Some(run) = run else {
             // An examination that has begun again has no proof yet.
             return if is_attached {
-                files::remove(&copy)
+                let own = FindingFiles::of(directory);
+                own.remove(&own.proof)
             } else {
                 Ok(())
             };
@@ -151,20 +157,23 @@ pub fn attach_proof(finding: &Finding, out: &Path, directory: &Path) -> Result<(
     attach().map_err(|error| cannot_write(&copy, &error))
 }
 
-/// Copies a failed state of a run in place of any earlier one. One whose files have a secret got no script, and stays out.
+/// Copies the failed state in the directory `original` in place of any earlier one. One whose files have a secret got no script, and stays out.
 ///
 /// # Errors
 /// Exit code 73 if a file cannot be written.
-pub fn attach_state(run: &Path, state: &CrashState, directory: &Path) -> Result<(), Error> {
-    let original = run.join(state.files());
+pub fn attach_state(original: &Path, state: &CrashState, directory: &Path) -> Result<(), Error> {
     let copy = directory.join(state.files());
-    let is_attached = has_copy(&copy.join(crash_states::RECORDS), run);
+    let is_attached = has_copy(
+        &copy.join(crash_states::RECORDS),
+        &original.join(crash_states::RECORDS),
+    );
     if is_attached || !original.join(crash_states::script("n1")).exists() {
         return Ok(());
     }
 
-    files::remove(&directory.join(crash_states::DIRECTORY))
-        .and_then(|()| files::copy_all(&original, &copy))
+    let own = FindingFiles::of(directory);
+    own.remove(&own.states)
+        .and_then(|()| files::copy_all(original, &copy))
         .map_err(|error| cannot_write(&copy, &error))
 }
 
@@ -174,16 +183,16 @@ pub(super) fn has_copy(directory: &Path, run: &Path) -> bool {
     plan(directory).is_some_and(|copied| Some(copied) == plan(run))
 }
 
-/// Replaces all in the directory but its proof and its crash state by a run's own files, scripts and logs. The nodes' data may hold anything, and stays out.
+/// Replaces the copy of a run in the directory by this run's own files, scripts and logs. The nodes' data may hold anything, and stays out.
 ///
 /// `twin` is the directory of another finding of this run. They share its files, so that a large log takes its space once.
 pub(super) fn copy_run(run: &Path, directory: &Path, twin: Option<&Path>) -> Result<(), Error> {
+    // Another process may have done the run.
+    masks::restore(run);
+
     let copy = || -> io::Result<()> {
-        for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-            if entry.file_name() != PROOF && entry.file_name() != crash_states::DIRECTORY {
-                files::remove(&entry.path())?;
-            }
-        }
+        let own = FindingFiles::of(directory);
+        own.remove(&own.run)?;
         fs::create_dir_all(directory.join("nodes"))?;
 
         for below in ["", "nodes/"] {
@@ -228,5 +237,5 @@ fn copy_scripts(from: &Path, to: &Path) -> io::Result<()> {
 
 /// The debug log has whole environments and requests.
 fn is_shareable(name: &str) -> bool {
-    !name.starts_with('.') && name != records::DEBUG_LOG
+    own_files::is_file_of_run(name) && !name.starts_with('.') && name != records::DEBUG_LOG
 }

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::run::options::RunOptions;
 use console::exit::{Error, RunVerdict};
 use records::cannot_write;
+use records::own_files::{FindingFiles, Kind, LATEST};
 use records::plan::culprits;
 use records::series::campaign::{self, Shard};
 use records::series::journal::Recorded;
@@ -91,6 +92,7 @@ impl Morning {
     /// # Errors
     /// Exit code 73 if a file cannot be written.
     pub fn write(&mut self, summary: &Summary<'_>, state: &str) -> Result<PathBuf, Error> {
+        Morning::check_directory(&self.out)?;
         fs::create_dir_all(&self.out).map_err(|error| cannot_write(&self.out, &error))?;
         for finding in &summary.findings {
             self.write_directory(finding, summary)?;
@@ -148,22 +150,41 @@ impl Morning {
         }
     }
 
-    /// Returns true if the directory has a page that no swarm wrote, such as a campaign's or the user's own.
+    /// Checks that the directory has no file of the user where the page and its lists belong.
+    ///
+    /// # Errors
+    /// Exit code 73 if it has such a file.
+    pub fn check_directory(out: &Path) -> Result<(), Error> {
+        Kind::Page.check(&out.join(campaign::INDEX), "--out")?;
+        Kind::Findings.check(&out.join(campaign::FINDINGS), "--out")?;
+        Kind::Latest.check(&out.join(LATEST), "--out")?;
+
+        let is_used = [campaign::FINDINGS, campaign::JOURNAL].map(|name| out.join(name).exists());
+        if !is_used.contains(&true) {
+            Kind::Unmarked.check(&out.join(campaign::KNOWN), "--out")?;
+        }
+        Ok(())
+    }
+
+    /// Returns true if the page of a swarm would replace that of a campaign, or a file of the user.
     pub fn has_other_page(&self) -> bool {
         let has = |name: &str| self.out.join(name).exists();
-        has(campaign::INDEX) && (has(campaign::JOURNAL) || !has(campaign::FINDINGS))
+        has(campaign::INDEX) && has(campaign::JOURNAL)
+            || Morning::check_directory(&self.out).is_err()
     }
 
     fn write_coverage(&self, summary: &Summary<'_>) -> Result<(), Error> {
         let path = self.out.join(campaign::COVERAGE);
 
-        // The list of an earlier night would pass for tonight's. But other tools have files of this name, too.
-        let is_ours =
-            || records::read_json::<Value>(&path).is_ok_and(|file| file["programs"].is_array());
+        // Other tools have files of this name too. The page has the same figures, so the job goes on.
+        if !Kind::Coverage.may_replace(&path) {
+            return Ok(());
+        }
+
         let written = match report::coverage_json(summary.night) {
             Some(coverage) => records::write_json(&path, &coverage),
-            None if is_ours() => files::remove(&path),
-            None => Ok(()),
+            // The list of an earlier night would pass for tonight's.
+            None => files::remove(&path),
         };
         written.map_err(|error| cannot_write(&path, &error))
     }
@@ -172,7 +193,9 @@ impl Morning {
         for id in &finding.former_ids {
             let former = self.out.join(words::directory(id));
             self.directories.retain(|_, other| *other != former);
-            files::remove(&former).map_err(|error| cannot_write(&former, &error))?;
+            FindingFiles::of(&former)
+                .remove_all()
+                .map_err(|error| cannot_write(&former, &error))?;
         }
 
         let directory = self.out.join(finding.directory());
@@ -216,7 +239,7 @@ impl Morning {
         // The reports describe the state of the example.
         let told = finding.example().circumstances.crash_state.as_deref();
         if let Some((run, state)) = with_state.min_by_key(|(_, state)| Some(*state) != told) {
-            directory::attach_state(&self.out.join(run), state, &directory)?;
+            directory::attach_state(&self.out.join(run).join(state.files()), state, &directory)?;
         }
 
         // Most findings of a long memory do not change during a night.

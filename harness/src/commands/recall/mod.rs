@@ -17,6 +17,7 @@ use cluster::os::host_info;
 use console::exit::{Error, RunVerdict};
 use console::markdown::code;
 use console::stdout::{self, print_line};
+use records::own_files::Kind;
 use records::series::journal::Journal;
 use records::series::recall::Try;
 use records::{cannot_write, write_whole};
@@ -33,6 +34,8 @@ const TABLE: &str = "recall.md";
 /// # Errors
 /// There is no such bug, the node cannot be built, or the results cannot be written.
 pub fn run(args: &RecallArgs) -> Result<RunVerdict, Error> {
+    Kind::RecallTable.check(&args.out.join(TABLE), "--out")?;
+
     let (table, is_accused, is_partial) = match &args.published {
         Some(folder) => {
             let bugs = published::read(folder, &args.bugs)?;

@@ -16,11 +16,13 @@ use console::exit::{self, Error, RunVerdict};
 use console::program::{self, quoted_path};
 use console::stdout::{self, print_line};
 use records::cannot_write;
+use records::own_files::Kind;
 use records::plan::Plan;
 use records::result::summary;
-use records::run::{load, stacks};
-use records::series::campaign::BUG_REPORT;
+use records::run::inspection::PROOF;
+use records::run::{crash_states, load, masks, stacks};
 use records::series::campaign::DISK_LIMIT_MB;
+use records::series::campaign::{BUG_REPORT, FINDING, PICTURE};
 use records::series::record::Record;
 use verdict::failures::Known;
 use verdict::findings::{Finding, Night, Summary, words};
@@ -41,6 +43,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
         .map(Known::read)
         .transpose()?
         .unwrap_or_default();
+    masks::restore(&args.run);
     let (mut night, original) = start(&args.run, &known)?;
 
     // A campaign keeps the errors of one command or file apart, and its counts go on here.
@@ -51,6 +54,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
 
     let usual_out = || Path::new("results/shrink").join(summary::name_of(&args.run));
     let out = args.out.clone().unwrap_or_else(usual_out);
+    check_directory(&out)?;
     resume::catch_up(&mut night.findings[0], &out, args.binary.as_deref());
     announce(&night, &known);
 
@@ -142,6 +146,26 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
     Ok(RunVerdict::Valid)
 }
 
+/// Checks that the result replaces no file of the user. Only the `finding.json` of an earlier result vouches for the other files.
+fn check_directory(out: &Path) -> Result<(), Error> {
+    Kind::Finding.check(&out.join(FINDING), "--out")?;
+    Kind::Schedule.check(&out.join(SCHEDULE), "--out")?;
+    if out.join(FINDING).exists() {
+        return Ok(());
+    }
+
+    let names = [
+        BUG_REPORT,
+        PICTURE,
+        stacks::TEXT,
+        PROOF,
+        crash_states::DIRECTORY,
+    ];
+    names
+        .iter()
+        .try_for_each(|name| Kind::Unmarked.check(&out.join(name), "--out"))
+}
+
 /// Copies a failed crash state beside the report, if possible the one of which that report speaks.
 fn attach_state(night: &Night, original: &Path, out: &Path) -> Result<(), Error> {
     let Some(wanted) = night.findings[0]
@@ -165,7 +189,9 @@ fn attach_state(night: &Night, original: &Path, out: &Path) -> Result<(), Error>
     }
 
     match kept.iter().min_by_key(|(_, found)| found.state() != wanted) {
-        Some((run, found)) if run != out => directory::attach_state(run, found.state(), out),
+        Some((run, found)) if run != out => {
+            directory::attach_state(found.directory(), found.state(), out)
+        }
         _ => Ok(()),
     }
 }
@@ -194,6 +220,7 @@ fn start(directory: &Path, known: &Known) -> Result<(Night, Plan), Error> {
     }
 
     let mut plan = load::plan(directory)?;
+    plan.target.conceal_credentials();
     series::guess_drawn(&mut plan);
     let night = night_of(directory, &plan, known)?;
 

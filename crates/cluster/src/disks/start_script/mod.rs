@@ -76,19 +76,23 @@ impl Cluster {
                 .find(|program| program.is_tested)
                 .and_then(|program| program.name.as_deref());
 
+            let is_tested = self.addresses.layout().service_of(node).is_tested;
+
             let mut start = self.start_of(
                 node,
                 program,
+                is_tested.then_some(binary),
                 &directory.join(node.to_string()),
                 nodes.len() > 1,
             )?;
-            if self.addresses.layout().service_of(node).is_tested {
-                start.words.set_binary(binary);
-            }
             if node == repeat.node {
                 self.add_step(&mut start, repeat);
             }
             scripts.push((crash_states::script(&node.to_string()), start.script()));
+        }
+        let work = directory.join(calls::HOST);
+        if work.is_dir() {
+            old_names::check_secrets(&work)?;
         }
         if nodes.len() > 1 {
             scripts.push((
@@ -111,13 +115,17 @@ impl Cluster {
         data: &Path,
         script: &Path,
     ) -> Result<(), NoProof> {
-        write(script, &self.start_of(node, program, data, false)?.script())
+        write(
+            script,
+            &self.start_of(node, program, None, data, false)?.script(),
+        )
     }
 
     fn start_of(
         &self,
         node: NodeId,
         program: Option<&str>,
+        binary: Option<&Binary<'_>>,
         saved: &Path,
         has_peers: bool,
     ) -> Result<Start, NoProof> {
@@ -151,7 +159,7 @@ impl Cluster {
             Path::new(&data).with_file_name(calls::HOST),
             self.addresses.folder().join("nodes").join(calls::HOST),
         ];
-        let words = Words {
+        let mut words = Words {
             data,
             work: work.into(),
             here: protocols.suite.map(|suite| suite.directory().into()),
@@ -163,6 +171,9 @@ impl Cluster {
             },
             common_variables: common.get_envs().map(|(name, _)| name.into()).collect(),
         };
+        if let Some(binary) = binary {
+            words.set_binary(binary);
+        }
 
         let owner = fs::metadata(self.disks().of(node).below())?.uid();
         let input = protocols

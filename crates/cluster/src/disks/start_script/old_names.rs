@@ -20,6 +20,8 @@ const OVERLAP_BYTES: usize = 64 << 10;
 pub(super) struct OldNames {
     /// Text files.
     pub(super) settings: Vec<PathBuf>,
+    /// Shell scripts that start the program under test.
+    pub(super) wrappers: Vec<PathBuf>,
     /// Absolute symbolic links into the data directory, each with its target. They would lead to the files of the run.
     pub(super) links: Vec<(PathBuf, PathBuf)>,
 }
@@ -38,6 +40,10 @@ impl OldNames {
                 let metadata = entry.metadata()?;
                 let path = directory.join(entry.file_name());
 
+                if !secrets.find(path.as_os_str().as_encoded_bytes()).is_empty() {
+                    return Err(NoProof::HasSecret);
+                }
+
                 if metadata.is_dir() {
                     directories.push(path);
                 } else if metadata.is_symlink() {
@@ -49,28 +55,46 @@ impl OldNames {
                     if has_secret(&entry.path(), &secrets)? {
                         return Err(NoProof::HasSecret);
                     }
-                    if metadata.len() <= LARGEST_SETTINGS_BYTES
-                        && has_old_name(&entry.path(), words)?
-                    {
-                        found.settings.push(path);
+                    if metadata.len() <= LARGEST_SETTINGS_BYTES {
+                        found.add_if_old(path, &fs::read(entry.path())?, words);
                     }
                 }
             }
         }
 
         found.settings.sort();
+        found.wrappers.sort();
         found.links.sort();
         Ok(found)
     }
+
+    fn add_if_old(&mut self, path: PathBuf, content: &[u8], words: &Words) {
+        let Some(text) = str::from_utf8(content)
+            .ok()
+            .filter(|text| !text.contains('\0'))
+        else {
+            return;
+        };
+
+        // A store may record the path of its program in a file with a checksum, so only scripts change.
+        let is_script = text.starts_with("#!") || path.extension() == Some("sh".as_ref());
+        if is_script && !words.places_of_binary(text).is_empty() {
+            self.wrappers.push(path.clone());
+        }
+
+        let has_address = words.addresses.iter().any(|(old, _)| text.contains(old));
+        if has_address || text.contains(&words.data) {
+            self.settings.push(path);
+        }
+    }
 }
 
-fn has_old_name(file: &Path, words: &Words) -> io::Result<bool> {
-    let Ok(text) = String::from_utf8(fs::read(file)?) else {
-        return Ok(false);
-    };
-
-    let has_address = words.addresses.iter().any(|(old, _)| text.contains(old));
-    Ok(!text.contains('\0') && (has_address || text.contains(&words.data)))
+/// Fails if a file below a directory has a secret.
+pub(super) fn check_secrets(directory: &Path) -> Result<(), NoProof> {
+    if secrets::current().is_used() {
+        OldNames::find(directory, &Words::default())?;
+    }
+    Ok(())
 }
 
 fn has_secret(file: &Path, secrets: &Secrets) -> io::Result<bool> {

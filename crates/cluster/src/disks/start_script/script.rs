@@ -8,6 +8,7 @@ use super::old_names::OldNames;
 use super::words::Words;
 use crate::deployment::Exchange;
 use console::program::quoted_for_sh;
+use console::secrets::placeholders;
 use records::node::NodeId;
 use records::run::{calls, crash_states};
 
@@ -78,13 +79,26 @@ pub(super) enum Afterwards {
 
 impl Start {
     pub(super) fn script(&self) -> String {
+        let steps = self.steps();
         let mut script = format!(
             "#!/bin/sh\n\
              # Starts the store on a copy of the directory `{}` beside this script. That directory stays as it is.\n\
-             set -e\n\
-             {FIND_STATE}",
+             set -e\n",
             self.saved
         );
+
+        for name in placeholders::with_current(|placeholders| placeholders.values()).keys() {
+            if steps.contains(&format!("\"${name}\"")) {
+                script += &format!(
+                    ": \"${{{name}:?set this variable to the value that the run had}}\"\n"
+                );
+            }
+        }
+        script + &steps
+    }
+
+    fn steps(&self) -> String {
+        let mut script = String::from(FIND_STATE);
 
         if let Network::Private {
             addresses, hosts, ..
@@ -169,7 +183,11 @@ impl Start {
             );
         }
 
-        let OldNames { settings, links } = &self.old_names;
+        let OldNames {
+            settings,
+            links,
+            wrappers,
+        } = &self.old_names;
         if !settings.is_empty() || !links.is_empty() {
             text += "\n# These files name the directory or the address that the node had.\n";
         }
@@ -190,6 +208,17 @@ impl Start {
 
             let files = settings.iter().map(|path| quoted_for_sh(path.as_ref()));
             text += &format!(" -- {}\n", Vec::from_iter(files).join(" "));
+        }
+
+        if let Some(binary) = self.words.binary_in_run().filter(|_| !wrappers.is_empty()) {
+            let old_path = quoted_for_sh(format!(r"s|{}\b|", literal(binary)).as_ref());
+            let files = wrappers.iter().map(|path| quoted_for_sh(path.as_ref()));
+            text += &format!(
+                "\n# These files name the program under test.\n\
+                 new=$(printf %s \"$BINARY\" | sed 's/[|&\\\\]/\\\\&/g')\n\
+                 sed -i -e {old_path}\"$new|g\" -- {}\n",
+                Vec::from_iter(files).join(" ")
+            );
         }
         text
     }

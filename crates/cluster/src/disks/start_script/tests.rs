@@ -111,3 +111,23 @@ fn a_check_waits_for_the_server_and_decides_the_exit_code() {
     let (printed, output) = run(state.path(), &start);
     assert_eq!((&*printed, output.status.code()), ("recovered\n", Some(7)));
 }
+
+#[test]
+fn another_binary_also_runs_behind_a_shell_and_in_a_saved_script() {
+    let state = tempfile::tempdir().unwrap();
+    let data = state.path().join("data");
+    let mut start = start(
+        state.path(),
+        shell("/old/db first /old/db-tool; sh ./wrapper.sh"),
+    );
+    fs::write(data.join("wrapper.sh"), "exec /old/db second\n").unwrap();
+
+    start.words.set_binary(&super::Binary {
+        in_run: "/old/./db".as_ref(),
+        installed: "/bin/echo".as_ref(),
+    });
+    start.old_names = OldNames::find(&data, &start.words).unwrap();
+
+    let (_, output) = run(state.path(), &start);
+    assert_eq!(output.stdout, b"first /old/db-tool\nsecond\n");
+}

@@ -1,11 +1,13 @@
 //! Quotes the words of a run's commands for a script, with the script's paths and address in place of the run's.
 
 use std::ffi::OsString;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::Binary;
 use console::program::quoted_for_sh;
+use console::secrets::placeholders;
 
 /// The paths and the address of a run that a script replaces.
 #[derive(Default)]
@@ -32,7 +34,8 @@ pub(super) struct BinaryPaths {
 impl Words {
     pub(super) fn set_binary(&mut self, binary: &Binary<'_>) {
         self.binary = Some(BinaryPaths {
-            in_run: binary.in_run.into(),
+            // Commands have the path without `/./`.
+            in_run: binary.in_run.components().collect(),
             installed: binary.installed.into(),
         });
     }
@@ -80,18 +83,46 @@ impl Words {
         }
     }
 
+    /// Quotes a word. The program under test may be a part of it, such as of a command for `sh -c`.
     pub(super) fn quoted(&self, word: &str) -> String {
-        if self
-            .binary
-            .as_ref()
-            .is_some_and(|binary| binary.in_run == Path::new(word))
-        {
-            return "\"$BINARY\"".into();
+        let mut quoted = String::new();
+        let mut done = 0;
+
+        for place in self.places_of_binary(word) {
+            if place.start > done {
+                quoted += &self.with_variables(&word[done..place.start]);
+            }
+            quoted += "\"$BINARY\"";
+            done = place.end;
         }
-        self.with_variables(word)
+
+        if done < word.len() || quoted.is_empty() {
+            quoted += &self.with_variables(&word[done..]);
+        }
+        quoted
     }
 
-    /// Does the same, but leaves the path of the program under test.
+    /// Returns the places at which a text has the whole path of the program under test.
+    pub(super) fn places_of_binary(&self, text: &str) -> Vec<Range<usize>> {
+        let Some(path) = self.binary_in_run() else {
+            return Vec::new();
+        };
+        let continues_path = |letter: char| letter == '/' || continues_name(letter);
+
+        let places = text.match_indices(path).map(|(at, _)| at..at + path.len());
+        places
+            .filter(|place| {
+                !text[..place.start].ends_with(continues_path)
+                    && !text[place.end..].starts_with(continues_path)
+            })
+            .collect()
+    }
+
+    pub(super) fn binary_in_run(&self) -> Option<&str> {
+        self.binary.as_ref()?.in_run.to_str()
+    }
+
+    /// Does the same as [`Words::quoted`], but leaves the path of the program under test.
     pub(super) fn with_variables(&self, word: &str) -> String {
         let mut quoted = String::new();
         let mut text = String::new();
@@ -134,10 +165,21 @@ impl Words {
     }
 
     fn plain(&self, text: &str) -> String {
-        if text.is_empty() {
-            return String::new();
+        let text = self.with_new_addresses(text);
+        let text = placeholders::with_current(|placeholders| placeholders.conceal_known(&text));
+        let quote = |part: &str| match part {
+            "" => String::new(),
+            _ => quoted_for_sh(part.as_ref()),
+        };
+
+        // The reader sets a variable for each credential.
+        let mut quoted = String::new();
+        let mut done = 0;
+        for (place, name) in placeholders::find(&text) {
+            quoted += &format!("{}\"${name}\"", quote(&text[done..place.start]));
+            done = place.end;
         }
-        quoted_for_sh(self.with_new_addresses(text).as_ref())
+        quoted + &quote(&text[done..])
     }
 
     fn with_new_addresses(&self, text: &str) -> String {

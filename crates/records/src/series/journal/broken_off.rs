@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
 use super::log;
-use crate::{cannot_write, remove_empty};
+use crate::{cannot_write, own_files, remove_empty};
 use console::exit::{self, Error};
 
 /// Longest time that the processes of a killed run may need to end.
@@ -35,7 +35,7 @@ pub fn remove(folder: &Path) -> Result<(), Error> {
     let _ = fs::remove_file(log(folder));
     let late = Instant::now() + GONE_WITHIN;
     loop {
-        match fs::remove_dir_all(folder) {
+        match own_files::remove_run(folder) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 // Processes of the killed run may still write into the folder.
                 if Instant::now() > late {

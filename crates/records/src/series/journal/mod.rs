@@ -328,7 +328,7 @@ pub fn save<T: Serialize + Clone>(path: &Path, all: &[Recorded<T>]) -> Result<()
 
     // The new file replaces the only copy, so it must be on the disk first.
     let replace = || -> io::Result<()> {
-        let aside = path.with_extension("tmp");
+        let aside = path.with_extension(format!("{}.tmp", std::process::id()));
         let mut file = File::create(&aside)?;
         file.write_all(&text)?;
         file.sync_data()?;

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::{fs, io};
 
 use sandbox::isolation::{self, Cover};
@@ -12,6 +13,8 @@ use crate::run::build_watch::digest_of_program;
 use crate::run::calls::in_copy::Judges;
 use crate::run::copies::{Copies, Load, Order, Patience};
 use crate::run::old_data::replace_in_texts;
+use crate::run::state_archive::{self, Unpacked};
+use crate::run::state_files;
 use cluster::copies::{Files, lay_out};
 use cluster::disks::start_script::Binary;
 use console::exit::{self, Error, RunVerdict};
@@ -46,6 +49,9 @@ pub struct FailedState {
     /// A path need not be UTF-8.
     directory: OsString,
     file: CrashStatesFile,
+    /// The archive from which the directory was unpacked. The process that has found the state keeps those files.
+    #[serde(skip)]
+    archive: Option<(PathBuf, Arc<Unpacked>)>,
 }
 
 impl FailedState {
@@ -69,9 +75,19 @@ impl FailedState {
         places.insert(0, directory.into());
 
         let record = |place: &Path| place.join(RECORDS).join(records::CRASH_STATES);
-        let Some(directory) = places.into_iter().find(|place| record(place).exists()) else {
+        let is_state =
+            |place: &PathBuf| record(place).exists() || state_archive::find(place).is_some();
+        let Some(mut directory) = places.into_iter().find(is_state) else {
             return Ok(None);
         };
+
+        let mut archive = None;
+        if let Some(path) = state_archive::find(&directory).filter(|_| !record(&directory).exists())
+        {
+            let unpacked = state_archive::unpack(&path)?;
+            directory.clone_from(&unpacked.state);
+            archive = Some((path, Arc::new(unpacked)));
+        }
 
         let file: CrashStatesFile = records::read_json(&record(&directory))?;
         if file.format != crash_states::FORMAT || file.copies.len() != 1 {
@@ -84,7 +100,16 @@ impl FailedState {
 
         // A link such as `latest` soon leads to the replay itself.
         let directory = directory.canonicalize().unwrap_or(directory).into();
-        Ok(Some(FailedState { directory, file }))
+        Ok(Some(FailedState {
+            directory,
+            file,
+            archive,
+        }))
+    }
+
+    /// Returns the directory with its files.
+    pub fn directory(&self) -> &Path {
+        self.directory.as_ref()
     }
 
     /// Returns the directory with the plan and the history of its run.
@@ -98,7 +123,10 @@ impl FailedState {
 
     /// Returns true if this path names the state itself.
     pub fn is(&self, path: &Path) -> bool {
-        path.canonicalize().is_ok_and(|path| path == self.directory)
+        match &self.archive {
+            Some((archive, _)) => state_archive::find(path).as_ref() == Some(archive),
+            None => path.canonicalize().is_ok_and(|path| path == self.directory),
+        }
     }
 
     /// Returns true if this target has the program that has left the state.
@@ -179,7 +207,8 @@ impl Copies<'_> {
 
         let records = directory.join(RECORDS);
         let _ = copy_records(run, &records)
-            .and_then(|()| records::write_json(&records.join(records::CRASH_STATES), &own));
+            .and_then(|()| records::write_json(&records.join(records::CRASH_STATES), &own))
+            .and_then(|()| state_files::finish(&directory));
     }
 
     /// Hides a data directory of the earlier run behind a copy of the state's files. A binary file may name that directory,
@@ -217,6 +246,11 @@ impl Copies<'_> {
             if let Some(old) = earlier.file.place.data.get(node).filter(|old| *old != path) {
                 replace_in_texts(&saved.join(node), old, path).map_err(unwritable)?;
             }
+        }
+
+        for node in cluster.nodes().iter().map(NodeId::to_string) {
+            state_files::adopt(&saved.join(&node), &directory.join("nodes").join(&node))
+                .map_err(unwritable)?;
         }
 
         let run = self.read_run()?;
