@@ -188,7 +188,19 @@ fn each_violation_is_drawn_into_the_folder_that_is_named() {
     let output = checker(&["--plots", &plots.display().to_string(), &bad()]);
     assert_eq!(output.status.code(), Some(1));
     let drawn = plots.join("invalid-register.jsonl-1.svg");
-    assert!(std::fs::read_to_string(drawn).unwrap().starts_with("<svg"));
+    assert!(std::fs::read_to_string(&drawn).unwrap().starts_with("<svg"));
+
+    // The checker replaces its own drawing, but no file of the user.
+    let again = || {
+        checker(&["--plots", &plots.display().to_string(), &bad()])
+            .status
+            .code()
+    };
+    assert_eq!(again(), Some(1));
+    std::fs::write(&drawn, "mine").unwrap();
+    assert_eq!(again(), Some(73));
+    assert_eq!(std::fs::read_to_string(&drawn).unwrap(), "mine");
+
     let file = folder.path().join("file");
     std::fs::write(&file, "").unwrap();
     let output = checker(&["--plots", &file.display().to_string(), &bad()]);

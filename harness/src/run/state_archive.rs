@@ -97,10 +97,7 @@ struct Packer<'a> {
 impl Packer<'_> {
     fn add_state(&mut self, state: &Path) -> io::Result<()> {
         for part in self.below(state)? {
-            let name = part.file_name().unwrap_or_default().to_string_lossy();
-            if own_files::is_part_of_state(&name) {
-                self.add_tree(&part)?;
-            }
+            self.add_tree(&part)?;
         }
 
         for script in self.below(SCRIPTS.as_ref()).unwrap_or_default() {
