@@ -16,7 +16,7 @@ exec "$@"''', "sh", "{binary}""#;
 
 /// Does the same, but goes on. It creates a file when it refuses, and another one when it starts after that.
 const START_AGAIN: &str = r#""sh", "-c", '''
-[ -e {data}/vote ] || { echo whole >{data}/vote; sync {data}/vote {data}; }
+[ -e {data}/vote ] || { echo whole >{data}/new; sync {data}/new; mv {data}/new {data}/vote; sync {data}; }
 [ "$(cat {data}/vote)" = whole ] || { touch {data}/refused; exit 1; }
 [ ! -e {data}/refused ] || touch {data}/mended
 exec "$@"''', "sh", "{binary}""#;

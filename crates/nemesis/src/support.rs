@@ -77,6 +77,12 @@ pub fn disks_lose_power(plan: &Plan, system: &dyn Database) -> bool {
     faults_of(plan).any(|fault| fault.power == Power::Lost) || by_kill && needs_disks(plan, system)
 }
 
+/// Returns whether a fault or a crash state of the run simulates a power loss.
+pub fn may_cut_power(plan: &Plan) -> bool {
+    faults_of(plan).any(|fault| fault.power == Power::Lost)
+        || crash_model(plan) == CrashModel::PowerLoss
+}
+
 /// Returns whether a fault or a crash state loses unsynced writes if a kill means a power loss.
 pub fn kills(plan: &Plan) -> bool {
     plan.stimulus.crash_states || faults_of(plan).any(|fault| fault.power == Power::AsKill)

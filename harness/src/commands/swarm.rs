@@ -111,7 +111,8 @@ impl Observer for Results<'_> {
         self.progress
             .ended(&job.name, &job.options.plan, &record, self.known);
 
-        let has_failed = self.known.standing(&record).verdict().blames_database();
+        let has_failed = self.known.standing(&record).verdict().blames_database()
+            && !self.known.leaves_only_first_start(&record.failures);
         self.is_satisfied |= has_failed && job.options.plan.stimulus.stop_on_violation;
         self.night.add(record);
         Ok(())

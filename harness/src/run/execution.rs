@@ -13,6 +13,7 @@ use super::binaries::Binaries;
 use super::build_watch::BuildWatch;
 use super::calls::checks::Checks;
 use super::copies::Copies;
+use super::durability;
 use super::known_deadline::KnownDeadline;
 use super::old_data::OldKeys;
 use super::options::RunOptions;
@@ -104,6 +105,7 @@ impl Execution<'_> {
             )
         };
 
+        let sampler = durability::watch(self.plan, &cluster);
         let (recorded, error) = self.run_phases(testbed, &environment, for_clients).await?;
         // All nodes have ended, so the kernel has written their mapped pages.
         let recording = cluster.recording().and_then(|it| it.recorder().finish());
@@ -143,7 +145,13 @@ impl Execution<'_> {
         }
 
         panics::forbid(copies.restore_backups(&mut ending)).await?;
+        if recording.is_some() {
+            cluster.disks().watch_outside_in_copies();
+        }
         panics::forbid(copies.test_crash_states(recording, &mut ending)).await?;
+        if sampler.is_some() {
+            durability::conclude(self.plan, &cluster, &mut ending);
+        }
         write(&mut ending)?;
         if self.plan.stimulus.crash_states {
             self.write_seen(&cluster)?;
@@ -346,6 +354,8 @@ impl Execution<'_> {
         recorded.integrity = phases::integrity::run(cluster, newest);
 
         let mut ending = recorded.flatten();
+        let untested = durability::not_tested(self.plan, self.database);
+        ending.not_tested.extend(untested);
         cluster
             .diagnosis()
             .close_logs(ending.causes.iter_mut().chain(&mut ending.forbidden_lines));

@@ -6,6 +6,7 @@ pub mod build_watch;
 mod calls;
 pub mod conclude;
 mod copies;
+mod durability;
 mod early_stop;
 mod execution;
 pub mod failed_start;

@@ -10,7 +10,7 @@ use super::table::KNOWN;
 use super::{CLIENT, directory_with, run_in, system_file};
 use crate::left_out::left_out;
 
-/// Two power losses, because what a node writes during its first start is durable.
+/// Two power losses, so that the second one hits the files of a restart.
 const SCHEDULE: &str = "fault = [
   { at = '500ms', for = '200ms', fault = 'power-loss', targets = 'n1', loss = 'all', restart = 'at-once', hang = '0ms', loop = false },
   { at = '2s', for = '200ms', fault = 'power-loss', targets = 'n1', loss = 'all', restart = 'at-once', hang = '0ms', loop = false },

@@ -32,6 +32,8 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const ACKNOWLEDGED: &str = "acknowledged";
 /// Files that both get each write with the switch `two-copies`, and never a sync.
 const COPIES: [&str; 2] = ["journal", "mirror"];
+/// File with all writes, for the switch `one-log`.
+const LOG: &str = "writes";
 /// File that each start creates with the switch `sealed`. The store serves only after somebody has removed it.
 const SEAL: &str = "seal";
 /// File that marks the data of a restored backup, for the switches that end in `-copy`.
@@ -101,7 +103,28 @@ fn save_settings(data: &Path) -> io::Result<()> {
     File::open(data)?.sync_all()
 }
 
+/// Writes a file at the first start, and refuses to start if that file is empty.
+fn check_identity(data: &Path) -> io::Result<()> {
+    let path = data.join("identity");
+    if !path.exists() {
+        let mut file = File::create(&path)?;
+        file.write_all(b"store")?;
+        if !is_on("unsynced-identity") {
+            file.sync_all()?;
+        }
+        File::open(data)?.sync_all()?;
+    }
+
+    if fs::read(path)? != b"store" {
+        eprintln!("fatal: the identity is empty");
+        process::exit(1);
+    }
+    Ok(())
+}
+
 struct Store {
+    /// With the switch `one-log` it has the data, and with the switch `chatty` only messages.
+    log: Option<File>,
     keys: PathBuf,
     /// It stays open, because a fault may take all free descriptors.
     directory: File,
@@ -133,8 +156,22 @@ impl Store {
             save_settings(Path::new(&data))?;
         }
 
+        if is_on("torn-identity") || is_on("unsynced-identity") {
+            check_identity(Path::new(&data))?;
+        }
+
         let keys = PathBuf::from(env::var("KEYS").unwrap_or(data));
+        let open = |path: PathBuf| File::options().create(true).append(true).open(path);
+        let log = if is_on("one-log") {
+            fs::read(keys.join(LOG)).ok();
+            Some(open(keys.join(LOG))?)
+        } else if is_on("chatty") {
+            Some(open(Path::new(&variable("HOME")).join("messages"))?)
+        } else {
+            None
+        };
         Ok(Store {
+            log,
             directory: File::open(&keys)?,
             keys,
             restarts,
@@ -179,8 +216,8 @@ impl Store {
             return Err(io::ErrorKind::HostUnreachable.into());
         }
 
-        if is_on("two-copies") {
-            let copy = longer_copy();
+        if is_on("two-copies") || is_on("one-log") {
+            let copy = fs::read_to_string(self.keys.join(LOG)).unwrap_or_else(|_| longer_copy());
             let mut writes = copy.lines().filter_map(|line| line.split_once(' '));
             let last = writes.rfind(|(written, _)| *written == key);
             return Ok(last.map_or("null", |(_, value)| value).into());
@@ -247,6 +284,16 @@ impl Store {
             fs::write(self.keys.join("note"), "tidying up")?;
             fs::rename(self.file("lasting-1"), self.keys.join("away"))?;
             fs::rename(self.keys.join("away"), self.file("lasting-1"))?;
+        }
+
+        if let Some(log) = &mut self.log {
+            log.write_all(format!("{key} {}\n", String::from_utf8_lossy(value)).as_bytes())?;
+        }
+        if is_on("one-log") {
+            return append(&format!("{}/requests", variable("DATA")), key);
+        }
+        if is_on("in-place") {
+            return fs::write(self.file(key), value);
         }
 
         if is_on("two-copies") {

@@ -3,6 +3,7 @@
 pub(crate) mod callers;
 pub(crate) mod damage;
 pub(crate) mod inspection;
+pub mod outside;
 pub mod recording;
 pub(crate) mod snapshot;
 pub mod start_script;
@@ -54,6 +55,9 @@ pub struct Disks {
     /// What a power loss leaves alone in a control.
     pub milder: MilderCrashes,
     pub(crate) inspector: Inspector,
+    /// Nodes that have had their first start.
+    launched: Mutex<BTreeSet<NodeId>>,
+    outside: Mutex<outside::Observed>,
     losses: AtomicU64,
     /// Set by [`Disks::keep_first`].
     keeps_first: std::sync::OnceLock<()>,
@@ -222,23 +226,34 @@ impl<'a> DiskControl<'a> {
         }
     }
 
-    /// Makes durable what a node has written while it was set up, as if that were long ago. The model `posix` tests the
-    /// setup too, so it spares only what a container has outside its volumes.
+    /// Ends the setup of a node, right before its first start. Only the model `posix` tests the files of a setup. Returns false
+    /// if the node has started before.
+    pub(crate) fn begin_first_start(self, node: NodeId) -> bool {
+        let is_first = lock(&self.0.disks.launched).insert(node);
+        if is_first && self.0.disks.model != DiskModel::Posix {
+            self.settle(node);
+        }
+        is_first
+    }
+
+    /// Ends the first start of a node. A power loss can still discard the files that the node has left unsynced.
     ///
-    /// In a recording the changes stay unsynced, so that some crash states can lose them.
-    pub fn set_up_done(self, node: NodeId) {
+    /// The first start of a container includes its setup, which is the entry script of its image. Those files become durable as
+    /// the files of any setup do, so the model `posix` spares only what a container has outside its volumes. Old data stands
+    /// for a long life of the node, so everything is durable after it.
+    pub fn set_up_done(self, node: NodeId, has_old_data: bool) {
         let Some(disk) = self.0.disks.of.get(&node) else {
             return;
         };
+        disk.end_first_start();
+
+        let storage = self.0.disks.storage.get(&node);
         if self.0.disks.model != DiskModel::Posix {
-            disk.settle_first_start();
-        } else if let Some(storage) = self.0.disks.storage.get(&node)
-            && storage.root_at_risk != Some(true)
-        {
-            self.of(node)
-                .settle_where(|path| storage.is_outside_volumes(path));
-        } else {
-            disk.flush_maps();
+            if has_old_data || storage.is_some() {
+                disk.settle();
+            }
+        } else if let Some(storage) = storage.filter(|it| it.root_at_risk != Some(true)) {
+            disk.settle_where(|path| storage.is_outside_volumes(path));
         }
     }
 
@@ -246,7 +261,7 @@ impl<'a> DiskControl<'a> {
     /// and then only the first command waits for them.
     pub fn first_command_done(self) {
         for node in self.0.disks.storage.keys() {
-            self.set_up_done(*node);
+            self.set_up_done(*node, false);
         }
     }
 
@@ -307,6 +322,7 @@ impl<'a> DiskControl<'a> {
                 .map(drop)
                 .map_err(|error| error.to_string());
         }
+        self.watch_outside_after_power_loss(node);
         let spared = self.spare_housekeeping(owner, node).unwrap_or_default();
         spare(&disk.handle(), milder);
         let loss = milder.never_tears.then_some(Loss::All).or(loss);

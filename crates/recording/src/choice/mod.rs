@@ -31,6 +31,10 @@ const TURNS_AFTER_FAILURE: u32 = 3;
 /// database would get none.
 const TEAR_EVERY: usize = 4;
 
+/// One turn in this many goes to the first kill at a kind of point in the first start. Those kinds come last otherwise, and a
+/// short run would pass a store that never starts again. The value keeps these turns apart from those of tears and second crashes.
+const FIRST_START_EVERY: usize = 4;
+
 /// One turn in this many may go to a second crash. Copies bring so many kinds that they would otherwise get half of all turns.
 const SECOND_CRASH_EVERY: usize = 4;
 
@@ -145,6 +149,7 @@ struct Series<T> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Priority {
     FirstTear,
+    FirstStart,
     ByRank,
     /// It gets the turn only if no other series has a state.
     Spare,
@@ -316,12 +321,20 @@ impl<T: Clone> Choice<T> {
             });
             let is_turn_of_tear = (self.turns + 1).is_multiple_of(TEAR_EVERY);
             let is_turn_of_copy = self.turns % SECOND_CRASH_EVERY == 1;
+            let is_turn_of_first_start = self.turns % FIRST_START_EVERY == 2;
             let number = waiting.min_by_key(|number| {
                 let series = &self.series[*number];
                 let kind = &self.kinds[series.kind];
                 if is_turn_of_tear && series.is_first_tear && self.is_new(*number) {
                     // The most frequent kind comes first, because the file that it writes is usually the log.
                     return (Priority::FirstTear, 0, usize::MAX - kind.rarity);
+                }
+                if is_turn_of_first_start
+                    && series.survivors == Survivors::Everything
+                    && kind.name.starts_with(points::FIRST_START)
+                    && self.is_new(*number)
+                {
+                    return (Priority::FirstStart, series.rank, kind.rarity);
                 }
                 if kind.is_of_copy && !is_turn_of_copy {
                     return (Priority::Spare, series.rank, kind.rarity);

@@ -27,6 +27,8 @@ pub enum NotTested {
         /// Its name.
         service: String,
     },
+    /// The machine cannot mount Ordeal's disks, so each kill only ended a process.
+    PowerLosses,
     /// Power losses and disk faults do not reach some data.
     Data {
         /// Service that writes the data.
@@ -190,6 +192,11 @@ impl NotTested {
                 "a container that runs the test is spared without --may-kill NAME",
             ),
             NotTested::Exempt { service } => ("faults of ", service.clone(), "exempt"),
+            NotTested::PowerLosses => (
+                "",
+                "power losses".into(),
+                "they need the sandbox and FUSE, so each kill kept the unsynced writes: see `ordeal doctor`",
+            ),
             NotTested::Data {
                 service,
                 path,

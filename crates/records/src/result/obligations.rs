@@ -22,6 +22,8 @@ pub enum Subject {
     Conditions,
     /// Some fault had a measured effect.
     AnyEffect,
+    /// The nodes keep their data on the disks that lose power.
+    PowerLosses,
     /// A driver finished.
     Drivers,
     /// The load in a container's entry point did something.
@@ -52,6 +54,7 @@ impl fmt::Display for Subject {
             Subject::Operation(verb) => write!(f, "a {verb} succeeded"),
             Subject::Conditions => f.write_str("a condition was accepted, and one refused"),
             Subject::AnyEffect => f.write_str("a fault had an effect"),
+            Subject::PowerLosses => f.write_str("the power losses reached the data"),
             Subject::Drivers => f.write_str("a driver finished"),
             Subject::EntryPoint => f.write_str("the load did anything"),
             Subject::LoadMetFaults => f.write_str("the load met the faults"),

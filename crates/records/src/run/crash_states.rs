@@ -51,7 +51,8 @@ pub struct CrashStatesFile {
     /// `None` for a replay, and in files of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coverage: Option<Coverage>,
-    /// The failure after a crash that concerns the first start, before any write was acknowledged.
+    /// A command, check or assertion that has failed on a state [of the first start](Recorded::has_nothing_at_stake). It may only
+    /// miss what the test's own setup creates, so it fails no run. Earlier releases also noted a store that did not start here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_start: Option<String>,
     /// True if no failed state has ended the examination. Earlier releases stopped at a failure.
@@ -155,6 +156,9 @@ pub struct Recorded {
     /// True for a state of `ordeal crash`, whose user knows neither nodes nor copies.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_of_program: bool,
+    /// True if the crash comes during the first start or loses its changes, and no write was acknowledged before it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_nothing_at_stake: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -212,6 +216,12 @@ impl CrashState {
     /// Returns true for a state of `ordeal crash`.
     pub fn is_of_program(&self) -> bool {
         self.recorded.as_ref().is_some_and(|it| it.is_of_program)
+    }
+
+    /// Returns true for a crash in the first start, before any write was acknowledged.
+    pub fn has_nothing_at_stake(&self) -> bool {
+        let recorded = self.recorded.as_ref();
+        recorded.is_some_and(|recorded| recorded.has_nothing_at_stake)
     }
 
     /// Returns the last calls before the crash.

@@ -334,6 +334,6 @@ impl Record {
 pub fn gravest<'a>(failures: impl IntoIterator<Item = &'a RunFailure>) -> Option<RunVerdict> {
     failures
         .into_iter()
+        .min_by_key(|failure| failure.symptom.rank())
         .map(|failure| failure.symptom.class.verdict())
-        .min_by_key(|verdict| verdict.rank())
 }

@@ -28,6 +28,7 @@ use super::lost::Lost;
 use super::model::{DiskModel, Loss};
 use super::names::Names;
 use super::overlay::{self, UPPER, WORK};
+use super::read_back::ReadBack;
 use super::recorded::Recorded;
 use super::replaced::Copies;
 use super::rules::Rules;
@@ -135,6 +136,7 @@ pub(super) struct Files {
     /// Set if calls get their stacks.
     pub(super) tracer: OnceLock<Tracer>,
     pub(super) sessions: Sessions,
+    pub(super) read_back: ReadBack,
     /// True once the mount is gone. A call that is still under way must no longer change the files.
     pub(super) is_unmounted: AtomicBool,
     /// True if the node is a container.
@@ -175,6 +177,7 @@ impl Files {
             calls: Mutex::default(),
             tracer: OnceLock::new(),
             sessions: Sessions::default(),
+            read_back: ReadBack::default(),
             is_unmounted: AtomicBool::new(false),
             has_container: AtomicBool::new(false),
             container: overlay::root_source(folder),
@@ -289,6 +292,7 @@ impl Files {
         is_mapped: bool,
     ) -> io::Result<()> {
         self.write_below(opened, offset, data, is_mapped)?;
+        self.read_back.note_write(opened.inode);
         if let Some(values) = self.faults_of(opened.author).values.get() {
             values.scan(opened, offset, data);
         }
@@ -530,6 +534,9 @@ impl Files {
             entries: Mutex::default(),
         };
         opened.cached.opened(flags);
+        if flags & libc::O_ACCMODE != libc::O_WRONLY {
+            self.read_back.note_reader(opened.inode);
+        }
         if opened.is_writable
             && self.has_container.load(Relaxed)
             && let Some(path) = names.tree.shown_paths(id).first()
@@ -622,6 +629,7 @@ impl Files {
 
     /// Returns the entries of an open folder. A program that reads from the start gets the present ones.
     pub(super) fn list(&self, opened: &Open, from_start: bool) -> io::Result<Arc<Vec<Entry>>> {
+        self.read_back.note_listing();
         let mut listed = lock(&opened.entries);
         if let Some(entries) = listed.as_ref().filter(|_| !from_start) {
             return Ok(entries.clone());

@@ -22,6 +22,7 @@ mod model;
 mod names;
 pub(crate) mod overlay;
 mod ranges;
+mod read_back;
 mod recorded;
 mod replaced;
 mod rules;
@@ -189,16 +190,16 @@ impl Disk {
         }
     }
 
-    /// Does the same for what the node has written during its first start. A recording keeps those changes unsynced, so that
-    /// some crash states can lose them.
-    pub fn settle_first_start(&self) {
+    /// Notes that the node is ready for the first time. The files that it has left unsynced stay at risk.
+    pub fn end_first_start(&self) {
         self.flush_maps();
-        for (disk, author) in self.files.with_shared() {
-            let mut names = disk.names_as(author);
-            let recorded = std::mem::take(&mut names.recorded);
-            names.settle();
-            names.recorded = recorded;
-        }
+        self.files.names().first_start_ended = Some(Instant::now());
+        self.files.read_back.begin();
+    }
+
+    /// Returns true if the node may have read data from this disk that it has written after its first start.
+    pub fn was_read_back(&self) -> bool {
+        self.files.read_back.has_happened()
     }
 
     /// Lets the kernel write the pages that programs have changed through memory maps. The disk does not see them before.

@@ -9,7 +9,7 @@
 //! | unsynced appends may leave | zeros | a shorter file; zeros only in its old last page, or after `ftruncate`, `fallocate` or `O_DSYNC` | zeros |
 //! | a new, unsynced file that is renamed over another | may be empty | has its data | may be empty |
 //! | a file that is truncated to 0, written and closed | is old, new, empty or partly zeros | is old or new | as in `journaled` |
-//! | what a node writes during its first start | is durable once the cluster is ready | as in `journaled` | needs syncs like any other write |
+//! | files from before a node's first start, such as those of `setup` | are durable | as in `journaled` | need syncs like any other write |
 //!
 //! A sync of a file commits the journal as far as the file's own metadata needs. For `fdatasync`, only its creation, its
 //! length and its extents count. The extents change with each `fallocate`, and with the first write into a hole or
@@ -29,7 +29,7 @@
 //!
 //! In all models:
 //!
-//! - Files from before a node's first start, such as those of `setup`, are durable.
+//! - A file that was last written during the node's first start loses all its unsynced data, whatever the [`Loss`].
 //! - A write with `O_DSYNC` or `O_SYNC` makes only its own pages durable.
 //! - `fsync`, `fdatasync` and `msync` make a file's data and length durable. `sync` and `syncfs` make everything
 //!   durable.

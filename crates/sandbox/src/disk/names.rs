@@ -43,6 +43,8 @@ pub(super) struct Names {
     committed: Instant,
     /// Directory to which the next power loss copies each file before it takes its data.
     pub(super) intact_files: Option<PathBuf>,
+    /// Time at which the node was ready for the first time.
+    pub(super) first_start_ended: Option<Instant>,
     pub(super) recorded: Recorded,
 }
 
@@ -58,6 +60,7 @@ impl Names {
             last_sync: Instant::now(),
             committed: Instant::now(),
             intact_files: None,
+            first_start_ended: None,
             recorded: Recorded::default(),
         }
     }
@@ -558,9 +561,12 @@ impl Names {
             let mut unsynced = lock(unsynced);
             let path = (!unsynced.is_empty()).then(|| self.tree.shown_paths(id).into_iter().min());
             if let Some(path) = path.flatten() {
+                // Only one power loss can hit a file of the first start, so chance must not spare that file.
+                let is_of_first_start =
+                    unsynced.modified.is_some() && unsynced.modified <= self.first_start_ended;
                 let crash = Crash {
                     model: self.model,
-                    loss,
+                    loss: if is_of_first_start { Loss::All } else { loss },
                     at: now,
                     journal_ends: entries.first().map(|entry| entry.at),
                     ext4_committed,

@@ -212,6 +212,13 @@ impl ProcessTree {
         (processes.iter().filter_map(session).chain([self.first])).collect()
     }
 
+    /// Adds the files of all processes.
+    pub fn add_open_files(&self, files: &mut super::OpenFiles) {
+        for process in self.processes() {
+            files.add(process.pid);
+        }
+    }
+
     /// Returns true if a thread has work to do.
     pub fn is_busy(&self) -> bool {
         let is_busy = |process: &Descendant| super::state::is_busy(process.pid);

@@ -45,7 +45,13 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
         .iter()
         .filter(|started| has_evidence(started))
         .collect();
-    copies.sort_by_key(|started| (started.state.crashes().count(), started.state.at_ns));
+    copies.sort_by_key(|StartedState { state, .. }| {
+        (
+            state.has_nothing_at_stake(),
+            state.crashes().count(),
+            state.at_ns,
+        )
+    });
     for StartedState { state, result } in copies {
         let judgement = first.judge_state(state, result);
         failures.extend(judgement.failures_in(state, input.records));

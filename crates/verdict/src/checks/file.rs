@@ -94,7 +94,8 @@ fn sort(verdicts: &mut [Verdict], failures: &[RunFailure], plan: &Plan) {
             let mut reports = failure.direct_reports();
             reports.any(|report| report.check == verdict.checker)
         });
-        let gravest = records::series::record::gravest(own).unwrap_or(RunVerdict::Valid);
+        let gravest = own.map(|failure| failure.symptom.rank()).min();
+        let rank = gravest.unwrap_or((true, RunVerdict::Valid.rank()));
 
         // The headline of a valid run says what the promises allowed.
         let is_loss = verdict.valid == Valid::No && verdict.checker == catalogue::KEPT.name;
@@ -102,6 +103,6 @@ fn sort(verdicts: &mut [Verdict], failures: &[RunFailure], plan: &Plan) {
 
         let row = catalogue::of(&verdict.checker, &plan.contract.checks).name;
         let position = catalogue::ALL.iter().position(|check| check.name == row);
-        (Reverse(verdict.valid), gravest.rank(), !leads, position)
+        (Reverse(verdict.valid), rank, !leads, position)
     });
 }

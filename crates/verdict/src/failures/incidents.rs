@@ -107,7 +107,7 @@ fn rank(failure: &Failure, incident: &Incident, run: Records<'_>) -> impl Ord + 
     };
 
     (
-        failure.symptom.class.verdict().rank(),
+        failure.symptom.rank(),
         failure.follows,
         simplicity(failure, &incident.kind),
         times_ns.map(|time_ns| time_ns.unwrap_or(u64::MAX)),

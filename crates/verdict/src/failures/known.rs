@@ -156,6 +156,12 @@ impl Known {
         !failures.is_empty() && failures.iter().all(|failure| self.entry(failure).is_some())
     }
 
+    /// Returns true if a run has new failures, and all of them follow a crash in the first start.
+    pub fn leaves_only_first_start(&self, failures: &[RunFailure]) -> bool {
+        let new = Vec::from_iter(failures.iter().filter(|it| self.entry(it).is_none()));
+        !new.is_empty() && new.iter().all(|it| it.symptom.is_of_first_start())
+    }
+
     /// Parses a text that another process has read already. A wrong one has no entries.
     pub fn from_text(text: String) -> Known {
         Known {

@@ -167,6 +167,7 @@ pub(crate) fn to_stored(
         crash_state::add_crashes(&mut event, &own);
         events.push(with_names(event, &names));
     }
+    events.sort_by_key(|event| event.symptom.is_of_first_start());
     (events, incidents)
 }
 

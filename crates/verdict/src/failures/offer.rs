@@ -50,7 +50,8 @@ impl fmt::Display for Offer<'_> {
         } = failure;
 
         let says_little = !quotes_cause(failure) || has_only_status(failure);
-        let faults = if needs.faults.is_empty() && says_little {
+        let is_of_state = circumstances.crash_state.is_some();
+        let faults = if needs.faults.is_empty() && (says_little || is_of_state) {
             &circumstances.faults
         } else {
             &needs.faults

@@ -77,6 +77,8 @@ impl Night {
 
         self.findings
             .iter()
+            // A failure of the first start ends no run, so an episode without crashes would only miss other bugs.
+            .filter(|finding| !finding.symptom().is_of_first_start())
             .filter(is_costly)
             .filter_map(avoidance)
             .collect()

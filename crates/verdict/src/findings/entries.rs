@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::failures::{Entry, Offer, RunFailure, symptom_in_driver};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
+use crate::findings::presumed;
 use crate::findings::summary::Summary;
 use records::plan::culprits;
 use records::result::failure::Circumstances;
@@ -153,6 +154,8 @@ impl<'a> Summary<'a> {
             needs.files.clear();
         }
 
+        presumed::add_power_loss(finding, &mut needs);
+
         let offer = Offer {
             failure: &failure,
             unless: self.faults_of_siblings(finding),
@@ -255,5 +258,5 @@ fn possible_needs(run: &Circumstances) -> BTreeSet<String> {
 
     crash
         .filter(is_in_all)
-        .map_or_else(|| run.faults.clone(), |crash| [crash].into())
+        .map_or_else(|| presumed::without_lead_in(run), |crash| [crash].into())
 }

@@ -21,6 +21,7 @@ mod inquiry;
 mod night;
 mod obligations;
 mod originals;
+mod presumed;
 mod rate;
 mod reduction;
 mod same_code;

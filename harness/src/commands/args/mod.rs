@@ -12,6 +12,7 @@ mod limits;
 mod load;
 pub mod paths;
 pub mod plan;
+pub(super) mod power;
 mod refusal;
 mod replay;
 #[cfg(test)]
@@ -369,6 +370,10 @@ fn fresh_plan(
 
     let plan = plan::of(args, system, sandbox)?;
     let swarm = swarm::of(args, given, &plan, system, sandbox, in_all_modes)?;
+    let has_usual_kill = is_single && !given.has("nemesis") && args.schedule.is_none();
+    if swarm.is_some() || has_usual_kill {
+        power::demand(&plan, system, sandbox, args.crash_model.is_some())?;
+    }
     let idle = effect::idle(given, args, &plan, system, (in_all_modes, swarm.is_some()))?;
 
     let mut remarks = system.remarks();

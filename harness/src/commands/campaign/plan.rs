@@ -13,6 +13,7 @@ use console::exit::{self, Error};
 use databases::Database;
 use nemesis::swarm;
 use nemesis::{faults, support};
+use records::faults::Power;
 use records::plan::FaultSpec;
 use records::plan::{Origin, Plan};
 use records::run::calls;
@@ -54,7 +55,8 @@ pub struct Combinations {
 /// same time.
 ///
 /// # Errors
-/// Something is not installed, or a flag does not fit a database. Prints all such mistakes.
+/// Something is not installed, or a flag does not fit a database. Prints all such mistakes. Exit code 69 if the
+/// campaign has power losses, and this machine cannot simulate them.
 pub fn combine(
     name: &str,
     file: &CampaignFile,
@@ -88,23 +90,24 @@ pub fn combine(
             let first = spoken.first().copied().unwrap_or(DRAWN_WORKLOAD);
             // A flag may need a workload of the campaign.
             let mut others = file.workloads.iter();
-            let plan = options(first, "none", None)
-                .or_else(|error| {
-                    others
-                        .find_map(|other| options(other, "none", None).ok())
-                        .ok_or(error)
-                })?
-                .plan;
-            spoken.extend(plan.stimulus.commands.map(|_| calls::WORKLOAD));
-            Ok((spoken, plan.target.links.name()))
+            let calm = options(first, "none", None).or_else(|error| {
+                others
+                    .find_map(|other| options(other, "none", None).ok())
+                    .ok_or(error)
+            })?;
+            let plan = &calm.plan;
+            spoken.extend(plan.stimulus.commands.as_ref().map(|_| calls::WORKLOAD));
+            let has_power = demand_power(file, &calm, &*database);
+            Ok((spoken, plan.target.links.name(), has_power))
         });
-        let (spoken, links) = match usual {
+        let (spoken, links, has_power) = match usual {
             Ok(usual) => usual,
             Err(error) => {
                 mistakes.add(0, error);
                 continue;
             }
         };
+        has_power?;
         let has_links = file.flags.iter().any(|flag| flag.starts_with("--links="));
         let links = Some(links).filter(|_| !has_links);
         let is_swarm = |faults: &&String| *faults == swarm::NAME && file.draws_workloads;
@@ -153,6 +156,25 @@ pub fn combine(
     }
     mistakes.refuse()?;
     Ok(found)
+}
+
+/// Refuses a campaign that would have to leave out its power losses, and pass without them.
+fn demand_power(
+    file: &CampaignFile,
+    calm: &RunOptions,
+    system: &dyn Database,
+) -> Result<(), Error> {
+    let specs = file.faults.iter().flat_map(|faults| faults.split(','));
+    let cuts_power = specs.map(FaultSpec::name_in).any(|name| {
+        name == swarm::NAME || faults::find(name).is_some_and(|fault| fault.power == Power::Lost)
+    });
+    if !cuts_power {
+        return Ok(());
+    }
+
+    let mut flags = file.flags.iter();
+    let keeps_power = flags.any(|flag| flag == "--crash-model=process");
+    args::power::demand(&calm.plan, system, calm.sandbox, keeps_power)
 }
 
 /// Returns true for the name of an action that only other systems of the campaign have.

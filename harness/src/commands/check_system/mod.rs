@@ -33,6 +33,7 @@ use records::plan::promises::When;
 use records::result::account::{self, OfFailure};
 use records::result::liveness::Liveness;
 use records::result::node_names::NodeNames;
+use records::result::obligations::{NotTested, Subject};
 use records::run::calls;
 use records::run::injection::Injection;
 use records::run::load::{StoredRun, Verdicts};
@@ -86,6 +87,17 @@ struct Done {
 }
 
 impl Done {
+    /// Returns true if the power losses have missed the data, which a longer run does not change.
+    fn has_data_outside_disk(&self) -> bool {
+        let mut obligations = self.stored.ending.iter().flat_map(|it| &it.obligations);
+        obligations.any(|obligation| obligation.subject == Subject::PowerLosses)
+    }
+
+    fn lacks_power_losses(&self) -> bool {
+        let mut gaps = self.stored.ending.iter().flat_map(|it| &it.not_tested);
+        gaps.any(|gap| *gap == NotTested::PowerLosses)
+    }
+
     fn old_reads(&self) -> OldReads {
         let has_loss = self
             .accounts
@@ -246,6 +258,9 @@ pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
             continue;
         }
         let done = steps.step_with_failures(steps.workload, nemesis, &[], shows)?;
+        if done.lacks_power_losses() {
+            print_line!("--  not tested: {}", NotTested::PowerLosses);
+        }
         let missing = MissingPromise::under_partitions(&done.accounts, &calm.plan.promised());
         if let Some(missing) = missing.filter(|_| cuts) {
             print_line!("      {}", missing.advice());
@@ -332,7 +347,7 @@ impl Trials<'_> {
             done.inspect_err(|_| print_line!("XX  {shows}"))
         };
         let mut done = run(QUICK)?;
-        if done.verdict == RunVerdict::Unknown {
+        if done.verdict == RunVerdict::Unknown && !done.has_data_outside_disk() {
             done = run(SLOW)?;
         }
         let found = match workload {

@@ -56,7 +56,7 @@ pub(super) async fn run(
     }
 
     for node in cluster.nodes() {
-        cluster.disks().set_up_done(node);
+        cluster.disks().set_up_done(node, old_keys.is_some());
     }
     if old_keys.is_some() {
         unrecorded = begin_recording(testbed);

@@ -2,13 +2,13 @@
 
 mod replies;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use recording::{Limits, Mark, Recorder, Rules, Spares};
-use sandbox::disk::{DiskModel, pattern};
+use sandbox::disk::pattern;
 
 use crate::Cluster;
 use crate::tools::Marks;
@@ -17,7 +17,6 @@ use records::plan::{CrashModel, Plan, Spared};
 use records::run::crash_states::{self, Place, Replies};
 use records::run::observation::Harm;
 use replies::Census;
-use stdx::sync::lock;
 
 pub use replies::OpenOperation;
 
@@ -34,7 +33,6 @@ pub struct DiskRecording {
     limits: Option<Limits>,
     /// `None` for a copy, and if the promises allow the loss of acknowledged writes.
     census: Option<Census>,
-    launched: Mutex<BTreeSet<NodeId>>,
     /// The keys of each write that has no reply yet, by its invocation.
     open_writes: Mutex<BTreeMap<u64, Vec<String>>>,
     /// The time and the reason of the last crash point, if the run went on after it.
@@ -174,7 +172,6 @@ impl Cluster {
             marks,
             limits,
             census,
-            launched: Mutex::default(),
             open_writes: Mutex::default(),
             early_end: OnceLock::new(),
         })
@@ -185,18 +182,19 @@ impl Cluster {
         self.recording.get()
     }
 
-    /// Ends the setup of a node, right before its first start. Only the model `posix` tests the files of a setup.
+    /// Ends the setup of a node, if this is its first start.
     pub(crate) fn note_launch(&self, node: NodeId) {
-        let Some(recording) = self.recording() else {
-            return;
-        };
-        if recording.marks.is_ready.load(SeqCst) || !lock(&recording.launched).insert(node) {
+        // The nodes of a copy have had their first start in the run's own cluster.
+        let recording = self.recording();
+        if recording.is_some_and(|recording| recording.marks.is_ready.load(SeqCst)) {
             return;
         }
-        if self.disks.model != DiskModel::Posix {
-            self.disks().settle(node);
+
+        if self.disks().begin_first_start(node)
+            && let Some(recording) = recording
+        {
+            recording.mark(Mark::SetupStep);
         }
-        recording.mark(Mark::SetupStep);
     }
 
     /// Makes no later call a crash point. `reason` names what a copy could not undo, such as a change of members. It is `None`

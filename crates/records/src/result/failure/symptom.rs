@@ -10,6 +10,9 @@ use stdx::word::word_enum;
 /// Most words of an anomaly's name in a slug.
 const SLUG_WORDS: usize = 4;
 
+/// Beginning of the key of a store that does not come back from a crash in its first start.
+const FIRST_START: &str = "no restart after a crash in the first start: ";
+
 word_enum! {
     /// Class of a failure, the gravest first.
     #[derive(PartialOrd, Ord, Hash)]
@@ -110,6 +113,26 @@ impl Symptom {
         Symptom::new(class, class.only_key().unwrap_or_default())
     }
 
+    /// Returns the symptom that this failure has after a crash in the first start, before any write was acknowledged. Every run
+    /// of the store meets such a bug, so its key differs from the key of a bug that endangers data.
+    #[must_use]
+    pub fn after_first_start(&self) -> Symptom {
+        Symptom {
+            key: format!("{FIRST_START}{}", self.key),
+            ..self.clone()
+        }
+    }
+
+    /// Returns true for a result of [`Symptom::after_first_start`].
+    pub fn is_of_first_start(&self) -> bool {
+        self.key.starts_with(FIRST_START)
+    }
+
+    /// Returns a lower value for the failure that decides the verdict of a run.
+    pub fn rank(&self) -> (bool, usize) {
+        (self.is_of_first_start(), self.class.verdict().rank())
+    }
+
     /// Describes it in a line: `an acknowledged write is lost`.
     pub fn title(&self) -> String {
         let key = &self.key;
@@ -122,6 +145,7 @@ impl Symptom {
             .unwrap_or_default();
 
         match self.class {
+            _ if self.is_of_first_start() => format!("{cluster} has {key}"),
             Class::LostWrite => "an acknowledged write is lost".into(),
             Class::Anomaly => format!("clients see an anomaly: {key}"),
             Class::Assertion => format!("an assertion fails{place}: {key}"),

@@ -208,6 +208,10 @@ impl<'a> FirstRun<'a> {
             }
         }
 
+        if state.is_some_and(CrashState::has_nothing_at_stake) {
+            judgement.attribute_to_first_start();
+        }
+
         for (name, check) in result
             .checks
             .iter()
@@ -298,6 +302,24 @@ impl<'a> FirstRun<'a> {
 impl Judgement {
     pub fn has_failed(&self) -> bool {
         !self.problems.is_empty()
+    }
+
+    /// Returns true if the store does not come back from a crash in its first start.
+    pub fn fails_first_start(&self) -> bool {
+        let symptoms = self.symptoms();
+        symptoms.iter().any(failures::Symptom::is_of_first_start)
+    }
+
+    /// Gives a store that does not start or serve the key of the first start. Its other failures only follow from that.
+    fn attribute_to_first_start(&mut self) {
+        if !self.problems.iter().any(Problem::keeps_store_down) {
+            return;
+        }
+
+        self.problems.retain(Problem::keeps_store_down);
+        for failure in self.problems.iter_mut().flat_map(|it| &mut it.failure) {
+            failure.symptom = failure.symptom.after_first_start();
+        }
     }
 
     /// Returns the symptoms of its failures, the most severe first.
@@ -404,6 +426,13 @@ impl Judgement {
 }
 
 impl Problem {
+    fn keeps_store_down(&self) -> bool {
+        matches!(
+            self.failure.as_ref().map(Failure::class),
+            Some(Class::Crash | Class::Stuck | Class::NoRecovery)
+        )
+    }
+
     fn sentence(&self) -> String {
         // The check of `ordeal crash` is all that its user knows of a copy.
         if calls::command_in(&self.words) == calls::CHECK {

@@ -149,6 +149,14 @@ pub(super) fn decide(run: &StoredRun, failures: &[Failure], answers: Vec<Obligat
     let cast = ending.map_or(&[][..], |ending| &ending.commands);
     let mut obligations = resolve(required(&run.plan, cast), answers);
 
+    // A store that reads nothing from its disk and then fails had no data elsewhere.
+    if !failures.is_empty() {
+        obligations.retain(|obligation| {
+            let is_chance = obligation.unmet().is_some_and(|it| it.is_forgivable());
+            obligation.subject != Subject::PowerLosses || !is_chance
+        });
+    }
+
     if failures
         .iter()
         .any(|failure| failure.check == catalogue::RECOVERY.name)
@@ -196,8 +204,8 @@ pub(super) fn decide_failed_start(error: RunVerdict, others: &[Failure]) -> Deci
 }
 
 fn gravest(failures: &[Failure]) -> Option<RunVerdict> {
-    let verdicts = failures.iter().map(|failure| failure.class().verdict());
-    verdicts.min_by_key(|verdict| verdict.rank())
+    let gravest = failures.iter().min_by_key(|failure| failure.symptom.rank());
+    gravest.map(|failure| failure.class().verdict())
 }
 
 /// Gives each subject one answer: the worst, or the first of equal ones. Answers to other subjects count too.

@@ -109,7 +109,10 @@ fn name_cycles(failures: &mut [Failure], run: Records<'_>) {
 
 /// Returns the failure of which `effect` is a consequence, or another view.
 fn cause_of<'a>(effect: &Failure, others: &'a [Failure], run: Records<'_>) -> Option<&'a Failure> {
-    let mut others = others.iter();
+    // Every run of a store meets a bug of its first start, so the entry for that bug must not excuse other failures.
+    let mut others = others
+        .iter()
+        .filter(|other| other.symptom.is_of_first_start() == effect.symptom.is_of_first_start());
 
     match (effect.symptom.class, &effect.evidence) {
         // The recovery names a crash again, or the same fatal error of a node that has not ended yet.

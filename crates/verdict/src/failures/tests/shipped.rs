@@ -27,6 +27,8 @@ enum Shows {
     Symptom(Class, &'static str, &'static str),
     /// A class, a key, and the explanation of the check.
     Explained(Class, &'static str, &'static str),
+    /// The node's end and its key, after a crash in the first start.
+    FirstStart(&'static str, &'static str),
 }
 
 const LOSS: Shows = Shows::Symptom(Class::LostWrite, "kept", LOST_WRITE);
@@ -70,6 +72,12 @@ impl Bug {
             Shows::Symptom(class, check, key) => {
                 let mut failure = RunFailure::example(class, key);
                 failure.reports[0].check = check.into();
+                failure
+            }
+            Shows::FirstStart(exit, key) => {
+                let mut failure = RunFailure::example(Class::Crash, key);
+                failure.symptom = failure.symptom.after_first_start();
+                failure.reports[0].exit = Some(exit.into());
                 failure
             }
             Shows::Explained(class, key, explanation) => {
@@ -150,6 +158,17 @@ impl Bug {
                     ..self
                 });
             }
+            Shows::FirstStart(exit, key) => {
+                // The same crash at a later time endangers data.
+                let mut later = self.failure();
+                later.symptom.key = key.into();
+                let other = Bug {
+                    shows: Shows::FirstStart(exit, "the log is torn, in wal.Open"),
+                    ..self
+                };
+                let misses = bugs.into_iter().chain([other]).map(Bug::failure);
+                return misses.chain([later]).collect();
+            }
             Shows::Symptom(Class::LostWrite, ..) => {}
             Shows::Symptom(class, check, _) => {
                 bugs.push(Bug {
@@ -194,6 +213,9 @@ const BUGS: &[Bug] = &[
     bug("etcd", ["3.5.7", "3.5.8"], "partition", WATCH),
     bug("etcd", ["3.4.30", "3.4.31"], "pause", LEASE),
     bug("etcd", ["3.5.12", "3.5.13"], "pause", LEASE),
+    bug("etcd", ["3.4.23", "3.5.0"], "power-loss", Shows::FirstStart(
+        "exited with 2", "invalid freelist page: N, page type is unknown<N>, in bbolt.(*freelist).read"))
+        .damaging("member/snap/db"),
 
     bug("galera:safe", GALERA, "kill", Shows::Line(
         "", "2 [ERROR] WSREP: Writeset deserialization failed: Unsupported WS version: 0", ["version: 0", "version: 7"])),
@@ -305,6 +327,9 @@ const BUGS: &[Bug] = &[
         EXITED, "java.io.IOException: Transaction log: /n2/log.20000003a has invalid magic number 0 != 1514884167",
         ["number 0", "number 7"]))
         .damaging("version-2/log.20000003a"),
+    bug("zookeeper", ["3.8.0", "3.9.0"], "power-loss", Shows::Line(
+        EXITED, "java.io.IOException: No snapshot found, but there are log entries. Something is broken!", ["snapshot", "epoch"]))
+        .damaging("version-2/snapshot.0"),
     bug("zookeeper", ["3.8.4", "3.8.5"], "kill", LOSS).after(TRUNCATED),
     bug("zookeeper", ["3.9.1", "3.9.2"], "kill", LOSS).after(TRUNCATED),
     bug("zookeeper", ZOOKEEPER, "power-loss", LOSS).alone().damaging("version-2/log.1"),

@@ -448,6 +448,56 @@ fn the_entry_of_a_failed_crash_state_needs_only_its_crash() {
     assert!(entry.contains("\"pause\""), "{entry}");
 }
 
+#[test]
+fn an_entry_names_the_power_loss_and_the_files_that_each_run_has_lost() {
+    let run = |class, faults: &[&str], files: &[&str]| {
+        let mut record = failed(class, "torn");
+        let run = &mut record.failures[0].circumstances;
+        run.faults = faults.iter().map(ToString::to_string).collect();
+        run.damaged_files = files.iter().map(ToString::to_string).collect();
+        record
+    };
+    let power_loss = ["disk-stall", "kill", "power-loss"];
+
+    for class in [Class::LostWrite, Class::Crash, Class::Anomaly] {
+        let seen = [["wal", "pid"], ["wal", "hints"]].map(|files| run(class, &power_loss, &files));
+        let known = pasted([offered(&Night::default().with(seen.clone()), 0)]);
+
+        assert!(seen.iter().all(|run| known.excuses(&run.failures)));
+        for other in [
+            run(class, &["kill"], &[]),
+            run(class, &power_loss, &[]),
+            run(class, &power_loss, &["pid"]),
+        ] {
+            assert!(!known.excuses(&other.failures), "{other:?}");
+        }
+    }
+
+    // One run has lost a write without discarded data, so the bug does not need that.
+    let seen = [&["wal"][..], &[]].map(|files| run(Class::LostWrite, &power_loss, files));
+    let entry = offered(&Night::default().with(seen.clone()), 0);
+    assert!(!entry.contains("disk-stall"), "{entry}");
+    assert!(
+        seen.iter()
+            .all(|run| pasted([entry.clone()]).excuses(&run.failures))
+    );
+}
+
+#[test]
+fn only_a_failure_of_the_first_start_lets_a_swarm_go_on() {
+    let ordinary = RunFailure::example(Class::NoRecovery, "no node leads");
+    let mut of_first_start = RunFailure::example(Class::Crash, "meta is empty");
+    of_first_start.symptom = of_first_start.symptom.after_first_start();
+    let both = [of_first_start, ordinary];
+
+    assert!(Known::default().leaves_only_first_start(&both[..1]));
+    assert!(!Known::default().leaves_only_first_start(&both));
+    assert_eq!(
+        records::series::record::gravest(&both),
+        Some(RunVerdict::NotLive)
+    );
+}
+
 pub(super) fn crash_state() -> CrashState {
     CrashState {
         number: 1,

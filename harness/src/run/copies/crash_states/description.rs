@@ -120,6 +120,7 @@ impl Source {
                 cause: None,
                 first_crash,
                 is_of_program: run.plan.runs_one_program(),
+                has_nothing_at_stake: super::trial::Bench::has_nothing_at_stake(self, crashed),
             }),
         }
     }

@@ -13,7 +13,7 @@ use verdict::failures::{Class, Symptom};
 const MOST_SEARCHES: u32 = 3;
 
 impl Examination<'_> {
-    fn signature(&self, trial: &Trial) -> Signature {
+    pub(super) fn signature(&self, trial: &Trial) -> Signature {
         let known = &self.bench.copies.options.known;
         let is_known = !known.entries.is_empty()
             && known.excuses(&self.bench.first.events_of(&trial.state, &trial.judgement));
@@ -73,7 +73,7 @@ impl Examination<'_> {
         attempt: Attempt<'_>,
         mut trial: Trial,
     ) -> Result<(), Halt> {
-        if trial.has_nothing_at_stake {
+        if trial.has_nothing_at_stake && !trial.judgement.fails_first_start() {
             let words = trial.judgement.words().unwrap_or_default();
             self.file.first_start.get_or_insert(format!(
                 "after {}, {}",
@@ -179,7 +179,8 @@ impl Examination<'_> {
                 })
                 .await
                 .ok()?;
-            if trial.has_nothing_at_stake || !trial.judgement.has_failed() {
+            let is_other_period = trial.has_nothing_at_stake != failed.has_nothing_at_stake;
+            if is_other_period || !trial.judgement.has_failed() {
                 return Some(Retest::Passed);
             }
             if !trial.judgement.symptoms().contains(symptom.as_ref()?) {

@@ -44,6 +44,13 @@ struct Signature {
     is_known: bool,
 }
 
+impl Signature {
+    /// Returns true if the examination may end early after this failure. A bug of the first start must not hide other bugs.
+    fn decides_run(&self) -> bool {
+        !self.is_known && !self.symptoms.iter().all(Symptom::is_of_first_start)
+    }
+}
+
 /// The work on the states of one run.
 pub(super) struct Examination<'a> {
     bench: Bench<'a>,
@@ -268,7 +275,10 @@ impl<'a> Examination<'a> {
     async fn take_turns(&mut self) -> Result<(), Halt> {
         let first = self.bench.copies.first;
         loop {
-            let has_new_failure = self.kept.iter().any(|(signature, _)| !signature.is_known);
+            let has_new_failure = self
+                .kept
+                .iter()
+                .any(|(signature, _)| signature.decides_run());
             // Nothing waits for the other kinds of a run that has failed.
             let is_extra = self.elapsed() > self.budget.states && self.file.tested > 0;
             if is_extra && self.elapsed() > self.budget.new_kinds
@@ -412,7 +422,9 @@ impl<'a> Examination<'a> {
         };
         let is_doubtful =
             trial.judgement.doubt.is_some() || self.may_be_only_slow(&trial) && !is_repeat(&trial);
-        if is_doubtful && !trial.has_nothing_at_stake {
+        let may_fail_run = !trial.has_nothing_at_stake
+            || trial.judgement.fails_first_start() && !self.signature(&trial).is_known;
+        if is_doubtful && may_fail_run {
             if self.postpone(attempt, &trial) {
                 return Ok((Outcome::Undecided, None));
             }

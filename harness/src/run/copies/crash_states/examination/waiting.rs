@@ -51,7 +51,11 @@ impl Examination<'_> {
     /// Tests the postponed states, unless the run has failed anyway.
     pub(super) async fn test_postponed(&mut self) -> Result<(), Halt> {
         for state in self.postponed.take().unwrap_or_default().into_values() {
-            if self.kept.iter().all(|(signature, _)| signature.is_known) {
+            if !self
+                .kept
+                .iter()
+                .any(|(signature, _)| signature.decides_run())
+            {
                 self.test(&state.source, &state.crashed, &state.kind, state.load)
                     .await?;
             }
